@@ -109,10 +109,10 @@ update: setup-test ## Lock the newest Python packages that pyproject.toml allows
 	tools/lock --upgrade
 	$(MAKE) check
 
-demo: setup ## Check the example site, and make its install media
+demo: setup ## Check the example site, and make its install media (about 2 minutes)
 	@PATH="$(CURDIR)/$(BIN):$$PATH" tools/demo
 
-demo-server: setup ## Install a virtual server from the example site's key, and log in to it
+demo-server: setup ## Install a virtual server from the example site's key, and log in to it (about 4.5 minutes)
 	@tools/setup-system tools/apt-lab.txt
 	@PATH="$(CURDIR)/$(BIN):$$PATH" tools/demo-server
 
@@ -276,11 +276,11 @@ real-rocci-test: setup-test ## Build the real rOCCI-server from its sources, and
 install-test: setup-test ## Run the long tests in QEMU: all media, Debian's own installer, images, rehearsals
 	$(PYTEST) -s -m install
 
-# docs/developers/el-test.md describes its variables.
+# For its variables, see docs/developers/run-the-long-tests.md, Test with real Enterprise Linux.
 el-test: setup-test ## Install and check two servers from your ISO of Enterprise Linux: ISO=FILE
 	@$(BIN)/python -m tests.el
 
-# docs/developers/selinux-test.md describes the folder.
+# For the folder, see docs/developers/run-the-long-tests.md, Test with SELinux enforcing.
 selinux-test: setup-test ## Run the roles for Enterprise Linux in guests that enforce its policy: POLICY=FOLDER
 	@$(QUICK_PYTHON) $(BIN)/python -m tests.selinux $(POLICY)
 
@@ -307,7 +307,7 @@ bench: setup-test ## Measure the speed of loading, the inventory, rendering and 
 	$(BIN)/python benchmarks/render.py
 	$(BIN)/python benchmarks/usage.py
 
-docs: setup $(DOCS_STAMP) ## Build and check the handbook
+docs: setup $(DOCS_STAMP) ## Build and check the handbook (about 1.5 minutes)
 	@tools/handbook
 
 pictures: setup $(DOCS_STAMP) ## Take the handbook's screenshots with Chromium
