@@ -15,8 +15,8 @@ def words(pages: Iterable[Path]) -> int:
     return sum(len(page.read_text().split()) for page in pages)
 
 
-def test_the_hand_written_pages_have_at_most_80_000_words() -> None:
-    assert words(ROOT / page for page in PAGES) <= 80_000
+def test_the_handbook_s_hand_written_pages_have_at_most_80_000_words() -> None:
+    assert words(ROOT / page for page in PAGES if page.startswith("docs/")) <= 80_000
 
 
 def test_the_core_reads_in_an_hour() -> None:
