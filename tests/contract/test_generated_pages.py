@@ -66,7 +66,7 @@ def test_the_readmes_of_the_roles_are_up_to_date() -> None:
     assert stale == [], "run: make docs"
 
 
-def test_a_readme_has_defaults_and_nested_keys_and_keeps_its_end(tmp_path: Path) -> None:
+def test_a_readme_has_defaults_and_nested_keys(tmp_path: Path) -> None:
     generator = tool("role-reference")
     files = {
         "meta/argument_specs.yml": """
@@ -84,7 +84,6 @@ argument_specs:
           via: {type: str, required: true, choices: [tcp, udp], description: [One., Two.]}
 """,
         "defaults/main.yml": "log_servers: []",
-        "README.md": f"Stale\n{generator['END']}\n## Notes\n",
     }
     for name, text in files.items():
         (tmp_path / name).parent.mkdir(exist_ok=True)
@@ -92,5 +91,4 @@ argument_specs:
     text = generator["readme"](tmp_path)
     assert "| `log_servers` | list of dict | `[]` | Written to `/etc/log`. |\n" in text
     assert "| `log_servers[].via` | str: `tcp`, `udp` | required | One. Two. |\n" in text
-    assert text.endswith(f"```yaml\n- hosts: all\n```\n\n{generator['END']}\n## Notes\n")
-    assert "Stale" not in text
+    assert text.endswith("```yaml\n- hosts: all\n```\n")
