@@ -20,7 +20,7 @@ def test_the_handbook_s_hand_written_pages_have_at_most_80_000_words() -> None:
 
 
 def test_the_core_reads_in_an_hour() -> None:
-    assert 0 < words(ROOT.glob("docs/core/*.md")) <= 14_000
+    assert 0 < words(ROOT.glob("docs/core/*.md")) <= 10_000
 
 
 def test_the_readme_has_at_most_900_words() -> None:

@@ -10,7 +10,7 @@ from b2ct.inventory.roles.cluster import member_id
 from b2ct.inventory.roles.mariadb import database_members
 from b2ct.model import SBD_AGENT, DatabaseMode, HaEngine, ResolvedNode, SanDriver, Site
 
-_HOW_TO = "docs/optional/span-two-buildings.md, Keep the SAN running: quorum device and SBD"
+_HOW_TO = "docs/optional/span-two-buildings.md"
 #: These fence through the surviving array, and need nothing in the lost building.
 _STORAGE_AGENTS = frozenset({SBD_AGENT, "fence_mpath", "fence_scsi"})
 _UNTIL = "until an admin has seen that its nodes are off, and runs"
