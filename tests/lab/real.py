@@ -128,6 +128,12 @@ def new_lab(site: Path, folder: Path, disk: image.Image | None = None) -> Lab:
     return lab
 
 
+def allow_slow_starts(site: Path) -> None:
+    """On one emulated processor, OneFlow and FireEdge need over three minutes to start."""
+    (site / "group_vars").mkdir(exist_ok=True)
+    (site / "group_vars/control.yml").write_text("opennebula_frontend_start_timeout: 900\n")
+
+
 def add_repositories(inventory: Path, backups: Path, packages: str, authorities: list[str]) -> None:
     """Write them into the lab's own site file, because a lab takes no `backup` from its site."""
     file = inventory / "site.yml"

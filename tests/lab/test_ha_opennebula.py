@@ -193,6 +193,7 @@ def cloud(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cloud]:
     shutil.copytree(SITES / "ha2one", folder / "site", dirs_exist_ok=True)
     site_file = folder / "site/site.yml"
     site_file.write_text(site_file.read_text().replace("\nha:\n", f"\nha:\n  engine: {ENGINE}\n"))
+    real.allow_slow_starts(folder / "site")
     with ExitStack() as stack:
         stack.enter_context(with_vault(folder / "site", folder, VAULT))
         patch = stack.enter_context(pytest.MonkeyPatch.context())

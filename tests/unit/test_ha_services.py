@@ -47,6 +47,13 @@ def test_a_restore_is_not_taken_for_a_failover(had_vip):
     assert evaluate(check["b2ct.cloud.pair_active"]["expected"], known) is had_vip
 
 
+def test_a_slow_front_end_can_get_more_time_to_start():
+    tasks = load(abroad.ROLES / "opennebula_frontend/tasks/start.yml")
+    waits = [task.get("ansible.builtin.wait_for", {}) for task in tasks]
+    known = {"opennebula_frontend_start_timeout": 900}
+    assert [evaluate(wait["timeout"], known) for wait in waits if "port" in wait] == [900, 900]
+
+
 def test_pacemaker_starts_the_gateway_itself(tmp_path):
     text = SITE.read_text().replace("\nha:\n", "\nha:\n  engine: pacemaker\n")
     (tmp_path / "site.yml").write_text(text)

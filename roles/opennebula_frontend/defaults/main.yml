@@ -46,6 +46,7 @@ opennebula_frontend_dummy_drivers: false
 opennebula_frontend_datastore_folder: /var/lib/one/datastores
 opennebula_frontend_datastore_volume: ""
 opennebula_frontend_peers: []
+opennebula_frontend_start_timeout: 120
 opennebula_frontend_transfer_timeout: 1800
 opennebula_frontend_ignored_transfers: []
 

@@ -206,6 +206,9 @@ argument_specs:
         description: >-
           Inventory names of the hosts that oneadmin connects to over SSH; their host keys are added to known_hosts.
           If empty, the groups C(control) and C(hypervisor).
+      opennebula_frontend_start_timeout:
+        type: int
+        description: Seconds to wait until oned, and then each web service, answers after its start.
       opennebula_frontend_transfer_timeout:
         type: int
         description: Seconds to wait for busy VMs and images before oned or its database restarts. After that, the run fails.

@@ -80,7 +80,7 @@
   ansible.builtin.wait_for:
     host: 127.0.0.1
     port: 2633
-    timeout: 120
+    timeout: "{{ opennebula_frontend_start_timeout }}"
     msg: "oned does not answer on port 2633; see /var/log/one/oned.log and journalctl -u opennebula"
   when:
     - opennebula_frontend_active
@@ -121,8 +121,9 @@
   ansible.builtin.wait_for:
     host: 127.0.0.1
     port: "{{ item.port }}"
-    timeout: 120
-    msg: "{{ item.unit }} does not answer on port {{ item.port }}; see journalctl -u {{ item.unit }}"
+    timeout: "{{ opennebula_frontend_start_timeout }}"
+    msg: "{{ item.unit }} does not answer on port {{ item.port }}; see journalctl -u {{ item.unit }}.
+      If it is only slow, raise opennebula_frontend_start_timeout"
   loop: "{{ __opennebula_frontend_listening }}"
   loop_control:
     label: "{{ item.unit }}"

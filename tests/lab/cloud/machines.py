@@ -61,6 +61,7 @@ def write_site(variant: Variant, folder: Path) -> Path:
         data = _merged(data, yaml.safe_load((folder / "changes.yml").read_text()))
     (site / "site.yml").write_text(yaml.safe_dump(data, sort_keys=False))
     (site / "lab.yml").write_text(yaml.safe_dump(variant.lab_settings()))
+    real.allow_slow_starts(site)
     if not (site / "vault.yml").exists():
         (folder / "vault-password").write_text("of-the-vault\n")
         encrypt = ["ansible-vault", "encrypt", "--output", str(site / "vault.yml"), "-"]
