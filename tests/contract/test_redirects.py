@@ -32,7 +32,7 @@ def test_each_target_exists() -> None:
 def test_each_source_is_one_former_page() -> None:
     """The redirect would replace a present page."""
     sources = [source for source, _ in REDIRECTS]
-    assert [one for one in sources if (DOCS / one).exists() or not one.endswith(".md")] == []
+    assert [page for page in sources if (DOCS / page).exists() or not page.endswith(".md")] == []
     assert len(set(sources)) == len(sources)
 
 
