@@ -122,7 +122,12 @@ class Waiting:
     message: str
 
 
-Event = PlayBegun | TaskBegun | Notified | Result | ReadOutside | Recap | Waiting
+@dataclass(frozen=True)
+class Silence:
+    """Ansible has reported nothing for some seconds, so a task is at work."""
+
+
+Event = PlayBegun | TaskBegun | Notified | Result | ReadOutside | Recap | Waiting | Silence
 
 
 def parse(line: str) -> Event | None:

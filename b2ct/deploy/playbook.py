@@ -15,6 +15,7 @@ import signal
 import subprocess
 import sys
 import threading
+import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -22,7 +23,7 @@ from tempfile import TemporaryDirectory
 from typing import IO, Any, Final
 
 from b2ct.deploy import mitogen
-from b2ct.deploy.events import Event, Result, Status, Waiting, parse
+from b2ct.deploy.events import Event, Result, Silence, Status, Waiting, parse
 from b2ct.deploy.on_host import Unfinished
 from b2ct.deploy.own_playbooks import WATCH
 from b2ct.node.programs.transfers import WAITING
@@ -35,6 +36,8 @@ from iso_builder.memory_file import memory_file
 #: How long a playbook may take to end after Ctrl-C, in seconds.
 _PATIENCE_S: Final = 15.0
 _CHUNK: Final = 1 << 16
+#: Ansible needs much less to skip a task.
+_SILENCE_S: Final = 2.0
 #: Each fork takes 25 to 40 MB. With more hosts they are larger, and so there are fewer of them.
 FORKS: Final = 17
 _FEWEST_FORKS: Final = 6
@@ -262,6 +265,7 @@ class _Reader:
         self._log = log
         self._redact = redact
         self._on_event = on_event
+        self._last_event_at = time.monotonic()
         self.last: list[str] = []
 
     def read(
@@ -285,10 +289,16 @@ class _Reader:
                         lines = [rest] if rest else []
                     for line in lines:
                         self._take(line.decode(errors="replace"), is_event=key.fd == events)
+                if time.monotonic() - self._last_event_at > _SILENCE_S:
+                    self._report(Silence())
                 # A process that a task left running may keep the pipes open: do not wait for it.
                 if ended and not ready:
                     break
         self._log.flush()
+
+    def _report(self, event: Event) -> None:
+        self._last_event_at = time.monotonic()
+        self._on_event(event)
 
     def _take(self, line: str, *, is_event: bool) -> None:
         clear = self._redact(line)
@@ -297,7 +307,7 @@ class _Reader:
             if isinstance(event, Result) and debug.is_enabled():
                 event = _logged(event)
             if event is not None:
-                self._on_event(event)
+                self._report(event)
             return
         self._log.write(clear + "\n")
         self._log.flush()

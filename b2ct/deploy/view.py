@@ -12,7 +12,7 @@ from datetime import UTC, datetime
 from textwrap import indent
 from typing import Any, Final, TextIO
 
-from b2ct.deploy.events import Event, Result, Status, TaskBegun, Waiting
+from b2ct.deploy.events import Event, Result, Silence, Status, TaskBegun, Waiting
 from b2ct.deploy.run import Failure, StageEnd, View
 from b2ct.text import debug
 from b2ct.text.console import human_time, say
@@ -45,39 +45,54 @@ class Lines(View):
         self.stream = stream
         self.stages = stages
         self.now, self.number = "", 0
-        self.task = ""
+        #: The last task that is known to run, and a later one that Ansible may still skip.
+        self.task, self._undecided = "", ""
         self.begun = 0.0
         self.hosts: dict[str, _Host] = {}
 
     def stage(self, stage: str) -> None:
         """Begin a stage."""
         self.now, self.task, self.begun, self.hosts = stage, "", time.monotonic(), {}
+        self._undecided = ""
         self.number = self.stages.index(stage) + 1
         self.show_begin()
 
     def event(self, event: Event) -> None:
         """Count an event, and show it."""
         if isinstance(event, TaskBegun):
-            self.task = event.task.name
+            self._undecided = event.task.name
+        elif isinstance(event, Silence):
+            self._announce()
         elif isinstance(event, Waiting):
+            self._announce()
             self.line(f"{self.now}: {event.message}")
         elif isinstance(event, Result):
             host = self.hosts.setdefault(event.host, _Host())
             host.counts[event.status] += 1
             host.seconds += event.seconds
-            host.last = event.task.name
+            if event.status is not Status.SKIPPED:
+                host.last = event.task.name
+                if event.task.name == self._undecided:
+                    self._announce()
         self.show(event)
+
+    def _announce(self) -> None:
+        if self._undecided and not self._undecided.startswith(_OF_ANSIBLE):
+            self.task = self._undecided
+            self.show_task()
+        self._undecided = ""
 
     def show_begin(self) -> None:
         """Show that a stage begins."""
         self.line(f"{self.now}: stage {self.number} of {len(self.stages)} begins")
 
+    def show_task(self) -> None:
+        """Show that a task runs."""
+        self.line(f"{self.now}: {self.task}")
+
     def show(self, event: Event) -> None:
         """Show what changed and what failed."""
-        if isinstance(event, TaskBegun):
-            if not event.task.name.startswith(_OF_ANSIBLE):
-                self.line(f"{self.now}: {event.task.name}")
-        elif isinstance(event, Result) and event.status in _MARKS:
+        if isinstance(event, Result) and event.status in _MARKS:
             took = f" ({human_time(event.seconds)})" if event.seconds >= 1 else ""
             self.line(f"{self.now}: {event.host}: {_MARKS[event.status]}: {event.task.name}{took}")
 
@@ -105,6 +120,9 @@ class Live(Lines):
     def show_begin(self) -> None:
         """Draw the new stage."""
         self._draw(force=True)
+
+    def show_task(self) -> None:
+        """Leave it to the next drawing."""
 
     def show(self, event: Event) -> None:
         """Redraw, but not too often; failures stay on the screen."""

@@ -8,7 +8,7 @@ import re
 
 import pytest
 
-from b2ct.deploy.events import PlayBegun, Result, Status, Task, TaskBegun, parse
+from b2ct.deploy.events import PlayBegun, Result, Silence, Status, Task, TaskBegun, parse
 from b2ct.deploy.run import Failure, StageEnd
 from b2ct.deploy.view import Json, Lines, Live, view
 
@@ -104,6 +104,28 @@ def test_a_pipe_gets_a_line_an_event() -> None:
     assert "base: node2: changed: Write the file (3 s)" in lines
     assert "base: node1: FAILED: Write the file" in lines
     assert "\x1b" not in stream.getvalue()
+
+
+def announced(*events) -> list[str]:
+    stream = io.StringIO()
+    shown = Lines(stream, STAGES)
+    shown.stage("base")
+    for event in (TaskBegun(Task("Write the file")), *events):
+        shown.event(event)
+    return [line.partition(" ")[2] for line in stream.getvalue().splitlines()[1:]]
+
+
+def test_a_task_that_all_hosts_skip_is_not_announced() -> None:
+    assert announced(result("node1", Status.SKIPPED), result("node2", Status.SKIPPED)) == []
+
+
+def test_a_task_that_any_host_runs_is_announced_once() -> None:
+    results = [result("node1", Status.SKIPPED), result("node2", Status.OK)]
+    assert announced(*results, result("node3", Status.OK), Silence()) == ["base: Write the file"]
+
+
+def test_a_long_task_is_announced_before_its_first_result() -> None:
+    assert announced(Silence(), Silence()) == ["base: Write the file"]
 
 
 def test_json_tells_the_end_of_each_stage() -> None:
