@@ -43,6 +43,13 @@ class Store(Model):
     follows: str = ""
 
 
+class Feature(Model):
+    """The switch of a role that only cleans up while it is off, and the files of a former use."""
+
+    switch: str
+    traces: tuple[str, ...]
+
+
 class Declaration(Model):
     """The file meta/b2ct.yml of a role. docs/developers/add-a-service.md explains its keys."""
 
@@ -52,6 +59,7 @@ class Declaration(Model):
     steps: dict[str, tuple[str, ...]] = Field(default_factory=dict)
     packages: dict[str, bool | str] = Field(default_factory=dict)
     backup: dict[str, Store] = Field(default_factory=dict)
+    feature: Feature | None = None
 
 
 @cache
@@ -89,6 +97,8 @@ def declaration(role: str) -> Declaration | None:
     for tasks, names in declared.steps.items():
         _refuse_unknown(file, "file", [tasks], [it.name for it in file.parents[1].glob("tasks/*")])
         _refuse_unknown(file, "variable", names, arguments()[role])
+    if declared.feature:
+        _refuse_unknown(file, "variable", [declared.feature.switch], arguments()[role])
     return declared
 
 

@@ -7,6 +7,7 @@ It takes a request as a JSON object in its argument, and prints the answer as on
 from __future__ import annotations
 
 import fcntl
+import glob
 import json
 import os
 import stat
@@ -51,7 +52,8 @@ def answer(request: dict[str, Any]) -> dict[str, Any]:
         if str(version := receipts.pop("format", FORMAT)) != FORMAT:
             return {"format": version}
         if request["do"] == "read":
-            return {**about_host(), "receipts": checked(receipts)}
+            used = used_roles(receipts, request.get("traces", {}))
+            return {**about_host(), "receipts": checked(receipts), "used": used}
         for role in request.get("unmark", ()):
             receipts.pop(role, None)
         for role, (hashed, paths) in request.get("receipts", {}).items():
@@ -79,6 +81,15 @@ def unfinished(receipts: Receipts, snapshot: Path, roles: list[str]) -> Unfinish
         written += [path for path in {*then, *now} if then.get(path) != now.get(path)]
     names = [role.rpartition("/")[2] for role in finished]
     return {"watched": list(before), "written": sorted(written), "finished": names}
+
+
+def used_roles(receipts: Receipts, traces: dict[str, list[str]]) -> list[str]:
+    """Return the roles that have left one of their traces here, or have not run to their end."""
+    return [
+        role
+        for role, patterns in traces.items()
+        if "run" in receipts.get(role, {}) or any(map(glob.glob, patterns))
+    ]
 
 
 def files_in(top: str) -> dict[str, Any]:

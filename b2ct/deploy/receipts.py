@@ -21,8 +21,8 @@ from typing import Any, Final
 from uuid import uuid4
 
 from b2ct import __version__
-from b2ct.collection.roles import declaration, inputs
-from b2ct.collection.stages import AFTER, OWN_ROLE, PRECHECK, StageRole, stage_roles
+from b2ct.collection.roles import Feature, declaration, inputs, role_variables
+from b2ct.collection.stages import AFTER, OWN_ROLE, PRECHECK, STAGES, StageRole, stage_roles
 from b2ct.data import collection_folder
 from b2ct.deploy import on_host
 from b2ct.deploy.playbook import FORKS
@@ -99,7 +99,10 @@ class Receipts:
         self._of_others: dict[tuple[str, StageRole], tuple[str, str] | None] = {}
         #: The stage that :meth:`finish` has begun on some hosts, and their answers.
         self._early: tuple[Due, dict[str, dict[str, Any]]] = {}, {}
-        self._answers, failures = self._ask("read", {name: {} for name in self._targets})
+        self._features = _features()
+        traces = {str(role): feature.traces for role, feature in self._features.items()}
+        requests = {name: {"traces": traces} for name in self._targets}
+        self._answers, failures = self._ask("read", requests)
         #: The hypervisors that are not control nodes, too.
         self._hypervisors = {*fleet.groups.get("hypervisor", ())}
         self._hypervisors -= {*fleet.groups.get(_CONTROL, ())}
@@ -117,11 +120,22 @@ class Receipts:
         return self._answers.keys()
 
     def every(self, stages: Iterable[str]) -> Due:
-        """Return all roles of some stages."""
+        """Return all roles of some stages, except for features where they have never been."""
         roles = [role for stage in stages for role in stage_roles(stage)]
         for role in roles:
             _source(role.name)  # a wrong declaration is refused before anything runs
-        return {role: dict.fromkeys(self._members(role), "") for role in roles}
+        return {
+            role: {name: "" for name in self.members(role) if not self._never_had(name, role)}
+            for role in roles
+        }
+
+    def _never_had(self, name: str, role: StageRole) -> bool:
+        feature, target = self._features.get(role), self._targets[name]
+        if feature is None or feature.switch in target.unknown or name not in self._answers:
+            return False
+        default = role_variables(role.name, "defaults/main")[feature.switch]
+        is_off = target.variables.get(feature.switch, default) in (False, [])
+        return is_off and str(role) not in self._answers[name]["used"]
 
     def due(
         self,
@@ -140,7 +154,7 @@ class Receipts:
         if busy := {name for hosts in self._with_others(due, {}).values() for name in hosts}:
             prepare(busy & self._answers.keys())
         fitting = self._hosts_roles(
-            {role: set(self._members(role)) - due[role].keys() for role in due}
+            {role: set(self.members(role)) - due[role].keys() for role in due}
         )
         return self._with_others(due, failed_checks(fitting))
 
@@ -171,7 +185,7 @@ class Receipts:
             for role, hosts in own.items()
         }
         for role in own:
-            source, members = _source(role.name), self._members(role)
+            source, members = _source(role.name), self.members(role)
             failures = {
                 name: f"{CHECK_FAILS}: {failed[name, role.name]}"
                 for name in members
@@ -192,7 +206,7 @@ class Receipts:
         for role in own:
             if role.stage == PRECHECK:
                 hosts = {name for others in due.values() for name in others}
-                everywhere = {name: "" for name in self._members(role) if name in hosts}
+                everywhere = {name: "" for name in self.members(role) if name in hosts}
                 due[role] = everywhere | due[role]
         return {role: {**own[role], **due[role]} for role in own}
 
@@ -269,7 +283,8 @@ class Receipts:
         """Write no more receipts of roles that depend on other hosts: any may be missing."""
         self._all_there = False
 
-    def _members(self, role: StageRole) -> list[str]:
+    def members(self, role: StageRole) -> list[str]:
+        """Return the hosts of this run that the play of a role selects."""
         return [name for name in self._fleet.matching(role.pattern) if name in self._targets]
 
     def _had_its_hosts(self, role: StageRole, incomplete: Collection[str]) -> bool:
@@ -352,10 +367,10 @@ class Receipts:
     def _main_hash(self, role: StageRole, name: str) -> str | None:
         source = _source(role.name)
         if role.name == OWN_ROLE and role not in self._of_members:
-            everything = {one: self._all_values(one) for one in self._members(role)}
+            everything = {one: self._all_values(one) for one in self.members(role)}
             self._of_members[role] = self._keyed([self._own, everything])
         if source.together and role not in self._of_members:
-            each = {member: self._values(member, source.inputs) for member in self._members(role)}
+            each = {member: self._values(member, source.inputs) for member in self.members(role)}
             self._of_members[role] = None if None in each.values() else self._keyed(each)
         values = self._of_members[role] if source.together else self._values(name, source.inputs)
         others = self._others(role, source.others) if source.others else ("", "")
@@ -488,6 +503,14 @@ def _source(role: str) -> _Source:
         others=_ALL if everybody else near,
         steps=parts,
     )
+
+
+def _features() -> dict[StageRole, Feature]:
+    """Return the roles that declare a feature; another collection's copy may do more."""
+    if _is_overridden():
+        return {}
+    declared = {role: declaration(role.name) for stage in STAGES for role in stage_roles(stage)}
+    return {role: found.feature for role, found in declared.items() if found and found.feature}
 
 
 def _is_overridden() -> bool:

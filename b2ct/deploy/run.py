@@ -356,8 +356,8 @@ class Runner:
 
     def _reduced(self, stage: str, due: Due) -> Path | str:
         """Return the playbook of a stage, or one with the roles and hosts that are due."""
-        every = self.receipts.every([stage]) if self.receipts else {}
-        if all(is_whole(due[role], hosts.keys() - self._left_out) for role, hosts in every.items()):
+        members = {role: self.receipts.members(role) for role in due} if self.receipts else {}
+        if all(is_whole(due[role], {*hosts} - self._left_out) for role, hosts in members.items()):
             has_guard = any(map(stages.is_guard, stages.read(stages.playbook(stage))))
             whole = not self._left_out and not has_guard
             return stages.playbook(stage) if whole else stages.plays_for(stage, self._left_out)

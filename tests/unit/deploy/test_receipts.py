@@ -209,8 +209,44 @@ def test_a_stage_knows_when_it_last_ran(machines: Machines, example: Fleet) -> N
 
 def test_group_vars_count(again: Again, tmp_path: Path) -> None:
     (tmp_path / "site" / "host_vars").mkdir(parents=True)
-    (tmp_path / "site" / "host_vars" / "control1.yml").write_text("rocci_port: 11444\n")
-    assert shown(again(read(tmp_path / "site"))) == {"occi/rocci": "control1"}
+    (tmp_path / "site" / "host_vars" / "control1.yml").write_text("wpad_names: [proxies]\n")
+    assert shown(again(read(tmp_path / "site"))) == {"cache/wpad": "control1"}
+
+
+def test_the_role_of_a_feature_that_a_node_never_had_does_not_run(machines, example) -> None:
+    receipts = Receipts(machines, example, b"key")
+    assert shown(receipts.due(["occi"], nothing_fails)) == {}
+    assert shown(receipts.every(["occi"])) == {}
+
+
+def test_a_feature_that_is_off_is_removed_where_it_has_left_a_trace(machines, example) -> None:
+    machines.changed["control2"] = {"used": ["occi/rocci"]}
+    due = Receipts(machines, example, b"key").due(["occi"], nothing_fails)
+    assert shown(due) == {"occi/rocci": "control2"}
+
+
+def test_an_interrupted_removal_is_finished_although_no_trace_is_left(machines, example) -> None:
+    machines.changed["control2"] = {"used": ["occi/rocci"]}
+    killed = Receipts(machines, example, b"key")
+    killed.begin(killed.every(["occi"]))
+    machines.changed.clear()
+    due = Receipts(machines, example, b"key").due(["occi"], nothing_fails)
+    assert shown(due) == {"occi/rocci": "control2"}
+
+
+def test_a_feature_that_is_off_is_still_checked(machines, example) -> None:
+    def fails(roles):
+        return {("control1", "rocci"): "it runs"} if "rocci" in roles["control1"] else {}
+
+    assert shown(Receipts(machines, example, b"key").due(["occi"], fails)) == {
+        "occi/rocci": "control1"
+    }
+
+
+def test_a_node_reports_the_roles_whose_traces_it_has(tmp_path: Path) -> None:
+    (tmp_path / "b2ct-rocci-firewall.service").touch()
+    traces = {"occi/rocci": [f"{tmp_path}/*rocci*"], "cache/wpad": [f"{tmp_path}/wpad.dat"]}
+    assert on_host.used_roles({}, traces) == ["occi/rocci"]
 
 
 def test_the_precheck_looks_where_something_runs(again: Again, tmp_path: Path) -> None:
@@ -278,7 +314,6 @@ def test_an_updated_system_runs_all_of_its_roles(machines: Machines, again: Agai
         "base/hardware": "cache1",
         "network/network": "cache1",
         "cache/squid": "cache1",
-        "monitoring/monitoring": "cache1",
     }
 
 
