@@ -47,6 +47,7 @@ _FORKS_OF_WAVES: Final = 4
 _PLAYBOOKS: Final = 32
 #: With -P, Python does not take another b2ct from the current folder.
 _PROGRAM: Final = (sys.executable, "-P", "-m", "b2ct.deploy.start_ansible")
+_CALLBACKS: Final = ("b2ct.cloud.events", "b2ct.cloud.catch_up", "b2ct.cloud.preload")
 
 OnEvent = Callable[[Event], None]
 
@@ -207,7 +208,7 @@ def _environment(events: int, call: Call) -> Mapping[str, str]:
         # Passwords are passed with --vault-id: Ansible would ask these sources a second time.
         if name not in {"ANSIBLE_VAULT_PASSWORD_FILE", "ANSIBLE_VAULT_IDENTITY_LIST"}
     }
-    enabled = [kept.get("ANSIBLE_CALLBACKS_ENABLED"), "b2ct.cloud.events", "b2ct.cloud.catch_up"]
+    enabled = [kept.get("ANSIBLE_CALLBACKS_ENABLED"), *_CALLBACKS]
     kept |= {
         "ANSIBLE_CALLBACKS_ENABLED": ",".join(filter(None, enabled)),
         # A plan shows the arguments of modules, which results lack by default since 2.21.

@@ -15,9 +15,10 @@ from b2ct.system.gc_tuning import collect_rarely
 
 #: Ansible forks for each task and host, and each of these processes would import them again.
 _IMPORTED_ONCE = (
-    *(f"ansible.plugins.filter.{name}" for name in ("core", "mathstuff", "urls")),
-    *(f"ansible.plugins.test.{name}" for name in ("core", "files", "mathstuff")),
-    *("b2ct.inventory", "b2ct.render.debian.network", "b2ct.render.el.network_files"),
+    "ansible.plugins.action.normal",
+    "b2ct.inventory",
+    "b2ct.render.debian.network",
+    "b2ct.render.el.network_files",
 )
 #: From so many processors on, Mitogen's way to bind processes to them leaves enough for tasks.
 _MANY = 4

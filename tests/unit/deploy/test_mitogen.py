@@ -140,3 +140,11 @@ def test_a_plan_names_skipped_commands_but_no_wait_and_no_warning(b2ct, tmp_path
     done = b2ct("plan", "--stage", "base", "--limit", "node1")
     assert re.findall(r"may run: (.*)", done.stdout) == ["act", "wipe  [data]"], done.output
     assert "note:" not in done.output
+
+
+@pytest.mark.ansible_release
+def test_filters_are_preloaded_without_a_warning(b2ct, tmp_path):
+    done = b2ct("deploy", "--stage", "base", "-vvvv")
+    assert done.exit_code == 0, done.output
+    assert "Loading callback plugin b2ct.cloud.preload" in last_log(tmp_path)
+    assert "v2_playbook_on_play_start" not in last_log(tmp_path)

@@ -1,0 +1,42 @@
+"""The callback plugin ``b2ct.cloud.preload``: loads once what each task would load again."""
+
+# Ansible expects the imports below the documentation.
+# ruff: noqa: E402
+
+from __future__ import annotations
+
+DOCUMENTATION = r"""
+name: preload
+type: aggregate
+short_description: Loads Jinja's filters and tests before the first task of a play
+description:
+  - Ansible forks for each task and host, and each fork would search for the filters and tests,
+    and compile Jinja's lexer. That takes longer than many a task.
+  - It changes no result. C(b2ct deploy) and C(b2ct plan) enable it.
+author:
+  - The b2ct maintainers
+requirements:
+  - enabled in the configuration, with C(callbacks_enabled)
+"""
+
+from typing import Any
+
+from ansible import template
+from ansible.plugins.callback import CallbackBase
+
+#: It uses a filter and a test of both Ansible and Jinja.
+_TEMPLATE = "{{ ['a'] | map('basename') | select('match', 'a') | list is defined }}"
+
+
+class CallbackModule(CallbackBase):
+    """Renders a template in the process that the workers are forked from."""
+
+    CALLBACK_VERSION = 2.0
+    CALLBACK_TYPE = "aggregate"
+    CALLBACK_NAME = "b2ct.cloud.preload"
+    CALLBACK_NEEDS_ENABLED = True
+
+    def v2_playbook_on_play_start(self, play: Any) -> None:  # noqa: ANN401
+        """Render it for each play, because a role with its own plugins empties the caches."""
+        trust = getattr(template, "trust_as_template", str)  # new in ansible-core 2.19
+        template.Templar(loader=play.get_loader()).template(trust(_TEMPLATE))
