@@ -68,6 +68,8 @@ class Call:
     forks: int = FORKS
     #: Report what is read outside of the inventory's folder.
     watch: bool = False
+    #: Let each fact be a variable, too. Ansible copies them all for each task and host.
+    inject_facts: bool = True
     #: By default Mitogen is used, unless Ansible's settings name a strategy.
     mitogen: bool = field(default_factory=lambda: _is_default("DEFAULT_STRATEGY"))
 
@@ -228,6 +230,8 @@ def _environment(events: int, call: Call) -> Mapping[str, str]:
     ):
         if _is_default(setting):
             kept[variable] = value
+    if not call.inject_facts and _is_default("INJECT_FACTS_AS_VARS"):
+        kept["ANSIBLE_INJECT_FACT_VARS"] = "false"
     return kept | mitogen.settings() if call.mitogen else kept
 
 

@@ -352,7 +352,7 @@ class Runner:
         if self._left_out:
             hosts = [name for name in self.hosts if name not in self._left_out]
             limit = ",".join(hosts if limit else [*hosts, "localhost"])
-        return replace(self.call, limit=limit, mitogen=False, watch=True)
+        return replace(self.call, limit=limit, mitogen=False, watch=True, inject_facts=True)
 
     def _reduced(self, stage: str, due: Due) -> Path | str:
         """Return the playbook of a stage, or one with the roles and hosts that are due."""

@@ -173,7 +173,11 @@ class Session:
             return None
         if not full:
             say("Looking for what has changed since the last run.")
-        runner.call = replace(runner.call, extra=(*runner.call.extra, *installed.CHECKED))
+        runner.call = replace(
+            runner.call,
+            extra=(*runner.call.extra, *installed.CHECKED),
+            inject_facts=any(target.reads_facts for target in fleet.targets),
+        )
         if full:
             runner.start()
         site, runner.waves = self.loaded.site, Waves(fleet)

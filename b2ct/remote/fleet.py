@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import json
 import os
+import re
 import shlex
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
@@ -36,6 +37,8 @@ _MAGIC = frozenset(
     }
 )
 _SSH = frozenset({"ssh", "smart", "paramiko_ssh", "paramiko"})
+#: A template that may read a fact as a variable of its own, directly or through a lookup.
+_READS_FACT = re.compile(r"""\{[{%].*((ansible|facter|ohai)_|\b(template|vars)['"])""", re.DOTALL)
 
 
 @dataclass(frozen=True)
@@ -61,6 +64,8 @@ class Target:
     connection: Connection
     secrets: tuple[str, ...] = field(default=(), repr=False)
     unknown: frozenset[str] = frozenset()
+    #: Whether a variable of the inventory may need one such as ``ansible_hostname``.
+    reads_facts: bool = True
 
 
 @dataclass(frozen=True)
@@ -211,6 +216,7 @@ class _Site:
             self._variables = VariableManager(loader=self._loader, inventory=self._inventory)
             self._defaults = self._role_defaults()
         self._expanded: dict[str, tuple[dict[str, Any], tuple[str, ...]]] = {}
+        self._fact_readers: set[str] = set()
 
     def fleet(self, names: Iterable[str], login: Login) -> Fleet:
         return Fleet(
@@ -264,7 +270,9 @@ class _Site:
         groups = {str(group.name) for group in self._inventory.get_host(name).get_groups()}
         ordered = ("all", *sorted(groups - {"all"}))
         connection = _connection(name, variables, login)
-        return Target(name, ordered, clear, connection, secrets, unknown)
+        return Target(
+            name, ordered, clear, connection, secrets, unknown, name in self._fact_readers
+        )
 
     def connection(self, name: str, login: Login) -> Connection:
         with _ansible_errors():
@@ -281,6 +289,9 @@ class _Site:
         from ansible.template import Templar
 
         inventory = self._variables.get_vars(host=self._inventory.get_host(name))
+        given = leaves([value for key, value in inventory.items() if key not in _MAGIC])
+        if any(isinstance(leaf, str) and _READS_FACT.search(leaf) for leaf in given):
+            self._fact_readers.add(name)
         own = {**self._defaults, **inventory}
         templar = Templar(loader=self._loader, variables=own)
         store = STORES.get(str(own.get(SITE_FILE)))
