@@ -94,6 +94,9 @@
   roles:
     - role: b2ct.cloud.opennebula_frontend
       tags: [opennebula_frontend]
+      vars:
+        __opennebula_frontend_just_installed: >-
+          {{ __oneadmin.rc | default(0) != 0 and __opennebula_frontend_installed.stat.exists | default(false) }}
 
 - name: Let the failover pair manage the installed services
   hosts: pair_pacemaker
@@ -112,6 +115,9 @@
   roles:
     - role: b2ct.cloud.opennebula_node
       tags: [opennebula_node]
+      vars:
+        __opennebula_node_just_installed: >-
+          {{ __oneadmin.rc | default(0) != 0 and __opennebula_node_installed.stat.exists | default(false) }}
 
 - name: Connect the hypervisors to Ceph
   hosts: ceph_client

@@ -5,7 +5,6 @@
 - name: Read the facts
   ansible.builtin.import_tasks: facts.yml
 
-# The stage opennebula has done this before on new machines, on all at the same time.
 - name: Check the settings, and install the packages
   ansible.builtin.import_tasks: install.yml
 

@@ -4,7 +4,6 @@
     gather_subset: [min]
   when: ansible_facts['os_family'] is not defined
 
-# The stage opennebula has done this before on new machines, on all at the same time.
 - name: Check the settings, and install the packages
   ansible.builtin.import_tasks: install.yml
 
