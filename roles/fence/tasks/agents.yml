@@ -1,6 +1,6 @@
 ---
 - name: Load the variables of this system
-  ansible.builtin.include_tasks: facts.yml
+  ansible.builtin.import_tasks: facts.yml
 
 # An agent may be the site's own program, which is in no package.
 - name: List the installed fence agents

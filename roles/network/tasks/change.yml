@@ -9,7 +9,7 @@
     file: "{{ ansible_facts['os_family'] }}.yml"
 
 - name: Install the program that changes the network
-  ansible.builtin.include_tasks: install.yml
+  ansible.builtin.import_tasks: install.yml
 
 - name: Let the InfiniBand cards appear
   when: network_interfaces | selectattr('infiniband', 'defined') | selectattr('infiniband') | list | length > 0

@@ -18,10 +18,12 @@
   ansible.builtin.import_tasks: trust.yml
 
 - name: Get certificates from the authority
-  ansible.builtin.import_tasks: authority_certificates.yml
+  ansible.builtin.include_tasks: authority_certificates.yml
+  when: tls_certificates | length > 0
 
 - name: Install the admin's own certificates
-  ansible.builtin.import_tasks: own_certificates.yml
+  ansible.builtin.include_tasks: own_certificates.yml
+  when: __tls_admin_certificates | length > 0
 
 - name: Set up the renewal of certificates
   ansible.builtin.import_tasks: renew.yml
