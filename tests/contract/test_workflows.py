@@ -11,6 +11,7 @@ import pytest
 import yaml
 from packaging.requirements import Requirement
 
+from b2ct.vendor.catalogue import load_catalogue
 from tests.containers import runner
 from tests.pages import section
 
@@ -43,6 +44,20 @@ def test_every_scenario_and_the_lab_have_a_job() -> None:
     targets = weekly["long"]["strategy"]["matrix"]["target"]
     assert "lab-test" in targets
     assert set(targets) <= set(re.findall(r"^([\w-]+):", (ROOT / "Makefile").read_text(), re.M))
+
+
+def test_the_weekly_jobs_meet_upstream_without_variables_and_keep_their_logs() -> None:
+    weekly = jobs("weekly.yml")
+    for job in (weekly["enterprise-linux"], weekly["real"]):
+        assert "if" not in job
+        assert job["steps"][-1]["uses"].startswith("actions/upload-artifact@")
+        assert job["steps"][-1]["if"] == "always()"
+    (medium,) = re.findall(r"b2ct base fetch (\S+)", TEXTS["weekly.yml"])
+    assert load_catalogue().get_file(medium).signed
+    defaults = yaml.safe_load((ROOT / "roles/opennebula_repository/defaults/main.yml").read_text())
+    fallbacks = dict(re.findall(r"vars\.OPENNEBULA_(\w+) \|\| '(.*)'", TEXTS["weekly.yml"]))
+    assert f"{fallbacks['REPO']}/repo2.key" == defaults["opennebula_repository_gpg_key"]
+    assert fallbacks["FINGERPRINT"] == defaults["opennebula_repository_gpg_fingerprint"]
 
 
 def test_a_hosted_job_runs_plain_molecule_with_the_official_images() -> None:
