@@ -116,11 +116,18 @@ demo-server: setup ## Install a virtual server from the example site's key, and 
 	@tools/setup-system tools/apt-lab.txt
 	@PATH="$(CURDIR)/$(BIN):$$PATH" tools/demo-server
 
-check: setup-test ## Run the quick tests: lint, types, unit, golden and contract tests
+.PHONY: lint test-changed
+lint: setup-test
 	$(BIN)/ruff check . && $(BIN)/ruff format --check .
 	$(BIN)/codespell
 	$(BIN)/mypy
+
+check: lint ## Run the quick tests: lint, types, unit, golden and contract tests
 	$(QUICK_TESTS)
+
+test-changed: setup-test $(if $(LIST),,lint) ## Run the tests that the changes since main, or SINCE=COMMIT, can affect; LIST=1 only lists them
+	@$(QUICK_PYTHON) WORKERS=$(WORKERS) $(BIN)/python -m tests.changed --workers=$(PYTEST_WORKERS) \
+		$(if $(SINCE),--since='$(SINCE)') $(if $(LIST),--list) $(if $(THOROUGH),--thorough)
 
 workflow-test: setup $(TEST_STAMP) ## Check the workflows for GitHub; needs actionlint, micromamba or conda
 	@tools/setup-actionlint $(VENV)

@@ -23,12 +23,11 @@ from pathlib import Path
 import pytest
 
 from iso_builder.atomic import write_atomically
+from tests.markers import QUICK, SLOW
 
 ROOT = Path(__file__).resolve().parents[1]
 RESULTS = ROOT / "build/coverage"
 PRODUCT = ("b2ct", "iso_builder", "plugins")
-QUICK = "not boot and not slow and not fuzz and not install and not lab"
-SLOW = "slow and not boot and not install"
 CONFIGURATION = """\
 [run]
 data_file = {folder}/data

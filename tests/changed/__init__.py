@@ -1,0 +1,1 @@
+"""`make test-changed`: find and run the tests that a change can affect."""
