@@ -70,12 +70,18 @@ crm_resource --wait --timeout=600
 refuse_old_copies
 # The other node's CIB may be newer, and name its abandoned copy as the only current one. It must lose when that node returns.
 cibadmin --modify --xml-text "<cib admin_epoch=\"$(($(values admin_epoch /cib) + 1))\"/>"
+(umask 077 && touch $fenced)
+# Under SELinux, the fence handler may open only this type. In /run/lock, any user could take the lock.
+if selinuxenabled 2>/dev/null; then chcon --type=var_lock_t $fenced; fi
 for resource in $resources; do
     case $(drbdadm dstate "$resource") in UpToDate*) continue ;; esac
     forbid_peer "$resource"
     # Pacemaker promotes only an UpToDate copy, and this is how DRBD is told that it is one.
-    # Under this lock, the fence handler reports the peer as fenced. With --force, DRBD may later see a split brain.
-    (umask 077 && flock $fenced drbdadm primary "$resource") || drbdadm primary --force "$resource"
+    # Under this lock, the fence handler reports the peer as fenced.
+    if ! flock $fenced drbdadm primary "$resource"; then
+        drbdadm primary --force "$resource"
+        echo "warning: $resource was forced; if DRBD reports a split brain when $peer returns, discard $peer's copy" >&2
+    fi
     drbdadm secondary "$resource"
 done
 echo "$peer is fenced; this node takes over alone"
