@@ -89,7 +89,7 @@
 - name: Wait until oned has created the other services' accounts
   ansible.builtin.wait_for:
     path: "{{ __opennebula_frontend_started }}"
-    timeout: 60
+    timeout: "{{ opennebula_frontend_start_timeout }}"
     msg: "oned wrote no {{ __opennebula_frontend_started }}; see /var/log/one/oned.log. If only the HA peer has it, run b2ct ha switch"
   when:
     - opennebula_frontend_active
