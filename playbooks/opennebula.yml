@@ -96,7 +96,7 @@
       tags: [opennebula_frontend]
       vars:
         __opennebula_frontend_just_installed: >-
-          {{ __oneadmin.rc | default(0) != 0 and __opennebula_frontend_installed.stat.exists | default(false) }}
+          {{ __oneadmin.rc | default(0) != 0 and __opennebula_frontend_installed is defined }}
 
 - name: Let the failover pair manage the installed services
   hosts: pair_pacemaker
@@ -117,7 +117,7 @@
       tags: [opennebula_node]
       vars:
         __opennebula_node_just_installed: >-
-          {{ __oneadmin.rc | default(0) != 0 and __opennebula_node_installed.stat.exists | default(false) }}
+          {{ __oneadmin.rc | default(0) != 0 and __opennebula_node_installed is defined }}
 
 - name: Connect the hypervisors to Ceph
   hosts: ceph_client

@@ -13,3 +13,11 @@
 - name: Install OpenNebula
   ansible.builtin.include_tasks: packages.yml
   when: not __opennebula_frontend_just_installed | default(false) | bool
+
+- name: Check the release line that was just installed
+  ansible.builtin.include_role:
+    name: b2ct.cloud.opennebula_repository
+    tasks_from: line.yml
+  when:
+    - __opennebula_frontend_just_installed | default(false) | bool
+    - opennebula_repository_check_line | default(true)

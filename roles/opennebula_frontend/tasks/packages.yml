@@ -17,7 +17,7 @@
 - name: Check whether OpenNebula was installed before
   ansible.builtin.stat:
     path: /etc/one/oned.conf
-  register: __opennebula_frontend_installed
+  register: __opennebula_frontend_installed_before
 
 # While it is marked, the pair skips the services. After a failover, oned would start with the package's database.
 - name: Mark OpenNebula as not set up yet
@@ -34,12 +34,12 @@
     group: root
     mode: "0644"
     directory_mode: "0755"
-  when: opennebula_frontend_failover_address | length > 0 and not __opennebula_frontend_installed.stat.exists
+  when: opennebula_frontend_failover_address | length > 0 and not __opennebula_frontend_installed_before.stat.exists
 
 # Debian starts a service when its package is installed: oned must not run before it is configured.
 - name: Mask the services during their installation
   ansible.builtin.shell: touch {{ __opennebula_frontend_masked }} && systemctl mask --runtime {{ __opennebula_frontend_all_units }}
-  when: not __opennebula_frontend_installed.stat.exists
+  when: not __opennebula_frontend_installed_before.stat.exists
   changed_when: false  # until the installation has ended
 
 # Each run of apt or dnf takes seconds, so those of the guard and the proxy come with them.
@@ -48,7 +48,7 @@
     name: "{{ __opennebula_frontend_packages + ['nftables', 'nginx', 'python3-cryptography'] }}"
     state: present
   # In check mode on a new machine the repository is not configured yet.
-  when: not ansible_check_mode or __opennebula_frontend_installed.stat.exists
+  when: not ansible_check_mode or __opennebula_frontend_installed_before.stat.exists
 
 # Also after an installation that has failed, or was killed, when oned.conf was there already.
 - name: Unmask the services  # noqa: command-instead-of-module - the module knows no runtime masks

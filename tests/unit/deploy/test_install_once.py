@@ -28,8 +28,10 @@ opennebula_frontend_failover_address=''
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("account", ["b2ct-nobody", "root"], ids=["new", "installed before"])
-def test_the_real_plays_install_once(tmp_path, account):
+@pytest.mark.parametrize(
+    ("account", "later_checks"), [("b2ct-nobody", 2), ("root", 0)], ids=["new", "installed before"]
+)
+def test_the_real_plays_install_once_and_check_a_new_release(tmp_path, account, later_checks):
     for role in ("opennebula_frontend", "opennebula_node"):
         folder = tmp_path / "ansible_collections/b2ct/cloud/roles" / role
         shutil.copytree(ROOT / "roles" / role / "tasks", folder / "tasks")
@@ -37,6 +39,9 @@ def test_the_real_plays_install_once(tmp_path, account):
         (folder / "tasks/main.yml").write_text("- ansible.builtin.import_tasks: install.yml\n")
         (folder / "tasks/validate.yml").write_text("[]\n")
         (folder / "tasks/packages.yml").write_text(PACKAGES.replace("ROLE", role))
+    line = tmp_path / "ansible_collections/b2ct/cloud/roles/opennebula_repository/tasks/line.yml"
+    line.parent.mkdir(parents=True)
+    line.write_text("- ansible.builtin.shell: echo line >>{{ log }}\n")
     due = {"opennebula_frontend": ["front"], "opennebula_node": ["kvm"]}
     plays = plays_for("opennebula", (), due).replace("- oneadmin", f"- {account}")
     (tmp_path / "play.yml").write_text(plays.replace("become: true", "become: false"))
@@ -52,4 +57,4 @@ def test_the_real_plays_install_once(tmp_path, account):
         capture_output=True,
         check=True,
     )
-    assert sorted(log.read_text().split()) == ["front", "kvm"]
+    assert sorted(log.read_text().split()) == ["front", "kvm", *["line"] * later_checks]
