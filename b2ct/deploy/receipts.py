@@ -131,7 +131,9 @@ class Receipts:
 
     def _never_had(self, name: str, role: StageRole) -> bool:
         feature, target = self._features.get(role), self._targets[name]
-        if feature is None or feature.switch in target.unknown or name not in self._answers:
+        if feature is None or name not in self._answers:
+            return False
+        if target.reads_facts or feature.switch in target.unknown:
             return False
         default = role_variables(role.name, "defaults/main")[feature.switch]
         is_off = target.variables.get(feature.switch, default) in (False, [])

@@ -234,6 +234,14 @@ def test_an_interrupted_removal_is_finished_although_no_trace_is_left(machines, 
     assert shown(due) == {"occi/rocci": "control2"}
 
 
+def test_a_switch_that_depends_on_facts_is_left_to_ansible(machines, tmp_path: Path) -> None:
+    (tmp_path / "site/host_vars").mkdir(parents=True)
+    switch = "rocci_enabled: \"{{ ansible_facts.os_family | default('') == 'Debian' }}\"\n"
+    (tmp_path / "site/host_vars/control1.yml").write_text(switch)
+    receipts = Receipts(machines, read(tmp_path / "site"), b"key")
+    assert shown(receipts.every(["occi"])) == {"occi/rocci": "control1"}
+
+
 def test_a_feature_that_is_off_is_still_checked(machines, example) -> None:
     def fails(roles):
         return {("control1", "rocci"): "it runs"} if "rocci" in roles["control1"] else {}
