@@ -81,6 +81,8 @@ class Selector:
                 chosen |= self.scenarios
             if _SETUP.match(file) or not self._is_placed(file):
                 selection.unplaced.append(file)
+            if _SETUP.match(file):
+                selection.due["test-all"] = []
         for marker, target in _VM_TARGETS.items():
             tests = chosen & self.tests
             if marked := [test for test in tests if f"mark.{marker}" in self.graph.text(test)]:
