@@ -74,6 +74,14 @@ class TaskBegun:
 
 
 @dataclass(frozen=True)
+class HostBegun:
+    """A host begins the task with this name, and may still skip it."""
+
+    host: str
+    task: str
+
+
+@dataclass(frozen=True)
 class Notified:
     """A change on a host notified a handler."""
 
@@ -127,7 +135,9 @@ class Silence:
     """Ansible has reported nothing for some seconds, so a task is at work."""
 
 
-Event = PlayBegun | TaskBegun | Notified | Result | ReadOutside | Recap | Waiting | Silence
+Event = (
+    PlayBegun | TaskBegun | HostBegun | Notified | Result | ReadOutside | Recap | Waiting | Silence
+)
 
 
 def parse(line: str) -> Event | None:
@@ -139,6 +149,8 @@ def parse(line: str) -> Event | None:
     kind = data.get("event") if isinstance(data, dict) else None
     if kind in {"play", "outside"}:
         return PlayBegun(data["name"]) if kind == "play" else ReadOutside(data["what"])
+    if kind == "start":
+        return HostBegun(data["host"], data["task"])
     if kind == "stats":
         bad = {name: it["failures"] + it["unreachable"] for name, it in data["hosts"].items()}
         return Recap(frozenset(name for name in bad if not bad[name]))

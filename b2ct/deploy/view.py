@@ -12,7 +12,7 @@ from datetime import UTC, datetime
 from textwrap import indent
 from typing import Any, Final, TextIO
 
-from b2ct.deploy.events import Event, Result, Silence, Status, TaskBegun, Waiting
+from b2ct.deploy.events import Event, HostBegun, Result, Silence, Status, TaskBegun, Waiting
 from b2ct.deploy.run import Failure, StageEnd, View
 from b2ct.text import debug
 from b2ct.text.console import human_time, say
@@ -45,42 +45,52 @@ class Lines(View):
         self.stream = stream
         self.stages = stages
         self.now, self.number = "", 0
-        #: The last task that is known to run, and a later one that Ansible may still skip.
-        self.task, self._undecided = "", ""
+        #: The last task that was announced.
+        self.task = ""
         self.begun = 0.0
         self.hosts: dict[str, _Host] = {}
+        #: The task that each host has begun, until its result comes.
+        self._current: dict[str, str] = {}
+        #: The tasks that have begun, but that Ansible may skip on all hosts.
+        self._unannounced: set[str] = set()
 
     def stage(self, stage: str) -> None:
         """Begin a stage."""
         self.now, self.task, self.begun, self.hosts = stage, "", time.monotonic(), {}
-        self._undecided = ""
+        self._current.clear()
         self.number = self.stages.index(stage) + 1
         self.show_begin()
 
     def event(self, event: Event) -> None:
         """Count an event, and show it."""
         if isinstance(event, TaskBegun):
-            self._undecided = event.task.name
+            self._unannounced.add(event.task.name)
+        elif isinstance(event, HostBegun):
+            self._current[event.host] = event.task
         elif isinstance(event, Silence):
-            self._announce()
+            self._announce(*self._current.values())
         elif isinstance(event, Waiting):
-            self._announce()
+            self._announce(*self._current.values())
             self.line(f"{self.now}: {event.message}")
         elif isinstance(event, Result):
-            host = self.hosts.setdefault(event.host, _Host())
-            host.counts[event.status] += 1
-            host.seconds += event.seconds
-            if event.status is not Status.SKIPPED:
-                host.last = event.task.name
-                if event.task.name == self._undecided:
-                    self._announce()
+            self._count(event)
         self.show(event)
 
-    def _announce(self) -> None:
-        if self._undecided and not self._undecided.startswith(_OF_ANSIBLE):
-            self.task = self._undecided
-            self.show_task()
-        self._undecided = ""
+    def _count(self, result: Result) -> None:
+        host = self.hosts.setdefault(result.host, _Host())
+        host.counts[result.status] += 1
+        host.seconds += result.seconds
+        self._current.pop(result.host, None)
+        if result.status is not Status.SKIPPED:
+            host.last = result.task.name
+            self._announce(result.task.name)
+
+    def _announce(self, *names: str) -> None:
+        for name in names:
+            if name in self._unannounced and not name.startswith(_OF_ANSIBLE):
+                self._unannounced.remove(name)
+                self.task = name
+                self.show_task()
 
     def show_begin(self) -> None:
         """Show that a stage begins."""

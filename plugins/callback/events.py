@@ -77,7 +77,8 @@ class CallbackModule(CallbackBase):
         self._write(event="task", **_described(task))
 
     def v2_runner_on_start(self, host: Any, task: Any) -> None:  # noqa: ANN401
-        """Record when a host starts a task."""
+        """Write that a host starts a task, which it may still skip, and record when."""
+        self._write(event="start", host=str(host.get_name()), task=_name(task))
         self._begun[str(host.get_name()), task._uuid] = time.monotonic()
 
     def v2_playbook_on_notify(self, handler: Any, host: Any) -> None:  # noqa: ANN401
@@ -169,13 +170,16 @@ def _key(result: Any) -> tuple[str, str]:  # noqa: ANN401
     return str(_field(result, "host").get_name()), _field(result, "task")._uuid
 
 
+def _name(task: Any) -> str:  # noqa: ANN401
+    return str(task.name or task.action).strip()
+
+
 def _described(task: Any) -> dict[str, Any]:  # noqa: ANN401
     from ansible.playbook.handler import Handler
 
     role = task._role.get_name() if task._role else ""
-    name = str(task.name or task.action).strip()
     return {
-        "task": name,
+        "task": _name(task),
         "role": role.rpartition(".")[2],
         "module": str(task.action),
         "tags": [str(tag) for tag in task.tags],

@@ -8,7 +8,7 @@ import re
 
 import pytest
 
-from b2ct.deploy.events import PlayBegun, Result, Silence, Status, Task, TaskBegun, parse
+from b2ct.deploy.events import HostBegun, PlayBegun, Result, Silence, Status, Task, TaskBegun, parse
 from b2ct.deploy.run import Failure, StageEnd
 from b2ct.deploy.view import Json, Lines, Live, view
 
@@ -110,13 +110,22 @@ def announced(*events) -> list[str]:
     stream = io.StringIO()
     shown = Lines(stream, STAGES)
     shown.stage("base")
-    for event in (TaskBegun(Task("Write the file")), *events):
+    begun = [HostBegun(host, "Write the file") for host in ("node1", "node2")]
+    for event in (TaskBegun(Task("Write the file")), *begun, *events):
         shown.event(event)
     return [line.partition(" ")[2] for line in stream.getvalue().splitlines()[1:]]
 
 
 def test_a_task_that_all_hosts_skip_is_not_announced() -> None:
-    assert announced(result("node1", Status.SKIPPED), result("node2", Status.SKIPPED)) == []
+    results = [result("node1", Status.SKIPPED), result("node2", Status.SKIPPED)]
+    assert announced(*results, Silence()) == []
+
+
+def test_a_long_task_is_announced_while_a_faster_host_skips_later_ones() -> None:
+    later = Task("Install the front-end")
+    skipped = [TaskBegun(later), HostBegun("node2", later.name)]
+    skipped.append(Result("node2", later, Status.SKIPPED, 0))
+    assert announced(*skipped, Silence()) == ["base: Write the file"]
 
 
 def test_a_task_that_any_host_runs_is_announced_once() -> None:
