@@ -16,6 +16,7 @@ RESTARTING = (
 )
 APT = "DEBIAN_FRONTEND=noninteractive apt-get --yes --quiet"
 NETWORK = "nft --stateless list table inet b2ct; ip -brief address; ls /sys/class/net/*/brif || :"
+CAUSES = "journalctl --lines=150 --unit=systemd-networkd --unit=pacemaker --unit=heartbeat"
 
 
 def set_up_firewall(inventory: Path, node: str) -> None:
@@ -46,5 +47,6 @@ def reinstall(lab: Lab, node: str, held: str) -> None:
     run("systemd-run --collect --unit=address-changes ip -4 monitor address")
     run(f"{APT} reinstall {' '.join(packages)}")
     changes = run("systemctl stop address-changes; journalctl --unit=address-changes").splitlines()
-    assert not [line for line in changes if "Deleted" in line and "lab0" not in line]
+    deleted = [line for line in changes if "Deleted" in line and "lab0" not in line]
+    assert not deleted, run(CAUSES) + "\n".join(deleted)
     assert run(NETWORK) == before
