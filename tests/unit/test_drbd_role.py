@@ -41,6 +41,14 @@ def rendered(template: Path, variables: dict[str, object]) -> str:
     return environment.from_string(template.read_text()).render(variables)
 
 
+def test_the_volumes_start_after_their_backing_devices() -> None:
+    disks = ["/dev/b2ct/database", "/dev/data-1/images+old"]
+    variables = {"__drbd_resources": [{"disk": disk} for disk in disks], "ansible_managed": ""}
+    drop_in = rendered(ROLE / "templates/etc/systemd/system/backing-devices.conf.j2", variables)
+    for unit in ("dev-b2ct-database.device", r"dev-data\x2d1-images\x2bold.device"):
+        assert f"\nWants={unit}\nAfter={unit}\n" in drop_in
+
+
 @pytest.mark.parametrize(("here", "peer"), [("control1", ""), ("control2", "control1.example.org")])
 def test_pacemaker_s_handlers_know_machines_by_the_names_of_the_cluster(
     tmp_path: Path, here: str, peer: str

@@ -40,6 +40,23 @@
   when: __drbd_installed.stat.exists
   no_log: "{{ drbd_secure_logging }}"
 
+- name: Create the drop-in folder of the unit that starts the volumes
+  ansible.builtin.file:
+    path: "{{ __drbd_drop_in | dirname }}"
+    state: directory
+    owner: root
+    group: root
+    mode: "0755"
+
+- name: Let that unit wait for the logical volumes at boot
+  ansible.builtin.template:
+    src: etc/systemd/system/backing-devices.conf.j2
+    dest: "{{ __drbd_drop_in }}"
+    owner: root
+    group: root
+    mode: "0644"
+  register: __drbd_order
+
 - name: Install the timer that verifies both copies
   ansible.builtin.template:
     src: etc/systemd/system/{{ item }}.j2
@@ -55,7 +72,7 @@
     name: b2ct-drbd-verify.timer
     enabled: true
     state: "{{ 'restarted' if __drbd_units is changed else 'started' }}"
-    daemon_reload: "{{ __drbd_units is changed }}"
+    daemon_reload: "{{ __drbd_units is changed or __drbd_order is changed }}"
   when: __drbd_installed.stat.exists
 
 # Pacemaker connects the volumes itself; Heartbeat expects them to be connected.

@@ -22,3 +22,4 @@ __drbd_node_ids: >-
   {{ dict(drbd_nodes | map(attribute='name') | zip([0, 1]))
      | b2ct.cloud.keep_numbers(__drbd_states_of_both | map(attribute='drbd_node_ids', default={}) | list | combine
                                | dict2items | selectattr('key', 'in', drbd_nodes | map(attribute='name') | list) | items2dict) }}
+__drbd_drop_in: /etc/systemd/system/{{ (drbd_engine == 'heartbeat') | ternary('drbd', 'pacemaker') }}.service.d/b2ct-drbd.conf
