@@ -131,12 +131,20 @@ class Waiting:
 
 
 @dataclass(frozen=True)
-class Silence:
+class StillRunning:
     """Ansible has reported nothing for some seconds, so a task is at work."""
 
 
 Event = (
-    PlayBegun | TaskBegun | HostBegun | Notified | Result | ReadOutside | Recap | Waiting | Silence
+    PlayBegun
+    | TaskBegun
+    | HostBegun
+    | Notified
+    | Result
+    | ReadOutside
+    | Recap
+    | Waiting
+    | StillRunning
 )
 
 

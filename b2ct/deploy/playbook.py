@@ -23,7 +23,7 @@ from tempfile import TemporaryDirectory
 from typing import IO, Any, Final
 
 from b2ct.deploy import mitogen
-from b2ct.deploy.events import Event, Result, Silence, Status, Waiting, parse
+from b2ct.deploy.events import Event, Result, Status, StillRunning, Waiting, parse
 from b2ct.deploy.on_host import Unfinished
 from b2ct.deploy.own_playbooks import WATCH
 from b2ct.node.programs.transfers import WAITING
@@ -37,7 +37,7 @@ from iso_builder.memory_file import memory_file
 _PATIENCE_S: Final = 15.0
 _CHUNK: Final = 1 << 16
 #: Ansible needs much less to skip a task.
-_SILENCE_S: Final = 2.0
+_STILL_RUNNING_S: Final = 2.0
 #: Each fork takes 25 to 40 MB. With more hosts they are larger, and so there are fewer of them.
 FORKS: Final = 17
 _FEWEST_FORKS: Final = 6
@@ -294,8 +294,8 @@ class _Reader:
                         lines = [rest] if rest else []
                     for line in lines:
                         self._take(line.decode(errors="replace"), is_event=key.fd == events)
-                if time.monotonic() - self._last_event_at > _SILENCE_S:
-                    self._report(Silence())
+                if time.monotonic() - self._last_event_at > _STILL_RUNNING_S:
+                    self._report(StillRunning())
                 # A process that a task left running may keep the pipes open: do not wait for it.
                 if ended and not ready:
                     break

@@ -369,7 +369,7 @@ class Receipts:
     def _main_hash(self, role: StageRole, name: str) -> str | None:
         source = _source(role.name)
         if role.name == OWN_ROLE and role not in self._of_members:
-            everything = {one: self._all_values(one) for one in self.members(role)}
+            everything = {host: self._all_values(host) for host in self.members(role)}
             self._of_members[role] = self._keyed([self._own, everything])
         if source.together and role not in self._of_members:
             each = {member: self._values(member, source.inputs) for member in self.members(role)}

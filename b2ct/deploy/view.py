@@ -12,7 +12,7 @@ from datetime import UTC, datetime
 from textwrap import indent
 from typing import Any, Final, TextIO
 
-from b2ct.deploy.events import Event, HostBegun, Result, Silence, Status, TaskBegun, Waiting
+from b2ct.deploy.events import Event, HostBegun, Result, Status, StillRunning, TaskBegun, Waiting
 from b2ct.deploy.run import Failure, StageEnd, View
 from b2ct.text import debug
 from b2ct.text.console import human_time, say
@@ -67,7 +67,7 @@ class Lines(View):
             self._unannounced.add(event.task.name)
         elif isinstance(event, HostBegun):
             self._current[event.host] = event.task
-        elif isinstance(event, Silence):
+        elif isinstance(event, StillRunning):
             self._announce(*self._current.values())
         elif isinstance(event, Waiting):
             self._announce(*self._current.values())

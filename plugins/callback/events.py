@@ -170,7 +170,7 @@ def _key(result: Any) -> tuple[str, str]:  # noqa: ANN401
     return str(_field(result, "host").get_name()), _field(result, "task")._uuid
 
 
-def _name(task: Any) -> str:  # noqa: ANN401
+def _name(task: Any) -> str:  # noqa: ANN401 - Ansible has no types
     return str(task.name or task.action).strip()
 
 

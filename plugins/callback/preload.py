@@ -36,7 +36,7 @@ class CallbackModule(CallbackBase):
     CALLBACK_NAME = "b2ct.cloud.preload"
     CALLBACK_NEEDS_ENABLED = True
 
-    def v2_playbook_on_play_start(self, play: Any) -> None:  # noqa: ANN401
+    def v2_playbook_on_play_start(self, play: Any) -> None:  # noqa: ANN401 - Ansible has no types
         """Render it for each play, because a role with its own plugins empties the caches."""
         trust = getattr(template, "trust_as_template", str)  # new in ansible-core 2.19
         template.Templar(loader=play.get_loader()).template(trust(_TEMPLATE))

@@ -8,7 +8,16 @@ import re
 
 import pytest
 
-from b2ct.deploy.events import HostBegun, PlayBegun, Result, Silence, Status, Task, TaskBegun, parse
+from b2ct.deploy.events import (
+    HostBegun,
+    PlayBegun,
+    Result,
+    Status,
+    StillRunning,
+    Task,
+    TaskBegun,
+    parse,
+)
 from b2ct.deploy.run import Failure, StageEnd
 from b2ct.deploy.view import Json, Lines, Live, view
 
@@ -118,23 +127,25 @@ def announced(*events) -> list[str]:
 
 def test_a_task_that_all_hosts_skip_is_not_announced() -> None:
     results = [result("node1", Status.SKIPPED), result("node2", Status.SKIPPED)]
-    assert announced(*results, Silence()) == []
+    assert announced(*results, StillRunning()) == []
 
 
 def test_a_long_task_is_announced_while_a_faster_host_skips_later_ones() -> None:
     later = Task("Install the front-end")
     skipped = [TaskBegun(later), HostBegun("node2", later.name)]
     skipped.append(Result("node2", later, Status.SKIPPED, 0))
-    assert announced(*skipped, Silence()) == ["base: Write the file"]
+    assert announced(*skipped, StillRunning()) == ["base: Write the file"]
 
 
 def test_a_task_that_any_host_runs_is_announced_once() -> None:
     results = [result("node1", Status.SKIPPED), result("node2", Status.OK)]
-    assert announced(*results, result("node3", Status.OK), Silence()) == ["base: Write the file"]
+    assert announced(*results, result("node3", Status.OK), StillRunning()) == [
+        "base: Write the file"
+    ]
 
 
 def test_a_long_task_is_announced_before_its_first_result() -> None:
-    assert announced(Silence(), Silence()) == ["base: Write the file"]
+    assert announced(StillRunning(), StillRunning()) == ["base: Write the file"]
 
 
 def test_json_tells_the_end_of_each_stage() -> None:
