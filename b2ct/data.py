@@ -12,6 +12,10 @@ from pathlib import Path
 from b2ct.errors import B2ctError
 
 _PACKAGE = Path(__file__).resolve().parent
+#: The folder of the checks that come with b2ct.
+BUILTIN_CHECKS = Path(__file__).parent / "verify" / "checks"
+#: The folder in a site's folder with checks that the site's admin wrote.
+SITE_CHECKS = "checks"
 
 
 @cache

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterable
 from dataclasses import replace
+from pathlib import Path
 from typing import Final, Protocol
 
 from b2ct.documents.yaml_path import YamlPath, dotted
@@ -60,6 +61,11 @@ class Report:
         self._above_broken = {path[:end] for path in broken for end in range(len(path) + 1)}
         self._problems: list[Problem] = []
         self._notes: list[Note] = []
+
+    @property
+    def folder(self) -> Path:
+        """The site's folder."""
+        return Path(self._file).parent
 
     @property
     def problems(self) -> tuple[Problem, ...]:

@@ -75,6 +75,7 @@ from b2ct.check.services import (
     rocci,
     services,
     usage,
+    verify,
     worker_reach,
     workers,
 )
@@ -98,6 +99,7 @@ RULES: Final[tuple[Callable[[Report], None], ...]] = (
     nat.nodes,
     releases.legacy,
     releases.errata,
+    releases.selinux,
     releases.roles,
     releases.control,
     releases.hardware,
@@ -308,6 +310,7 @@ RULES: Final[tuple[Callable[[Report], None], ...]] = (
     monitoring.packages,
     monitoring.without_use,
     monitoring.mail,
+    verify.accepted_checks,
     backup.repository,
     usage.store,
     usage.prices,

@@ -105,7 +105,8 @@ ignore_check_option = click.option(
     "ignored",
     multiple=True,
     metavar="AREA.NAME",
-    help="Go on even if this check fails, such as system.test_no_unit_has_failed. Repeatable.",
+    help="Go on where this check already fails, such as system.test_no_unit_has_failed."
+    " Repeatable.",
 )
 
 

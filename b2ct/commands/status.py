@@ -17,7 +17,8 @@ def command(site: Path, *, as_json: bool, login: Login, vault: VaultOptions) -> 
     """Show the health of a site.
 
     This shows the nodes with their versions and pending updates, the VMs and free capacity, the HA
-    pair, storage, certificates and the last backup. It takes seconds, and checks less than b2ct
+    pair, storage, certificates and the last backup. It logs in as a user would, and names stopped
+    units, full file systems and wrong clocks first. It takes seconds, and checks less than b2ct
     verify.
 
     The exit code is 0 if the site is healthy, 1 if it has a problem, and 2 for bad input.

@@ -455,7 +455,7 @@ class _Played:
         self.changed_network |= event.status is Status.CHANGED and _NETWORK in task.tags
         if event.status.bad:
             self._failed_in.setdefault(event.host, self.plays)
-            message = event.message if not event.hidden else "its output is hidden (no_log)"
+            message = event.message or ("its output is hidden (no_log)" if event.hidden else "")
             unreachable = event.status is Status.UNREACHABLE
             if unreachable and _SSH_FAILED in message and self.stage != PRECHECK:
                 errors = message.partition(_SSH_FAILED)[2]

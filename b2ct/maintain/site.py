@@ -31,12 +31,15 @@ from b2ct.text.suggest import did_you_mean
 if TYPE_CHECKING:
     from b2ct.deploy.run import StageEnd
     from b2ct.deploy.session import Session
+    from b2ct.verify import Report
+    from b2ct.verify.areas import Area
 
 _AGAIN = "Run the command again."
 PAUSE_S: float = 10.0
 BOOT_ID = "/proc/sys/kernel/random/boot_id"
 #: These start a VM, are about site.yml, would find the work itself, or are about users' disks.
-_NOT_CHECKED = frozenset({"vm", "leftovers", "unfinished", "storage_contents"})
+#: ``units`` repeats what the other areas check, without their knowledge of what a step needs.
+_NOT_CHECKED = frozenset({"vm", "leftovers", "unfinished", "storage_contents", "units"})
 
 
 @dataclass(frozen=True)
@@ -52,6 +55,8 @@ class RunningSite:
     ignored: Collection[str] = ()
     #: The notes of its checks, deployments and playbooks that nobody has shown yet.
     notes: list[str] = field(default_factory=list)
+    #: The ignored checks that did not fail before the operation, each as node and name.
+    not_ignored: set[tuple[str, str]] = field(default_factory=set)
 
     @property
     def site(self) -> Site:
@@ -118,6 +123,34 @@ class RunningSite:
         """Wait until oned can stop on some nodes; see :func:`wait_for_transfers`."""
         wait_for_transfers(self.hosts, [self.targets[name] for name in nodes], limit_s)
 
+    def limit_ignored(self) -> None:
+        """Before an operation, limit ``--ignore-check`` to the failures that exist already."""
+        from b2ct.verify.gate import not_failing
+
+        names = {ident.partition(".")[0] for ident in self.ignored} - _NOT_CHECKED
+        areas = [area for area in self._areas.values() if area.name in names]
+        groups = {group for target in self.fleet.targets for group in target.groups}
+        if any(area.concerns(groups) for area in areas):
+            say("Looking where the ignored checks fail.")
+            self.not_ignored.update(not_failing(self._verify(self.targets, areas).checks))
+
+    @cached_property
+    def _areas(self) -> dict[str, Area]:
+        from b2ct.verify import find_areas
+
+        return {area.name: area for area in find_areas(self.loaded.path.parent, ())}
+
+    def _verify(self, nodes: Iterable[str], areas: Iterable[Area]) -> Report:
+        from b2ct import verify
+
+        return verify.verify(
+            self.site,
+            replace(self.fleet, targets=tuple(self.targets[name] for name in nodes)),
+            tuple(areas),
+            verify.Limits(narrow=True, old_checks=False),
+            shared=self.hosts.sockets,
+        )
+
     def check(self, nodes: Collection[str], needs: Collection[str] = ()) -> list[str]:
         """Run the checks of `b2ct verify` on some nodes, and return the failures that stop a step.
 
@@ -125,28 +158,24 @@ class RunningSite:
 
         :param needs: the areas that the step needs, if not all.
         """
-        from b2ct import verify
-        from b2ct.verify.gate import excuse_in_step
+        from b2ct.verify.gate import excuse_in_step, is_named
 
-        areas = {area.name: area for area in verify.find_areas(self.loaded.path.parent, ())}
-        report = verify.verify(
-            self.site,
-            replace(self.fleet, targets=tuple(self.targets[name] for name in nodes)),
-            tuple(area for area in areas.values() if area.name not in _NOT_CHECKED),
-            verify.Limits(narrow=True, old_checks=False),
-            shared=self.hosts.sockets,
-        )
+        areas = self._areas
+        report = self._verify(nodes, (areas[name] for name in areas if name not in _NOT_CHECKED))
         # Steps ask again and again, and only the last answer is still true.
         outdated = tuple(f"{check.host}: {check.title}: " for check in report.checks)
         self.notes[:] = [note for note in self.notes if not note.startswith(outdated)]
         failed = []
         for check in report.failed:
-            if excuse := excuse_in_step(check, areas.get(check.area), self.ignored, needs):
+            ignored = () if (check.host, check.ident) in self.not_ignored else self.ignored
+            if excuse := excuse_in_step(check, areas.get(check.area), ignored, needs):
                 self.notes.append(f"{check.host}: {check.summary} ({excuse})")
             else:
                 failed.append(check)
         problems = [f"{check.host}: {check.summary}" for check in failed]
-        if failed and all(check.area in areas for check in failed):
+        if any(is_named(check, self.ignored) for check in failed):
+            problems.append("--ignore-check covers only failures from before the command began")
+        elif failed and all(check.area in areas for check in failed):
             idents = dict.fromkeys(check.ident for check in failed)
             options = shlex.join(word for ident in idents for word in ("--ignore-check", ident))
             problems.append(f"to go on anyway, add: {options}")

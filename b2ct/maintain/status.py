@@ -17,6 +17,7 @@ from b2ct.clusters.pair_nodes import PairNodes
 from b2ct.deploy.unfinished import in_order
 from b2ct.derived.abroad import sites_nodes, workers_node
 from b2ct.errors import B2ctError
+from b2ct.maintain import node_health, user_access
 from b2ct.maintain.site import RunningSite, step_of
 from b2ct.maintain.switching.power import HELD
 from b2ct.maintain.switching.power_machines import is_closed, is_shut_down, noted
@@ -27,25 +28,24 @@ from b2ct.model.services.backup import BACKUP_NOTE, overdue
 from b2ct.node import rounds
 from b2ct.opennebula.machines.guests import unmanaged
 from b2ct.opennebula.machines.state import Host, State, count_machines, read_hosts
+from b2ct.opennebula.release import ASK_RELEASE, read_release, untested
 from b2ct.opennebula.workers.abroad import Abroad, read_abroad
 from b2ct.opennebula.workers.software import read_logs
+from b2ct.remote import clocks
 from b2ct.remote.hosts import CommandResult, in_sections, sections
 from b2ct.remote.life import no_answer
 from b2ct.text.console import human_count, human_size, table
-from b2ct.verify.needed_units import is_needed
+from b2ct.verify.disk_usage import read_usage
 
 _DAY_S: Final = 86400
 _CACHE_LOG_S: Final = 3600
+#: More than there are parts of the status, so that none waits for another.
+_AT_ONCE: Final = 16
 _ASIDE: Final = ("drained", "disabled", "offline", "new")
 _STOPPING: Final = ("shutdown", "startup", "update")
 _QUESTIONS: Final = {
     "system": '. /etc/os-release; echo "$ID $VERSION_ID"',
-    "opennebula": "if [ -e /etc/debian_version ]; then"
-    " dpkg-query --show --showformat='${Version}\\n' opennebula-common; else"
-    " rpm --quiet -q opennebula-common && rpm -q --qf '%{VERSION}\\n' opennebula-common; fi",
-    "failed": "units=$(systemctl list-units --failed --plain --no-legend 2>&1) ||"
-    """ units=${units:+?}; echo "$units" | cut -d' ' -f1""",
-    "disks": "df --local --output=pcent,target --type=ext4 --type=xfs --type=vfat | sed 1d",
+    "opennebula": ASK_RELEASE,
     "raid": "grep -lsvx 0 /sys/block/md*/md/degraded | cut -d/ -f4",
     "certificates": f"cd {TLS_FOLDER} && for file in ca.pem */cert.pem; do test -e $file &&"
     " echo ${file%/*} $(openssl x509 -noout -enddate -in $file); done",
@@ -175,15 +175,25 @@ def status(running: RunningSite) -> Status:
         "restart": step_of("base", "updates.sh", "restart-needed"),
     }
     report = Status(site.site.name, {})
-    with ThreadPoolExecutor() as pool:
-        asked = (_unfinished, _cloud, _pair, _san, _caches, _abroad, _tunnels)
+    with ThreadPoolExecutor(_AT_ONCE) as pool:
+        unfinished = pool.submit(_unfinished, running, report)
+        wrong_clocks = pool.submit(clocks.wrong_clocks, running.hosts, site.nodes)
+        asked = (_cloud, _pair, _san, _caches, _abroad, _tunnels)
         parts = [pool.submit(ask, running, report) for ask in asked]
-        answers = running.hosts.run_each(dict.fromkeys(site.nodes, in_sections(questions)))
+        scripts = {
+            name: in_sections(questions | node_health.questions(site, running.targets[name]))
+            for name in site.nodes
+        }
+        answers = running.hosts.run_each(scripts)
     report.nodes = {name: _node(answer) for name, answer in answers.items()}
-    report.problems = [line for name in site.nodes for line in _judge(running, name, report)]
-    report.problems += [line for part in parts for line in part.result()]
+    report.problems = unfinished.result()
     if held := [name for name, one in answers.items() if sections(one.text).get("held")]:
         report.problems += _stopped(running, f"services are held on {short_list(held)}")
+    _add_root_causes(running, report, answers, wrong_clocks.result())
+    report.problems += [line for name in site.nodes for line in _judge(running, name, report)]
+    report.problems += [line for part in parts for line in part.result()]
+    releases = {node.opennebula for node in report.nodes.values() if node.opennebula}
+    report.notes += filter(None, map(untested, sorted(releases)))
     _add_dates(site, report, answers)
     if silent := next((name for name, answer in answers.items() if answer.error), ""):
         report.notes.append(f"for {silent}, {no_answer(running.hosts, silent, '').hint}")
@@ -203,15 +213,14 @@ def _node(answer: CommandResult) -> NodeState:
     if answer.code != 0:
         return NodeState(error=answer.reason)
     said = sections(answer.text)
-    disks = (line.split(None, 1) for line in said["disks"].splitlines())
     ends = (line.split(" notAfter=") for line in said["certificates"].splitlines())
     return NodeState(
         system=said["system"],
-        opennebula=said["opennebula"].partition("-")[0],
+        opennebula=read_release(said["opennebula"]),
         updates=None if "?" in said["updates"] else len(said["updates"].split()),
         restart=bool(said["restart"]),
         failed_units=tuple(said["failed"].split()),
-        disks={folder: int(used.strip("%-") or 0) for used, folder in disks},
+        disks=read_usage(said["disks"]),
         degraded=tuple(said["raid"].split()),
         # One that cannot be read counts as ended.
         certificates={name: ssl.cert_time_to_seconds(*end) if end else 0 for name, *end in ends},
@@ -220,11 +229,34 @@ def _node(answer: CommandResult) -> NodeState:
     )
 
 
+def _add_root_causes(
+    running: RunningSite,
+    report: Status,
+    answers: dict[str, CommandResult],
+    wrong_clocks: dict[str, str],
+) -> None:
+    """Add the problems from which others follow."""
+    site = running.site
+    if clocks.WORKSTATION in wrong_clocks:
+        report.notes.append(f"{clocks.WORKSTATION}: {wrong_clocks[clocks.WORKSTATION]}")
+    for name, answer in answers.items():
+        if answer.code != 0:
+            report.problems.append(f"{name} does not answer: {answer.reason}")
+            continue
+        target, clock = running.targets[name], wrong_clocks.get(name, "")
+        for finding in node_health.findings(site, target, sections(answer.text), clock):
+            if finding.is_harmless:
+                report.notes.append(f"{name}: {finding.text}")
+            elif reason := site.verify.reason_to_accept(finding.check, name):
+                report.notes.append(f"{name}: {finding.text} (site.yml accepts it: {reason})")
+            else:
+                report.problems.append(f"{name}: {finding.text}")
+
+
 def _judge(running: RunningSite, name: str, report: Status) -> Iterator[str]:
     site, line = running.site, running.site.opennebula.version
     node, release = report.nodes[name], site.resolved[name].release
     if node.error:
-        yield f"{name} does not answer: {node.error}"
         return
     if node.system.rpartition(" ")[2].partition(".")[0] != str(release.major):
         yield f"{name} runs {node.system}, and site.yml has {release.title}"
@@ -235,25 +267,11 @@ def _judge(running: RunningSite, name: str, report: Status) -> Iterator[str]:
             report.notes.append(f"{said}; finish the restore first")
         else:
             yield said
-    yield from _failed_units(name, report)
     yield from (f"{name}: the RAID {array} lacks a disk" for array in node.degraded)
-    for folder, used in node.disks.items():
-        if used > site.monitoring.disk_percent:
-            yield f"{name}: {folder} is {used} % full"
     for certificate, end in node.certificates.items():
         if (days := int(end - time.time()) // _DAY_S) < site.monitoring.certificate_days:
             when = f"ends in {human_count(days, 'day')}" if days >= 0 else "is not valid any more"
             yield f"{name}: the certificate {certificate} {when}"
-
-
-def _failed_units(name: str, report: Status) -> Iterator[str]:
-    for unit in report.nodes[name].failed_units:
-        if unit == "?":
-            yield f"{name}: its failed units are unknown"
-        elif is_needed(unit):
-            yield f"{name}: {unit} has failed"
-        else:
-            report.notes.append(f"{name}: {unit} has failed, but b2ct does not need it")
 
 
 def _add_dates(site: Site, report: Status, answers: dict[str, CommandResult]) -> None:
@@ -309,6 +327,7 @@ def _cloud(running: RunningSite, report: Status) -> list[str]:
         with running.oned() as oned:
             hosts, datastores = read_hosts(oned).values(), oned.info("one.datastorepool.info")
             counts, closed = count_machines(oned), is_closed(oned)
+            front_end = oned.name
             lost, foreign, unasked = unmanaged(running.hosts, lambda: read_hosts(oned).values())
     except B2ctError as error:
         report.unknown += ["machines", "storage"]
@@ -325,6 +344,7 @@ def _cloud(running: RunningSite, report: Status) -> list[str]:
     report.notes += [f"{name} is {state}" for name, state in states.items() if state in _ASIDE]
     report.notes += foreign
     return [
+        *user_access.unusable_services(running, front_end),
         *lost,
         *unasked,
         *_closed(running, hosts, closed=closed),

@@ -55,7 +55,7 @@ DECLARED: Final[dict[OnChange, list[str]]] = {
     OnChange(ChangeClass.SAFE): [
         "plugin", "format", "install.*", "identity.*", "workers.*", "clouds.*", "vpn.*", "squid.*",
         "cvmfs.*", "belle2.*", "tls.*", "monitoring.*", "backup.*", "usage.*", "idle.*", "ec2.*",
-        "marketplace.*",
+        "marketplace.*", "verify.*",
         "machine_secrets.*", "jail.*", "ban_list.*", "rocci.*", "lvs.*", "node_defaults.hardware",
         *_in("site", "label timezone keyboard language playbooks.* admins.* dns.* time_servers"),
         *_in("site", "proxy.* trust"),

@@ -38,6 +38,7 @@ from b2ct.model.services.monitoring import Monitoring
 from b2ct.model.services.rocci import Rocci
 from b2ct.model.services.tls import Tls
 from b2ct.model.services.usage import Usage
+from b2ct.model.services.verify import Verify
 from b2ct.model.services.workers import Workers
 from b2ct.model.types import Format, HostName, Model, Role, SectionName, section
 
@@ -78,6 +79,7 @@ class Sections(Model):
     monitoring: Monitoring = section(
         Monitoring, "Metrics, alerts, the status page, and checks for Nagios"
     )
+    verify: Verify = section(Verify, "Exceptions to the checks of b2ct verify")
     backup: Backup | None = Field(
         None, description="Repository and retention for b2ct backup; off by default"
     )

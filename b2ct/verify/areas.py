@@ -20,6 +20,7 @@ A failure means that the site is broken, unless ``OUTSIDE`` names the check (an 
 failed), or ``LIMIT`` (a configured limit is reached), or the check itself says otherwise, with
 :mod:`b2ct.verify.failure`. Only a broken site runs roles, and stops deployments and maintenance.
 ``NOT_NEEDED`` has the checks of the site on which no step of maintenance depends.
+``ROOT_CAUSES`` has those whose failure makes others fail; reports show them first.
 
 They are read without importing the file: only the process that runs the checks imports it.
 """
@@ -32,15 +33,13 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from b2ct.compat.old_names import Kind, renamed
+from b2ct.data import BUILTIN_CHECKS as BUILTIN_CHECKS  # noqa: PLC0414 - exported
+from b2ct.data import SITE_CHECKS as SITE_CHECKS  # noqa: PLC0414 - exported
 from b2ct.errors import B2ctError
 from b2ct.node.causes import Cause
 from b2ct.text.suggest import did_you_mean
 
-#: The folder of the checks that come with b2ct.
-BUILTIN_CHECKS = Path(__file__).parent / "checks"
-#: The folder in a site's folder with checks that the site's admin wrote.
-SITE_CHECKS = "checks"
-_OF_CAUSES = ("OUTSIDE", "LIMIT", "NOT_NEEDED")
+_OF_CAUSES = ("OUTSIDE", "LIMIT", "NOT_NEEDED", "ROOT_CAUSES")
 _OF_CHECKS = ("LATER", "OF_OTHERS", "ALSO", "OF_HYPERVISORS", *_OF_CAUSES)
 _CONSTANTS = frozenset({"GROUPS", "UNITS", "ROLES", *_OF_CHECKS})
 
@@ -61,6 +60,7 @@ class Area:
     outside: tuple[str, ...] = ()
     limit: tuple[str, ...] = ()
     not_needed: tuple[str, ...] = ()
+    root_causes: tuple[str, ...] = ()
     #: The names of its functions.
     checks: tuple[str, ...] = ()
 

@@ -11,10 +11,14 @@ from b2ct.node.causes import Cause, Problem, worst
 
 
 class CheckError(AssertionError):
-    """A check has failed, and knows why. This outranks the constants of its file."""
+    """A check has failed, and knows why. This outranks the constants of its file.
 
-    def __init__(self, message: str, cause: Cause) -> None:
+    :param units: those whose journal explains it, in the place of ``UNITS``.
+    """
+
+    def __init__(self, message: str, cause: Cause, units: tuple[str, ...] = ()) -> None:
         super().__init__(message)
+        self.units = units
         self.cause = cause
 
 

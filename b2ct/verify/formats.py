@@ -7,7 +7,7 @@ import re
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict
-from textwrap import indent, wrap
+from textwrap import indent, shorten, wrap
 from xml.etree import ElementTree as Xml
 
 from b2ct.compat.aliases import with_old_keys
@@ -15,7 +15,7 @@ from b2ct.compat.old_names import successors
 from b2ct.leftovers import report as leftovers
 from b2ct.opennebula.trial.report import step_lines
 from b2ct.text.console import human_count, human_time
-from b2ct.verify.model import Check, HostResult, Outcome, Report
+from b2ct.verify.model import CONNECTION, Check, HostResult, Outcome, Report
 
 _MARKS = {Outcome.PASSED: "ok    ", Outcome.FAILED: "FAILED", Outcome.SKIPPED: "skipped"}
 
@@ -23,7 +23,10 @@ _MARKS = {Outcome.PASSED: "ok    ", Outcome.FAILED: "FAILED", Outcome.SKIPPED: "
 def text(report: Report, *, verbose: bool = True) -> str:
     """Return a line for each check; unless ``verbose``, only the number of the passed ones."""
     alike = {check: checks for checks in report.failures for check in checks}
-    lines = [line for host in report.hosts for line in _host(host, alike, verbose=verbose)]
+    root_causes = [check for check in report.failed if check.is_root_cause]
+    lines = list(_root_causes(root_causes))
+    for host in report.hosts:
+        lines += _host(host, alike, root_causes, verbose=verbose)
     lines += leftovers.text(report.leftovers, report.not_searched).splitlines()
     lines += _reach(report, verbose=verbose)
     lines.append(summary(report))
@@ -64,15 +67,46 @@ def _reach(report: Report, *, verbose: bool) -> Iterator[str]:
         yield ""
 
 
+def _root_causes(checks: Sequence[Check]) -> Iterator[str]:
+    if not checks:
+        return
+    yield "Fix this first; other failures may follow from it:"
+    journals: set[str] = set()
+    for check in checks:
+        yield f"  {check.host}: {check.detail}"
+        yield from _explanation(check, journals)
+    yield ""
+
+
+def _may_follow(check: Check, root_causes: Iterable[Check]) -> bool:
+    """Whether a root cause is on the host of a failure, or on one that its message names."""
+    hosts = {check.host, *re.findall(r"[\w-]+", check.detail)}
+    return any(cause.host in hosts for cause in root_causes)
+
+
 def _host(
-    host: HostResult, alike: Mapping[Check, Sequence[Check]], *, verbose: bool
+    host: HostResult,
+    alike: Mapping[Check, Sequence[Check]],
+    root_causes: Sequence[Check],
+    *,
+    verbose: bool,
 ) -> Iterator[str]:
     roles = ", ".join(group for group in host.groups if group != "all")
     yield f"{host.host} ({host.address}; {roles})" if roles else f"{host.host} ({host.address})"
     passed = host.count(Outcome.PASSED)
+    journals: set[str] = set()
     for check in host.checks:
-        if verbose or check.warns or check.outcome is not Outcome.PASSED:
-            yield from _check(check, alike.get(check, (check,)))
+        if check.outcome is Outcome.FAILED and _may_follow(check, root_causes):
+            # Without its remedy, which would not fix the cause.
+            symptom = shorten(re.split(r"; |\n", check.detail)[0], 100, placeholder=" …")
+            yield f"  FAILED  {check.area}: {check.title}: {symptom}"
+        elif verbose or check.warns or check.outcome is not Outcome.PASSED:
+            group = [
+                other
+                for other in alike.get(check, (check,))
+                if other is check or not _may_follow(other, root_causes)
+            ]
+            yield from _check(check, group, journals)
     if not verbose:
         yield f"  {passed} of {human_count(len(host.checks), 'check')} passed"
     if not passed and not host.count(Outcome.FAILED):
@@ -80,7 +114,7 @@ def _host(
     yield ""
 
 
-def _check(check: Check, alike: Sequence[Check]) -> Iterator[str]:
+def _check(check: Check, alike: Sequence[Check], journals: set[str]) -> Iterator[str]:
     """Iterate over the lines of a check; explain a failure of several hosts at the first one."""
     took = f" ({check.seconds:.1f} s)" if check.seconds >= 1 else ""
     skipped = f": {check.detail}" if check.outcome is Outcome.SKIPPED and check.detail else ""
@@ -98,9 +132,17 @@ def _check(check: Check, alike: Sequence[Check]) -> Iterator[str]:
         return
     if check.detail:
         yield indent(check.detail, "            ")
+    yield from _explanation(check, journals)
+
+
+def _explanation(check: Check, journals: set[str]) -> Iterator[str]:
+    """Iterate over a failure's name, cause and journal; ``journals`` are those already shown."""
+    if check.area != CONNECTION:
+        yield f"          check: {check.ident}"
     if check.cause_text:
         yield f"          cause: {check.cause_text}"
-    if check.journal:
+    if check.journal and check.journal not in journals:
+        journals.add(check.journal)
         yield "          from the journal:"
         yield indent(check.journal, "          | ", lambda _: True)
 

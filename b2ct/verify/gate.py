@@ -8,7 +8,7 @@ from b2ct.errors import B2ctError
 from b2ct.node.causes import Cause
 from b2ct.text.suggest import did_you_mean
 from b2ct.verify.areas import Area
-from b2ct.verify.model import CAUSE_TEXT, Check
+from b2ct.verify.model import CAUSE_TEXT, Check, Outcome
 
 
 def refuse_unknown(ignored: Iterable[str], areas: Iterable[Area]) -> None:
@@ -22,11 +22,29 @@ def refuse_unknown(ignored: Iterable[str], areas: Iterable[Area]) -> None:
             raise B2ctError(f"--ignore-check: unknown check {name!r}", hint or form)
 
 
+def is_named(check: Check, idents: Collection[str]) -> bool:
+    """Whether a check is among some names of the form ``AREA.NAME``."""
+    return check.ident in idents or check.ident.partition("[")[0] in idents
+
+
+def not_failing(checks: Collection[Check]) -> set[tuple[str, str]]:
+    """Return host and name of the checks whose later failure would be a new one.
+
+    A standby skips what the active node fails, and inherits that failure with the services.
+    """
+    failing = {check.ident for check in checks if check.outcome is Outcome.FAILED}
+    return {
+        (check.host, check.ident)
+        for check in checks
+        if check.outcome is Outcome.PASSED or check.ident not in failing
+    }
+
+
 def excuse(check: Check, ignored: Collection[str]) -> str:
     """Return why a failed check neither stops anything nor runs a role; empty if it does."""
     if check.cause is not Cause.SITE:
         return CAUSE_TEXT[check.cause]
-    if check.ident in ignored or check.ident.partition("[")[0] in ignored:
+    if is_named(check, ignored):
         return "ignored, as requested"
     return ""
 

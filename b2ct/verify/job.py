@@ -47,6 +47,8 @@ class Job:
 STEP = "step"
 #: The property with which a check that passes records what the admin should know.
 WARNING = "warning"
+#: The property with which a check adds what it has found to its title, such as a version.
+SUBJECT = "subject"
 #: The property with which a check records a :class:`b2ct.verify.model.Trial`.
 TRIAL = "trial"
 #: The key under which the fixtures find the job.

@@ -92,7 +92,9 @@ class Check:
     seconds from the start of the verification. ``detail`` says what failed, why it was
     skipped, or of what a passed check warns; ``journal`` is the end of the journal of the units
     concerned. ``steps`` are the parts of a long check, with their times; ``trials`` are the
-    connections that it has tried. ``cause`` says what its failure means.
+    connections that it has tried. ``cause`` says what its failure means, and ``is_root_cause``
+    that it makes other checks fail. A failure that site.yml accepts counts as passed, and has the
+    reason in ``accepted_because``.
     """
 
     host: str
@@ -107,6 +109,8 @@ class Check:
     steps: tuple[Step, ...] = ()
     trials: tuple[Trial, ...] = ()
     cause: Cause = Cause.SITE
+    is_root_cause: bool = False
+    accepted_because: str = ""
 
     @property
     def ident(self) -> str:
@@ -188,8 +192,9 @@ class Report:
 
     @property
     def failed(self) -> tuple[Check, ...]:
-        """Every check that failed."""
-        return tuple(check for check in self.checks if check.outcome is Outcome.FAILED)
+        """Every check that failed, the root causes first."""
+        failed = (check for check in self.checks if check.outcome is Outcome.FAILED)
+        return tuple(sorted(failed, key=lambda check: not check.is_root_cause))
 
     @property
     def failures(self) -> tuple[tuple[Check, ...], ...]:

@@ -27,6 +27,7 @@ _OPTIONAL_ROLES: Final = frozenset({"base", "hardware", "monitoring", "network",
 #: These areas check what only b2ct's own commands create.
 _SITE_AREAS: Final = frozenset(
     {"backup", "consents", "desktops", "leftovers", "reach", "revoked_images", "unfinished", "vm"}
+    | {"units"}
 )
 _SECRET_NAME: Final = re.compile(r"_(passwords?|secrets|logins?|webhook)$|^(vpn|ceph_client)_key$")
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
 from testinfra.host import Host
@@ -16,12 +16,13 @@ _UNIT = r"/([^/\s@]+)(?:@[^/\s]*)?\.(?:service|socket)(?=/|\s|$)"
 
 @dataclass(frozen=True)
 class Listener:
-    """A socket. ``port`` is 0 for a Unix socket, and ``unit`` is empty if it is not known."""
+    """A socket. ``port`` is 0 for a Unix socket, and ``unit`` and ``program`` may be empty."""
 
     unit: str
     protocol: str
     address: str
     port: int
+    program: str = ""
 
     @property
     def targets(self) -> list[str]:
@@ -48,12 +49,26 @@ def listeners(host: Host) -> Iterator[Listener]:
         # Only with cgroup v2 does ss tell the cgroup.
         of_processes = [units[pid] for pid in re.findall(r"pid=(\d+)", line) if pid in units]
         unit = next(iter(re.findall(rf"cgroup:\S*{_UNIT}", line) + of_processes), "")
+        program = next(iter(re.findall(r'users:\(\("(.*?)"', line)), "")
         if kind == "u_str" and state == "LISTEN":
             yield Listener(unit, "unix", place, 0)
         elif kind in ("tcp", "udp"):
             address, _, port = place.rpartition(":")
             if kind == "tcp" or (port.isdecimal() and int(port) < _FIRST_EPHEMERAL):
-                yield Listener(unit, kind, address.partition("%")[0].strip("[]"), int(port))
+                bare_address = address.partition("%")[0].strip("[]")
+                yield Listener(unit, kind, bare_address, int(port), program)
+
+
+def without_consoles(sockets: Iterable[Listener]) -> list[Listener]:
+    """Leave out the SSH tunnels that FireEdge opens for consoles (server/utils/sshTunnel.js)."""
+    every = list(sockets)
+    # ss lists a socket once for each account that asks, and names its program only for one.
+    tunnels = {
+        (listener.protocol, listener.port)
+        for listener in every
+        if (listener.unit, listener.program) == ("opennebula-fireedge", "ssh")
+    }
+    return [listener for listener in every if (listener.protocol, listener.port) not in tunnels]
 
 
 def open_to_users(host: Host, candidates: list[Listener]) -> list[str]:

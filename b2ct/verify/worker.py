@@ -30,8 +30,9 @@ from b2ct.remote.connection import NotReachableError, TooSlowError
 from b2ct.text.redact import Redactor
 from b2ct.verify.areas import BUILTIN_CHECKS, Area
 from b2ct.verify.failure import CheckError
-from b2ct.verify.job import JOB, STEP, TRIAL, WARNING, Job
+from b2ct.verify.job import JOB, STEP, SUBJECT, TRIAL, WARNING, Job
 from b2ct.verify.model import CONNECTION, Check, Outcome, Trial
+from b2ct.verify.plain import has_site
 
 Send = Callable[[Check], None]
 
@@ -102,6 +103,8 @@ class _Writer:
         steps: tuple[Step, ...] = (),
         trials: tuple[Trial, ...] = (),
         cause: Cause = Cause.SITE,
+        is_root_cause: bool = False,
+        accepted_because: str = "",
     ) -> None:
         self._send(
             Check(
@@ -117,6 +120,8 @@ class _Writer:
                 steps=steps,
                 trials=trials,
                 cause=cause,
+                is_root_cause=is_root_cause,
+                accepted_because=accepted_because,
             )
         )
 
@@ -225,12 +230,17 @@ class _Plugin:
         area = self._areas[item.path]
         warnings = [str(value) for name, value in item.user_properties if name == WARNING]
         outcome, detail, journal = Outcome.PASSED, "\n".join(warnings), ""
-        cause = Cause.SITE
+        cause, accepted_because = Cause.SITE, ""
         if bad is not None:
             outcome, detail = Outcome.FAILED, self._reason(*bad)
-            if bad[0].excinfo and not self._lost:
-                cause = cause_of(area, item.name, bad[0].excinfo.value)
-            journal = self._journal(area.units)
+            error = bad[0].excinfo.value if bad[0].excinfo else None
+            if accepted_because := self._reason_to_accept(area, item.name):
+                outcome = Outcome.PASSED
+                detail = f"fails, but site.yml accepts it: {accepted_because}\n{detail}"
+            elif error and not self._lost:
+                cause = cause_of(area, item.name, error)
+                own_units = error.units if isinstance(error, CheckError) else ()
+                journal = self._journal(own_units or area.units)
         elif left is not None:
             outcome, detail = Outcome.SKIPPED, _why_skipped(left)
         steps = tuple(value for name, value in item.user_properties if name == STEP)
@@ -247,7 +257,21 @@ class _Plugin:
             steps=cast(tuple[Step, ...], steps),
             trials=cast(tuple[Trial, ...], trials),
             cause=cause,
+            is_root_cause=outcome is Outcome.FAILED
+            and not self._lost
+            and item.name.partition("[")[0] in area.root_causes,
+            accepted_because=accepted_because,
         )
+
+    def _reason_to_accept(self, area: Area, check: str) -> str:
+        """A check that could not ask its host is never accepted."""
+        if self._lost or not has_site(self._job.site):
+            return ""
+        for name in (check, *successors(area.name, check)):
+            ident = f"{area.name}.{name}"
+            if reason := self._job.site.verify.reason_to_accept(ident, self._job.target.name):
+                return reason
+        return ""
 
     def _reason(self, call: pytest.CallInfo[None], report: pytest.TestReport) -> str:
         if call.excinfo is None:
@@ -321,7 +345,9 @@ def _title_of(item: pytest.Item) -> str:
     paragraph = (inspect.getdoc(function) or "").partition("\n\n")[0]
     title = " ".join(paragraph.split()).rstrip(".") or item.name.removeprefix("test_")
     spec = getattr(item, "callspec", None)
-    return f"{title} ({spec.id})" if spec is not None else title
+    subjects = [spec.id] if spec is not None else []
+    subjects += [printable(str(value)) for name, value in item.user_properties if name == SUBJECT]
+    return f"{title} ({', '.join(subjects)})" if subjects else title
 
 
 def _why_skipped(report: pytest.TestReport) -> str:

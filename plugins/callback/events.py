@@ -13,7 +13,8 @@ description:
   - Writes one JSON object per line to the file descriptor in the environment variable
     C(B2CT_EVENTS_FD). C(b2ct deploy) and C(b2ct plan) follow C(ansible-playbook) this way.
   - Does nothing when the variable is not set.
-  - Results of tasks with C(no_log) are written without their contents, except for warnings.
+  - Results of tasks with C(no_log) are written without their contents, except for warnings,
+    and the error message that Ansible itself prints.
 author:
   - The b2ct maintainers
 version_added: "0.1.0"
@@ -107,7 +108,9 @@ class CallbackModule(CallbackBase):
 
     def v2_runner_item_on_failed(self, result: Any) -> None:  # noqa: ANN401
         """Record a loop's first failure: ansible-core 2.22 does not mark it in the whole result."""
-        self._item_messages.setdefault(_key(result), _message(_field(result, "result")))
+        found = _field(result, "result")
+        message = _error_summary(result) if found.get("censored") else _message(found)
+        self._item_messages.setdefault(_key(result), message)
 
     def v2_playbook_on_stats(self, stats: Any) -> None:  # noqa: ANN401
         """Write the counts of results by host."""
@@ -136,6 +139,8 @@ class CallbackModule(CallbackBase):
             "warnings": _warnings(found),
             **_described(task),
         }
+        if hidden and status != "skipped":
+            event["message"] = item_message or _error_summary(result)
         if not hidden:
             if status == "skipped":
                 item_message = _check_mode_message(found)
@@ -293,6 +298,17 @@ def _check_mode_message(result: Mapping[str, Any]) -> str:
     """Return the message of the first item that check mode skipped; the loop's gives no reason."""
     messages = (str(part.get("msg")) for part in _parts(result))
     return next((message for message in messages if "check mode" in message), "")
+
+
+def _error_summary(result: Any) -> str:  # noqa: ANN401
+    """Return the error that ansible-core prints, since 2.19, even for a task with no_log."""
+    event = getattr(getattr(result, "exception", None), "event", None)
+    messages = []
+    while event is not None:
+        messages.append(str(event.msg).strip())
+        event = event.chain.event if event.chain and event.chain.follow else None
+    # The outer ones only say that the task, or its module, has failed.
+    return messages[-1] if messages else ""
 
 
 def _message(result: Mapping[str, Any]) -> str:

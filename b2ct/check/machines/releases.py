@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from importlib.metadata import version
 
-from b2ct.check.report import Report
+from b2ct.check.report import RELEASE_PATHS, Report
 from b2ct.check.setups import is_described
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import RELEASES, Family, Release, Role
+from b2ct.model.machines.install import SelinuxMode
 from b2ct.text.suggest import did_you_mean
 
 
@@ -39,6 +40,19 @@ def errata(report: Report) -> None:
                 " night",
                 "run b2ct update regularly, or choose AlmaLinux or Rocky Linux",
             )
+
+
+def selinux(report: Report) -> None:
+    """SELinux protects the nodes that have it."""
+    mode, where = report.site.install.selinux, ("install", "selinux")
+    if mode and all(release.family is not Family.EL for release in _chosen(report).values()):
+        report.note(where, "no node has Enterprise Linux", "remove it", depends_on=RELEASE_PATHS)
+    elif mode is SelinuxMode.PERMISSIVE:
+        report.note(
+            where,
+            "a permissive SELinux confines neither services nor VMs",
+            "write enforcing once b2ct verify shows no denials",
+        )
 
 
 def _chosen(report: Report) -> dict[YamlPath, Release]:

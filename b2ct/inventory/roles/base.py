@@ -58,6 +58,8 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
     if links := guest_links(site, node):
         variables["base_firewall_guest_links"] = links
         variables["base_firewall_node_subnets"] = list(site.service_subnets)
+    if site.install.selinux and node.release.family is Family.EL:
+        variables["base_selinux"] = site.install.selinux.value
     if node.name in site.ha_nodes and node.release.family is Family.EL:
         # DRBD's module may lag behind the kernel.
         variables["base_updates_kernel"] = False

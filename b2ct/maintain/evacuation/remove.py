@@ -286,6 +286,7 @@ class _Removal:
 
     def _check(self) -> list[str]:
         with self._site_without_it() as running:
+            running.not_ignored.update(self.running.not_ignored)
             return running.check(tuple(running.site.nodes))
 
     def _end(self) -> list[str]:

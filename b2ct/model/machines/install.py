@@ -33,6 +33,13 @@ class Question(StrEnum):
     DISK = "disk"
 
 
+class SelinuxMode(StrEnum):
+    """Whether SELinux denies what its policy forbids, or only logs it."""
+
+    ENFORCING = "enforcing"
+    PERMISSIVE = "permissive"
+
+
 _Component = Annotated[
     str, matching(r"^[A-Za-z0-9][A-Za-z0-9._/-]*$", "a name such as stable or main")
 ]
@@ -163,6 +170,11 @@ class Install(Model):
     )
     serial_console: SerialConsole | None = Field(
         None, description="Default serial console for all nodes, such as ttyS0,115200n8"
+    )
+    selinux: SelinuxMode | None = Field(
+        None,
+        description="EL only: SELinux's mode, which deployments also set; default: enforcing,"
+        " set only by the installer",
     )
     script: OwnFile | None = Field(
         None, description="Script file to run in each new system during installation"

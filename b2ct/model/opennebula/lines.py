@@ -70,6 +70,8 @@ _CONTENT: Final = json.loads(TABLE.read_text(encoding="utf-8"))
 #: Every line by its name, from the oldest to the newest.
 LINES: Final = {name: _line(name, facts) for name, facts in _CONTENT["lines"].items()}
 NEWEST: Final = list(LINES.values())[-1]
+#: The releases with which a whole site has been tested.
+TESTED_RELEASES: Final[tuple[str, ...]] = tuple(_CONTENT["tested"])
 
 
 def numbers(version: str) -> list[int]:

@@ -9,6 +9,7 @@ from typing import Final
 
 from b2ct.derived.sources import Source, media_sources, proxy_for
 from b2ct.model import Release, ResolvedNode, Site
+from b2ct.model.machines.install import SelinuxMode
 from b2ct.model.machines.kernel import console_arguments
 from b2ct.render.el.facts import FACTS, Facts, TimeStyle
 from b2ct.render.el.installation import installation, later_packages, package_lines
@@ -82,7 +83,7 @@ def kickstart(
             "trust": () if image else trust_lines(site),
             "access": access_lines(site, release),
             "later packages": () if image else later_packages(site, release),
-            "system": system_lines(facts, site, "reboot --eject"),
+            "system": system_lines(facts, site, "reboot --eject", site.install.selinux),
             "accounts": _accounts(facts, common.admins, hashes.hashed("root")),
             "packages": package_lines(facts, site, node)
             if node
@@ -125,7 +126,9 @@ def trust_lines(site: Site) -> tuple[str, ...]:
     return ("%pre --erroronfail", f"cat >>{_BUNDLE} <<'B2CT_END'", *pem, "B2CT_END", "%end", "")
 
 
-def system_lines(facts: Facts, site: Site, end: str) -> tuple[str, ...]:
+def system_lines(
+    facts: Facts, site: Site, end: str, selinux: SelinuxMode | None = None
+) -> tuple[str, ...]:
     """Return the commands for language, time and security; ``end`` restarts or switches off."""
     general = site.site
     keyboard = f"keyboard {facts.keyboard}{q(general.keyboard)}"
@@ -140,7 +143,7 @@ def system_lines(facts: Facts, site: Site, end: str) -> tuple[str, ...]:
         lines += [f"timesource --ntp-server={q(server)}" for server in servers]
     drop = "".join(f" --remove-service={name}" for name in facts.firewall_drop)
     lines += [
-        "selinux --enforcing",
+        f"selinux --{selinux or SelinuxMode.ENFORCING}",
         f"firewall --enabled --service=ssh{drop}",
         f"services --enabled={','.join(facts.services)}",
         "firstboot --disable",

@@ -13,9 +13,10 @@ from testinfra.host import Host
 
 from b2ct.data import role_program
 from b2ct.inventory.roles.base import UPDATE_WINDOWS
+from b2ct.node.causes import Cause
 from b2ct.render.package_access import library
 from b2ct.verify.denials import ASK_DENIALS, read_denials
-from b2ct.verify.failure import outside
+from b2ct.verify.failure import CheckError
 from b2ct.verify.openings import Rule, beyond
 
 GROUPS = ("all",)
@@ -24,6 +25,8 @@ UNITS = ("chronyd", "chrony", "sshd", "ssh", "firewalld", "nftables")
 LATER = ("test_clock_is_synchronised",)
 #: It must not block its own remedy, `b2ct update`.
 NOT_NEEDED = ("test_next_kernel",)
+#: For so long after a boot, maintenance waits for a time server: chrony may step the clock then.
+FIRST_ANSWER_S = 300
 ZONE = "/etc/firewalld/zones/b2ct.xml"
 
 Variables = Mapping[str, Any]
@@ -147,8 +150,10 @@ def test_clock_is_synchronised(host: Host, variables: Variables) -> None:
         pytest.skip("a virtual server of b2ct lab takes the time from its host")
     fields = host.run("chronyc -c tracking").stdout.strip().split(",")
     assert len(fields) > 5, "chronyc does not answer"
-    with outside():
-        assert fields[0] not in {"00000000", "7F7F0101"}, "no time server has answered yet"
+    if fields[0] in {"00000000", "7F7F0101"}:
+        uptime_s = float(host.check_output("cat /proc/uptime").split()[0])
+        cause = Cause.SITE if uptime_s < FIRST_ANSWER_S else Cause.OUTSIDE
+        raise CheckError("no time server has answered yet", cause)
     assert abs(float(fields[4])) < 1, f"the clock is off by {float(fields[4]):.1f} s"
 
 
@@ -380,7 +385,7 @@ def test_next_kernel(host: Host, warn: Callable[[str], None]) -> None:
     assert not missing, f"{', '.join(missing.splitlines())}: run b2ct update; {page}"
 
 
-def test_selinux(host: Host) -> None:
+def test_selinux(host: Host, variables: Variables, warn: Callable[[str], None]) -> None:
     """SELinux enforces its policy, where the system has SELinux"""
     if not host.file("/sys/fs/selinux/enforce").exists:
         if host.file("/etc/selinux/config").exists:
@@ -388,9 +393,12 @@ def test_selinux(host: Host) -> None:
                 "SELinux is off on a system that has it: selinux=0 on the kernel command line?"
             )
         pytest.skip("this system has no SELinux")
-    assert host.file("/sys/fs/selinux/enforce").content_string.strip() == "1", (
-        "SELinux is permissive"
-    )
+    is_enforcing = host.file("/sys/fs/selinux/enforce").content_string.strip() == "1"
+    if variables.get("base_selinux") == "permissive":
+        assert not is_enforcing, "it enforces, but the site asks for permissive; run the stage base"
+        warn("SELinux is permissive, as the site asks: it confines neither services nor VMs")
+        return
+    assert is_enforcing, "SELinux is permissive; set install.selinux to the mode that you want"
 
 
 def test_selinux_denies_nothing(host: Host, warn: Callable[[str], None]) -> None:

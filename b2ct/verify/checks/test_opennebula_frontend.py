@@ -23,7 +23,7 @@ from b2ct.opennebula.frontend import is_active
 from b2ct.verify import clients
 from b2ct.verify.job import Job
 from b2ct.verify.plain import has_site
-from b2ct.verify.sockets import listeners, open_to_users
+from b2ct.verify.sockets import listeners, open_to_users, without_consoles
 
 GROUPS = ("control",)
 UNITS = (
@@ -297,7 +297,7 @@ def test_local_ports(
         if name.endswith("_port") and str(value).isdecimal()
     }
     internal, unknown = [], []
-    for listener in listeners(host):
+    for listener in without_consoles(listeners(host)):
         if listener.unit in (*units, *HELPERS):
             if (listener.unit, listener.port) not in FOR_USERS:
                 internal.append(listener)

@@ -1,36 +1,26 @@
-"""Checks of every node, whatever its roles: units, free space, file systems, RAIDs."""
+"""Checks of every node, whatever its roles: units, file systems, the clock, RAIDs."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
+from typing import Literal
 
 import pytest
 from testinfra.host import Host
 
 from b2ct.node import causes
 from b2ct.raid.arrays import ASK_ARRAYS, read_arrays
+from b2ct.remote import clocks
+from b2ct.remote.hosts import RemoteHosts
+from b2ct.verify import disk_usage
 from b2ct.verify.failure import CheckError
+from b2ct.verify.job import Job
 from b2ct.verify.needed_units import is_needed
 
 GROUPS = ("all",)
+ROOT_CAUSES = ("test_file_systems_have_room", "test_nothing_went_read_only", "test_clock_agrees")
 #: Percent of a file system, and of its inodes, that must be free.
 LEAST_FREE = 5
-#: Kinds of file systems that hold a node's own data; a mounted CD is always full.
-REAL = ("ext2", "ext3", "ext4", "xfs", "btrfs", "tmpfs", "overlay", "gfs2")
-#: Mount points that the kernel or the container manages itself.
-_IGNORED = ("/dev", "/proc", "/sys")
-
-
-def _used(host: Host, what: str) -> dict[str, int]:
-    """Return the percentage in use of each file system."""
-    kinds = " ".join(f"-t {kind}" for kind in REAL)
-    output = host.run(f"df {kinds} --output=target,{what}")
-    rows = [line.rsplit(None, 1) for line in output.stdout.splitlines()[1:]]
-    return {
-        target.strip(): int(percent.rstrip("%"))
-        for target, percent in rows
-        if percent != "-" and not target.startswith(_IGNORED)
-    }
 
 
 def test_no_unit_has_failed(host: Host, warn: Callable[[str], None]) -> None:
@@ -47,9 +37,10 @@ def test_no_unit_has_failed(host: Host, warn: Callable[[str], None]) -> None:
 @pytest.mark.parametrize(
     ("what", "name"), [("pcent", "space"), ("ipcent", "inodes")], ids=["space", "inodes"]
 )
-def test_file_systems_have_room(host: Host, what: str, name: str) -> None:
+def test_file_systems_have_room(host: Host, what: Literal["pcent", "ipcent"], name: str) -> None:
     """No file system is full"""
-    usage = _used(host, what)
+    question = disk_usage.question(what, (*disk_usage.LOCAL_KINDS, "gfs2"))
+    usage = disk_usage.read_usage(host.run(question).stdout)
     assert usage, "df shows no file system"
     full = [f"{path} is {used} % full" for path, used in usage.items() if used > 100 - LEAST_FREE]
     assert not full, f"{name}: {', '.join(full)}"
@@ -61,6 +52,21 @@ def test_nothing_went_read_only(host: Host) -> None:
         # For root, this fails only on a read-only file system.
         writable = host.run("test -w %s", folder).rc == 0
         assert writable, f"{folder} is mounted read-only: look for faults of its disk"
+
+
+def test_clock_agrees(job: Job, warn: Callable[[str], None]) -> None:
+    """The clock agrees with those of the workstation and the other nodes"""
+    node = job.target.name
+    with job.open(RemoteHosts, [node]) as hosts:
+        if not clocks.wrong_clocks(hosts, [node]):
+            return
+    # The other nodes tell which of the two is wrong.
+    nodes = {node}.union(*job.fleet.groups.values())
+    with job.open(RemoteHosts, nodes) as hosts:
+        wrong = clocks.wrong_clocks(hosts, sorted(nodes))
+    assert node not in wrong, f"{wrong.get(node)}; see: chronyc tracking"
+    if clocks.WORKSTATION in wrong:
+        warn(f"{clocks.WORKSTATION}: {wrong[clocks.WORKSTATION]}")
 
 
 def test_the_script_of_the_site_has_ended(host: Host) -> None:

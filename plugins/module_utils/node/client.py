@@ -250,10 +250,11 @@ class Client:
         explanation = re.sub(r"^\[[\w.]+\]\s*", "", words) or "no reason given"
         if code == AUTHENTICATION:
             return RefusedError(
-                f"oned at {self.endpoint} does not accept the login in {self.auth_file}",
-                f"log in by hand with it, as user {self.user!r}. oned reads one_auth only at its"
-                " very first start: later, change the password with oneuser passwd and then in the"
-                " file",
+                f"oned at {self.endpoint} does not accept the login in {self.auth_file},"
+                " or cannot read its database",
+                f"check that the database runs, then log in by hand as user {self.user!r}. oned"
+                " reads one_auth only at its very first start: later, change the password with"
+                " oneuser passwd and then in the file",
                 code,
                 words,
             )

@@ -30,6 +30,7 @@ base_firewall_guest_links: []
 base_firewall_guest_ports: []
 base_firewall_guest_trunks: {}
 base_firewall_node_subnets: []
+base_selinux: ""
 base_sysctl:
   fs.protected_fifos: 1
   fs.protected_hardlinks: 1

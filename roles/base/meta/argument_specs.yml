@@ -9,7 +9,6 @@ argument_specs:
       - >-
         SSH password logins are disabled only if at least one admin can log in with a key. If C(sshd) rejects the new
         configuration, the previous one is restored.
-      - The SELinux mode is not changed.
     examples: |
       - name: Set up admins, SSH, time and the firewall
         hosts: all
@@ -224,6 +223,10 @@ argument_specs:
         description: >-
           Subnets of the site's nodes. Datagrams from these subnets that arrive on O(base_firewall_guest_links) are
           dropped as spoofed.
+      base_selinux:
+        type: str
+        choices: ["", enforcing, permissive]
+        description: SELinux's mode, on nodes where it is enabled. If empty, the mode is not changed.
       base_sysctl:
         type: dict
         description: Kernel parameters, in C(/etc/sysctl.d/60-b2ct.conf).

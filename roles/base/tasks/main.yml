@@ -5,6 +5,10 @@
 - name: Refuse changes that would harm a running site
   ansible.builtin.import_tasks: protect.yml
 
+- name: Set SELinux's mode
+  ansible.builtin.include_tasks: selinux.yml
+  when: base_selinux | length > 0
+
 - name: Set the way to the package repositories
   ansible.builtin.import_tasks: access.yml
 

@@ -16,20 +16,29 @@
   when: __mariadb_open.stdout | trim | length > 0
   changed_when: true  # it runs only with statements
 
-- name: Compare OpenNebula's database and account with the settings
-  ansible.builtin.command:
-    argv: "{{ __mariadb_client }}"
-    stdin: "{{ lookup('ansible.builtin.template', 'database.sql.j2') }}"
-  register: __mariadb_lacks
-  changed_when: false  # it only asks
-  check_mode: false
-  failed_when: __mariadb_lacks.rc != 0 and not ansible_check_mode
-  no_log: "{{ mariadb_secure_logging }}"
+- name: Set up OpenNebula's database and account
+  block:
+    - name: Compare OpenNebula's database and account with the settings
+      ansible.builtin.command:
+        argv: "{{ __mariadb_client }}"
+        stdin: "{{ lookup('ansible.builtin.template', 'database.sql.j2') }}"
+      register: __mariadb_lacks
+      changed_when: false  # it only asks
+      check_mode: false
+      failed_when: __mariadb_lacks.rc != 0 and not ansible_check_mode
+      no_log: "{{ mariadb_secure_logging }}"
 
-- name: Create OpenNebula's database and account
-  ansible.builtin.command:
-    argv: "{{ __mariadb_client }}"
-    stdin: "{{ __mariadb_lacks.stdout }}"
-  when: __mariadb_lacks.stdout | trim | length > 0
-  changed_when: true  # it runs only with statements
-  no_log: "{{ mariadb_secure_logging }}"
+    - name: Create OpenNebula's database and account
+      ansible.builtin.command:
+        argv: "{{ __mariadb_client }}"
+        stdin: "{{ __mariadb_lacks.stdout }}"
+      when: __mariadb_lacks.stdout | trim | length > 0
+      changed_when: true  # it runs only with statements
+      no_log: "{{ mariadb_secure_logging }}"
+  rescue:
+    # The client quotes a statement that fails, or a part of it after "near".
+    - name: Report MariaDB's error without the password
+      ansible.builtin.fail:
+        msg: >-
+          {{ ansible_failed_result.stderr | default('') | regex_findall('(?m)^ERROR.*') | join(' ') | regex_replace(' near .*', '')
+             | replace(mariadb_password, '...') | default('The MariaDB client has failed.', true) }}

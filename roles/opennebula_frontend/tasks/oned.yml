@@ -1,4 +1,14 @@
 ---
+# Before ansible-core 2.19, no_log would hide a syntax error in the next task.
+- name: Check the syntax of oned.conf
+  b2ct.cloud.oned_conf:
+    path: /etc/one/oned.conf
+    settings: {}
+  diff: false
+  when:
+    - __opennebula_frontend_installed.stat.exists
+    - ansible_version.full is version('2.19', '<')
+
 - name: Choose the database
   b2ct.cloud.oned_conf:
     path: /etc/one/oned.conf

@@ -115,3 +115,16 @@ def test_other_work_has_the_notes_of_its_playbooks(site: Path, stages: Path) -> 
     done = CliRunner().invoke(click.Group(commands={"update": command}), words)
     assert done.exit_code == 1, done.output
     assert json.loads(done.stdout)["notes"] == NOTES and "the image is old" not in done.stderr
+
+
+@pytest.mark.parametrize("loop", [{}, {"loop": [1, 2]}], ids=["task", "loop"])
+def test_a_failure_under_no_log_shows_its_cause_without_secrets(b2ct, stages, loop):
+    message = "line 289: an = is expected after {{ vault_root_password }}"
+    result = {"failed": True, "msg": message, "stderr": "a generated key", "stdout": "another key"}
+    task = {"warner": {"text": "old", "result": result}, "no_log": True, **loop}
+    play = [{"hosts": "all", "gather_facts": False, "tasks": [task]}]
+    (stages / "base.yml").write_text(json.dumps(play))
+    done = b2ct("deploy", *BASE)
+    assert done.exit_code == 1, done.output
+    assert "line 289: an = is expected after [secret]" in done.output
+    assert SECRET not in done.output and " key" not in done.output

@@ -51,10 +51,15 @@ FSTAB = """\
 ./var /var none bind
 ./boot_id /proc/sys/kernel/random/boot_id none bind
 """
+#: ``systemctl show``: each unit runs, unless the node's file ``stopped`` lists it.
+SHOW_UNITS = """for unit; do case $unit in *.service | *.socket)
+            grep -qsx $unit $NODE/stopped && state=inactive || state=active
+            printf 'Id=%s\\nLoadState=loaded\\nActiveState=%s\\n\\n' $unit $state ;; esac; done"""
 #: Each says what it does in the file ``log``.
 PROGRAMS = {
-    "systemctl": """case $1 in
-        list-units) cat $NODE/failed 2>/dev/null ;;
+    "systemctl": f"""case $1 in
+        show) [ "$2" = --all ] || exit 64; {SHOW_UNITS} ;;
+        list-units) cat $NODE/failed 2>/dev/null || : ;;
         reboot) echo "$HOST restarts" >>$NODES/log; rm -f /run/reboot-required
             python3 -ISc 'import uuid; print(uuid.uuid4())' >$NODE/boot_id; exit 255 ;;
         *) exit 64 ;; esac""",
@@ -72,7 +77,7 @@ os.execvp(words[0], words)' "$@" >$NODE/journal 2>&1""",
         *) ! cat $NODE/broken 2>/dev/null && echo "$HOST updates" >>$NODES/log &&
             : >$NODE/pending && touch /var/lib/dpkg/status /run/reboot-required ;; esac""",
     "virsh": "cat $NODE/guests",
-    "df": "echo Use% Mounted; cat $NODE/disks",
+    "df": "echo Use% Mounted; case $* in *ipcent*) cat $NODE/inodes ;; *) cat $NODE/disks ;; esac",
 }
 
 
@@ -116,6 +121,7 @@ class Bench:
         files = {
             **{"name": name, "boot_id": f"{uuid.uuid4()}\n", "opennebula": "7.4.0-1\n"},
             **{"pending": "", "guests": "", "disks": " 10% /\n", "etc/debian_version": "12.9\n"},
+            "inodes": " 1% /\n",
             "etc/os-release": "ID=debian\nVERSION_ID=12\n",
         }
         for file, text in files.items():
@@ -179,6 +185,8 @@ def bench(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Bench]:
     monkeypatch.delenv("B2CT_LOCK_FILE", raising=False)
     monkeypatch.setattr("b2ct.opennebula.machines.drain.PAUSE_S", 0.01)
     monkeypatch.setattr("b2ct.maintain.site.PAUSE_S", 0.01)
+    # These nodes have no nginx, and share the network of this machine.
+    monkeypatch.setattr("b2ct.maintain.user_access.unusable_services", lambda *_: [])
     with Oned(tmp_path / "one_auth") as oned:
         yield Bench(tmp_path, oned)
 

@@ -9,6 +9,7 @@ from b2ct.model.opennebula.lines import LINES
 
 #: As systemctl(1): a pattern stops what is loaded, and a masked or missing unit cannot start.
 SYSTEMCTL = """#!/bin/sh
+[ "$1" != show ] || exec $NODES/bin/systemctl "$@"
 verb=$1 code=0; shift
 for unit; do
     case $unit in

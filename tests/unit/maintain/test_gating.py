@@ -173,3 +173,28 @@ def test_give_up_is_offered_only_where_it_would_run(bench, keys):
             assert ("give-up" in bench.b2ct("update", code=2).output) == is_offered
             bench.b2ct("give-up", "--dry-run", code=0 if is_offered else 1)
             running.job("rotate", what).end()
+
+
+UPDATE_BREAKS_THE_FAN = '''\
+GROUPS = ("hypervisor",)
+
+def test_fan(host):
+    """The fan turns"""
+    assert not host.file("/run/fan").exists, "it stands"
+    assert not host.file("/var/lib/dpkg/status").exists, "the update has stopped it"
+'''
+
+
+def test_an_ignored_check_stops_an_update_that_breaks_it_on_another_node(
+    bench, monkeypatch, tmp_path
+):
+    monkeypatch.setattr(engine, "BUILTIN_CHECKS", tmp_path / "none")
+    bench.write(bench.folder / "checks/test_own.py", UPDATE_BREAKS_THE_FAN)
+    bench.put("node1", "run/fan")
+    for name in HYPERVISORS:
+        bench.put(name, "pending", "openssl\n")
+    options = "--ignore-check", "own.test_fan", "--timeout", "1s"
+    output = bench.b2ct("update", *options, code=1).stdout
+    assert bench.log() == ["node1 updates", "node1 restarts", "node2 updates", "node2 restarts"]
+    assert "node2: The fan turns: the update has stopped it" in output
+    assert "covers only failures from before" in output

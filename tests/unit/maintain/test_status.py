@@ -70,13 +70,13 @@ def test_every_problem_is_named(bench):
     bench.stage.host("node3")["lost"] = True
     bench.stage.machine("node3", state="unknown")
     assert json.loads(bench.b2ct("status", "--json", code=1).stdout)["problems"] == [
+        "node1: squid.service has failed",
+        "node2: /var/lib/one is 95 % full",
+        "node3 does not answer: ssh: connect to host 10.20.0.23: No route to host",
         "control1: the certificate nrpe is not valid any more",
         "control1: the certificate opennebula ends in 2 days",
         "node1 has OpenNebula 7.2.1, and site.yml has 7.4",
-        "node1: squid.service has failed",
         "node2 runs debian 13, and site.yml has Debian 12",
-        "node2: /var/lib/one is 95 % full",
-        "node3 does not answer: ssh: connect to host 10.20.0.23: No route to host",
         "OpenNebula cannot use the host node3 (error)",
         "1 VM in the state unknown; see: onevm list",
         "the last backup is 30 hours old: run b2ct backup",
@@ -112,9 +112,9 @@ def test_what_stays_stopped_without_unfinished_work_is_named_with_its_remedy(ben
     bench.stage.host("node3").update(name="node9", lost=True)
     assert [one.partition("run: ")[2] for one in problems()] == [
         "b2ct startup SITE",
+        "b2ct startup SITE",
         "b2ct deploy SITE",
         "b2ct node remove SITE node9",
-        "b2ct startup SITE",
     ]
 
 

@@ -84,7 +84,6 @@ BAD = [
     ("sslverify=1", "sslverify=0", "switches the check of certificates off"),
     ("'baseurl=https://", "'baseurl=http://", "adds a repository without encryption"),
     # the system
-    ("selinux --enforcing", "selinux --permissive", "SELinux is switched off"),
     ("selinux --enforcing", "selinux --disabled", "SELinux is switched off"),
     ("selinux --enforcing\n", "", "the command selinux is missing"),
     ("R=${B2CT_ROOT-}\nrm -f", "setenforce 0\nrm -f", "a script switches SELinux off"),

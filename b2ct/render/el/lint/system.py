@@ -23,7 +23,7 @@ def problems(parsed: ParsedKickstart) -> Findings:
     for command in parsed.commands:
         name, words = command.words[0], command.words
         seen.add(name)
-        if name == "selinux" and "--enforcing" not in words:
+        if name == "selinux" and {"--enforcing", "--permissive"}.isdisjoint(words):
             yield (command.number, "SELinux is switched off", "write selinux --enforcing")
         if name == "firewall" and ({"--disabled", "--disable"} & set(words)):
             yield (

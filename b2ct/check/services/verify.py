@@ -1,0 +1,42 @@
+"""Rules for the section ``verify``."""
+
+from __future__ import annotations
+
+import contextlib
+import re
+from collections.abc import Iterator
+from pathlib import Path
+
+from b2ct.check.named import with_paths
+from b2ct.check.report import Report
+from b2ct.data import BUILTIN_CHECKS, SITE_CHECKS
+from b2ct.text.suggest import did_you_mean
+
+
+def accepted_checks(report: Report) -> None:
+    """Each entry names a check and nodes that exist.
+
+    An entry that does not accepts nothing, so the other commands can still use the site.
+    """
+    entries = report.site.verify.accept
+    known = list(_check_names(report.folder)) if entries else []
+    for position, entry in enumerate(entries):
+        where = ("verify", "accept", position)
+        name = entry.check.partition("[")[0]
+        if name not in known:
+            hint = did_you_mean(name, known, at_most=0) or "b2ct verify names each failed check"
+            report.fault((*where, "check"), f"unknown check {entry.check!r}", hint)
+        for path, node in with_paths((*where, "nodes"), entry.nodes):
+            if node not in report.site.nodes:
+                hint = did_you_mean(node, report.site.nodes)
+                report.fault(path, f"unknown node {node!r}", hint, depends_on=[("nodes", node)])
+
+
+def _check_names(site_folder: Path) -> Iterator[str]:
+    for folder in (BUILTIN_CHECKS, site_folder / SITE_CHECKS):
+        for file in folder.glob("test_*.py"):
+            area = file.stem.removeprefix("test_")
+            # `b2ct verify` reports a file that cannot be read.
+            with contextlib.suppress(OSError):
+                functions = re.findall(r"\bdef (test\w*)", file.read_text("utf-8", "replace"))
+                yield from (f"{area}.{function}" for function in functions)

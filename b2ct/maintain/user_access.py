@@ -1,0 +1,42 @@
+"""Ask the cloud as its users do: over TLS, through nginx and the guard."""
+
+from __future__ import annotations
+
+import shlex
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+
+from b2ct.maintain.site import RunningSite
+from b2ct.model import ports
+from b2ct.model.paths import ONEADMIN_HOME
+from b2ct.node.user_text import printable
+from b2ct.verify import clients
+
+
+def unusable_services(running: RunningSite, front_end: str) -> list[str]:
+    """Return a sentence for each service that a user's client cannot use."""
+    programs = {
+        "XML-RPC": clients.XMLRPC,
+        "the web interface": clients.FIREEDGE,
+        "OneFlow": clients.ONEFLOW,
+    }
+    if running.site.opennebula.line.ruby_sunstone:
+        programs["Sunstone"] = clients.SUNSTONE
+    with ThreadPoolExecutor() as pool:
+        failures = pool.map(partial(_failure, running, front_end), programs.values())
+    return [
+        f"users cannot use {service}: {failure}"
+        for service, failure in zip(programs, failures, strict=True)
+        if failure
+    ]
+
+
+def _failure(running: RunningSite, front_end: str, program: str) -> str:
+    names = running.targets[front_end].variables["opennebula_frontend_names"]
+    # The name need not resolve on the node, so the client connects to the loopback address.
+    url = f"https://{next(iter(names), 'localhost')}:{ports.HTTPS_PORT}"
+    command = shlex.join(["python3", "-c", program, url, "127.0.0.1", ONEADMIN_HOME])
+    answer = running.hosts.run(front_end, command)
+    if answer.code == 0:
+        return ""
+    return printable(answer.reason.rpartition("\n")[2], 200) or "no answer"

@@ -1,0 +1,35 @@
+"""Section ``verify``: failures of checks that the site has decided to live with."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+from pydantic import Field
+
+from b2ct.model.types import HostName, Model, matching
+
+
+class AcceptedCheck(Model):
+    """A check whose failure on some nodes is only a warning."""
+
+    check: Annotated[
+        str, matching(r"^[\w-]+\.\w+(\[.+\])?$", "AREA.NAME, such as base.test_selinux")
+    ] = Field(description="The check, as AREA.NAME")
+    nodes: tuple[HostName, ...] = Field(min_length=1, description="Nodes on which it may fail")
+    reason: Annotated[str, matching(r"\S", "why the failure is acceptable")] = Field(
+        description="Why; the report shows it"
+    )
+
+
+class Verify(Model):
+    """Exceptions to the checks of ``b2ct verify``."""
+
+    accept: tuple[AcceptedCheck, ...] = Field((), description="Checks that may fail")
+
+    def reason_to_accept(self, check: str, node: str) -> str:
+        """Return why a check, named as ``AREA.NAME``, may fail on a node; empty if it may not."""
+        names = (check, check.partition("[")[0])
+        for entry in self.accept:
+            if entry.check in names and node in entry.nodes:
+                return " ".join(entry.reason.split())
+        return ""

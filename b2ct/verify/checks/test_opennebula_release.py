@@ -1,0 +1,26 @@
+"""Which release of OpenNebula a node has."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+import pytest
+from testinfra.host import Host
+
+from b2ct.opennebula.release import ASK_RELEASE, read_release, untested
+from b2ct.verify.job import SUBJECT
+
+GROUPS = ("control", "hypervisor")
+ROLES = ()
+
+
+def test_release(
+    host: Host, warn: Callable[[str], None], record_property: Callable[[str, object], None]
+) -> None:
+    """The release of OpenNebula is known"""
+    release = read_release(host.run(ASK_RELEASE).stdout)
+    if not release:
+        pytest.skip("the package opennebula-common is not installed")
+    record_property(SUBJECT, release)
+    if note := untested(release):
+        warn(note)

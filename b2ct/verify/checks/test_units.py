@@ -1,0 +1,25 @@
+"""Whether the units run that a node needs. The checks of each role ask what they answer."""
+
+from __future__ import annotations
+
+from testinfra.host import Host
+
+from b2ct.node.causes import Cause
+from b2ct.verify import running_units
+from b2ct.verify.failure import CheckError
+from b2ct.verify.job import Job
+
+GROUPS = ("all",)
+ROLES = ()
+ROOT_CAUSES = ("test_needed_units_run",)
+
+
+def test_needed_units_run(host: Host, job: Job) -> None:
+    """Each unit that the site needs is running"""
+    answer = host.run(running_units.question(job.site, job.target))
+    stopped = running_units.stopped_units(job.site, job.target, answer.stdout)
+    assert stopped is not None, f"systemd does not answer: {answer.stderr.strip()}"
+    if stopped:
+        first = stopped[0].name
+        message = f"{', '.join(map(str, stopped))}; see: systemctl status {first}"
+        raise CheckError(message, Cause.SITE, units=(first,))

@@ -1,0 +1,187 @@
+"""Which systemd units must run on a node. `b2ct status` and `b2ct verify` both ask this."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from typing import Final
+
+from b2ct.derived.pair import address_query, pair
+from b2ct.model import Family, Site
+from b2ct.model.opennebula.lines import line_of
+from b2ct.remote.fleet import Target
+
+#: These must run while a unit that wants them does. So b2ct's own units need no list.
+_HELPERS: Final = (
+    "b2ct-*",
+    *(f"opennebula-{name}.service" for name in ("hem", "ssh-agent", "guacd", "novnc")),
+)
+_PROPERTIES: Final = (
+    "Id,Names,LoadState,ActiveState,SubState,Type,RemainAfterExit,WantedBy,TriggeredBy,"
+    "InactiveEnterTimestampMonotonic"
+)
+_HAS_VIP: Final = "HasVip=yes"
+Properties = Mapping[str, str]
+
+
+@dataclass(frozen=True)
+class StoppedUnit:
+    """A unit that should run. ``state`` completes a sentence, as ``has failed`` does."""
+
+    name: str
+    state: str
+
+    def __str__(self) -> str:
+        return f"{self.name} {self.state}"
+
+
+def question(site: Site, target: Target) -> str:
+    """Return the shell command whose output :func:`stopped_units` reads."""
+    units = [*_required(site, target, has_vip=True), *_HELPERS]
+    command = shlex.join(["systemctl", "show", "--all", f"--property={_PROPERTIES}", *units])
+    ha_pair = pair(site)
+    if ha_pair is None or target.name not in site.ha_nodes:
+        return command
+    return f"{address_query(ha_pair.address.ip)} | sed 's/.*/{_HAS_VIP}/'; {command}"
+
+
+def stopped_units(site: Site, target: Target, answer: str) -> list[StoppedUnit] | None:
+    """Return the units that should run and do not, causes before their effects.
+
+    :return: None if systemd has not answered.
+    """
+    units: dict[str, Properties] = {}
+    for block in answer.split("\n\n"):
+        properties = dict(line.partition("=")[::2] for line in block.splitlines())
+        for name in f"{properties.get('Id', '')} {properties.get('Names', '')}".split():
+            units[name] = properties
+    if not units:
+        return None
+    required = _required(site, target, has_vip=_HAS_VIP in answer)
+    helpers = [
+        name
+        for name in sorted(units)
+        if name.startswith("b2ct-") or name in _HELPERS
+        if _is_wanted(units[name], units)
+    ]
+    needed = {name: units.get(name, {}) for name in (*required, *helpers)}
+    return [StoppedUnit(name, _state(unit)) for name, unit in needed.items() if not _runs(unit)]
+
+
+def _runs(unit: Properties) -> bool:
+    is_restarting = unit.get("SubState", "").startswith("auto-restart")
+    return unit.get("ActiveState") in {"active", "activating", "reloading"} and not is_restarting
+
+
+def _state(unit: Properties) -> str:
+    if unit.get("LoadState", "not-found") == "not-found":
+        return "is not installed"
+    if unit["ActiveState"] == "failed":
+        return "has failed"
+    return "keeps restarting" if unit["ActiveState"] == "activating" else "is stopped"
+
+
+def _is_wanted(unit: Properties, units: Mapping[str, Properties]) -> bool:
+    """Whether a helper is meant to run now, unlike one that a timer, socket or reboot starts."""
+    if unit.get("LoadState") == "not-found" or unit.get("TriggeredBy"):
+        return False
+    if unit.get("Type") == "oneshot":
+        was_stopped = unit.get("InactiveEnterTimestampMonotonic", "0") != "0"
+        if unit.get("RemainAfterExit") != "yes" or not was_stopped:
+            return False
+    wanting = unit.get("WantedBy", "").split()
+    return any(name.endswith(".target") or _runs(units.get(name, {})) for name in wanting)
+
+
+def _required(site: Site, target: Target, *, has_vip: bool) -> list[str]:
+    """Return the units that site.yml calls for on a node, each after those that it needs."""
+    release = site.resolved[target.name].release
+    if release.legacy:
+        return []
+    is_el = release.family is Family.EL
+    names = (
+        *_of_system(target, is_el=is_el),
+        *_of_clusters(target),
+        *_of_cloud(target, is_el=is_el, has_vip=has_vip),
+        *_of_services(target),
+        *_of_monitoring(target, is_el=is_el),
+    )
+    return list(dict.fromkeys(name if "." in name else f"{name}.service" for name in names))
+
+
+def _of_system(target: Target, *, is_el: bool) -> Iterator[str]:
+    yield "chronyd" if is_el else "chrony"
+    if target.variables["base_firewall"]:
+        yield "firewalld" if is_el else "nftables"
+
+
+def _of_clusters(target: Target) -> Iterator[str]:
+    groups, variables = set(target.groups), target.variables
+    if "san" in groups:
+        transport = variables["san_transport"]
+        if transport == "iscsi":
+            yield "iscsid"
+        luns = {**variables["san_luns"], **variables["san_named_luns"]}
+        if transport != "attached" or any(lun["paths"] > 1 for lun in luns.values()):
+            yield "multipathd"
+    if groups & {"cluster", "pair_pacemaker"}:
+        yield from ("corosync", "pacemaker")
+    if "sbd" in groups:
+        yield "sbd"
+    if "qdevice" in groups:
+        is_arbitrator = variables["qdevice_arbitrator"] == target.name
+        yield "corosync-qnetd" if is_arbitrator else "corosync-qdevice"
+    if "pair_heartbeat" in groups:
+        yield "heartbeat"
+    if variables["lvs_director"]:
+        yield "keepalived"
+
+
+def _of_cloud(target: Target, *, is_el: bool, has_vip: bool) -> Iterator[str]:
+    groups, variables = target.groups, target.variables
+    if "database" in groups and variables["mariadb_member"] == "arbitrator":
+        yield "garbd" if is_el else "garb"
+    elif "database" in groups and not variables["mariadb_failover"]:
+        yield "mariadb"
+    if has_vip:
+        yield from variables["pair_heartbeat_units"] or variables["pair_pacemaker_units"]
+    if "control" in groups:
+        is_in_pair = variables["opennebula_frontend_failover_address"]
+        if variables["opennebula_frontend_active"] and not is_in_pair:
+            yield from line_of(str(variables["opennebula_frontend_version"])).units
+        yield from ("b2ct-guard.socket", "b2ct-local-ports", "nginx")
+    if "hypervisor" in groups:
+        yield "libvirtd"
+
+
+def _of_services(target: Target) -> Iterator[str]:
+    groups, variables = target.groups, target.variables
+    if "cache" in groups:
+        yield "frontier-squid" if variables["squid_flavour"] == "frontier" else "squid"
+    if "cvmfs" in groups:
+        yield "autofs"
+    if "control" in groups and variables["rocci_enabled"]:
+        yield from ("rocci", "b2ct-rocci-gate")
+    if "batch" in groups:
+        yield "munge"
+        if variables["batch_shares"]:
+            yield "slurmdbd"
+        yield "slurmctld"
+        if variables["batch_serve_homes"]:
+            yield "nfs-server"
+    if "grid" in groups:
+        yield from ("arc-arex", "arc-arex-ws")
+
+
+def _of_monitoring(target: Target, *, is_el: bool) -> Iterator[str]:
+    variables = target.variables
+    if not variables["monitoring_enabled"]:
+        return
+    yield "prometheus-node-exporter"
+    if variables["monitoring_server"]:
+        yield "prometheus"
+        if variables["monitoring_mail"] or variables["monitoring_webhook"]:
+            yield "prometheus-alertmanager"
+    if variables["monitoring_nrpe_hosts"]:
+        yield "nrpe" if is_el else "nagios-nrpe-server"

@@ -1,0 +1,179 @@
+"""`b2ct status` and `b2ct verify` name the cause of a failure first, and can accept a failure.
+
+The scenarios `first_cloud` and `site` do the same with real units, volumes and services.
+"""
+
+from __future__ import annotations
+
+import json
+import shutil
+
+import pytest
+
+from b2ct.verify import engine
+from b2ct.verify.areas import BUILTIN_CHECKS
+
+pytestmark = pytest.mark.integration
+
+#: A check that fails on a node whenever something else is wrong there.
+SYMPTOM = '''\
+GROUPS = ("all",)
+UNITS = ("opennebula",)
+
+def test_login(host):
+    """Users can log in"""
+    assert not host.file("/run/symptom").exists, "the login is refused; change the password"
+
+def test_list(host):
+    """Users can list VMs"""
+    assert not host.file("/run/symptom").exists, "no list; change the password"
+'''
+LATE_CLOCK = '#!/bin/sh\nexec /usr/bin/date --date="3 hours ago" "$@"\n'
+#: The node, its file, the file's text, and what both commands must say first.
+FAULTS = {
+    "database": (
+        "control1",
+        "stopped",
+        "opennebula.service\nmariadb.service",
+        "mariadb.service is",
+    ),
+    "guard": ("control1", "stopped", "b2ct-guard.socket", "b2ct-guard.socket is stopped"),
+    "libvirt": ("node2", "stopped", "libvirtd.service", "libvirtd.service is stopped"),
+    "root volume": ("control1", "disks", "100% /\n", "/ is 100 % full"),
+    "image volume": ("node1", "disks", "1% /\n99% /srv/my images\n", "/srv/my images is 99 % full"),
+    "inodes": ("node1", "inodes", "100% /var\n", "inodes"),
+    "clock": ("control1", "bin/date", LATE_CLOCK, "behind this workstation's"),
+}
+
+
+@pytest.fixture
+def site(bench, monkeypatch, tmp_path):
+    """The bench, with only those built-in checks that need no real service."""
+    folder = tmp_path / "checks"
+    folder.mkdir()
+    for area in ("system", "units", "opennebula_release"):
+        shutil.copy(BUILTIN_CHECKS / f"test_{area}.py", folder)
+    monkeypatch.setattr(engine, "BUILTIN_CHECKS", folder)
+    bench.write(bench.folder / "checks/test_users.py", SYMPTOM)
+    # The nodes' /etc is a read-only overlay.
+    system = folder / "test_system.py"
+    system.write_text(system.read_text().replace('("/etc", "/var", "/var/log")', '("/var",)'))
+    for node in bench.data["nodes"]:
+        bench.put(node, "journal", "a line of the journal\n")
+    return bench
+
+
+def break_node(site, fault):
+    node, file, text, _ = FAULTS[fault]
+    site.program(site.nodes / node / file, text)
+    site.put(node, "run/symptom")
+
+
+def status(site, code):
+    return json.loads(site.b2ct("status", "--json", code=code).stdout)
+
+
+@pytest.mark.parametrize("fault", FAULTS)
+def test_status_names_the_cause_first(site, fault):
+    node, *_, cause = FAULTS[fault]
+    break_node(site, fault)
+    site.stage.machine("node3", state="unknown")
+    first, *others = status(site, code=1)["problems"]
+    assert first.startswith(f"{node}: ") and cause in first
+    assert others[-1] == "1 VM in the state unknown; see: onevm list"
+
+
+@pytest.mark.parametrize("fault", FAULTS)
+def test_verify_names_the_cause_first_and_each_symptom_in_one_line(site, fault):
+    node, *_, cause = FAULTS[fault]
+    break_node(site, fault)
+    report = site.b2ct("verify", node, "--quiet", code=1).stdout
+    heading, first, *rest = report.splitlines()
+    assert heading.startswith("Fix this first")
+    assert first.startswith(f"  {node}: ") and cause in first
+    assert "  FAILED  users: Users can log in: the login is refused" in rest
+    assert "change the password" not in report
+
+
+def test_a_failure_elsewhere_keeps_its_remedy_and_shows_a_journal_once(site):
+    break_node(site, "libvirt")
+    site.put("node3", "run/symptom")
+    report = site.b2ct("verify", "node2", "node3", "--quiet", code=1).stdout
+    about_node3 = report.partition("\nnode3 (")[2]
+    assert "the login is refused; change the password" in about_node3
+    assert "check: users.test_list" in about_node3
+    assert about_node3.count("a line of the journal") == 1
+
+
+def test_a_wrong_clock_of_the_workstation_is_no_fault_of_the_site(site):
+    site.program(site.nodes / "bin/date", LATE_CLOCK)
+    (note,) = [note for note in status(site, code=0)["notes"] if "clock" in note]
+    assert note.startswith("this workstation: its clock is") and "ahead of the nodes'" in note
+    assert "ahead of the nodes'" in site.b2ct("verify", "node1").stdout
+
+
+def test_a_node_whose_systemd_is_silent_is_not_healthy(site):
+    site.program(site.nodes / "node1/bin/systemctl", "#!/bin/sh\nexit 1\n")
+    assert status(site, code=1)["problems"] == ["node1: its failed units are unknown"]
+
+
+def test_the_installed_release_is_shown_with_a_note_if_it_is_untested(site, tmp_path):
+    assert not [note for note in status(site, code=0)["notes"] if "tested" in note]
+    site.put("node1", "opennebula", "7.4.1-1\n")
+    note = "b2ct was tested with OpenNebula 7.4.0, not with 7.4.1"
+    assert note in status(site, code=0)["notes"]
+    page = tmp_path / "report.html"
+    text = site.b2ct("verify", "control1", "node1", "--html", str(page)).stdout
+    for report in (text, page.read_text()):
+        assert "(7.4.0)" in report and "(7.4.1)" in report and report.count(note) == 1
+
+
+def accept(site, check, *nodes):
+    entry = {"check": check, "nodes": list(nodes), "reason": "ticket 17 <b>"}
+    site.data["verify"] = {"accept": [entry]}
+    site.save()
+
+
+def test_site_yml_accepts_a_check_only_on_the_named_nodes(site, tmp_path):
+    accept(site, "system.test_file_systems_have_room", "node1")
+    site.put("node1", "disks", "99% /scratch\n")
+    page, file = tmp_path / "report.html", tmp_path / "report.json"
+    report = site.b2ct("verify", "node1", "-q", "--html", str(page), "--json", str(file)).stdout
+    assert "site.yml accepts it: ticket 17 <b>" in report and "/scratch is 99 % full" in report
+    assert "ticket 17 &lt;b&gt;" in page.read_text()
+    rows = json.loads(file.read_text())["hosts"][0]["checks"]
+    assert [row["name"] for row in rows if row["accepted_because"]] == [
+        "test_file_systems_have_room[space]"
+    ]
+    assert any("ticket 17" in note for note in status(site, code=0)["notes"])
+
+    site.put("node2", "disks", "99% /scratch\n")
+    site.b2ct("verify", "node2", code=1)
+    assert status(site, code=1)["problems"] == ["node2: /scratch is 99 % full"]
+
+
+def test_an_accepted_check_stops_no_update_but_an_unreachable_node_does(site):
+    accept(site, "users.test_login", "node1")
+    site.write(site.folder / "checks/test_users.py", SYMPTOM.partition("def test_list")[0])
+    site.put("node1", "run/symptom")
+    site.put("node1", "pending", "openssl\n")
+    site.b2ct("update", "node1")
+    assert site.log() == ["node1 updates", "node1 restarts"]
+    site.put("node1", "down")
+    site.b2ct("verify", "node1", "node2", code=1)
+
+
+@pytest.mark.parametrize(
+    ("check", "node", "error"),
+    [
+        ("base.test_selinuks", "node1", "unknown check 'base.test_selinuks'; did you mean"),
+        ("users.test_login", "node7", "unknown node 'node7'"),
+        ("test_selinux", "node1", "AREA.NAME, such as base.test_selinux"),
+        ("connection.reachable", "node1", "unknown check"),
+    ],
+)
+def test_check_refuses_an_entry_that_accepts_nothing(site, check, node, error):
+    accept(site, check, node)
+    lines = site.b2ct("check", code=2).output.splitlines()
+    (line,) = [line for line in lines if "verify.accept" in line]
+    assert "site.yml:" in line and error in line

@@ -1,0 +1,28 @@
+"""``install.selinux`` reaches the installer and the role base, and is warned about."""
+
+from __future__ import annotations
+
+from b2ct.inventory.roles.base import host_variables
+from b2ct.load import read_site
+from b2ct.render import render_node
+from b2ct.render.el import problems
+from tests.unit.render.cases import SomeHashes
+from tests.unit.site_texts import BASE, notes
+
+PERMISSIVE = BASE.replace("\ninstall:\n", "\ninstall:\n  selinux: permissive\n")
+
+
+def test_a_permissive_site_is_installed_and_deployed_so_with_a_warning(tmp_path):
+    (note,) = [note for note in notes(tmp_path, PERMISSIVE) if "install.selinux" in note]
+    assert "confines neither services nor VMs" in note
+    site = read_site(tmp_path).site
+    node = site.resolved["node1"]
+    kickstart = render_node(site, node, SomeHashes())
+    assert "\nselinux --permissive\n" in kickstart.text and not problems(kickstart)
+    assert host_variables(site, node)["base_selinux"] == "permissive"
+
+
+def test_without_the_setting_a_deployment_leaves_the_mode_alone(tmp_path):
+    assert not [note for note in notes(tmp_path, BASE) if "selinux" in note.lower()]
+    site = read_site(tmp_path).site
+    assert "base_selinux" not in host_variables(site, site.resolved["node1"])

@@ -1,0 +1,96 @@
+"""Which units must run, from the output of ``systemctl show``."""
+
+from __future__ import annotations
+
+from functools import cache
+from pathlib import Path
+
+import pytest
+
+from b2ct.load import VaultOptions, load_site
+from b2ct.remote.clocks import WORKSTATION, outvoted
+from b2ct.remote.fleet import fleet
+from b2ct.verify.running_units import question, stopped_units
+
+INVENTORIES = Path(__file__).resolve().parents[3] / "inventories"
+
+
+@cache
+def reference_site():
+    folder = INVENTORIES / "reference"
+    vault = VaultOptions(password_files=tuple(map(str, folder.glob("vault-password*"))))
+    targets = fleet(folder / "site.yml", (), vault).targets
+    return load_site(folder), {target.name: target for target in targets}
+
+
+def stopped(node, changes, *, has_vip=False):
+    """Return the stopped units of a node on which all run, but for some changed properties."""
+    site, targets = reference_site()
+    asked = [word for word in question(site, targets[node]).split() if "." in word]
+    units = {name: "ActiveState=active" for name in asked if name[0].isalpha()} | changes
+    blocks = [
+        "\n".join([f"Id={name}", "LoadState=loaded", *properties.split()])
+        for name, properties in units.items()
+    ]
+    answer = "HasVip=yes\n" * has_vip + "\n\n".join(blocks)
+    return list(map(str, stopped_units(site, targets[node], answer)))
+
+
+INACTIVE = "ActiveState=inactive"
+
+
+def test_only_the_active_node_needs_the_pair_s_units_and_the_database_comes_first():
+    changes = dict.fromkeys(["opennebula.service", "mariadb.service"], INACTIVE)
+    assert stopped("control2", changes) == []
+    assert stopped("control2", changes, has_vip=True) == [
+        "mariadb.service is stopped",
+        "opennebula.service is stopped",
+    ]
+
+
+@pytest.mark.parametrize(
+    ("node", "unit"),
+    [
+        *(("control2", unit) for unit in ("heartbeat.service", "b2ct-guard.socket")),
+        *(("control2", f"{unit}.service") for unit in ("nginx", "squid", "rocci", "chrony")),
+        *(("node1", f"{unit}.service") for unit in ("corosync", "pacemaker", "multipathd")),
+    ],
+)
+def test_a_unit_that_site_yml_calls_for_must_run(node, unit):
+    assert stopped(node, {unit: INACTIVE}) == [f"{unit} is stopped"]
+
+
+ONESHOT = f"{INACTIVE} Type=oneshot WantedBy=multi-user.target"
+
+
+@pytest.mark.parametrize(
+    ("properties", "state"),
+    [
+        (f"{INACTIVE} WantedBy=multi-user.target", "is stopped"),
+        ("ActiveState=failed WantedBy=nginx.service", "has failed"),
+        ("ActiveState=activating SubState=auto-restart WantedBy=nginx.service", "keeps restarting"),
+        (f"{ONESHOT} RemainAfterExit=yes InactiveEnterTimestampMonotonic=7", "is stopped"),
+        (f"{ONESHOT} RemainAfterExit=yes InactiveEnterTimestampMonotonic=0", None),
+        (f"{ONESHOT} RemainAfterExit=no InactiveEnterTimestampMonotonic=7", None),
+        (f"{INACTIVE} WantedBy=opennebula.service", None),
+        (f"{INACTIVE} WantedBy=nginx.service TriggeredBy=b2ct-new.socket", None),
+        (f"{INACTIVE} WantedBy=", None),
+    ],
+)
+def test_a_helper_must_run_while_a_running_unit_wants_it(properties, state):
+    changes = {"opennebula.service": INACTIVE, "b2ct-new.service": properties}
+    assert stopped("control2", changes) == ([f"b2ct-new.service {state}"] if state else [])
+
+
+@pytest.mark.parametrize(
+    ("offsets", "wrong"),
+    [
+        ({"node1": 3, "node2": -20}, set()),
+        ({"node1": -600}, {"node1"}),
+        ({"node1": 600, "node2": 601}, {WORKSTATION}),
+        ({"node1": 600, "node2": 601, "node3": 9000}, {WORKSTATION, "node3"}),
+        ({}, set()),
+    ],
+)
+def test_the_clocks_that_disagree_with_most_others_are_wrong(offsets, wrong):
+    assert outvoted(offsets).keys() == wrong

@@ -1,0 +1,70 @@
+"""What is unusual but does no harm fails no check: consoles, SELinux by choice, a fresh boot."""
+
+from __future__ import annotations
+
+from types import SimpleNamespace
+from unittest.mock import Mock
+
+import pytest
+
+from b2ct.node.causes import Cause
+from b2ct.verify.checks import test_base as base_checks
+from b2ct.verify.checks import test_opennebula_frontend as frontend_checks
+from b2ct.verify.failure import CheckError
+
+CGROUP = "cgroup:/system.slice/opennebula-fireedge.service"
+
+
+def front_end(port, program):
+    """Return a host on which every account reaches a port of a program in FireEdge's unit."""
+    socket = f"tcp LISTEN 0 128 127.0.0.1:{port} 0.0.0.0:*"
+    host = Mock()
+    host.check_output.return_value = (
+        f'{socket} uid:9869 {CGROUP}\n{socket} users:(("{program}",pid=7,fd=5)) uid:9869 {CGROUP}'
+    )
+    host.run = lambda _, *targets: SimpleNamespace(rc=0, stdout="\n".join(targets))
+    return host
+
+
+def test_the_tunnel_of_a_console_may_be_open_to_local_users():
+    warnings = []
+    frontend_checks.test_local_ports(
+        front_end(5901, "ssh"), {}, ("opennebula-fireedge",), warnings.append
+    )
+    assert warnings == []
+
+
+@pytest.mark.parametrize("port", [2616, 5901])
+def test_a_port_of_fireedge_itself_may_not(port):
+    with pytest.raises(AssertionError, match=rf"opennebula-fireedge \(tcp {port}\)"):
+        frontend_checks.test_local_ports(
+            front_end(port, "node"), {}, ("opennebula-fireedge",), print
+        )
+
+
+def with_selinux(enforce):
+    host = Mock()
+    host.file.return_value = SimpleNamespace(exists=True, content_string=enforce)
+    return host
+
+
+def test_a_permissive_selinux_is_a_warning_if_the_site_asks_for_it():
+    warnings = []
+    base_checks.test_selinux(with_selinux("0"), {"base_selinux": "permissive"}, warnings.append)
+    assert "confines neither" in warnings[0]
+
+
+@pytest.mark.parametrize(("enforce", "mode"), [("0", ""), ("0", "enforcing"), ("1", "permissive")])
+def test_another_mode_of_selinux_than_the_site_s_fails(enforce, mode):
+    with pytest.raises(AssertionError, match="permissive"):
+        base_checks.test_selinux(with_selinux(enforce), {"base_selinux": mode}, print)
+
+
+@pytest.mark.parametrize(("uptime_s", "cause"), [(40, Cause.SITE), (4000, Cause.OUTSIDE)])
+def test_maintenance_waits_for_a_time_server_only_after_a_boot(uptime_s, cause):
+    host = Mock()
+    host.run.return_value.stdout = "00000000,,0,0.0,0.0,0.0"
+    host.check_output.return_value = f"{uptime_s}.25 1.00"
+    with pytest.raises(CheckError) as failure:
+        base_checks.test_clock_is_synchronised(host, {})
+    assert failure.value.cause is cause
