@@ -13,7 +13,7 @@ from iso_builder.atomic import medium_output
 from iso_builder.bootconfig import BootChange
 from iso_builder.copying import write_all
 from iso_builder.eltorito import InfoTable, info_table
-from iso_builder.errors import MediaError
+from iso_builder.errors import UNKNOWN_LAYOUT_HINT, MediaError
 from iso_builder.fatedit import check_room, replace_files
 from iso_builder.image import Image
 from iso_builder.inspection import CommandLine, command_lines
@@ -79,7 +79,7 @@ def _edit_configs(medium: Medium, plan: MediaPlan, media_check: bool) -> _Texts:
             (fat if config.in_fat else tree)[config.path] = encode(text)
         lines += command_lines(config, text)
     if not fat and not any(path.casefold().startswith("/efi/") for path in tree):
-        raise MediaError("the base has no boot menu for UEFI", "use the distribution's boot ISO")
+        raise MediaError("the base has no boot menu for UEFI", UNKNOWN_LAYOUT_HINT)
     return _Texts(tree, fat, tuple(lines))
 
 

@@ -2,6 +2,12 @@
 
 from __future__ import annotations
 
+#: For an ISO that b2ct cannot rebuild, although it may be just as the distribution made it.
+UNKNOWN_LAYOUT_HINT = (
+    "boot the distribution's unmodified ISO (EL 7 and later), with the kickstart on a second USB"
+    " key or CD: b2ct oemdrv SITE --all -o oemdrv.img"
+)
+
 
 class MediaError(Exception):
     """A medium cannot be read, built or written. ``hint`` says what to do."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 import struct
 from dataclasses import dataclass, field
 
-from iso_builder.errors import MediaError
+from iso_builder.errors import UNKNOWN_LAYOUT_HINT, MediaError
 from iso_builder.image import Extent, Image
 from iso_builder.volume import DAMAGED_HINT
 
@@ -70,7 +70,7 @@ class _Reader:
         if not sane or self._first > self.size or offset + self.size > image.size:
             raise MediaError(
                 f"the EFI boot image of {image.path} is not a FAT volume or is damaged",
-                DAMAGED_HINT,
+                f"{DAMAGED_HINT}; if that is right, {UNKNOWN_LAYOUT_HINT}",
             )
         self.offset = offset
         self.cluster = cluster * self.sector

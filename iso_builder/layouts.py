@@ -18,7 +18,7 @@ from enum import StrEnum
 from iso_builder import bootconfig
 from iso_builder.bootconfig import Dialect
 from iso_builder.eltorito import BootCatalog, BootImage, Platform, read_catalog
-from iso_builder.errors import MediaError
+from iso_builder.errors import UNKNOWN_LAYOUT_HINT, MediaError
 from iso_builder.fatread import FatVolume, read_fat, read_fat_file
 from iso_builder.image import BLOCK, Extent, Image
 from iso_builder.partitions import Gpt, Mbr, read_gpt, read_mbr
@@ -200,7 +200,7 @@ def _refuse(image: Image, volume: Volume, reason: str) -> MediaError:
     system = f"{what}: " if what else ""
     return MediaError(
         f"{image.path} is {system}not laid out as a boot ISO of Enterprise Linux 6 to 10: {reason}",
-        "use the distribution's unmodified boot or netinst ISO",
+        "use a boot or netinst ISO of Enterprise Linux" if what else UNKNOWN_LAYOUT_HINT,
     )
 
 

@@ -15,7 +15,7 @@ from iso_builder.atomic import medium_output
 from iso_builder.bootconfig import BootChange, Dialect, MenuEntry, edit, read_entries
 from iso_builder.bootconfig.commandline import append, has_argument
 from iso_builder.clock import media_time
-from iso_builder.errors import MediaError
+from iso_builder.errors import UNKNOWN_LAYOUT_HINT, MediaError
 from iso_builder.fat import FatTree, label_problem
 from iso_builder.image import Image
 from iso_builder.key import PARTITION_OFFSET, write_key
@@ -283,7 +283,7 @@ def _find(sources: Mapping[str, Source], path: str) -> str | None:
 def _incomplete(base: Path, reason: str) -> MediaError:
     return MediaError(
         f"{base.name} is not a whole boot ISO: {reason}",
-        "use the distribution's unmodified boot or netinst ISO as the base",
+        UNKNOWN_LAYOUT_HINT,
     )
 
 

@@ -6,7 +6,7 @@ import re
 
 from iso_builder.bootconfig import commandline, model
 from iso_builder.bootconfig.model import BootChange, LabelReference, MenuEntry
-from iso_builder.errors import MediaError
+from iso_builder.errors import UNKNOWN_LAYOUT_HINT, MediaError
 from iso_builder.plan import BootEntry
 
 SIGNATURE = re.compile(r"(?m)^\s*(?:menuentry|submenu)\s+[\"'\S].*\{")
@@ -153,7 +153,7 @@ def _written(
             if body.endswith("\\"):
                 raise MediaError(
                     f"the kernel command line of {vendor.title!r} goes on in a second line",
-                    "use the distribution's unmodified boot or netinst ISO as the base",
+                    UNKNOWN_LAYOUT_HINT,
                 )
             args = change.command_line(match["args"].strip(), entry)
             body = f"{match['lead']}{match['kernel']} {args}"
@@ -224,7 +224,7 @@ def edit(text: str, change: BootChange) -> str:
     dropped = model.dropped_lines(entries, change)
     begin = next((n for n, line in enumerate(lines) if _BEGIN.match(line)), None)
     if begin is None:
-        raise MediaError("the grub.cfg has no menu entry")
+        raise MediaError("the grub.cfg has no menu entry", UNKNOWN_LAYOUT_HINT)
     kernels = model.kernel_lines(entries)
     head = [
         *_serial(plan.serial or ""),

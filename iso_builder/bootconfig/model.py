@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 
 from iso_builder.bootconfig import commandline
-from iso_builder.errors import MediaError
+from iso_builder.errors import UNKNOWN_LAYOUT_HINT, MediaError
 from iso_builder.plan import BootEntry, MediaPlan
 
 #: Idents of our own entries begin with this, so that a second edit replaces them.
@@ -151,7 +151,7 @@ def template(entries: Iterable[MenuEntry]) -> MenuEntry:
     if not candidates:
         raise MediaError(
             "the boot menu has no entry that starts an installer (kernel and initrd)",
-            "use the distribution's unmodified boot or netinst ISO as the base",
+            UNKNOWN_LAYOUT_HINT,
         )
     return next((entry for entry in candidates if entry.is_default), candidates[0])
 

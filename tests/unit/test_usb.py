@@ -317,7 +317,8 @@ def test_names_that_differ_only_by_case(tmp_path):
 def test_an_iso_with_parts_missing(tmp_path, gone, reason):
     commands = [word for path in gone for word in ("-rm", path, "--")]
     base = changed(tmp_path, *commands)
-    refused(base, tmp_path, f"changed.iso is not a whole boot ISO: .*{reason}")
+    error = refused(base, tmp_path, f"changed.iso is not a whole boot ISO: .*{reason}")
+    assert "b2ct oemdrv" in error.hint
 
 
 def test_an_iso_that_boots_nothing(tmp_path):

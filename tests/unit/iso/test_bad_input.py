@@ -274,6 +274,21 @@ def test_foreign_isos(tmp_path, folders, options, reason):
     assert reason in report.layout_reason
 
 
+@pytest.mark.parametrize(
+    ("folder", "options", "is_named"),
+    [
+        ("docs", (), True),
+        ("docs", BIOS, True),
+        ("docs", (*BIOS, *UEFI), True),
+        ("casper", (*BIOS, *UEFI), False),  # Ubuntu reads no OEMDRV volume
+    ],
+)
+def test_an_unknown_layout_points_to_oemdrv(tmp_path, folder, options, is_named):
+    with pytest.raises(MediaError) as caught:
+        build_iso(make_iso(tmp_path, (folder,), *options), tmp_path / "out.iso", PLAN)
+    assert ("b2ct oemdrv" in caught.value.hint) == is_named
+
+
 def test_symlink_loops_are_kept_and_never_followed(tmp_path):
     base = tmp_path / "base.iso"
     shutil.copyfile(cached_base("el9"), base)

@@ -174,8 +174,9 @@ def test_no_menu_is_no_dialect():
     ],
 )
 def test_a_menu_without_installer_is_refused(text, dialect):
-    with pytest.raises(MediaError, match="no entry that starts an installer"):
+    with pytest.raises(MediaError, match="no entry that starts an installer") as caught:
         bootconfig.edit(text, dialect, BootChange(PLAN, "OLD"))
+    assert "b2ct oemdrv" in caught.value.hint
 
 
 def test_too_long_a_command_line_is_refused():
@@ -187,8 +188,9 @@ def test_too_long_a_command_line_is_refused():
 
 def test_continued_grub_line_is_refused():
     text = "menuentry 'x' {\n\tlinux /vmlinuz quiet \\\n\t more\n\tinitrd /i\n}\n"
-    with pytest.raises(MediaError, match="second line"):
+    with pytest.raises(MediaError, match="second line") as caught:
         bootconfig.edit(text, Dialect.GRUB2, BootChange(PLAN, "OLD"))
+    assert "b2ct oemdrv" in caught.value.hint
 
 
 def test_grub_legacy_loads_one_initrd_only():
