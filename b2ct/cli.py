@@ -30,7 +30,7 @@ GROUPS: dict[str, tuple[str, ...]] = {
     "operate": (
         *("status", "usage", "idle", "backup", "restore", "update", "upgrade", "node", "evacuate"),
         *("shutdown", "startup", "rotate", "give-up", "user", "ha", "disk", "san", "fence"),
-        *("database", "workers", "vpn"),
+        *("database", "workers", "vpn", "support-bundle"),
     ),
     "rehearse": ("rehearse", "lab"),
 }

@@ -231,6 +231,20 @@ def load_secrets(folder: Path, site: Site, options: VaultOptions | None = None) 
     return _secrets(_document(raw, file, options or VaultOptions(), site), site)
 
 
+def vault_texts(folder: Path, options: VaultOptions) -> list[str] | None:
+    """Return the vault's passwords and all values of vault.yml; None if it is locked.
+
+    :raises ProblemsError: the password is wrong, or the file is damaged.
+    """
+    file = folder / VAULT_FILE
+    raw, vault = _read(file), Vault(options, file)
+    if raw is not None and not vault.has_passwords:
+        return None
+    data = None if raw is None else _document(raw, file, options, None).data
+    passwords = [secret.bytes.decode(errors="replace") for _, secret in vault.passwords]
+    return [*passwords, *(str(leaf) for leaf in leaves(data) if isinstance(leaf, str))]
+
+
 def _read(file: Path) -> bytes | None:
     try:
         return file.read_bytes()

@@ -25,6 +25,11 @@ class Redactor:
         return self._pattern.sub(HIDDEN, text) if self._pattern else text
 
 
+def forms_of(secret: str) -> set[str]:
+    """Return the texts that :class:`Redactor` replaces for a secret."""
+    return set(_forms(secret))
+
+
 def _forms(secret: str) -> Iterable[str]:
     # A secret of several lines (a key) shows up line by line.
     # Files of apt and dnf have the password of user:password on a line of its own.

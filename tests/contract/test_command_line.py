@@ -258,6 +258,7 @@ SHOWN_BY = {
     "b2ct/media/": MEDIA,
     "b2ct/new/": "new",
     "b2ct/maintain/backups/dumps.py": "restore, database restore",
+    "b2ct/support/": "support-bundle",
     "b2ct/vendor/add.py": "base add",
     "b2ct/vendor/netboot.py": "base fetch",
     "b2ct/vendor/proof.py": "base",

@@ -18,7 +18,7 @@ from tests.opennebula import which
 
 #: The tutorial runs on the workstation of tests/ordinary.py.
 _IS_ORDINARY = os.environ.get("MOLECULE_SCENARIO_NAME") == "first_cloud"
-_COMMANDS_THAT_LOG_IN = ("deploy", "node", "plan", "rotate", "status", "verify")
+_COMMANDS_THAT_LOG_IN = ("deploy", "node", "plan", "rotate", "status", "support-bundle", "verify")
 FOLDER = Path(os.environ["B2CT_SESSION_FOLDER"], "my files" if _IS_ORDINARY else "workstation")
 SITE = FOLDER / "inventories/torino"
 FRONT = "10.89.0.11"

@@ -10,6 +10,7 @@ import json
 import os
 import shlex
 import subprocess
+import tarfile
 from collections.abc import Iterator
 from pathlib import Path
 from xml.etree import ElementTree
@@ -19,7 +20,9 @@ import yaml
 
 from tests.browser import chromium
 from tests.opennebula import first_site
-from tests.opennebula.first_site import FRONT, SITE, attempt, on, oneadmin, run
+from tests.opennebula.first_site import FOLDER, FRONT, SITE, attempt, on, oneadmin, run
+from tests.ordinary import SUDO_PASSWORD
+from tests.vaults import vault_texts
 from tests.waiting import until
 
 #: "none" tries the private network behind the control node.
@@ -159,3 +162,27 @@ def test_a_second_deploy_changes_nothing(guest: Guest) -> None:
     assert {"opennebula_frontend", "opennebula_node"} <= {row["role"] for row in results}
     assert [(row["host"], row["task"]) for row in results if row["status"] == "changed"] == []
     assert (guest.port(22), guest.port(8000)) == ("open", "dropped")
+
+
+def test_a_support_bundle_has_the_logs_and_no_secret() -> None:
+    context = "context-Zq7x41"
+    # oned logs the whole context if it cannot parse a variable in it.
+    template = f'CPU=1\nMEMORY=8\nCONTEXT=[LOGIN="{context} $NIC["]'
+    oneadmin(f"echo {shlex.quote(template)} >bad_context && ! onevm create bad_context")
+    assert context in on("control1", "cat /var/log/one/oned.log")
+    generated = oneadmin("find .one .ssh/id_rsa -type f -exec awk 1 {} +")
+    secrets = {line.rpartition(":")[2] for line in generated.splitlines() if len(line) > 20}
+    secrets |= {context, SUDO_PASSWORD} | vault_texts(SITE, FOLDER / "vault-password")
+
+    run("b2ct", "support-bundle", "torino", "-o", "bundle.tar.gz")
+
+    with tarfile.open(FOLDER / "bundle.tar.gz") as archive:
+        files = {
+            member.name.partition("/")[2]: archive.extractfile(member).read().decode()
+            for member in archive
+        }
+    assert [name for name in files if any(secret in files[name] for secret in secrets)] == []
+    assert "Error parsing:[hidden]" in files["nodes/control1/log/one/oned.log"]
+    assert "opennebula-node-kvm" in files["nodes/node2/packages.txt"]
+    assert "node1 passed" in files["checks.txt"]
+    assert any(name.startswith("logs/deploy-") for name in files)

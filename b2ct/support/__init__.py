@@ -1,0 +1,1 @@
+"""The archive of `b2ct support-bundle`."""
