@@ -57,7 +57,8 @@ part state disks.txt 'lsblk -o NAME,TYPE,SIZE,FSTYPE,MOUNTPOINT; df -hl; cat /pr
 optional state lvm.txt 'vgs --readonly; lvs --readonly'
 optional state multipath.txt 'multipath -ll'
 optional state iscsi.txt 'iscsiadm -m session'
-optional state drbd.txt 'drbdsetup status --verbose || cat /proc/drbd'
+# Without /proc/drbd, drbdsetup would load the module.
+[ ! -e /proc/drbd ] || part state drbd.txt 'cat /proc/drbd; drbdsetup status --verbose'
 optional state corosync.txt 'corosync-quorumtool -s; corosync-cfgtool -s'
 optional state dlm.txt 'dlm_tool ls'
 optional state heartbeat.txt 'cl_status hbstatus; cl_status rscstatus'

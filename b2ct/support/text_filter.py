@@ -106,7 +106,8 @@ class TextFilter:
             return token
         opening, core, closing = _PUNCTUATED.findall(token)[0]
         parts = core.split("/") if core.startswith("/") else [core]
-        return opening + "/".join(p if self._is_known(p) else HIDDEN for p in parts) + closing
+        shown = (part if self._is_known(part) else HIDDEN for part in parts)
+        return f"{opening}{'/'.join(shown)}{closing}"
 
     def _is_known(self, token: str) -> bool:
         return not _ODD.search(token) and all(

@@ -56,6 +56,7 @@ OF_THE_NODES = (
     "48392017",
     "Server#2024",
     "xkqvtrwplm",
+    "XKQVTRWPLM",
     "пароль",
 )
 #: Weak passwords of ordinary words: only their place tells that they are secrets.
@@ -174,7 +175,7 @@ def plant(site) -> None:
         "CPU": 1,
         "MEMORY": 512,
         "DESCRIPTION": "Zq7 http://ada:open-door@example.org",
-        "Zq7": 1,
+        "XKQVTRWPLM": 1,
         "CONTEXT": context,
     }
     site.data["opennebula"]["templates"] = {"small": {"attributes": template}}
