@@ -35,6 +35,7 @@ LEFT_OUT = {
     "Galera and SQLite exclude the single MariaDB": "mariadb.mode opennebula.database",
     "the other choice excludes the default": "squid.flavour tls.key_type",
     "it excludes the direct route to the host's package mirror": "site.proxy",
+    "it would hide a failure": "verify.accept",
     "the containers are not installed from media": (
         "install.allow_legacy install.mirrors install.packages install.repositories"
     ),
