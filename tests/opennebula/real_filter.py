@@ -143,6 +143,22 @@ def test_oned_stores_the_structure_that_a_call_asks_for(ada, kind):
     assert [case for case, is_right in results.items() if not is_right] == []
 
 
+@pytest.mark.parametrize("write", [as_text, as_xml])
+def test_oned_logs_no_value_of_a_template(cloud, ada, write):
+    ada.call("one.user.update", own_id(ada), write({"K": "swordfish"}), APPEND)
+    log = (cloud.one / "var/oned.log").read_text(errors="replace")
+    assert "one.user.update invoked" in log and "swordf" not in log
+
+
+def test_a_large_call_needs_a_login(endpoint, ada):
+    large = as_text({"NAME": "large", "A": "x" * 4_000_000})
+    with pytest.raises(RefusedError, match="does not accept the login"):
+        Client(endpoint, login="ada:wrong").call("one.template.allocate", large)
+    number = ada.call("one.template.allocate", large)
+    assert len(ada.info("one.template.info", number).findtext("TEMPLATE/A")) == 4_000_000
+    ada.call("one.template.delete", number, False)
+
+
 @pytest.mark.parametrize("value", ORDINARY)
 def test_ordinary_content_reaches_the_guest_unchanged(cloud, ada, value):
     context = {"START_SCRIPT": value, "EXPANDED": "$DESCRIPTION"}

@@ -137,7 +137,8 @@ def test_oned_reads_a_template_that_was_written_anew_as_the_caller_meant_it():
     ],
 )
 def test_both_syntaxes_are_read_as_oned_reads_them(text, written):
-    assert passed("template.allocate", text) == (written,)
+    (padded,) = passed("template.allocate", text)
+    assert padded.replace(" " * 20, "", 1) == written
 
 
 @pytest.mark.parametrize(

@@ -10,6 +10,8 @@ from .values import ObjectionError
 
 #: oned's methods have at most a dozen parameters; the longest list has the groups of a user.
 _MOST_ELEMENTS = 4000
+#: Escaping makes each up to nine times as long.
+_MOST_MARKS = 500000
 #: oned also serves system.multicall, whose calls would not be filtered.
 _METHOD = re.compile(r"one\.[a-z]{1,40}\.[a-z_]{1,40}")
 _SCALARS = (str, int, bool, float, type(None))
@@ -58,10 +60,25 @@ def read_call(body: bytes) -> Call:
                 raise ObjectionError("a parameter is not a string, number, boolean or flat list")
             if isinstance(value, int) and not -(1 << 31) <= value < 1 << 31:
                 raise ObjectionError("a number has more than 32 bits")
+    texts = (parameter for parameter in parameters if isinstance(parameter, str))
+    if sum(text.count(mark) for text in texts for mark in "<>&\r") > _MOST_MARKS:
+        raise ObjectionError(f"the call has more than {_MOST_MARKS} of the characters <, > and &")
     return Call(method, parameters[0], parameters[1:])
+
+
+def read_login(start: bytes) -> Call:
+    """Return the method and the login in the beginning of a request, or refuse it."""
+    first, end, _rest = start.partition(b"</param>")
+    if not end:
+        raise ObjectionError(f"the credentials must be in the first {len(start)} bytes of a call")
+    call = read_call(first + b"</param></params></methodCall>")
+    # Without a login, the client would read oneadmin's.
+    if not call.login:
+        raise ObjectionError("the first parameter must be the credentials")
+    return call
 
 
 def write_call(call: Call) -> bytes:
     """Return the body of a request."""
     text = xmlrpc.client.dumps((call.login, *call.arguments), call.method, allow_none=True)
-    return text.replace("\r", "&#13;").encode()
+    return text.encode().replace(b"\r", b"&#13;")

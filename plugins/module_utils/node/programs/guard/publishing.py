@@ -5,6 +5,7 @@ oned checks only the right to create appliances, and then copies any user's imag
 """
 
 import re
+import threading
 from collections.abc import Callable
 from xml.etree.ElementTree import Element
 
@@ -13,6 +14,7 @@ from ...client import Client, OneError
 from ...user_text import text_of
 from . import templates
 from .calls import Call
+from .questions import raise_unless_no
 from .values import ObjectionError
 
 #: oned stores an appliance of another type, and then nobody can delete it.
@@ -23,6 +25,8 @@ _NO_IMAGE = "-1"
 _DISKS = ("0", "1", "2")
 _ID = re.compile("0|[1-9][0-9]{0,8}")
 _NOT_OWN = "ORIGIN_ID must be the ID of one image that you own"
+#: Users can make the descriptions of their account and images large.
+_READING = threading.Lock()
 
 
 def check_appliance(call: Call, as_caller: "Callable[[Call], Client]") -> None:
@@ -38,11 +42,16 @@ def check_appliance(call: Call, as_caller: "Callable[[Call], Client]") -> None:
     # Without a login, the client would read oneadmin's.
     if not call.login or len(origins) > 1 or not _ID.fullmatch(origins[0]):
         raise ObjectionError(_NOT_OWN)
+    with _READING:
+        _check_origin(as_caller(call), int(origins[0]))
+
+
+def _check_origin(oned: Client, image_id: int) -> None:
     try:
-        oned = as_caller(call)
         caller = oned.info("one.user.info", -1)
-        image = oned.info("one.image.info", int(origins[0]))
-    except OneError:
+        image = oned.info("one.image.info", image_id)
+    except OneError as error:
+        raise_unless_no(error)
         raise ObjectionError(_NOT_OWN) from None
     if not is_admin(caller):
         _check_image(image, caller)

@@ -3,21 +3,27 @@
 import contextlib
 import os
 import secrets
+import shutil
 import socket
 import sys
 import threading
+from collections.abc import Callable, Iterator
+from functools import partial
 from http import HTTPStatus
 from http.server import BaseHTTPRequestHandler
+from typing import IO
 from urllib.parse import urlsplit
 from xml.sax.saxutils import escape
 
 from ...client import AUTHENTICATION, DEFAULT_AUTH_FILE, DEFAULT_ENDPOINT, Client, OneError
 from ...serveradmin import GUARD
 from ...user_text import printable, text_of
-from .calls import Call, read_call, write_call
+from . import large
+from .calls import Call, read_call, read_login, write_call
 from .filtering import filtered
 from .methods import FOR_ADMINS
 from .publishing import check_appliance
+from .questions import INTERNAL, raise_unless_no
 from .tokens import Tokens
 from .values import ObjectionError
 from .voucher import Voucher, objection_to
@@ -35,6 +41,7 @@ _WRONG_PARAMETER = 0x1000
 _LARGEST_ACCOUNT = 1 << 22
 _MOST_HEADERS, _LONGEST_HEADER = 100, 1 << 16
 _PIECE = 1 << 18
+_MOST_DISCARDED = 256 << 20
 _ANSWER_S = 900
 #: The first socket that systemd passes: sd_listen_fds(3).
 _LISTENING = 3
@@ -45,6 +52,7 @@ _REFUSAL = (
 )
 #: An account must keep its driver between the filter's question and the change of its password.
 _DRIVER_LOCK = threading.Lock()
+_TURNS = large.Turns()
 
 
 class Relay(Workers):
@@ -64,7 +72,10 @@ class Relay(Workers):
         return self.voucher.vouch(body) if self.voucher else None
 
     def passed(self, call: Call) -> Call:
-        """Return what oned gets of a call, or refuse it."""
+        """Return what oned gets of a call, or refuse it.
+
+        :raises OneError: oned cannot be asked.
+        """
         try:
             check_appliance(call, self._as_caller)
             return filtered(call, lambda account: self._driver_of(call, account))
@@ -72,6 +83,15 @@ class Relay(Workers):
             if self._is_of_admin(call):
                 return call
             raise
+
+    def refusal_of_login(self, call: Call) -> str:
+        """Return oned's words if it does not accept the login of a call; else nothing."""
+        try:
+            self._as_caller(call).call("one.system.version")
+        except OneError as error:
+            raise_unless_no(error)
+            return error.reason.rpartition("] ")[2]
+        return ""
 
     def _as_caller(self, call: Call) -> Client:
         vouched = self.vouched(write_call(call._replace(arguments=())))
@@ -82,7 +102,8 @@ class Relay(Workers):
             return ""
         try:
             return text_of(self._as_caller(call).info("one.user.info", account), "AUTH_DRIVER")
-        except OneError:
+        except OneError as error:
+            raise_unless_no(error)
             return ""
 
     def _is_of_admin(self, call: Call) -> bool:
@@ -96,7 +117,8 @@ class Relay(Workers):
             caller = self._as_caller(call)
         try:
             caller.call("one.acl.info")  # whoever may manage the rules can grant any right
-        except OneError:
+        except OneError as error:
+            raise_unless_no(error)
             return False
         return True
 
@@ -106,11 +128,17 @@ class _Request(BaseHTTPRequestHandler):
     raw_requestline: bytes
     timeout = 60
     disable_nagle_algorithm = True
+    #: Whether the caller may still be sending.
+    _is_unread = False
+    #: The lock and the connection to oned, until the call is answered.
+    _held: contextlib.ExitStack
 
     def handle(self) -> None:
         # Either side may hang up; the caller then has an answer that is cut short.
         with contextlib.suppress(OSError):
             super().handle()
+            if self._is_unread:
+                self._discard_rest()
 
     def parse_request(self) -> bool:
         """Read only the method and the length: the parent's mail parser is slow beside oned."""
@@ -135,73 +163,147 @@ class _Request(BaseHTTPRequestHandler):
             self.send_error(HTTPStatus.METHOD_NOT_ALLOWED)
 
     def do_POST(self) -> None:
-        length = self._length
-        if not (length.isdigit() and len(length) < 20):
+        if not (self._length.isdigit() and len(self._length) < 20):
             self.send_error(HTTPStatus.LENGTH_REQUIRED)
             return
-        if int(length) > LARGEST_CALL:
+        length = int(self._length)
+        if length > LARGEST_CALL:
+            print(f"refused a call of {length} bytes", file=sys.stderr)
+            large.wait_to_refuse()
             self.send_error(413, f"A call may have at most {LARGEST_CALL >> 20} MiB")
             return
+        with contextlib.ExitStack() as self._held, self._explaining():
+            if length <= large.SMALL_CALL:
+                answer = self._pass_on(self.rfile.read(length))
+            else:
+                answer = self._pass_on_large(length)
+            if answer:
+                answer()
+
+    @contextlib.contextmanager
+    def _explaining(self) -> "Iterator[None]":
+        """Tell the caller of a refusal, or that the guard has failed."""
         try:
-            call = read_call(self.rfile.read(int(length)))
+            yield
         except ObjectionError as objection:
             self._refuse(f"{SIGNATURE}: {objection}", _WRONG_PARAMETER)
-            return
-        with contextlib.ExitStack() as held:
+        except OneError as error:
+            message = f"b2ct-guard cannot ask oned: {printable(error.reason, 300)}"
+            print(message, file=sys.stderr)
+            self.send_error(HTTPStatus.SERVICE_UNAVAILABLE, "oned cannot be asked", message)
+
+    def _pass_on_large(self, length: int) -> "Callable[[], None] | None":
+        """Check the login first, so that a stranger gets neither space nor a turn."""
+        self._is_unread = True
+        start = self.rfile.read(min(length, large.PIECE))
+        try:
+            call = read_login(start)
+            with large.CHECKING:
+                refusal = self.server.refusal_of_login(call)
+        except (ObjectionError, OneError):
+            large.wait_to_refuse()
+            raise
+        if refusal:
+            large.wait_to_refuse()
+            self._refuse(f"[{call.method}] {refusal}", AUTHENTICATION)
+            return None
+        with large.spooled(self.rfile, length, start) as file:
+            self._is_unread = False
+            file.seek(0)
+            return _TURNS.take(_claimed_user(call), lambda: self._pass_on(file.read()))
+
+    def _pass_on(self, body: bytes) -> "Callable[[], None] | None":
+        """Send a call to oned, or refuse it. Return what relays the answer, without the call."""
+        with self._explaining():
+            call = read_call(body)
             if call.method in ("one.user.passwd", "one.user.chauth"):
-                held.enter_context(_DRIVER_LOCK)
+                self._held.enter_context(_DRIVER_LOCK)
             try:
-                self._relay(self.server.passed(call))
+                return self._send(self.server.passed(call))
             except ObjectionError as objection:
                 message = f"[{call.method}] {SIGNATURE}: {objection}"
                 print(f"{_claimed_user(call)}: {printable(message)}", file=sys.stderr)
                 self._refuse(message, _WRONG_PARAMETER)
+        return None
 
-    def _relay(self, call: Call) -> None:
+    def _send(self, call: Call) -> "Callable[[], None]":
         body = write_call(call)
         vouched = self.server.vouched(body)
+        # With HTTP 1.0, the answer has no chunks, and ends with the connection.
+        head = b"POST /RPC2 HTTP/1.0\r\nContent-Type: text/xml\r\nContent-Length: %d\r\n\r\n"
         try:
-            oned = socket.create_connection(self.server.oned, _ANSWER_S)
-        except OSError:
-            self.send_error(HTTPStatus.SERVICE_UNAVAILABLE, "oned does not answer")
-            return
-        with oned:
+            oned = self._held.enter_context(socket.create_connection(self.server.oned, _ANSWER_S))
             oned.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            # With HTTP 1.0, the answer has no chunks, and ends with the connection.
-            head = b"POST /RPC2 HTTP/1.0\r\nContent-Type: text/xml\r\nContent-Length: %d\r\n\r\n"
             oned.sendall(head % len(vouched or body) + (vouched or body))
-            if self.server.voucher and call.method == "one.user.info":
-                self._answer_account(oned, login=not vouched)
-            else:
-                self._answer(oned)
+        except OSError as error:
+            raise OneError(f"it does not answer ({error.strerror or error})") from None
+        if self.server.voucher and call.method == "one.user.info":
+            return partial(self._answer_account, oned, _claimed_user(call), login=not vouched)
+        return partial(self._answer, oned)
+
+    def _start_of_answer(self, oned: socket.socket) -> bytes:
+        """Return oned's first bytes. Without any, tell the caller."""
+        with contextlib.suppress(OSError):
+            start = oned.recv(large.PIECE)
+            if start:
+                return start
+        message = "oned has not answered; it may have made the call or not"
+        self.send_error(HTTPStatus.BAD_GATEWAY, "oned does not answer", message)
+        return b""
 
     def _answer(self, oned: socket.socket) -> None:
-        for piece in iter(lambda: oned.recv(_PIECE), b""):
+        piece = self._start_of_answer(oned)
+        while piece:
             self.connection.sendall(piece)
+            piece = oned.recv(_PIECE)
 
-    def _answer_account(self, oned: socket.socket, *, login: bool) -> None:
-        with oned.makefile("rb") as stream:
-            answer = stream.read(_LARGEST_ACCOUNT)
-        if len(answer) == _LARGEST_ACCOUNT:
-            objection = "The attributes of this account are too large."
-        else:
-            objection = objection_to(answer.partition(b"\r\n\r\n")[2], login=login)
-        if not objection:
-            self.connection.sendall(answer)
+    def _answer_account(self, oned: socket.socket, account: str, *, login: bool) -> None:
+        start = self._start_of_answer(oned)
+        if not start:
             return
+        with oned.makefile("rb") as stream, large.spooled(stream, _LARGEST_ACCOUNT, start) as file:
+            judge = partial(_objection_to_account, file, login=login)
+            objection = judge() if file.tell() <= large.PIECE else _TURNS.take(account, judge)
+            if not objection:
+                file.seek(0)
+                shutil.copyfileobj(file, self.wfile, large.PIECE)
+                return
         print(f"refused to describe an account: {objection}", file=sys.stderr)
         self._refuse(objection, AUTHENTICATION)
 
-    def _refuse(self, message: str, code: int) -> None:
+    def send_error(
+        self, code: int, message: "str | None" = None, explain: "str | None" = None
+    ) -> None:
+        """Send no web page: FireEdge reads only the body, and would wait for ever after one."""
+        self._is_unread = True
+        self._refuse(explain or message or HTTPStatus(code).phrase, INTERNAL, code, message)
+
+    def _refuse(
+        self, message: str, code: int, status: int = HTTPStatus.OK, reason: "str | None" = None
+    ) -> None:
         refusal = _REFUSAL % (escape(message).encode(), code)
-        self.send_response(HTTPStatus.OK)
+        self.send_response(status, reason)
         self.send_header("Content-Type", "text/xml")
         self.send_header("Content-Length", str(len(refusal)))
         self.end_headers()
         self.wfile.write(refusal)
 
+    def _discard_rest(self) -> None:
+        """Read until the caller hangs up. Most send the whole call before they look at answers."""
+        self.connection.shutdown(socket.SHUT_WR)
+        left = _MOST_DISCARDED
+        while left > 0:
+            left -= len(self.connection.recv(_PIECE)) or left
+
     def log_message(self, *_: object) -> None:
         """Log nothing: oned logs the calls."""
+
+
+def _objection_to_account(file: "IO[bytes]", *, login: bool) -> str:
+    if file.tell() == _LARGEST_ACCOUNT:
+        return "The attributes of this account are too large."
+    file.seek(0)
+    return objection_to(file.read().partition(b"\r\n\r\n")[2], login=login)
 
 
 def _claimed_user(call: Call) -> str:
@@ -212,6 +314,8 @@ def _claimed_user(call: Call) -> str:
 
 def serve() -> None:
     """Make the secret, and relay calls for ever."""
+    # A small call waits so long for a large one, after each of its system calls.
+    sys.setswitchinterval(0.0005)
     secret = secrets.token_hex(32)
     voucher = Voucher(DEFAULT_ENDPOINT, Tokens(DEFAULT_AUTH_FILE), secret)
     with os.fdopen(os.open(SECRET_FILE, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "w") as file:

@@ -14,9 +14,12 @@ Template = List[Tuple[str, Union[str, Dict[str, str]]]]
 #: The values in a vector count, too.
 MOST_ATTRIBUTES = 20000
 _TOO_MANY = f"the template has more than {MOST_ATTRIBUTES} attributes"
+#: oned writes the first 20 characters of each argument into its log (LOG_CALL_FORMAT).
+_NOT_FOR_THE_LOG = " " * 20
 
 # The tokens of template_parser.l. Its scanner skips each character that no rule matches.
-_SKIPPED = re.compile(r"(?:#[^\n]*|[^\w=,\]#]+)*", re.ASCII)
+# Python's re takes memory for each repetition of a group.
+_SKIPPED = re.compile(r"(?:#[^\n]*|[^\w=,\]#]+){1,1000}", re.ASCII)
 _NAME = re.compile(r"\w+", re.ASCII)
 _EQUAL_EMPTY = re.compile(r"=[ \t]*(?:\n|\Z)")
 _EQUAL = re.compile(r"=(?![ \t]*\n)[=#,\] \t\n]*")
@@ -42,10 +45,12 @@ def values(template: Template) -> "Iterator[tuple[str, str]]":
 
 def write(template: Template, *, as_xml: bool) -> str:
     """Return the text of a template."""
+    padding = _NOT_FOR_THE_LOG if template else ""
     # In the other syntax, a last backslash would escape the closing quote.
     if as_xml or any(value.endswith("\\") for _, value in values(template)):
-        return f"<TEMPLATE>{''.join(_element(*attribute) for attribute in template)}</TEMPLATE>"
-    return "".join(f"{_statement(*attribute)}\n" for attribute in template)
+        elements = (_element(*attribute) for attribute in template)
+        return "".join(("<TEMPLATE>", padding, *elements, "</TEMPLATE>"))
+    return "".join((padding, *(f"{_statement(*attribute)}\n" for attribute in template)))
 
 
 def _statement(name: str, content: "str | dict[str, str]") -> str:
@@ -115,7 +120,8 @@ class _TextReader:
         return token
 
     def _token(self, pattern: "re.Pattern[str]") -> "str | None":
-        self._take(_SKIPPED)
+        while self._take(_SKIPPED):
+            pass
         return self._take(pattern)
 
     def _expect(self, pattern: "re.Pattern[str]", expected: str) -> str:

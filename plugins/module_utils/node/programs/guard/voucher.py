@@ -2,11 +2,13 @@
 
 import re
 import sys
+import threading
 import time
 from xml.etree.ElementTree import ParseError, fromstring
 
 from ...client import Client, OneError
 from ...user_text import printable, text_of
+from .questions import raise_unless_no
 from .tokens import Tokens
 
 #: The beginning of a call up to the end of its login, in the few forms that the services write. In
@@ -36,16 +38,25 @@ class Voucher:
     def __init__(self, oned: str, tokens: Tokens, secret: str) -> None:
         self._oned, self._tokens, self._secret = oned, tokens, secret
         self._known: dict[str, tuple[float, frozenset[str]]] = {}  # novermin
+        self._asking: dict[str, threading.Lock] = {}  # novermin
 
     def vouch(self, start: bytes) -> "bytes | None":
-        """Return the beginning of a call with the secret; None if it must go on as it is."""
+        """Return the beginning of a call with the secret; None if it must go on as it is.
+
+        :raises OneError: the token cannot be judged.
+        """
         call = _CALL.match(start)
         if not call:
             return None
         try:
             objection = self._objection(call)
-        except (OneError, OSError, UnicodeError) as error:
-            objection = getattr(error, "reason", str(error))
+        except OSError as error:
+            raise OneError(f"the key of the tokens cannot be read ({error.strerror})") from None
+        except OneError as error:
+            raise_unless_no(error)
+            objection = error.reason
+        except UnicodeError as error:
+            objection = str(error)
         if objection:
             claim = printable(call.group("claim")[:-1].decode(errors="replace"), 200)
             print(f"refused {claim}: {printable(objection)}", file=sys.stderr)
@@ -58,7 +69,9 @@ class Voucher:
             return "the token was made for somebody else, or with another password"
         if not 0 < int(sealed[-10:]) - time.time() <= LONGEST_S:
             return f"the token has ended, or lasts more than {LONGEST_S // 86400} days"
-        groups = self._groups(call.group("user").decode())
+        name = call.group("user").decode()
+        with self._asking.setdefault(name, threading.Lock()):  # an account can be large
+            groups = self._groups(name)
         if not groups:
             return "no enabled account has exactly this name"
         if (call.group("group") or b"-1").decode() not in {"-1", *groups}:
