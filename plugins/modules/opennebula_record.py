@@ -18,7 +18,7 @@ description:
     rule that would replace one of somebody else.
   - It fails for the changes that M(b2ct.cloud.opennebula_network) refuses, and for networks that
     would be joined after all changes.
-  - It also disables banned users whom somebody has enabled.
+  - Both times, it renews the bans of users whom somebody has enabled or created anew.
   - Afterwards, it enables the users that it has disabled and that are listed again.
 author:
   - The b2ct maintainers
@@ -70,8 +70,8 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 
 from ansible.module_utils.basic import AnsibleModule
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.bans import Bans
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import OneError
+from ansible_collections.b2ct.cloud.plugins.module_utils.node.bans import Bans, Keeper
+from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import Client, OneError
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import number_of
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import (
     conflicts,
@@ -98,7 +98,6 @@ def _before(compared: Comparison, warn: Callable[[str], None]) -> Iterator[Step]
     locked = {step.arguments[0] for step in withdrawn if step.method == "one.user.enable"}
     yield from _store(compared, compared.record.locked | locked)
     yield from withdrawn
-    yield from _renewed_bans(compared.pools)
     for words in compared.pools.left_out.values():
         warn(words)
     refusals = network_changes.refusals(compared.pools, compared.objects("network"))
@@ -116,13 +115,21 @@ def _before(compared: Comparison, warn: Callable[[str], None]) -> Iterator[Step]
     yield from (step for one in lost.address_ranges(compared, named=True) for step in one.steps)
 
 
-def _renewed_bans(pools: Pools) -> Iterator[Step]:
-    """Yield the steps for accounts that somebody has enabled or made anew in spite of a ban."""
-    bans = Bans.of_pools(pools.root)
+def _renew_bans(client: Client, pools: Pools, done: list[str], *, checking: bool) -> list[str]:
+    """Ban the accounts again that somebody has enabled or made anew; return what has failed."""
+    bans, keeper, problems = Bans.of_pools(pools.root), Keeper(client, OneError, str), []
     for user in filter(bans.documents, bans.undone(pools.every("user").values())):
         number = number_of(user, "ID")
-        words = f"disable the banned user {pools.name('user', number)!r}"
-        yield Step(words, "one.user.enable", (number, False))
+        label = f"the banned user {pools.name('user', number)!r}"
+        done.append(f"disable {label}")
+        if checking:
+            continue
+        try:
+            failures = keeper.close(client.info("one.user.info", number), bans.note(user))
+        except OneError as error:
+            failures = [str(error)]
+        problems += [f"{label}: {failure}" for failure in failures]
+    return problems
 
 
 def _after(compared: Comparison) -> Iterator[Step]:
@@ -175,10 +182,13 @@ def main() -> None:
         )
         compared = Comparison(Pools(read_pools(client.info, client.user, RECORD_TYPE)), lists)
         is_before = params["moment"] == "before"
+        problems = _renew_bans(client, compared.pools, done, checking=module.check_mode)
         for step in _before(compared, module.warn) if is_before else _after(compared):
             if not module.check_mode:
                 client.call(step.method, *step.arguments)
             done.append(step.words)
+        if problems and not is_before:  # or one account could keep all others from being deployed
+            raise OneError("\n".join(problems))
     except OneError as error:
         module.fail_json(msg=str(error), changed=bool(done), changes=done)
     else:

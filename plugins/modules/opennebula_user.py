@@ -48,7 +48,7 @@ options:
   enabled:
     description:
       - Whether the user may log in. Not changed when omitted.
-      - A user whom C(b2ct user ban) has shut out stays disabled.
+      - A user whom C(b2ct user ban) has shut out is always disabled, even a new one.
     type: bool
 """
 
@@ -87,10 +87,12 @@ problems:
 """
 
 import hashlib
+from dataclasses import replace
+from secrets import token_hex
 from typing import Any
 from xml.etree.ElementTree import Element
 
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.bans import Bans
+from ansible_collections.b2ct.cloud.plugins.module_utils.node.bans import Bans, is_enabled
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import OneError
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import number_of, text_of
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import (
@@ -135,13 +137,8 @@ class User(Numerous):
         )
 
     def plan(self, element: Element | None) -> Plan:
-        if (
-            element is not None
-            and self.params["enabled"]
-            and number_of(element, "ENABLED") == 0
-            and Bans.read(self.client.info).note(element)
-        ):
-            self.params = {**self.params, "enabled": None}
+        if self.params["enabled"] is not False and self._must_be_disabled(element):
+            self.params = {**self.params, "enabled": False}
             self.directory.warn(f"{self.label} is banned, and stays so until b2ct user unban")
         if element is not None and self.params["groups"]:
             driver = self.params["auth_driver"] or text_of(element, "AUTH_DRIVER")
@@ -152,7 +149,24 @@ class User(Numerous):
                     f"the driver {driver} sets the groups of {self.label}, which stay"
                     f" {', '.join(present)}; remove groups, and map them in the driver's settings"
                 )
+        if element is None and self.params["name"] in self.directory.banned:
+            return self._plan_banned()
         return super().plan(element)
+
+    def _must_be_disabled(self, element: Element | None) -> bool:
+        """Return whether the account would be enabled after this task in spite of a ban."""
+        if element is None or is_enabled(element):
+            return self.params["name"] in self.directory.banned
+        return bool(self.params["enabled"] and Bans.read(self.client.info).note(element))
+
+    def _plan_banned(self) -> Plan:
+        """Oned enables each new account. So it gets its credentials only once it is disabled."""
+        driver = self.params["auth_driver"] or "core"
+        self.params = {**self.params, "auth_driver": driver, "update_password": "always"}
+        plan = super().plan(None)
+        name, _password, _driver, *groups = plan.steps[0].arguments
+        plan.steps[0] = replace(plan.steps[0], arguments=(name, token_hex(32), "core", *groups))
+        return plan
 
     def settings(self, element: Element) -> dict[str, Any]:
         primary = number_of(element, "GID")
@@ -170,7 +184,8 @@ class User(Numerous):
         }
 
     def requested(self) -> dict[str, Any]:
-        requested: dict[str, Any] = {}
+        # The steps have this order: disable first, and enable last.
+        requested: dict[str, Any] = {"enabled": False} if self.params["enabled"] is False else {}
         if self.params["auth_driver"]:
             requested["auth_driver"] = self.params["auth_driver"]
         update = self.params["update_password"]

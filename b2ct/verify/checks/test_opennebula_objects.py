@@ -40,8 +40,8 @@ ALSO = (
     "test_hosts_are_on opennebula_frontend",
     "test_hosts_offer_their_pci_devices opennebula_frontend",
 )
+NOT_NEEDED = ("test_bans_hold", "test_machines_are_backed_up")
 #: They need oned's next monitoring or backup, a download, or a user.
-NOT_NEEDED = ("test_machines_are_backed_up",)
 LATER = (
     "test_hosts_are_on",
     "test_hosts_offer_their_pci_devices",
@@ -362,10 +362,13 @@ def test_people_are_there(cloud: Cloud) -> None:
 
 def test_bans_hold(cloud: Cloud, warn: Callable[[str], None]) -> None:
     """Banned users are still disabled"""
-    # Only a warning, because an administrator of the user's group can cause it.
-    users = Bans.of_pools(cloud.pools).undone(cloud.pools.findall("USER"))
-    if names := ", ".join(one.findtext("NAME", "") for one in users):
-        warn(f"banned, but enabled: {names}; run b2ct user ban again, or b2ct user unban")
+    bans = Bans.of_pools(cloud.pools)
+    enabled = {user.findtext("NAME", "") for user in bans.undone(cloud.pools.findall("USER"))}
+    # Users can write the mark of an earlier release into their own account.
+    if marked := ", ".join(sorted(enabled - bans.names())):
+        warn(f"banned, but enabled: {marked}; run b2ct user ban again, or b2ct user unban")
+    banned = ", ".join(sorted(enabled & bans.names()))
+    assert not banned, f"banned, but enabled: {banned}; run b2ct deploy, or b2ct user unban"
 
 
 def test_names_are_not_taken(cloud: Cloud, warn: Callable[[str], None]) -> None:

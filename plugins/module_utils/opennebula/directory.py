@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from functools import cached_property
 from xml.etree.ElementTree import Element
 
+from ansible_collections.b2ct.cloud.plugins.module_utils.node.bans import Bans
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import Client, OneError
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.ours import Ours
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.pools import read_pool
@@ -44,6 +46,8 @@ class Directory:
         self._by_name: dict[str, dict[str, list[Element]]] = {}
         self._quotas: dict[str, dict[int, Element]] = {}
         self._rules: Element | None = None
+        #: Label and rights of the ACL rules that this module call has asked for, by scope.
+        self.requested_rules: dict[tuple[int, ...], tuple[str, int]] = {}
 
     def forget(self) -> None:
         """Clear the cache after a change."""
@@ -59,6 +63,11 @@ class Directory:
     def forget_rules(self) -> None:
         """Clear the cache of the ACL rules."""
         self._rules = None
+
+    @cached_property
+    def banned(self) -> set[str]:
+        """The names of the banned users, with or without an account."""
+        return Bans.read(self.client.info).names()
 
     def every(self, kind: str) -> list[Element]:
         """Return all objects of a kind, as their pool lists them."""

@@ -127,11 +127,13 @@ def test_a_kill_after_each_change_loses_neither_the_ban_nor_the_key(site, runnin
 def test_a_ban_that_was_undone_is_reported_and_renewed(site, running):
     first, *rest = ban.ban(running, ["ada"]).steps
     first.do()
-    ada, warnings = site.cloud.one("user", "ada"), []
+    ada = site.cloud.one("user", "ada")
     checks.test_bans_hold(SimpleNamespace(pools=site.pools().root), pytest.fail)
     ada["enabled"] = True
-    checks.test_bans_hold(SimpleNamespace(pools=site.pools().root), warnings.append)
-    assert "banned, but enabled: ada" in warnings[0]
+    # Only a failure makes a deployment run the role.
+    with pytest.raises(AssertionError, match="banned, but enabled: ada"):
+        checks.test_bans_hold(SimpleNamespace(pools=site.pools().root), print)
+    assert "test_bans_hold" in checks.NOT_NEEDED
     at.take(ada["template"], "B2CT_BANNED")
     for step in rest:
         step.do()
@@ -248,10 +250,49 @@ def test_a_mark_of_the_user_is_no_ban_and_that_of_an_earlier_release_is(bench, s
 def test_a_ban_holds_for_a_new_account_of_the_name(site, running):
     finish(ban.ban(running, ["ada"]))
     site.cloud.done("user", name="ada", state="absent")
-    site.cloud.done("user", name="ada", password=password_of("ada"))
+    site.client.call("one.user.allocate", "ada", password_of("ada"), "core", [1])
     assert "banned, but enabled: ada" in site.failures()
     deploy_beside_the_ban(site)
     assert not site.can_log_in("ada")
+
+
+@pytest.mark.parametrize("users", [BOTH, "users: {ada: {}, bob: {}}"])
+def test_a_deleted_account_returns_disabled(bench, site, running, users):
+    finish(ban.ban(running, ["ada"]))
+    site.cloud.done("user", name="ada", state="absent")
+    deploy_beside_the_ban(site.write(users))
+    assert not site.can_log_in("ada") and not site.failures()
+    finish(ban.unban(running, ["ada"]))
+    assert site.can_log_in("ada")
+
+
+def test_the_old_password_never_works_while_a_deleted_account_is_made(bench, site, running):
+    finish(ban.ban(running, ["ada"]))
+    site.cloud.done("user", name="ada", state="absent")
+    bench.oned.faults.append(Fault("one.user.enable", "drop-before"))
+    site.cloud.fails("user", name="ada", password=password_of("ada"))
+    assert not site.can_log_in("ada")
+    site.cloud.done("user", name="ada", password=password_of("ada"))
+    assert not site.can_log_in("ada")
+
+
+@pytest.mark.parametrize("moment", [0, -1], ids=["before", "after"])
+def test_a_renewed_ban_changes_the_key_of_onegate_again(site, running, moment):
+    finish(ban.ban(running, ["ada"]))
+    site.client.call("one.user.enable", site.number("user", "ada"), True)
+    at.put(site.cloud.one("user", "ada")["template"], "TOKEN_PASSWORD", "restored")
+    site.cloud.done("record", **tasks(site.variables)[moment][1])
+    assert not site.can_log_in("ada")
+    assert gate_key(site).endswith("-banned-restored")
+
+
+def test_a_ban_that_cannot_be_renewed_fails_the_deployment_at_its_end(bench, site, running):
+    finish(ban.ban(running, ["ada"]))
+    site.client.call("one.user.enable", site.number("user", "ada"), True)
+    bench.oned.faults.append(Fault("one.user.enable", "refuse", times=9))
+    (_, before), *_, (_, after) = tasks(site.variables)
+    site.cloud.done("record", **before)
+    assert "STILL ENABLED" in site.cloud.fails("record", **after)
 
 
 def test_an_ill_formed_account_is_banned(site, running, monkeypatch):
