@@ -272,6 +272,7 @@ RULES: Final[tuple[Callable[[Report], None], ...]] = (
     attributes.formats,
     attributes.keys,
     attributes.workers,
+    attributes.filtered,
     attributes.vault,
     unread.attributes,
     placement.templates,

@@ -128,6 +128,8 @@ class Acl(Kind):
         if not gone and not self.params["rights"]:
             raise OneError(f"{self.label} grants no rights", "list at least one in rights")
         rights = 0 if gone else rules.rights(self.params)
+        if rules.is_complete(wanted):
+            self._refuse_second(wanted, rights)
         plan = Plan([])
         if rights and not any(rules.rights_of(rule) == rights for rule in like):
             text = f"{self.label} {_words(rights)} {self.params['zone']}"
@@ -142,6 +144,15 @@ class Acl(Kind):
                 plan.steps.append(Step(words, "one.acl.delrule", (number,)))
                 plan.before[f"rule {number}"] = text
         return plan
+
+    def _refuse_second(self, scope: tuple[int, ...], rights: int) -> None:
+        """Two entries of one scope would replace each other in each run."""
+        first, its_rights = self.directory.requested_rules.setdefault(scope, (self.label, rights))
+        if its_rights != rights:
+            raise OneError(
+                f"{self.label} has the same users and resources as {first}",
+                "write one entry with all rights",
+            )
 
 
 def _words(rights: int) -> str:

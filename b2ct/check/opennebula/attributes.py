@@ -10,6 +10,7 @@ from b2ct.check.report import Report
 from b2ct.derived.datastores import datastores as all_datastores
 from b2ct.derived.workers_resolved import EPHEMERAL, HOOK, with_workers
 from b2ct.documents.yaml_path import YamlPath
+from b2ct.model import Site
 from b2ct.model.opennebula.cloud import CloudObjects, DatastoreType
 from b2ct.model.vault_values import vault_variable
 
@@ -208,12 +209,36 @@ def workers(report: Report) -> None:
     derived = with_workers(site).acls[len(cloud.acls) :]
     for position, rule in enumerate(cloud.acls):
         for other in derived:
-            if rule.model_copy(update={"rights": other.rights}) == other != rule:
+            if rule.scope == other.scope and rule.rights != other.rights:
                 report.note(
                     (_CLOUD, "acls", position),
                     f"the workers' own rule overwrites its rights with {other.rights[0]}",
                     "give the rights to their group instead",
                 )
+
+
+def filtered(report: Report) -> None:
+    """The API filter accepts the attributes that users' clients read and send back."""
+    from b2ct.node.programs.guard.values import ObjectionError, check_attribute
+
+    for path, attributes in _of_users(report.site):
+        for inner, text in _texts((), attributes):
+            name = "/".join(key.upper() for key in inner if isinstance(key, str))
+            try:
+                check_attribute(name, text, names_object=False)
+            except ObjectionError as objection:
+                fault, _, remedy = str(objection).rpartition("; ")
+                message = f"users' clients send it back, and the API filter refuses it: {fault}"
+                report.fault((*path, "attributes", *inner), message, remedy)
+
+
+def _of_users(site: Site) -> Iterator[tuple[YamlPath, Mapping[str, Any]]]:
+    """Yield the attributes of what users start or edit."""
+    yield from ((("workers", name), workers.attributes) for name, workers in site.workers.items())
+    for section in (*_KEYS, "virtual_networks"):
+        for name, entry in getattr(site.opennebula, section).items():
+            if section in ("templates", "users") or getattr(entry, "owner", None):
+                yield (_CLOUD, section, name), entry.attributes
 
 
 def vault(report: Report) -> None:

@@ -21,7 +21,6 @@ from b2ct.model.opennebula.cloud import (
     OWN_GROUPS,
     OWN_USERS,
     WORKER_IMAGE,
-    CloudAcl,
     DatastoreType,
     Quota,
     is_published,
@@ -288,7 +287,7 @@ def acls(report: Report) -> None:
                 f"oned refuses to choose {unfit[0]} by {known[rule.which[0]][0]}",
                 "write '*' or '#name', in a rule of its own",
             )
-        same = _identity(rule)
+        same = rule.scope
         if same in seen:
             line = report.line((_CLOUD, "acls", seen[same]))
             report.problem(
@@ -304,10 +303,6 @@ def _selects(sign: str, resource: str) -> bool:
     if sign == "%":
         return resource in ("HOST", "NET", "DATASTORE", "BACKUPJOB")
     return sign != "@" or resource not in ("HOST", "GROUP", "CLUSTER", "ZONE", "VDC")
-
-
-def _identity(rule: CloudAcl) -> tuple[object, ...]:
-    return (rule.users, frozenset(rule.resources), rule.which)
 
 
 def backup_jobs(report: Report) -> None:

@@ -24,9 +24,9 @@ def publishers(report: Report) -> None:
                 did_you_mean(group, known) or "add the group to opennebula.groups",
                 depends_on=[("opennebula", "groups")],
             )
-    derived = {(rule.users, rule.resources, rule.which) for rule in site.marketplace.acls()}
+    derived = {rule.scope for rule in site.marketplace.acls()}
     for position, rule in enumerate(site.opennebula.acls):
-        if (rule.users, rule.resources, rule.which) in derived:
+        if rule.scope in derived:
             report.problem(
                 ("opennebula", "acls", position),
                 f"marketplace.groups already sets the rights of {rule.users} to all appliances",

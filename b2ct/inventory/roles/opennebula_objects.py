@@ -48,7 +48,8 @@ _OWNED = {"owner", "group", "mode", "attributes"}
 def site_variables(site: Site) -> dict[str, Any]:
     """Return the objects of each kind, in the order of site.yml."""
     cloud = with_workers(site)
-    acls = cloud.acls + (site.marketplace.acls() if site.marketplace else ())
+    every_rule = cloud.acls + (site.marketplace.acls() if site.marketplace else ())
+    acls = {rule.scope: rule for rule in every_rule}.values()  # a service's own rule wins
     variables: dict[str, Any] = {
         "opennebula_objects_clusters": _named(cloud.clusters.items()),
         _HOSTS: _hosts(site),

@@ -329,6 +329,21 @@ class CloudAcl(Model):
     ] = Field("*", description="Which resources: '*', '@group', '%cluster' or '#name', in quotes")
     rights: tuple[Right, ...] = Field(min_length=1, description="Permitted operations")
 
+    @property
+    def scope(self) -> tuple[object, ...]:
+        """Whom and what it concerns. A deployment keeps one rule for each scope."""
+        which = self.which if self.resources != ("USER",) else _by_id(self.which, "#")
+        return _by_id(self.users, "@#"), frozenset(self.resources), _by_id(which, "@%")
+
+
+def _by_id(selector: str, signs: str) -> str:
+    """Return a selector with the ID in place of a name, if each OpenNebula has that object."""
+    sign, name = selector[:1], selector[1:]
+    known = {"@": OWN_GROUPS, "#": OWN_USERS, "%": ("default",)}[sign] if sign in signs else ()
+    if name in known:
+        return f"{sign}{known.index(name)}"
+    return sign + (name.lstrip("0") or "0") if name.isdigit() else selector
+
 
 class SecurityRule(Model):
     """A rule of a security group."""

@@ -10,6 +10,7 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import OneE
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import text_of
 
 _ONE, _GROUP, _ALL, _CLUSTER = 0x100000000, 0x200000000, 0x400000000, 0x800000000
+_NO_ID = 0xFFFFFFFF
 #: In the order of oned's bits, from the 37th on; without ACL and HOOK, which have no rules.
 _BITS = (
     "VM", "HOST", "NET", "IMAGE", "USER", "TEMPLATE", "GROUP", None, "DATASTORE", "CLUSTER",
@@ -38,9 +39,15 @@ def scope(rule: Mapping[str, Any], number: Callable[[str, str], int]) -> tuple[i
     """
 
     def ident(kind: str, name: str) -> int:
-        return int(name) if name.isdigit() else max(number(kind, name), 0)
+        found = int(name) if name.isdigit() else number(kind, name)
+        return _NO_ID if found < 0 else found
 
     return _who(rule["users"], ident), _what(rule, ident), _zone(rule.get("zone", "#0"))
+
+
+def is_complete(parts: tuple[int, ...]) -> bool:
+    """Return whether all objects of a scope exist. In check mode, they need not."""
+    return all(part & _NO_ID != _NO_ID for part in parts)
 
 
 def rights(rule: Mapping[str, Any]) -> int:

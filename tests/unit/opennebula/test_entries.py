@@ -81,7 +81,7 @@ def test_unchanged_users_and_quotas_cost_no_calls(cloud: Cloud, count: int) -> N
         cloud.done(kind, entries=entries(kind, count))
         cloud.oned.calls.clear()
         assert len(cloud.done(kind, entries=entries(kind, count + 1))["changes"]) == 1
-        assert len(cloud.oned.calls) == 4
+        assert len(cloud.oned.calls) == {"user": 5, "quota": 4}[kind]
 
 
 def test_a_repeated_quota_is_not_compared_with_the_outdated_pool(cloud: Cloud) -> None:
@@ -259,3 +259,24 @@ def test_debug_logs_each_call_of_the_modules_once(
     logged = re.findall(r"(?m)^debug: \d+\.\d+ s oned control1: (\S+) -> ", printed)
     assert Counter(logged) == Counter(method for method, _, _ in cloud.oned.calls)
     assert "hidden-" not in printed
+
+
+@pytest.mark.parametrize("check", [False, True])
+def test_a_second_rule_of_one_scope_is_refused(cloud: Cloud, check: bool) -> None:
+    first = {"users": "@users", "resources": ["HOST"], "rights": ["USE"]}
+    cloud.done("acl", entries=[first, first | {"users": "@1"}])
+    cloud.oned.calls.clear()
+    second = first | {"users": "@1", "rights": ["MANAGE"]}
+    refusal = cloud.fails("acl", check=check, entries=[first, second])
+    assert "rule @1 HOST/* has the same users and resources as rule @users HOST/*" in refusal
+    assert cloud.oned.changes() == []
+
+
+def test_a_missing_object_is_not_taken_for_the_first_one(cloud: Cloud) -> None:
+    rule = {"users": "@users", "resources": ["HOST"], "which": "%default", "rights": ["USE"]}
+    cloud.done("acl", **rule)
+    new = [rule | {"which": "%a", "rights": ["MANAGE"]}, rule | {"which": "%b"}]
+    assert cloud.done("acl", check=True, entries=new)["changes"] == [
+        "add rule @users HOST/%a MANAGE #0",
+        "add rule @users HOST/%b USE #0",
+    ]
