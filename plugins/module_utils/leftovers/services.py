@@ -381,7 +381,8 @@ def _service(name: str, site: dict[str, Any], held: set[str]) -> Iterator[Item]:
         yield item("files", detail=detail, remove=partial(_remove_service, name))
     if one.data and has_files(one.data):
         detail = f"the files in {one.data}"
-        yield item("data", detail=detail, remove=partial(_remove_data, name), data=True)
+        remove = partial(_remove_data, name, is_front_end="control" in site["group_names"])
+        yield item("data", detail=detail, remove=remove, data=True)
     if kept := ", ".join(filter(has_files, one.stays)):
         how = "other nodes may use them, or they are the last copy; delete them by hand"
         yield Item("folders", name, f"the files in {kept}", lambda: None, data=True, blocked=how)
@@ -453,13 +454,18 @@ def _remove_service(name: str) -> None:
     run("systemctl", "daemon-reload")
 
 
-def _remove_data(name: str) -> None:
+def _remove_data(name: str, *, is_front_end: bool) -> None:
     one = SERVICES[name]
     for unit in one.units:
         if _is("active", unit):
             raise RefusedError(f"{unit} is running, and uses these files")
     if one.unregister and _is("active", "opennebula.service"):
         run(*one.unregister)
+    elif one.unregister and is_front_end:
+        raise RefusedError(
+            "oned does not run here, and would keep its records of these files; start it first."
+            " On a standby, delete the files by hand once the active front-end is pruned"
+        )
     empty(one.data)
     if not one.stays:
         at(f"{FORMER}/{name}").unlink(missing_ok=True)

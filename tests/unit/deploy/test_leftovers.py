@@ -352,3 +352,18 @@ def test_a_former_front_end_keeps_only_what_a_hypervisor_needs_of_the_jail(b2ct,
         node.write(path)
     assert names(prune(b2ct, "--yes")["removed"]) == ["service:jail", "files:jail"]
     assert all(map(node.has, needed)) and not node.has("/etc/b2ct/jail.json")
+
+
+def test_appliances_stay_while_oned_cannot_forget_them(b2ct: Run, node: Node, tmp_path) -> None:
+    front_end, data = Node(tmp_path / "control1"), "/var/lib/one/marketplace/disk"
+    for host in (front_end, node):
+        host.write("/var/lib/b2ct/former/marketplace")
+        host.write(data)
+    done = b2ct(
+        "prune", "--limit", "control1", "--yes", "--delete-data", "control1:data:marketplace"
+    )
+    assert front_end.has(data) and front_end.has("/var/lib/b2ct/former/marketplace")
+    assert "oned does not run here" in done.output
+    # A former front-end has only a stale copy.
+    prune(b2ct, "--yes", "--delete-data", "node1:data:marketplace")
+    assert not node.has(data)
