@@ -6,6 +6,7 @@ import json
 import re
 import subprocess
 import time
+from xml.etree import ElementTree
 
 import pytest
 
@@ -85,6 +86,16 @@ class Submitter:
         assert self.wait(jobs) == ["Finished"] * len(jobs)
         print(self.run(f"rm -rf results; arcget -t 300 -D results {' '.join(jobs)}"))
         return on("organisation", "cat results/*/out").splitlines()
+
+    def load(self, share: str) -> int:
+        """Return the running and waiting jobs of a share, which DIRAC asks for as QUEUE_VO."""
+        curl = f"curl -sS -H @- -H 'Accept: application/xml' '{CE}/arex/rest/1.1/info?schema=glue2'"
+        text = on("organisation", curl, f"Authorization: Bearer {self.token}")
+        shares = ElementTree.fromstring(text).iterfind(".//{*}ComputingShare")
+        (found,) = (entry for entry in shares if entry.findtext("{*}ID", "").endswith(share))
+        return sum(
+            int(found.findtext(f"{{*}}{state}Jobs", "0")) for state in ("Running", "Waiting")
+        )
 
     def status(self, path: str = "jobs", options: str = "") -> str:
         """Return the HTTP status of a request."""

@@ -136,3 +136,12 @@ def test_jobs_outlive_a_cloud_that_is_removed(queue):
     assert node_of(queue, job) == "jobs-1"
     assert node_of(queue, queue.submit(PHYS, "--constraint=home")) == "jobs-2"
     assert queue.run("sinfo --noheader --Node --format=%R").split() == ["jobs"] * 2
+
+
+@pytest.mark.parametrize("options", ["", "--constraint=home"])
+def test_a_job_that_no_partition_can_ever_run_is_refused(queue, options):
+    minutes = queue.values["batch_pools"][0]["lifetime_hours"] * 30
+    with pytest.raises(AssertionError, match="time limit is invalid"):
+        queue.submit(PHYS, f"{options} --time={minutes + 1}")
+    # The partitions of the clouds take no job with two nodes.
+    assert queue.submit(PHYS, f"{options} --time={minutes} --nodes=2").isdigit()

@@ -51,6 +51,10 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
     variables: dict[str, Any] = {
         "grid_name": host_name(site),
         "grid_accounts": accounts(site),
+        "grid_organisations": {
+            account.partition: site.workers[account.partition].organisation
+            for account in site.grid.accounts
+        },
         "grid_proxies": {
             account.issuer: proxy_for(site, account.issuer) for account in site.grid.accounts
         },

@@ -18,6 +18,8 @@ __batch_settings:
   TaskPlugin: task/cgroup,task/affinity
   # Show nodes without a machine, too.
   PrivateData: cloud
+  # Refuse a job that none of its partitions can run; it would wait for ever. Those of clouds take one node only.
+  EnforcePartLimits: ANY
   ReturnToService: 2
   Prolog: /etc/slurm/b2ct-prolog
   ResumeProgram: /usr/local/sbin/b2ct-batch

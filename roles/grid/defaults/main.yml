@@ -4,6 +4,7 @@ grid_name: ""
 grid_port: 9443
 grid_certificate: /etc/b2ct/tls/grid
 grid_accounts: []
+grid_organisations: {}
 grid_proxies: {}
 grid_banned: []
 grid_ban_list: {}

@@ -57,6 +57,9 @@ argument_specs:
             type: str
             required: true
             description: The Slurm partition of the jobs.
+      grid_organisations:
+        type: dict
+        description: Name of the VO by partition. ARC publishes the partition's load under it.
       grid_proxies:
         type: dict
         description: HTTP proxy URL by issuer, for fetching its keys.

@@ -62,3 +62,18 @@ def test_a_ban_ignores_case_and_unreadable_bans_admit_nobody(monkeypatch, tmp_pa
     (tmp_path / "listed").mkdir()
     with pytest.raises(IsADirectoryError):
         gate.exchange("pilot")
+
+
+@pytest.mark.parametrize(
+    ("scope", "admitted"),
+    [
+        ("", True),
+        ("openid", True),
+        ("storage.read:/", False),
+        ("storage.read:/ compute.read", True),
+    ],
+)
+def test_a_member_s_token_for_storage_submits_no_jobs(scope, admitted):
+    claims = {"iss": "iam", "aud": "ce", "wlcg.groups": ["/vo"], "scope": scope}
+    assert grid_gate.matches({"group": "/vo"}, claims) == admitted
+    assert grid_gate.matches({"scope": "storage.read:/"}, claims) == ("storage" in scope)

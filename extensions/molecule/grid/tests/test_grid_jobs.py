@@ -34,6 +34,7 @@ class TestJobs(GridJobs):
         pilot = Submitter()
         jobs = pilot.submit("test -e begun || { touch begun; sleep 3000; }; echo again")
         until("it runs", lambda: on("control1", "find /srv/batch/.grid -name begun"), pause_s=5)
+        until("its VO's share counts it", lambda: pilot.load("jobs_belle") == 1, 900, pause_s=10)
         (worker,) = self.workers()
         oned().call("one.vm.action", "terminate-hard", worker.number)
         process = int((CLOUD / "pid").read_text())

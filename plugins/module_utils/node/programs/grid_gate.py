@@ -102,6 +102,10 @@ def matches(account: "dict[str, str]", claims: "dict[str, Any]") -> bool:
         "group": claims.get("wlcg.groups", []),
         "scope": claims.get("scope", "").split(),
     }
+    # The WLCG token profile: a token with capabilities is judged by those, and not by its groups.
+    capabilities = {scope.partition(".")[0] for scope in offered["scope"] if "." in scope}
+    if "scope" not in account and "storage" in capabilities and "compute" not in capabilities:
+        return False
     return all(
         account[name] in (values if isinstance(values, list) else [values])
         for name, values in offered.items()

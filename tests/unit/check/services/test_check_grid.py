@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+
 import pytest
 
 from b2ct.inventory import inventory
 from b2ct.load import load_site
 from b2ct.opennebula.workers.access import Access
 from b2ct.opennebula.workers.handover import Handover
+from tests.templates import evaluate, load
 from tests.unit.check.services.test_check_workers import HERE, workers
 from tests.unit.site_texts import BASE, altered, told
 
@@ -70,3 +73,14 @@ def test_the_handover_has_the_claims_but_no_opennebula_login(site):
     assert "iss=https://iam.example.org/  aud=https://ce.example.net:9443  wlcg.groups=/vo" in text
     assert text.endswith("site CA") and "secret" not in text
     assert handover.as_json()["grid"]["endpoint"] == "https://ce.example.net:9443/arex"
+
+
+def test_a_queue_counts_its_jobs_under_its_organisation(site):
+    """DIRAC reads the share QUEUE_VO, in which ARC counts only jobs with that VOMS attribute."""
+    role = Path(__file__).parents[4] / "roles/grid"
+    variables = load(role / "defaults/main.yml") | load(role / "vars/main.yml")
+    variables |= inventory(site).host_variables["control1"] | {"ansible_managed": "test"}
+    text = evaluate((role / "templates/etc/arc.conf.j2").read_text(), variables)
+    organisation = site.workers["belle"].organisation.lower()
+    lines = text.partition("[queue:belle]")[2].splitlines()
+    assert {f"advertisedvo = {organisation}", f"forcedefaultvoms = {organisation}"} <= set(lines)
