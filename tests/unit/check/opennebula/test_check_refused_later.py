@@ -22,7 +22,7 @@ NESTED = "attributes: {CONTEXT: {GRID: '[[1], [2]]'}}"
 def test_a_value_that_users_must_send_back_passes_the_filter(tmp_path, cloud, path):
     (problem,), _ = checked(write_site(tmp_path, cloud))
     assert f"{path}: users' clients send it back, and the API filter refuses it" in problem
-    assert "Base64" in problem
+    assert "; change it" in problem
 
 
 def test_so_does_that_of_a_worker_but_not_that_of_a_cluster(tmp_path):
