@@ -290,7 +290,10 @@ def acls(report: Report) -> None:
         same = rule.scope
         if same in seen:
             line = report.line((_CLOUD, "acls", seen[same]))
-            report.problem(
+            # A site that writes one of them with IDs must still load.
+            first = report.site.opennebula.acls[seen[same]]
+            is_literal = (first.users, first.which) == (rule.users, rule.which)
+            (report.problem if is_literal else report.fault)(
                 path,
                 f"has the same users and resources as the rule on line {line}",
                 "write one rule with all rights",

@@ -24,10 +24,11 @@ def publishers(report: Report) -> None:
                 did_you_mean(group, known) or "add the group to opennebula.groups",
                 depends_on=[("opennebula", "groups")],
             )
-    derived = {rule.scope for rule in site.marketplace.acls()}
+    derived = {rule.scope: rule for rule in site.marketplace.acls()}
     for position, rule in enumerate(site.opennebula.acls):
-        if rule.scope in derived:
-            report.problem(
+        if own := derived.get(rule.scope):
+            # A site that writes the rule with IDs must still load.
+            (report.problem if own.users == rule.users else report.fault)(
                 ("opennebula", "acls", position),
                 f"marketplace.groups already sets the rights of {rule.users} to all appliances",
                 "remove this rule, or limit it with which",

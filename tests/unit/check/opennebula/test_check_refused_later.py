@@ -42,6 +42,7 @@ def test_a_rule_is_not_repeated_with_an_id(tmp_path, key, name, number):
     rules = [rule | {key: name, "rights": ["USE"]}, rule | {key: number, "rights": ["MANAGE"]}]
     (problem,), _ = checked(write_site(tmp_path, f"acls: {rules}"))
     assert "acls[1]: has the same users and resources as the rule on line" in problem
+    assert len(variables_of(write_site(tmp_path, f"acls: {rules}"))["opennebula_objects_acls"]) == 1
 
 
 def test_nor_is_that_of_the_marketplace(tmp_path):
