@@ -143,7 +143,7 @@ def test_both_syntaxes_are_read_as_oned_reads_them(text, written):
 @pytest.mark.parametrize(
     ("method", "arguments", "words"),
     [
-        ("vm.allocate", ['A="x\n]]>"'], "attribute A has the end of a CDATA.*Base64"),
+        ("vm.allocate", ['A="x\n]]>"'], "attribute A has the end of a CDATA.*; change it$"),
         ("vm.update", [1, "<T><a>]]&gt;</a></T>"], "attribute A has the end of a CDATA"),
         ("vm.updateconf", [1, 'CONTEXT=[START_SCRIPT="]]$A"]'], "as in START_SCRIPT_BASE64"),
         ("vm.updateconf", [1, 'CONTEXT=[PASSWORD=" ]"]'], "as in PASSWORD_BASE64"),

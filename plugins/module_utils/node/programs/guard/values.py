@@ -71,8 +71,10 @@ def check_attribute(path: str, value: str, *, names_object: bool) -> None:
     """
     what = f"the attribute {path[:100]}"
     if path not in _BARE or (path == "NAME" and not names_object):
-        encoded = _BASE64.get(path.rpartition("/")[2], "START_SCRIPT_BASE64")
-        check_text(what, value, f"change it, or encode it in Base64, as in {encoded}")
+        # Only a guest's context packages decode anything.
+        encoded = _BASE64.get(path.rpartition("/")[2])
+        remedy = f"change it, or encode it in Base64, as in {encoded}" if encoded else "change it"
+        check_text(what, value, remedy)
         return
     check_name(what, value)
     if path == "SCHED_ACTION/ARGS":
