@@ -2,7 +2,8 @@
 
 A value that a user gives a disk or a card wins over that of its datastore or network
 (Datastore::disk_attribute, VirtualNetwork::nic_attribute), and the drivers put many of them
-unchecked into scripts that run as oneadmin. That is so in 6.10 and in 7.x.
+unchecked into scripts that run as oneadmin. That is so in 6.10 and in 7.x. Those that a volatile
+disk or a new image needs are not here: the filter checks them, in ``guard/devices.py``.
 """
 
 from __future__ import annotations
@@ -14,20 +15,15 @@ from typing import Any, Final
 from b2ct.derived.datastores import datastores
 from b2ct.derived.starts import THROUGH_CACHE, cache_percent
 from b2ct.model import Site
+from b2ct.node.programs.guard.devices import OF_DATASTORES
 
-#: tm_mad/common/mkimage evaluates FS, and FORMAT is a part of the transfer manager's script.
-_DISK: Final = ("FS", "FORMAT")
 #: Each says which storage a hypervisor opens for a guest, and with which login.
 _STORAGE: Final = (
     *("ISCSI_HOST", "ISCSI_USER", "ISCSI_USAGE", "ISCSI_IQN", "GLUSTER_HOST", "GLUSTER_VOLUME"),
-    "DISK_TYPE",
 )
-_CEPH: Final = (
-    *("CEPH_HOST", "CEPH_SECRET", "CEPH_KEY", "CEPH_USER", "CEPH_CONF", "CEPH_TRASH"),
-    *("POOL_NAME", "RBD_FORMAT"),
-)
-#: The transfer drivers whose script clone does not check SIZE, which oned keeps as any text.
-_UNCHECKED_SIZE: Final = frozenset({"ceph", "fs_lvm", "fs_lvm_ssh"})
+#: Of Ceph's attributes, a volatile disk inherits all others.
+_RBD: Final = ("RBD_FORMAT",)
+_CEPH: Final = (*(key for key in OF_DATASTORES if key != "DISK_TYPE"), *_RBD)
 #: tm_mad/ssh/clone.replica puts it into its script.
 _REPLICA: Final = ("RECOVERY_SNAPSHOT_FREQ",)
 #: Arguments of ip, bridge and ovs-vsctl, which run as root, and what picks a card's VLAN or filter.
@@ -37,8 +33,6 @@ _CARD: Final = (
     *("VXLAN_MODE", "VXLAN_TEP", "VXLAN_MC", "TRUST", "SPOOFCHK"),
     *("FILTER_IP_SPOOFING", "FILTER_MAC_SPOOFING"),
 )
-#: Arguments of the datastore drivers' scripts mkfs and cp.
-_IMAGE: Final = ("FS", "FORMAT", "MD5", "SHA1")
 #: INHERIT_IMAGE_ATTR. If one of them is a vector, a disk gets all of its keys.
 _INHERITED_FROM_IMAGES: Final = (
     *("ISCSI_USER", "ISCSI_USAGE", "ISCSI_HOST", "ISCSI_IQN", "LUKS_SECRET", "DISK_TYPE"),
@@ -54,17 +48,18 @@ def with_restrictions(site: Site, settings: Mapping[str, Any]) -> dict[str, Any]
     drivers = {one.tm_mad for one in stores}
     replica = _REPLICA if any("REPLICA_HOST" in one.section.attributes for one in stores) else ()
     ceph = _CEPH if site.ceph or "ceph" in drivers else ()
-    size = ("SIZE",) if ceph or drivers & _UNCHECKED_SIZE else ()
     own = {
         "VM_RESTRICTED_ATTR": [
-            *_keys(("DISK",), (*_DISK, *_STORAGE, *ceph, *size, *replica)),
+            *_keys(("DISK",), (*_STORAGE, *(_RBD if ceph else ()), *replica)),
             *_keys(("NIC", "NIC_ALIAS", "NIC_DEFAULT"), _CARD),
         ],
-        "IMAGE_RESTRICTED_ATTR": [*_IMAGE, *_keys(_INHERITED_FROM_IMAGES, (*ceph, *replica))],
+        "IMAGE_RESTRICTED_ATTR": _keys(_INHERITED_FROM_IMAGES, (*ceph, *replica)),
         "USER_RESTRICTED_ATTR": list(_USER),
     } | ({"INHERIT_DATASTORE_ATTR": list(THROUGH_CACHE)} if cache_percent(site) else {})
     merged = dict(settings)
     for name, values in own.items():
+        if not values:
+            continue
         key = next((one for one in settings if one.upper() == name), name)
         given = settings.get(key, [])
         given = list(given) if isinstance(given, list | tuple) else [given]

@@ -126,5 +126,5 @@ def test_the_how_to_sends_an_ssh_key():
 def test_the_how_to_says_who_can_import_from_a_marketplace():
     settings = with_restrictions(load_site(ROOT / "inventories/example"), {})
     page = section("optional/share-images-and-volumes.md", "Share signed VM images between sites")
-    restricted = "FORMAT" in settings["IMAGE_RESTRICTED_ATTR"]
+    restricted = "FORMAT" in settings.get("IMAGE_RESTRICTED_ATTR", ())
     assert restricted == ("Ordinary users cannot" in " ".join(page.split()))

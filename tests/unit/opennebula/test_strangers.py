@@ -87,8 +87,8 @@ def test_the_test_machine_is_not_started_from_the_template_of_a_user(site: Site)
     ("driver", "expected"),
     [
         ("shared", set()),
-        ("fs_lvm_ssh", {"DISK/SIZE"}),
-        ("ceph", {"DISK/SIZE", "DISK/CEPH_CONF", "DISK/CEPH_KEY", "DISK/CEPH_USER"}),
+        ("fs_lvm_ssh", set()),
+        ("ceph", {"DISK/RBD_FORMAT"}),
     ],
 )
 def test_users_cannot_set_what_the_drivers_put_into_scripts(
@@ -98,9 +98,10 @@ def test_users_cannot_set_what_the_drivers_put_into_scripts(
     file = write_site(tmp_path, own, f"datastores: {{system: {{tm_mad: {driver}}}}}")
     settings = inventory(load_site(file)).host_variables["control1"]["opennebula_frontend_settings"]
     restricted = set(settings["VM_RESTRICTED_ATTR"])
-    assert restricted > {"RANK", "DISK/FS", "DISK/ISCSI_IQN", "NIC/IP_LINK_CONF", *expected}
-    assert ("DISK/SIZE" in restricted) == bool(expected)
-    assert ("SERIAL/CEPH_CONF" in settings["IMAGE_RESTRICTED_ATTR"]) == (driver == "ceph")
+    assert restricted > {"RANK", "DISK/ISCSI_IQN", "NIC/IP_LINK_CONF", *expected}
+    # The filter judges what a volatile disk needs: test_filter_devices.py.
+    assert restricted.isdisjoint({"DISK/SIZE", "DISK/FORMAT", "DISK/DISK_TYPE", "DISK/POOL_NAME"})
+    assert ("SERIAL/CEPH_CONF" in settings.get("IMAGE_RESTRICTED_ATTR", ())) == (driver == "ceph")
     assert "LOGIN_TOKEN/EGID" in settings["USER_RESTRICTED_ATTR"], "a plain name misses a vector"
 
 

@@ -154,8 +154,7 @@ def refuse_other_groups_and_images() -> None:
     assert "one image that you own" in as_user("anna", create)
 
 
-def keep_attributes_restricted() -> None:
-    assert "restricted attribute" in as_user("bob", "onemarketapp export analysis copy -d 1 || :")
+def try_as_another_user() -> None:
     url = shown("marketapp", "analysis", "SOURCE")
     as_user("bob", TRY.replace("SOURCE", url))
     wait_for("image", "candidate", READY)
@@ -288,7 +287,7 @@ def prune() -> None:
 
 test_step = in_order(
     *(write_site, deploy, prepare_disk, write_to_volume, publish, download_without_login),
-    *(refuse_other_groups_and_images, keep_attributes_restricted, refuse_when_full),
+    *(refuse_other_groups_and_images, try_as_another_user, refuse_when_full),
     *(crash_while_publishing, delete_appliance),
     *(endorse, boot_as_another_user, read_volume_in_another_vm, ban, lift_ban, follow_oned),
     *(back_up, lose_files, restore, verify, revoke, remove_section, prune),

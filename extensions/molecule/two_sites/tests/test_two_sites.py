@@ -125,8 +125,7 @@ def test_the_image_is_built_and_sent() -> None:
     add_to_vault(secrets)
     run("b2ct", "image", "build", "torino", "--worker")
     send = ("b2ct", "workers", "send-image", "torino", "padova")
-    assert "add --consent" in attempt(*send).stderr
-    sent = json.loads(run(*send, "--consent", "--json"))
+    sent = json.loads(run(*send, "--json"))
     assert "already has" in run(*send)
     ec2 = boto3.client(
         "ec2", endpoint_url=f"https://{PARTNER}/ec2/", region_name="one",

@@ -18,14 +18,13 @@ cloud_control_ports:
   - {name: host monitoring, ports: ["4124"], sources: "{{ cloud_hypervisors }}", protocol: udp}
 
 # Keep these: OpenNebula's drivers pass such attributes from users to their scripts unchecked.
-# Ceph and LVM datastores need more of them: see docs/reference/opennebula.md.
+# Ceph datastores need more of them: see docs/reference/opennebula.md.
 opennebula_frontend_settings:
   VM_RESTRICTED_ATTR: >-
     {{ ['DISK'] | product(cloud_restricted_disk) | map('join', '/') | list
        + ['NIC', 'NIC_ALIAS', 'NIC_DEFAULT'] | product(cloud_restricted_nic) | map('join', '/') | list }}
-  IMAGE_RESTRICTED_ATTR: [FS, FORMAT, MD5, SHA1]
   USER_RESTRICTED_ATTR: [LOGIN_TOKEN/TOKEN, LOGIN_TOKEN/EGID, LOGIN_TOKEN, B2CT_BANNED]
-cloud_restricted_disk: [FS, FORMAT, ISCSI_HOST, ISCSI_USER, ISCSI_USAGE, ISCSI_IQN, GLUSTER_HOST, GLUSTER_VOLUME, DISK_TYPE]
+cloud_restricted_disk: [ISCSI_HOST, ISCSI_USER, ISCSI_USAGE, ISCSI_IQN, GLUSTER_HOST, GLUSTER_VOLUME]
 cloud_restricted_nic: [PHYDEV, VN_MAD, BRIDGE_TYPE, TARGET, MTU, CONF, BRIDGE_CONF, OVS_BRIDGE_CONF, IP_LINK_CONF,
                        OUTER_VLAN_ID, VLAN_TAGGED_ID, CVLANS, QINQ_TYPE, VXLAN_MODE, VXLAN_TEP, VXLAN_MC, TRUST,
                        SPOOFCHK, FILTER_IP_SPOOFING, FILTER_MAC_SPOOFING]

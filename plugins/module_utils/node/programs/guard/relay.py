@@ -15,6 +15,7 @@ from ...client import AUTHENTICATION, DEFAULT_AUTH_FILE, DEFAULT_ENDPOINT, Clien
 from ...serveradmin import GUARD
 from ...user_text import printable, text_of
 from .calls import Call, read_call, write_call
+from .devices import with_safe_devices
 from .filtering import filtered
 from .methods import FOR_ADMINS
 from .publishing import check_appliance
@@ -67,7 +68,8 @@ class Relay(Workers):
         """Return what oned gets of a call, or refuse it."""
         try:
             check_appliance(call, self._as_caller)
-            return filtered(call, lambda account: self._driver_of(call, account))
+            checked = with_safe_devices(call, self._as_caller)
+            return filtered(checked, lambda account: self._driver_of(call, account))
         except ObjectionError:
             if self._is_of_admin(call):
                 return call
