@@ -12,6 +12,7 @@ version_added: "0.1.0"
 description:
   - Creates, changes and removes datastores. Attributes are merged into the existing ones, so that
     C(RESTRICTED_DIRS), C(SAFE_DIRS) and those that oned derives from the drivers are kept.
+  - Your C(SAFE_DIRS) keeps the front-end's folder of uploads, if the datastore has it.
   - With C(NFS_AUTO_ENABLE), a datastore without images gets C(NFS_AUTO_OPTS) with C(nosuid,nodev),
     unless it has that attribute.
   - Refuses to change a driver, the type, or an attribute that says where the data is, such as
@@ -107,6 +108,7 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.node.storage_drivers im
     IMAGES_AS_FILES,
     LVM,
 )
+from ansible_collections.b2ct.cloud.plugins.module_utils.node.upload_folder import is_upload_folder
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import number_of, text_of
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import template as texts
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.clustered import Clustered
@@ -182,6 +184,12 @@ class Datastore(Clustered):
         settled = element.find("IMAGES/ID") is not None or "NFS_AUTO_OPTS" in self.template(element)
         if settled and "NFS_AUTO_OPTS" not in super().requested_template():
             requested.pop("NFS_AUTO_OPTS", None)
+        if "SAFE_DIRS" in requested:
+            declared = requested["SAFE_DIRS"].split()
+            uploads = filter(is_upload_folder, text_of(element, "TEMPLATE/SAFE_DIRS").split())
+            added = [folder for folder in uploads if folder not in declared]
+            if added:
+                requested["SAFE_DIRS"] = " ".join([*declared, *added])
         return {**self._compatible_systems(element), **requested}
 
     def _compatible_systems(self, element: Element) -> dict[str, str]:

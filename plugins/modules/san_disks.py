@@ -65,6 +65,7 @@ erases:
 from pathlib import Path
 
 from ansible.module_utils.basic import AnsibleModule
+from ansible_collections.b2ct.cloud.plugins.module_utils.node.upload_folder import UPLOAD_FOLDER
 from ansible_collections.b2ct.cloud.plugins.module_utils.san import (
     ERASE,
     GROUP,
@@ -97,7 +98,9 @@ def main() -> None:
     )
     problems += refusals(seen, group, module.params["erase"], module.params["cluster"], owner)
     mount = Path(module.params["mount"] or "/nonexistent")
-    if mount.is_dir() and not mount.is_mount() and any(mount.iterdir()):
+    hidden = mount.iterdir() if mount.is_dir() and not mount.is_mount() else ()
+    # A front-end creates the folder of uploads again.
+    if any(entry.name != UPLOAD_FOLDER for entry in hidden):
         problems.append(
             f"{mount} is not empty, and the mounted file system would hide its files; move them"
             " away first"

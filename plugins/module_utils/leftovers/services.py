@@ -186,10 +186,12 @@ SERVICES = {
         "control", "/etc/nginx/conf.d/b2ct-opennebula.conf", block="b2ct: this front-end",
         units=("opennebula.service", *(f"opennebula-{name}.service" for name in (
             "scheduler", "hem", "flow", "gate", "fireedge", "sunstone", "guacd", "ssh-agent")),
-            "b2ct-guard.socket", "b2ct-guard.service", "b2ct-local-ports.service"),
+            "b2ct-guard.socket", "b2ct-guard.service", "b2ct-local-ports.service",
+            "b2ct-uploads.timer", "b2ct-uploads.service"),
         files=("/usr/local/sbin/b2ct-guard", "/var/lib/one/remotes/auth/server_b2ct",
                "/etc/b2ct/no-login", "/etc/b2ct/fireedge.nft", "/etc/b2ct/local-ports.nft",
                "/etc/systemd/system/opennebula.service.d/b2ct-storage.conf",
+               "/usr/local/sbin/b2ct-uploads", f"{_UNITS}/opennebula-*.service.d/b2ct-uploads.conf",
                *(f"/usr/libexec/b2ct/{name}" for name in (
                    "storage_step", "route_steps.rb", "lvm_fixes.rb", "lvm_staging.rb",
                    "storage_files.sh"))),

@@ -42,6 +42,10 @@
 - name: Configure the other services
   ansible.builtin.import_tasks: services.yml
 
+- name: Set up uploads and the web interface's buttons
+  ansible.builtin.include_tasks: uploads.yml
+  when: __opennebula_frontend_installed.stat.exists
+
 - name: Start the services of the active machine
   ansible.builtin.import_tasks: start.yml
 
@@ -50,6 +54,10 @@
   when:
     - opennebula_frontend_active
     - __opennebula_frontend_installed.stat.exists
+
+- name: Start to look after uploads
+  ansible.builtin.import_tasks: uploads_started.yml
+  when: not ansible_check_mode
 
 - name: Copy the service accounts to the standby machine
   ansible.builtin.include_tasks: accounts.yml

@@ -24,6 +24,9 @@ __opennebula_frontend_running: >-
 
 # All services listen on loopback, behind nginx.
 __opennebula_frontend_listening: "{{ __opennebula_frontend_line.services }}"
+__opennebula_frontend_web_interfaces: >-
+  {{ [{'unit': 'opennebula-fireedge', 'file': 'fireedge/sunstone/sunstone-server.conf'}]
+     + __opennebula_frontend_listening | selectattr('unit', 'eq', 'opennebula-sunstone') | list }}
 __opennebula_frontend_own_settings: "{{ dict(__opennebula_frontend_line.listen_settings | product(['127.0.0.1'])) }}"
 __opennebula_frontend_guard: http://127.0.0.1:263/RPC2
 __opennebula_frontend_filter: http://127.0.0.1:262/RPC2

@@ -259,6 +259,13 @@ def test_attributes_that_oned_added_stay(cloud: Cloud) -> None:
     assert attributes["DISK_TYPE"] == "FILE"
 
 
+def test_own_safe_folders_keep_that_of_uploads(cloud: Cloud) -> None:
+    uploads = "/volume/.b2ct-uploads/"
+    cloud.done("datastore", name="default", template={"SAFE_DIRS": f"/old {uploads}"})
+    cloud.done("datastore", name="default", template={"SAFE_DIRS": "/srv"})
+    assert cloud.attributes("datastore", "default")["SAFE_DIRS"] == f"/srv {uploads}"
+
+
 def test_security_groups_and_ranges_of_a_network(cloud: Cloud) -> None:
     cloud.done("security_group", name="ssh")
     one = {"type": "IP4", "ip": "10.0.0.5", "size": 10}

@@ -14,6 +14,7 @@ import yaml
 
 from b2ct.inventory import inventory
 from b2ct.load import load_site
+from b2ct.node.programs.uploads import LINK
 from plugins.module_utils.oned_conf import parse
 from tests.checkout import keeping_checkout
 from tests.fast_ansible import FAST
@@ -137,7 +138,8 @@ def test_settings_and_addresses(tmp_path: Path) -> None:
     assert values("ONEGATE_ENDPOINT") == ["https://10.20.0.11"]
     assert values("MAX_HOST", "sched.conf") + values("MAX_DISPATCH", "sched.conf") == ["8", "128"]
     restricted = values("VM_RESTRICTED_ATTR")
-    assert restricted[:5] == ["CONTEXT/FILES", "NIC/MAC", "CPU_MODEL", "OS/KERNEL", "DISK/FS"]
+    assert restricted[:4] == ["CONTEXT/FILES", "NIC/MAC", "CPU_MODEL", "OS/KERNEL"]
+    assert "DISK/ISCSI_HOST" in restricted
     assert read("sunstone")[":public_fireedge_endpoint"] == "https://10.20.0.11"
     assert "attachdisk" in str(read("onegate")[":restricted_actions"])
     assert not played(tmp_path, "oned", "services")
@@ -152,6 +154,25 @@ def test_settings_and_addresses(tmp_path: Path) -> None:
     assert values("MAX_HOST", "schedulers/rank.conf") == values("MAX_ACTIONS_PER_HOST") == ["8"]
     assert read("onegate")[":restricted_actions"] == ["hold"]
     assert values("VM_RESTRICTED_ATTR") == restricted[:2] + restricted[4:]
+
+
+@pytest.mark.slow
+def test_uploads_and_buttons_of_the_web_interfaces(tmp_path: Path) -> None:
+    (tmp_path / "site.yml").write_text(BASE + 'opennebula: {version: "6.10"}\n')
+    fireedge = tmp_path / "one/fireedge/sunstone/sunstone-server.conf"
+    sunstone, view = tmp_path / "one/sunstone-server.conf", fireedge.parent / "cloud/vm-tab.yaml"
+    view.parent.mkdir(parents=True)
+    fireedge.write_text("tmpdir: '/var/tmp/own'\n")
+    sunstone.write_text(":tmpdir: /var/tmp\n")
+    view.write_text(
+        "actions:\n  create_app_dialog: true # a\n  save_as_template: true\n  vnc: true\n"
+    )
+    played(tmp_path, "web_interfaces")
+    assert fireedge.read_text() == "tmpdir: '/var/tmp/own'\n"
+    assert sunstone.read_text() == f":tmpdir: {LINK}\n"
+    actions = yaml.safe_load(view.read_text())["actions"]
+    assert actions == {"create_app_dialog": False, "save_as_template": False, "vnc": True}
+    assert not played(tmp_path, "web_interfaces")
 
 
 @pytest.mark.slow

@@ -1,0 +1,11 @@
+---
+- name: Start the timer of uploads together with oned
+  ansible.builtin.systemd_service:
+    name: b2ct-uploads.timer
+    state: "{{ opennebula_frontend_active | ternary('started', 'stopped') }}"
+
+- name: Let the datastores import uploads now
+  ansible.builtin.command:
+    argv: [systemctl, start, b2ct-uploads.service]
+  changed_when: false  # the timer does the same every few minutes
+  when: opennebula_frontend_active
