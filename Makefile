@@ -257,6 +257,10 @@ real-starts-test: setup-test ## Let workers give way, and fill a cache of images
 real-filter-test: setup-test ## Send generated calls through the guard's filter to the real oned; as root
 	$(QUICK_PYTHON) $(BIN)/python -m tests.opennebula.real_filter
 
+.PHONY: real-user-test
+real-user-test: setup-test ## Compare an ordinary user's work with the real oned, as packaged and with b2ct; as root
+	$(QUICK_PYTHON) $(BIN)/python -m tests.opennebula.real_user
+
 real-showback-test: setup-test ## Compare the costs of b2ct usage with the real oned's showback; as root
 	$(QUICK_PYTHON) $(BIN)/python -m tests.opennebula.real_showback
 

@@ -20,7 +20,7 @@ import requests
 import yaml
 
 from b2ct.node.client import DEFAULT_ENDPOINT
-from b2ct.node.serveradmin import GUARD
+from b2ct.node.serveradmin import FILTER, GUARD
 from tests.browser import Browser, chromium
 from tests.opennebula.first_site import FOLDER, FRONT, SITE, attempt, oneadmin, run
 from tests.waiting import until
@@ -94,6 +94,10 @@ def api(browser: Browser, method: str, path: str, body: object = None) -> Any:
     return answer.get("data")
 
 
+def state(browser: Browser, kind: str, number: int, field: str = "STATE") -> str:
+    return str(api(browser, "GET", f"{kind}/info/{number}")[kind.upper()][field])
+
+
 def test_site_yml_gets_a_user() -> None:
     file = SITE / "site.yml"
     site = yaml.safe_load(file.read_text())
@@ -147,6 +151,53 @@ def test_the_user_starts_a_machine(browser: Browser) -> None:
         until("the list of machines", lambda: name in browser.text, 240, pause_s=1)
     finally:
         api(browser, "PUT", f"vm/action/{number}", {"action": "terminate-hard"})
+
+
+def test_an_upload_goes_to_the_image_volume_and_is_removed(browser: Browser) -> None:
+    cookies = {"FireedgeToken": browser.cookie("FireedgeToken")}
+    files = {"files": ("disk.raw", bytes(1 << 20))}
+    (path,) = web("POST", "/fireedge/api/image/upload", cookies=cookies, files=files).json()["data"]
+    folder = oneadmin("readlink -e /var/lib/one/datastores/.b2ct-uploads").strip()
+    assert oneadmin(f"readlink -e {path}").startswith(f"{folder}/")
+    template = f'NAME="upload-{secrets.token_hex(3)}"\nTYPE=OS\nPATH="{path}"'
+    image = api(browser, "POST", "image/allocate", {"template": template, "datastore": 1})
+    until("it is imported", lambda: state(browser, "image", image) == "1", pause_s=2)
+    run("podman", "exec", "control1", "systemctl", "is-active", "b2ct-uploads.timer")
+    run("podman", "exec", "control1", "systemctl", "start", "b2ct-uploads.service")
+    assert oneadmin(f"ls {folder}").strip() == ""
+    oneadmin(f"oneimage delete {image}")
+
+
+def test_the_user_adds_a_volatile_disk_and_saves_the_vm(browser: Browser) -> None:
+    """The disks are empty, so no guest boots."""
+    name = f"saved-{secrets.token_hex(3)}"
+    empty = f'NAME="{name}"\nTYPE=DATABLOCK\nSIZE=8\nFORMAT=qcow2'
+    image = api(browser, "POST", "image/allocate", {"template": empty, "datastore": 1})
+    until("the image is ready", lambda: state(browser, "image", image) == "1", pause_s=2)
+    small = f"MEMORY=128\nDISK=[IMAGE_ID={image}]"
+    vm = api(browser, "PUT", "template/instantiate/0", {"name": name, "template": small})
+    try:
+        until("it runs", lambda: state(browser, "vm", vm, "LCM_STATE") == "3", pause_s=3)
+        api(browser, "PUT", f"vm/action/{vm}", {"action": "poweroff-hard"})
+        until("it is off", lambda: state(browser, "vm", vm) == "8", pause_s=3)
+        volatile = "DISK=[TYPE=fs,SIZE=10,FORMAT=qcow2]"
+        api(browser, "PUT", f"vm/attach/{vm}", {"template": volatile})
+        until("it has the disk", lambda: state(browser, "vm", vm) == "8", pause_s=3)
+        as_ada = f"--endpoint {FILTER} --user ada --password {PASSWORD}"
+        saved = oneadmin(f"onevm save {vm} {name} {as_ada}").split()[-1]
+        disks = api(browser, "GET", f"template/info/{saved}")["VMTEMPLATE"]["TEMPLATE"]["DISK"]
+        assert [disk.get("TYPE") for disk in disks] == [None, "fs"]
+        copy = api(browser, "PUT", f"template/instantiate/{saved}", {"name": name, "hold": True})
+        oneadmin(f"onevm recover --delete {copy}")
+        until("it is saved", lambda: state(browser, "vm", vm) == "8", pause_s=3)
+    finally:
+        oneadmin(f"onevm recover --delete {vm}")
+
+
+def test_the_buttons_that_cannot_work_are_switched_off(browser: Browser) -> None:
+    views = json.dumps(api(browser, "GET", "sunstone/views"))
+    for button in ("save_as_template", "create_app_dialog"):
+        assert f'"{button}": false' in views and f'"{button}": true' not in views
 
 
 def test_the_user_starts_a_service(browser: Browser) -> None:
