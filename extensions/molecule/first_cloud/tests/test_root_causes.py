@@ -33,6 +33,7 @@ UNITS = [
     ("control1", "b2ct-status.timer"),
     ("control1", "b2ct-tls-publish.socket"),
     ("control1", "b2ct-tls-renew.timer"),
+    ("control1", "b2ct-uploads.timer"),
     ("control1", "nginx.service"),
     ("control1", "prometheus.service"),
     ("node1", "b2ct-metrics.timer"),

@@ -20,6 +20,7 @@ from ...serveradmin import GUARD
 from ...user_text import printable, text_of
 from . import large
 from .calls import Call, read_call, read_login, write_call
+from .devices import with_safe_devices
 from .filtering import filtered
 from .methods import FOR_ADMINS
 from .publishing import check_appliance
@@ -78,7 +79,8 @@ class Relay(Workers):
         """
         try:
             check_appliance(call, self._as_caller)
-            return filtered(call, lambda account: self._driver_of(call, account))
+            checked = with_safe_devices(call, self._as_caller)
+            return filtered(checked, lambda account: self._driver_of(call, account))
         except ObjectionError:
             if self._is_of_admin(call):
                 return call
