@@ -70,8 +70,9 @@ def planned(plan: Callable[..., Work], *, urgent: bool = False) -> Callable[...,
                 own_plan = functools.partial(plan, running, **own)
                 work = _plan(running, name, own_plan, urgent=urgent, dry_run=dry_run)
                 if work.good and not dry_run:
-                    if work.steps:
-                        running.limit_ignored()
+                    if work.steps and ignored:
+                        jobs = (step.job or work.job for step in work.steps)
+                        running.limit_ignored(filter(None, jobs))
                     begun = work
                     work.perform()
                 work.notes += running.notes

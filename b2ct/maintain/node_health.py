@@ -14,7 +14,6 @@ from b2ct.verify.needed_units import is_needed
 _ROOM: Final = "system.test_file_systems_have_room"
 _CLOCK: Final = "system.test_clock_agrees"
 _FAILED: Final = "system.test_no_unit_has_failed"
-_RUNNING: Final = "units.test_needed_units_run"
 
 
 @dataclass(frozen=True)
@@ -53,10 +52,10 @@ def findings(
     stopped = running_units.stopped_units(site, target, answers["units"])
     failed = answers["failed"].split()
     if stopped is None or "?" in failed:
-        yield Finding(_RUNNING, "its failed units are unknown")
+        yield Finding(running_units.CHECK, "its failed units are unknown")
         return
     for unit in stopped:
-        yield Finding(_RUNNING, f"{unit}; see: systemctl status {unit.name}")
+        yield Finding(unit.check, f"{unit}; see: systemctl status {unit.name}")
     named = {unit.name for unit in stopped}
     for name in failed:
         if not is_needed(name):

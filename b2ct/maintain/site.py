@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import json
 import shlex
 import sys
 import time
@@ -31,9 +32,10 @@ from b2ct.text.suggest import did_you_mean
 if TYPE_CHECKING:
     from b2ct.deploy.run import StageEnd
     from b2ct.deploy.session import Session
-    from b2ct.verify import Report
+    from b2ct.verify import Check, Report
     from b2ct.verify.areas import Area
 
+_NEW_FAILURES = "new failures"
 _AGAIN = "Run the command again."
 PAUSE_S: float = 10.0
 BOOT_ID = "/proc/sys/kernel/random/boot_id"
@@ -57,6 +59,8 @@ class RunningSite:
     notes: list[str] = field(default_factory=list)
     #: The ignored checks that did not fail before the operation, each as node and name.
     not_ignored: set[tuple[str, str]] = field(default_factory=set)
+    #: The jobs of the operation.
+    jobs: list[Job] = field(default_factory=list)
 
     @property
     def site(self) -> Site:
@@ -123,16 +127,26 @@ class RunningSite:
         """Wait until oned can stop on some nodes; see :func:`wait_for_transfers`."""
         wait_for_transfers(self.hosts, [self.targets[name] for name in nodes], limit_s)
 
-    def limit_ignored(self) -> None:
-        """Before an operation, limit ``--ignore-check`` to the failures that exist already."""
+    def limit_ignored(self, jobs: Iterable[Job]) -> None:
+        """Before an operation, limit ``--ignore-check`` to the failures that it has not caused."""
         from b2ct.verify.gate import not_failing
 
+        self.jobs.extend(dict.fromkeys(jobs))
+        for job in self.jobs:
+            self.not_ignored.update(map(tuple, json.loads(job.facts.get(_NEW_FAILURES, "[]"))))
         names = {ident.partition(".")[0] for ident in self.ignored} - _NOT_CHECKED
         areas = [area for area in self._areas.values() if area.name in names]
         groups = {group for target in self.fleet.targets for group in target.groups}
         if any(area.concerns(groups) for area in areas):
             say("Looking where the ignored checks fail.")
             self.not_ignored.update(not_failing(self._verify(self.targets, areas).checks))
+
+    def _remember(self, failures: Iterable[Check]) -> None:
+        """Keep new failures of ignored checks, so that a rerun does not take them for old ones."""
+        noted = json.dumps(sorted((check.host, check.ident) for check in failures))
+        for job in self.jobs:
+            if job.is_begun and job.facts.get(_NEW_FAILURES) != noted:
+                job.note(**{_NEW_FAILURES: noted})
 
     @cached_property
     def _areas(self) -> dict[str, Area]:
@@ -173,8 +187,12 @@ class RunningSite:
             else:
                 failed.append(check)
         problems = [f"{check.host}: {check.summary}" for check in failed]
-        if any(is_named(check, self.ignored) for check in failed):
-            problems.append("--ignore-check covers only failures from before the command began")
+        if new_failures := [check for check in failed if is_named(check, self.ignored)]:
+            self._remember(new_failures)
+            problems.append(
+                "--ignore-check covers only failures from before the operation; to go on anyway,"
+                " see docs/core/verify-the-site.md, Accept a failure"
+            )
         elif failed and all(check.area in areas for check in failed):
             idents = dict.fromkeys(check.ident for check in failed)
             options = shlex.join(word for ident in idents for word in ("--ignore-check", ident))

@@ -32,7 +32,7 @@ def unusable_services(running: RunningSite, front_end: str) -> list[str]:
 
 
 def _failure(running: RunningSite, front_end: str, program: str) -> str:
-    names = running.targets[front_end].variables["opennebula_frontend_names"]
+    names = running.targets[front_end].variables.get("opennebula_frontend_names", ())
     # The name need not resolve on the node, so the client connects to the loopback address.
     url = f"https://{next(iter(names), 'localhost')}:{ports.HTTPS_PORT}"
     command = shlex.join(["python3", "-c", program, url, "127.0.0.1", ONEADMIN_HOME])

@@ -142,4 +142,4 @@ def _verify(
     found.state["checks.txt"] = "".join(
         f"{check.host} {check.outcome} {check.ident.partition('[')[0]}\n" for check in report.checks
     )
-    return verify.text(report, verbose=False)
+    return verify.text(report, verbose=False, all_details=True)

@@ -27,14 +27,14 @@ HIDDEN: Final = "[hidden]"
 _START: Final = 12
 _TELLING_NAME: Final = (
     r"(?i:passw\w*|passphrase|secret\w*|token\w*|credentials?|authorization|cookie"
-    r"|(?<![a-z])(?:pass|pwd?|pin|keys?|auth|context|script|raw|user_(?:data|inputs))(?![a-z]))"
+    r"|(?:pass|pwd?|keys?|login)(?![a-z])|(?<![a-z])(?:pin|auth|context|script|raw|user_(?:data|inputs))(?![a-z]))"
 )
 #: The rest of a line is hidden after these.
 _BEFORE_SECRET: Final = re.compile(
     rf"""(?:{_TELLING_NAME}[\\"']*(?:\s*[:=]|\s+(?=["']))
     | \b[A-Z][A-Z0-9_]*\ ?= | <(?=[A-Za-z!?][\w\[]*[\ >\[]) | Error\ parsing:
     | \brootpw\b | --[\w-]*(?:pass|secret|token)[\w-]* | \bpasswd/ | \w\?(?=\w+=)
-    | \[hidden\])""",
+    | \ -[pP](?![a-z]*\ -) | \ -u\ ?\w+: | \[hidden\])""",
     re.VERBOSE,
 )
 _LOGIN_IN_URL: Final = re.compile(r"(?<=://)\S*@")
@@ -46,7 +46,7 @@ _HARMLESS: Final = re.compile(
 _NUMBER: Final = re.compile(r"\d{1,5}(?:[kKMGT]i?B?|m?s|min|h|d)?", re.ASCII)
 _WORD: Final = re.compile(r"[^\W_]+")
 #: Such signs are in passwords, and rarely inside the words of a message.
-_ODD: Final = re.compile(r"[!#$%&*?^~]\w|[\x00-\x1f\x7f]")
+_ODD: Final = re.compile(r"[!#$%&*?^~]\w|@\d|\d{4}(?:-\d{4}){2}|[\x00-\x1f\x7f]")
 _PUNCTUATED: Final = re.compile(r"""(["'(\[{]*)(.*[^"')\]},:;.]|)(.*)""")
 
 
@@ -86,7 +86,8 @@ class TextFilter:
         if isinstance(value, dict):
             return {
                 self._key(key, number): self._values(
-                    part, is_secret=is_secret or bool(re.search(_TELLING_NAME, key))
+                    part,
+                    is_secret=is_secret or bool(re.search(f"{_TELLING_NAME}|^attributes$", key)),
                 )
                 for number, (key, part) in enumerate(value.items(), 1)
             }

@@ -20,10 +20,13 @@ from b2ct.verify.model import CONNECTION, Check, HostResult, Outcome, Report
 _MARKS = {Outcome.PASSED: "ok    ", Outcome.FAILED: "FAILED", Outcome.SKIPPED: "skipped"}
 
 
-def text(report: Report, *, verbose: bool = True) -> str:
-    """Return a line for each check; unless ``verbose``, only the number of the passed ones."""
+def text(report: Report, *, verbose: bool = True, all_details: bool = False) -> str:
+    """Return a line for each check; unless ``verbose``, only the number of the passed ones.
+
+    :param all_details: also for failures that may follow from another one.
+    """
     alike = {check: checks for checks in report.failures for check in checks}
-    root_causes = [check for check in report.failed if check.is_root_cause]
+    root_causes = [check for check in report.failed if check.is_root_cause and not all_details]
     lines = list(_root_causes(root_causes))
     for host in report.hosts:
         lines += _host(host, alike, root_causes, verbose=verbose)
@@ -70,7 +73,7 @@ def _reach(report: Report, *, verbose: bool) -> Iterator[str]:
 def _root_causes(checks: Sequence[Check]) -> Iterator[str]:
     if not checks:
         return
-    yield "Fix this first; other failures may follow from it:"
+    yield "Fix this first; other failures may follow from it (--html and --json explain each):"
     journals: set[str] = set()
     for check in checks:
         yield f"  {check.host}: {check.detail}"
@@ -99,7 +102,7 @@ def _host(
         if check.outcome is Outcome.FAILED and _may_follow(check, root_causes):
             # Without its remedy, which would not fix the cause.
             symptom = shorten(re.split(r"; |\n", check.detail)[0], 100, placeholder=" …")
-            yield f"  FAILED  {check.area}: {check.title}: {symptom}"
+            yield f"  FAILED  {check.area}: {check.title}: {symptom} ({check.ident})"
         elif verbose or check.warns or check.outcome is not Outcome.PASSED:
             group = [
                 other

@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 import shlex
+from collections import defaultdict
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final
 
 from b2ct.derived.pair import address_query, pair
 from b2ct.model import Family, Site
-from b2ct.model.opennebula.lines import line_of
 from b2ct.remote.fleet import Target
 
+CHECK: Final = "units.test_needed_units_run"
 #: These must run while a unit that wants them does. So b2ct's own units need no list.
 _HELPERS: Final = (
     "b2ct-*",
@@ -31,6 +32,11 @@ class StoppedUnit:
 
     name: str
     state: str
+
+    @property
+    def check(self) -> str:
+        """The name by which site.yml accepts only this unit."""
+        return f"{CHECK}[{self.name.removesuffix('.service')}]"
 
     def __str__(self) -> str:
         return f"{self.name} {self.state}"
@@ -100,10 +106,12 @@ def _required(site: Site, target: Target, *, has_vip: bool) -> list[str]:
     if release.legacy:
         return []
     is_el = release.family is Family.EL
+    # A variable that needs facts or the vault is missing here, and then calls for no unit.
+    target = replace(target, variables=defaultdict(tuple, target.variables))
     names = (
         *_of_system(target, is_el=is_el),
         *_of_clusters(target),
-        *_of_cloud(target, is_el=is_el, has_vip=has_vip),
+        *_of_cloud(site, target, is_el=is_el, has_vip=has_vip),
         *_of_services(target),
         *_of_monitoring(target, is_el=is_el),
     )
@@ -122,7 +130,7 @@ def _of_clusters(target: Target) -> Iterator[str]:
         transport = variables["san_transport"]
         if transport == "iscsi":
             yield "iscsid"
-        luns = {**variables["san_luns"], **variables["san_named_luns"]}
+        luns = dict(variables["san_luns"]) | dict(variables["san_named_luns"])
         if transport != "attached" or any(lun["paths"] > 1 for lun in luns.values()):
             yield "multipathd"
     if groups & {"cluster", "pair_pacemaker"}:
@@ -138,7 +146,7 @@ def _of_clusters(target: Target) -> Iterator[str]:
         yield "keepalived"
 
 
-def _of_cloud(target: Target, *, is_el: bool, has_vip: bool) -> Iterator[str]:
+def _of_cloud(site: Site, target: Target, *, is_el: bool, has_vip: bool) -> Iterator[str]:
     groups, variables = target.groups, target.variables
     if "database" in groups and variables["mariadb_member"] == "arbitrator":
         yield "garbd" if is_el else "garb"
@@ -149,7 +157,7 @@ def _of_cloud(target: Target, *, is_el: bool, has_vip: bool) -> Iterator[str]:
     if "control" in groups:
         is_in_pair = variables["opennebula_frontend_failover_address"]
         if variables["opennebula_frontend_active"] and not is_in_pair:
-            yield from line_of(str(variables["opennebula_frontend_version"])).units
+            yield from site.opennebula.line.units
         yield from ("b2ct-guard.socket", "b2ct-local-ports", "nginx")
     if "hypervisor" in groups:
         yield "libvirtd"
@@ -181,7 +189,8 @@ def _of_monitoring(target: Target, *, is_el: bool) -> Iterator[str]:
     yield "prometheus-node-exporter"
     if variables["monitoring_server"]:
         yield "prometheus"
-        if variables["monitoring_mail"] or variables["monitoring_webhook"]:
+        has_webhook = variables["monitoring_webhook"] or "monitoring_webhook" in target.unknown
+        if variables["monitoring_mail"] or has_webhook:
             yield "prometheus-alertmanager"
     if variables["monitoring_nrpe_hosts"]:
         yield "nrpe" if is_el else "nagios-nrpe-server"

@@ -30,6 +30,6 @@ class Verify(Model):
         """Return why a check, named as ``AREA.NAME``, may fail on a node; empty if it may not."""
         names = (check, check.partition("[")[0])
         for entry in self.accept:
-            if entry.check in names and node in entry.nodes:
+            if entry.check.replace(".service]", "]") in names and node in entry.nodes:
                 return " ".join(entry.reason.split())
         return ""

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from testinfra.host import Host
 
 from b2ct.node.causes import Cause
@@ -14,12 +16,18 @@ ROLES = ()
 ROOT_CAUSES = ("test_needed_units_run",)
 
 
-def test_needed_units_run(host: Host, job: Job) -> None:
+def test_needed_units_run(host: Host, job: Job, warn: Callable[[str], None]) -> None:
     """Each unit that the site needs is running"""
     answer = host.run(running_units.question(job.site, job.target))
     stopped = running_units.stopped_units(job.site, job.target, answer.stdout)
     assert stopped is not None, f"systemd does not answer: {answer.stderr.strip()}"
-    if stopped:
-        first = stopped[0].name
-        message = f"{', '.join(map(str, stopped))}; see: systemctl status {first}"
+    needed = []
+    for unit in stopped:
+        if reason := job.site.verify.reason_to_accept(unit.check, job.target.name):
+            warn(f"{unit}, but site.yml accepts it: {reason}")
+        else:
+            needed.append(unit)
+    if needed:
+        first = needed[0].name
+        message = f"{', '.join(map(str, needed))}; see: systemctl status {first}"
         raise CheckError(message, Cause.SITE, units=(first,))

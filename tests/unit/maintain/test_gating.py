@@ -194,7 +194,8 @@ def test_an_ignored_check_stops_an_update_that_breaks_it_on_another_node(
     for name in HYPERVISORS:
         bench.put(name, "pending", "openssl\n")
     options = "--ignore-check", "own.test_fan", "--timeout", "1s"
-    output = bench.b2ct("update", *options, code=1).stdout
-    assert bench.log() == ["node1 updates", "node1 restarts", "node2 updates", "node2 restarts"]
-    assert "node2: The fan turns: the update has stopped it" in output
-    assert "covers only failures from before" in output
+    for _run in range(2):
+        output = bench.b2ct("update", *options, code=1).stdout
+        assert bench.log() == ["node1 updates", "node1 restarts", "node2 updates", "node2 restarts"]
+        assert "node2: The fan turns: the update has stopped it" in output
+        assert "covers only failures from before" in output

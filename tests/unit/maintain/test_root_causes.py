@@ -91,7 +91,7 @@ def test_verify_names_the_cause_first_and_each_symptom_in_one_line(site, fault):
     heading, first, *rest = report.splitlines()
     assert heading.startswith("Fix this first")
     assert first.startswith(f"  {node}: ") and cause in first
-    assert "  FAILED  users: Users can log in: the login is refused" in rest
+    assert "  FAILED  users: Users can log in: the login is refused (users.test_login)" in rest
     assert "change the password" not in report
 
 
@@ -177,3 +177,26 @@ def test_check_refuses_an_entry_that_accepts_nothing(site, check, node, error):
     lines = site.b2ct("check", code=2).output.splitlines()
     (line,) = [line for line in lines if "verify.accept" in line]
     assert "site.yml:" in line and error in line
+
+
+@pytest.mark.parametrize("unit", ["chrony", "chrony.service"])
+def test_one_stopped_unit_can_be_accepted_alone(site, unit):
+    accept(site, f"units.test_needed_units_run[{unit}]", "node1")
+    site.put("node1", "stopped", "chrony.service\n")
+    status(site, code=0)
+    assert (
+        "chrony.service is stopped, but site.yml accepts it" in site.b2ct("verify", "node1").stdout
+    )
+    site.put("node1", "stopped", "chrony.service\nnftables.service\n")
+    status(site, code=1)
+    site.b2ct("verify", "node1", code=1)
+
+
+def test_variables_that_need_facts_or_the_vault_do_not_fail_a_healthy_site(site):
+    site.data["monitoring"] = {"enabled": True, "webhook": "vault_alert_webhook"}
+    site.save()
+    variable = "base_firewall: '{{ ansible_facts.os_family is defined }}'\n"
+    site.write(site.folder / "group_vars/control.yml", variable)
+    status(site, code=0)
+    site.put("control1", "stopped", "prometheus-alertmanager.service\n")
+    assert "alertmanager" in status(site, code=1)["problems"][0]

@@ -19,6 +19,7 @@ from b2ct.errors import B2ctError
 from b2ct.inventory.secrets import SECRET_RULES
 from b2ct.load import Vault, VaultOptions
 from b2ct.support.archive import pack
+from b2ct.support.text_filter import TextFilter
 
 pytestmark = pytest.mark.integration
 
@@ -296,3 +297,23 @@ def test_the_archive_is_private_and_replaced_only_with_consent(site):
     assert file.stat().st_mode & 0o777 == 0o600
     with tarfile.open(file) as archive:
         assert {member.mode for member in archive} == {0o600}
+
+
+@pytest.mark.parametrize(
+    ("line", "secret"),
+    [
+        ("fence_ipmilan -a 10.0.0.1 -l admin -p admin", "-p admin"),
+        ("mysql -u oneadmin -popen-door", "door"),
+        ("curl -u admin:open-door", "door"),
+        ("failed for oneadmin:Server@2026", "2026"),
+        ('db_login="open door"', "door"),
+        ("failed with 4839-2017-5521-0937", "5521"),
+    ],
+)
+def test_a_typical_password_outside_the_vault_is_hidden(line, secret):
+    assert secret not in TextFilter([]).text(line)
+
+
+def test_the_values_of_attributes_are_hidden_whatever_their_names():
+    shown = TextFilter([]).site({"templates": {"web": {"attributes": {"NOTE": "open door"}}}})
+    assert "NOTE" in shown and "door" not in shown
