@@ -15,7 +15,7 @@ from typing import Any, Final
 from b2ct.derived.datastores import datastores
 from b2ct.derived.starts import THROUGH_CACHE, cache_percent
 from b2ct.model import Site
-from b2ct.node.programs.guard.devices import OF_DATASTORES
+from b2ct.node.programs.guard.devices import INHERITED_FROM_IMAGES, OF_DATASTORES
 
 #: Each says which storage a hypervisor opens for a guest, and with which login.
 _STORAGE: Final = (
@@ -33,11 +33,6 @@ _CARD: Final = (
     *("VXLAN_MODE", "VXLAN_TEP", "VXLAN_MC", "TRUST", "SPOOFCHK"),
     *("FILTER_IP_SPOOFING", "FILTER_MAC_SPOOFING"),
 )
-#: INHERIT_IMAGE_ATTR. If one of them is a vector, a disk gets all of its keys.
-_INHERITED_FROM_IMAGES: Final = (
-    *("ISCSI_USER", "ISCSI_USAGE", "ISCSI_HOST", "ISCSI_IQN", "LUKS_SECRET", "DISK_TYPE"),
-    *("SERIAL", "MOUNT_POINT", "MOUNT_TAG", "VCENTER_ADAPTER_TYPE", "VCENTER_DISK_TYPE"),
-)
 #: OneFlow and Sunstone look for a login's group in each LOGIN_TOKEN/EGID of an account.
 _USER: Final = ("LOGIN_TOKEN/TOKEN", "LOGIN_TOKEN/EGID", "LOGIN_TOKEN", "B2CT_BANNED")
 
@@ -53,7 +48,7 @@ def with_restrictions(site: Site, settings: Mapping[str, Any]) -> dict[str, Any]
             *_keys(("DISK",), (*_STORAGE, *(_RBD if ceph else ()), *replica)),
             *_keys(("NIC", "NIC_ALIAS", "NIC_DEFAULT"), _CARD),
         ],
-        "IMAGE_RESTRICTED_ATTR": _keys(_INHERITED_FROM_IMAGES, (*ceph, *replica)),
+        "IMAGE_RESTRICTED_ATTR": _keys(INHERITED_FROM_IMAGES, (*ceph, *replica)),
         "USER_RESTRICTED_ATTR": list(_USER),
     } | ({"INHERIT_DATASTORE_ATTR": list(THROUGH_CACHE)} if cache_percent(site) else {})
     merged = dict(settings)

@@ -3,6 +3,8 @@
 - name: Restart the guard
   ansible.builtin.command: # noqa: command-instead-of-module
     argv: [systemctl, try-restart, b2ct-guard.service]
+  # An interrupted run may have left the old one, which does not check what oned no longer restricts.
+  listen: Restart oned
   changed_when: true
 
 # If the wait fails, the next run finds no changed file, but this one.

@@ -6,7 +6,7 @@ from xml.etree import ElementTree
 
 import pytest
 
-from b2ct.node.client import AUTHORIZATION, OneError, RefusedError
+from b2ct.node.client import AUTHENTICATION, AUTHORIZATION, OneError, RefusedError
 from b2ct.node.programs.guard import templates
 from b2ct.node.programs.guard.calls import Call
 from b2ct.node.programs.guard.devices import with_safe_devices
@@ -163,3 +163,33 @@ def test_saving_excuses_no_value_and_other_updates_lose_nothing():
         passed("template.update", 1, f'DISK=[FS="$(id)"]\n{SAVED}', 1)
     for arguments in ((1, "NIC=[MTU=1]", 1), (1, f"NIC=[MTU=1]\n{SAVED}", 0)):
         assert passed("template.update", *arguments) == arguments
+
+
+@pytest.mark.parametrize("key", ["LVM_THIN_ENABLE", "SPARSE", "TARGET", "DEV_PREFIX"])
+def test_the_other_values_that_transfer_drivers_read_are_single_words(key):
+    assert passed("vm.attach", 1, f"DISK=[IMAGE_ID=1,{key}=vdb]")
+    for value in ("$(id)", "a;b", "a b", "a\n", "-x"):
+        with pytest.raises(ObjectionError, match=f"DISK/{key} must be"):
+            passed("vm.attach", 1, as_xml({"DISK": {"IMAGE_ID": "1", key: value}}))
+
+
+@pytest.mark.parametrize(
+    "attributes", [{"TARGET": "$(id)"}, {"DEV_PREFIX": "$(id)"}, {"SERIAL": {"SIZE": "$(id)"}}]
+)
+def test_a_disk_inherits_no_such_text_from_a_user_s_image(attributes):
+    with pytest.raises(ObjectionError):
+        passed("image.update", 1, as_xml(attributes))
+
+
+def test_an_admin_s_volatile_disk_may_be_sent_back():
+    disk = as_xml({"DISK": {"TYPE": "fs", "SIZE": "1", "SAVE": "NO"}})
+    assert passed("template.instantiate", *with_disk("template.instantiate", disk), oned=Oned(disk))
+
+
+def test_a_refused_login_is_not_blamed_on_a_value():
+    class WithoutDatabase(Oned):
+        def call(self, method):
+            raise RefusedError("no", "", AUTHENTICATION, "User couldn't be authenticated")
+
+    with pytest.raises(ObjectionError, match="couldn't be authenticated"):
+        passed("vm.attach", 1, "DISK=[DISK_TYPE=RBD]", oned=WithoutDatabase())

@@ -129,9 +129,33 @@ def test_while_oned_is_silent_everything_stays(front: Front) -> None:
     front.run("link")
     upload = front.upload("waiting", 2 * ABANDONED_S)
     front.auth_file.write_text("oneadmin:wrong\n")
-    assert front.run("tidy").returncode == 1
+    assert front.run("tidy").returncode == os.EX_TEMPFAIL
     with socket.socket() as closed:
         closed.bind(("127.0.0.1", 0))
         front.install(f"http://127.0.0.1:{closed.getsockname()[1]}/RPC2")
         assert front.run("tidy").returncode == os.EX_TEMPFAIL
     assert upload.exists()
+
+
+def with_read_only(folder: Path, front: Front, command: str) -> subprocess.CompletedProcess[str]:
+    script = 'mount --bind -o ro "$0" "$0" && exec "$@"'
+    argv = ["unshare", "-rm", "sh", "-c", script, folder, front.program, command, front.datastores]
+    return subprocess.run(argv, capture_output=True, text=True, check=False)
+
+
+def test_a_read_only_volume_gets_no_uploads(front: Front) -> None:
+    front.run("link")
+    assert with_read_only(front.uploads, front, "link").returncode == 0
+    assert front.link.readlink() == Path("/var/tmp")
+
+
+def test_an_upload_that_cannot_be_removed_holds_up_nothing_else(front: Front) -> None:
+    front.run("link")
+    stuck = front.uploads / "stuck"
+    stuck.mkdir()
+    make_older(stuck, 2 * ABANDONED_S)
+    front.upload("abandoned", 2 * ABANDONED_S)
+    done = with_read_only(stuck, front, "tidy")
+    assert done.returncode == 0 and "cannot remove stuck" in done.stdout
+    assert list(front.uploads.iterdir()) == [stuck]
+    assert "accepts uploads" in done.stdout

@@ -7,7 +7,6 @@ It prints what it changes. The exit code is 75 if oned does not answer.
 """
 
 import argparse
-import contextlib
 import os
 import shutil
 import sys
@@ -15,7 +14,7 @@ import time
 from collections.abc import Iterator
 from pathlib import Path, PurePosixPath
 
-from ..client import Client, OneError, RefusedError
+from ..client import AUTHENTICATION, Client, OneError, RefusedError
 from ..pools import read_pool
 from ..upload_folder import UPLOAD_FOLDER, is_upload_folder
 from ..user_text import number_of, printable, text_of
@@ -42,6 +41,9 @@ def make_folder(datastores: Path) -> Path:
     if folder.is_symlink():
         raise OSError(f"{folder} is a link; remove it")
     folder.mkdir(mode=0o700, exist_ok=True)
+    # A full volume keeps the uploads: they would fill the root volume, too.
+    if not os.access(folder, os.W_OK):
+        raise OSError(f"{folder} is not writable")
     return folder
 
 
@@ -82,11 +84,15 @@ def remove_finished(oned: Client, folder: Path) -> "Iterator[str]":
         if str(source.parent) == str(LINK):
             (needed if text_of(image, "STATE") in _IMPORTING else imported).add(source.name)
     for upload in uploads:
-        with contextlib.suppress(FileNotFoundError):
+        try:
             is_abandoned = time.time() - upload.lstat().st_mtime > ABANDONED_S
             if upload.name not in needed and (is_abandoned or upload.name in imported):
                 _remove(upload)
                 yield f"removed {printable(upload.name, 100)}"
+        except FileNotFoundError:
+            continue
+        except OSError as error:
+            yield f"cannot remove {printable(upload.name, 100)}: {error.strerror}"
 
 
 def _remove(upload: Path) -> None:
@@ -122,10 +128,12 @@ def main() -> int:
     try:
         for line in _run(options.command, options.datastores):
             print(line)
-    except (RefusedError, OSError) as error:
+    except OSError as error:
         print(error, file=sys.stderr)
         return 1
     except OneError as error:
         print(error, file=sys.stderr)
-        return os.EX_TEMPFAIL
+        # oned refuses each login while its database is down.
+        is_fault = isinstance(error, RefusedError) and error.code != AUTHENTICATION
+        return 1 if is_fault else os.EX_TEMPFAIL
     return 0

@@ -11,7 +11,7 @@ from collections import Counter
 from collections.abc import Callable, Iterator
 from typing import Tuple
 
-from ...client import Client, RefusedError
+from ...client import AUTHENTICATION, Client, RefusedError
 from . import methods, templates
 from .calls import Call
 from .questions import raise_unless_no
@@ -23,17 +23,26 @@ Value = Tuple[str, str]
 # The drivers put these into scripts unchecked: tm/*/{mkimage,clone}, datastore/*/{mkfs,cp}.
 _FS = re.compile("ext[234]|xfs"), "ext2, ext3, ext4 or xfs"
 _FORMAT = re.compile("raw|qcow2"), "raw or qcow2"
+_WORD = re.compile(r"[\w/][\w/.-]{0,40}", re.ASCII), "one word"
 _OF_DISKS = {
+    **{f"DISK/{key}": _WORD for key in ("LVM_THIN_ENABLE", "SPARSE", "TARGET", "DEV_PREFIX")},
     "DISK/FS": _FS,
     "DISK/FORMAT": _FORMAT,
     "DISK/SIZE": (re.compile(r"[0-9]{1,12}(\.[0-9]{1,20})?"), "a number of MiB"),
 }
 _OF_IMAGES = {
+    "TARGET": _WORD,
+    "DEV_PREFIX": _WORD,
     "FS": _FS,
     "FORMAT": _FORMAT,
     "MD5": (re.compile("[0-9a-fA-F]{32}"), "32 hexadecimal digits"),
     "SHA1": (re.compile("[0-9a-fA-F]{40}"), "40 hexadecimal digits"),
 }
+#: INHERIT_IMAGE_ATTR. If one of them is a vector, a disk gets all of its keys.
+INHERITED_FROM_IMAGES = (
+    *("ISCSI_USER", "ISCSI_USAGE", "ISCSI_HOST", "ISCSI_IQN", "LUKS_SECRET", "DISK_TYPE"),
+    *("SERIAL", "MOUNT_POINT", "MOUNT_TAG", "VCENTER_ADAPTER_TYPE", "VCENTER_DISK_TYPE"),
+)
 #: A disk inherits them from its datastore. Each says which storage a hypervisor opens, and how.
 OF_DATASTORES = (
     *("DISK_TYPE", "POOL_NAME", "CEPH_HOST", "CEPH_SECRET", "CEPH_KEY", "CEPH_USER", "CEPH_CONF"),
@@ -149,9 +158,11 @@ def _values(template: templates.Template) -> "Iterator[Value]":
 def _fault(call: Call, path: str, value: str) -> str:
     if not value:
         return ""
-    if path in _FOR_ADMINS or path.startswith(_VOLATILE):
+    is_image = call.method.startswith("one.image.")
+    is_inherited_vector = is_image and path.rpartition("/")[0] in INHERITED_FROM_IMAGES
+    if path in _FOR_ADMINS or path.startswith(_VOLATILE) or is_inherited_vector:
         return f"only admins may set {path}; leave it out, or use an admin's template"
-    rule = (_OF_IMAGES if call.method.startswith("one.image.") else _OF_DISKS).get(path)
+    rule = (_OF_IMAGES if is_image else _OF_DISKS).get(path)
     if rule and not rule[0].fullmatch(value):
         return f"the attribute {path} must be {rule[1]}"
     return ""
@@ -162,6 +173,8 @@ def _is_admin(oned: Client) -> bool:
         oned.call("one.acl.info")
     except RefusedError as error:
         raise_unless_no(error)
+        if error.code == AUTHENTICATION:
+            raise ObjectionError(error.reason) from None
         return False
     return True
 
@@ -177,8 +190,8 @@ def _stored_values(call: Call, oned: Client) -> "Iterator[Value]":
         raise_unless_no(error)
         return
     for attribute in base.findall(f"{section}[1]/*"):
-        yield attribute.tag, attribute.text or ""
-        yield from ((f"{attribute.tag}/{key.tag}", key.text or "") for key in attribute)
+        vector = {key.tag: key.text or "" for key in attribute}
+        yield from _values([(attribute.tag, vector or attribute.text or "")])
 
 
 def _without_inherited(
