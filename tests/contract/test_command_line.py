@@ -238,6 +238,7 @@ SHOWN_BY = {
     "b2ct/opennebula/machines/placement.py": MOVING,
     "b2ct/commands/_image.py": "image build",
     "b2ct/deploy/receipts.py": "plan, deploy",
+    "b2ct/verify/formats.py": "verify",
     "b2ct/discover/": "discover",
     "b2ct/image/sharing/import_systems.py": "image import",
     "b2ct/image/sharing/minisign.py": "image publish, image revoke",

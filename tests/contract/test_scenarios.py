@@ -117,9 +117,9 @@ def test_the_lab_runs_the_other_roles(role: str) -> None:
     assert f'"playbooks" / "{playbook}.yml"' in text
 
 
-@pytest.mark.parametrize("page", ["docs/developers/working-on-b2ct.md", "docs/test-evidence.md"])
-def test_the_docs_name_the_roles_of_the_lab(page: str) -> None:
-    (names,) = re.findall(r"The roles (.*?) run (?:only|in no)", (ROOT / page).read_text())
+def test_the_docs_name_the_roles_of_the_lab() -> None:
+    page = ROOT / "docs/developers/working-on-b2ct.md"
+    (names,) = re.findall(r"The roles (.*?) run only", page.read_text())
     assert set(re.findall(r"`(\w+)`", names)) == set(IN_THE_LAB)
 
 

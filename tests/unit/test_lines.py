@@ -31,7 +31,7 @@ def test_roles_and_b2ct_read_the_same_line(version: str, name: str) -> None:
 def test_each_fact_has_a_source() -> None:
     table = json.loads(TABLE.read_text())
     for facts in table["lines"].values():
-        assert {*facts, "lines", "folders"} == set(table["sources"])
+        assert {*facts, "lines", "folders", "tested"} == set(table["sources"])
 
 
 def test_verify_shows_the_journals_of_the_units_in_the_table() -> None:

@@ -47,7 +47,7 @@ LOCKING = {
 #: Why the others do not.
 NOT_LOCKING = {
     "it only reads from the nodes": """
-        plan, status, ha status, san status, fence status,
+        plan, status, ha status, san status, fence status, support-bundle,
         workers handover, workers probe, image capture, user list, usage, idle,
         database list
     """,
