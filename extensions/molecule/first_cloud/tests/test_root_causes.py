@@ -30,17 +30,13 @@ UNITS = [
     ("control1", "b2ct-guard.socket b2ct-guard.service"),
     ("control1", "b2ct-local-ports.service"),
     ("control1", "b2ct-database-backup.timer"),
-    ("control1", "b2ct-status.timer"),
-    ("control1", "b2ct-tls-publish.socket"),
     ("control1", "b2ct-tls-renew.timer"),
     ("control1", "b2ct-uploads.timer"),
     ("control1", "nginx.service"),
-    ("control1", "prometheus.service"),
-    ("node1", "b2ct-metrics.timer"),
+    ("node1", "b2ct-guests.service"),
     ("node1", "chrony.service"),
     ("node1", "libvirtd.service libvirtd.socket libvirtd-ro.socket libvirtd-admin.socket"),
     ("node1", "nftables.service"),
-    ("node1", "prometheus-node-exporter.service"),
 ]
 #: The containers have no volumes, so a small file system takes the place of each.
 VOLUMES = [
@@ -100,6 +96,15 @@ def test_the_site_is_healthy_and_shows_its_release() -> None:
     assert release in shown and shown.endswith("torino is healthy.\n")
     report = run("b2ct", "verify", "torino", "--only", "opennebula_release")
     assert report.count(f"({release})") == 3
+
+
+@pytest.mark.parametrize("node", ["control1", "node1"])
+def test_the_table_has_each_unit_of_b2ct_and_opennebula(node: str) -> None:
+    listed = {name for _, units in UNITS for name in units.split()}
+    own = {name for name in running_units(node) if name.startswith(("b2ct-", "opennebula"))}
+    # Nothing fails while OpenNebula's own timers are stopped.
+    assert {name for name in own - listed if not name.endswith(".timer")} == set()
+    assert {name for name in own - listed if name.startswith("b2ct-")} == set()
 
 
 def test_an_open_console_and_an_unrelated_failed_unit_are_no_faults(tmp_path) -> None:
