@@ -112,17 +112,17 @@ def test_an_open_console_and_an_unrelated_failed_unit_are_no_faults(tmp_path) ->
         command = "ss --no-header --listening --tcp --numeric --processes"
         return "".join(line for line in oneadmin(command).splitlines() if '"ssh"' in line)
 
-    password = yaml.safe_load(run("ansible-vault", "view", SITE / "vault.yml"))
+    vault = yaml.safe_load(run("ansible-vault", "view", SITE / "vault.yml"))
     authority = tmp_path / "ca.pem"
     run("podman", "cp", "control1:/etc/b2ct/tls/ca.pem", authority)
     number = oneadmin("onetemplate instantiate debian-13").split()[-1]
     try:
-        on("node1", "systemd-run --unit=mcelog false")
+        on("node1", "systemd-run --unit=unrelated false")
         until("the VM runs", lambda: "<LCM_STATE>3<" in oneadmin(f"onevm show -x {number}"), 600, 2)
         with chromium(tmp_path, authority) as browser:
             browser.open(f"https://{FRONT}/")
             browser.type("[data-cy=login-user]", "oneadmin")
-            browser.type("[data-cy=login-token]", password["vault_oneadmin_password"])
+            browser.type("[data-cy=login-token]", vault["vault_oneadmin_password"])
             browser.click("[data-cy=login-button]")
             until("the dashboard", lambda: "Dashboard" in browser.text, 120, pause_s=1)
             browser.open(f"https://{FRONT}/fireedge/sunstone/guacamole/{number}/vnc")
@@ -133,7 +133,7 @@ def test_an_open_console_and_an_unrelated_failed_unit_are_no_faults(tmp_path) ->
             assert tunnels() == opened
     finally:
         oneadmin(f"onevm terminate --hard {number}")
-        on("node1", "systemctl reset-failed mcelog")
+        on("node1", "systemctl reset-failed unrelated")
         until("it is gone", lambda: "<STATE>6<" in oneadmin(f"onevm show -x {number}"), 600, 2)
 
 
