@@ -71,7 +71,8 @@ class LazyGroup(click.Group):
         if today := renamed(Kind.COMMAND).get(cmd_name):
             group, name = today.split()
             old = copy(cast("click.Group", self.get_command(ctx, group)).commands[name])
-            old.name, old.hidden = cmd_name, True
+            old.name = cmd_name
+            old.hidden = True
             return old
         if cmd_name not in COMMANDS:
             return None

@@ -40,7 +40,9 @@ from tests.containers.watching import sampled  # noqa: E402 - needs the path
 from tests.opennebula import which  # noqa: E402 - needs the path
 
 LINE = "7.4"
-FIRST, FULL, SAME = "first deployment", "`--full`, nothing to change", "nothing has changed"
+FIRST = "first deployment"
+FULL = "`--full`, nothing to change"
+SAME = "nothing has changed"
 #: A small change of site.yml: a text, and what replaces it.
 SMALL = {
     "one more user": ("\nopennebula:", "\nopennebula:\n  users: {ada: {}}"),
@@ -137,10 +139,12 @@ class Site:
     def measure(self, command: str, *words: str, changes: bool = False) -> Measured:
         """Measure a command of b2ct, which must change something, or else nothing."""
         print(f"b2ct {command}", *words, file=sys.stderr, flush=True)
-        before, begun = usage.cpu_seconds(self.session), time.monotonic()
+        before = usage.cpu_seconds(self.session)
+        begun = time.monotonic()
         with usage.controller_memory(self.session) as samples, sampled(_loop_time, 0.5) as loops:
             said = self.run("b2ct", command, self.file, "--json", *words)
-        wall, after = time.monotonic() - begun, usage.cpu_seconds(self.session)
+        wall = time.monotonic() - begun
+        after = usage.cpu_seconds(self.session)
         if command == "deploy":
             rows = [json.loads(line) for line in said.splitlines()]
             changed = [row for row in rows if row.get("status") == "changed" and "host" in row]
@@ -184,7 +188,8 @@ def site(hypervisors: int = 2, *, installed: bool = False) -> Iterator[Site]:
 
 def _grow(folder: Path, hypervisors: int, more_variables: str) -> None:
     text = yaml.safe_load((folder / "site.yml").read_text())
-    like, variables = text["nodes"]["node2"], (folder / "host_vars/node2.yml").read_text()
+    like = text["nodes"]["node2"]
+    variables = (folder / "host_vars/node2.yml").read_text()
     text["nodes"] = {name: text["nodes"][name] for name in ("control1", "cache1")}
     text["opennebula"]["version"] = LINE
     for number in range(1, hypervisors + 1):

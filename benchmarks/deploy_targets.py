@@ -166,7 +166,8 @@ def report(rows: Collection[str], costs: dict[str, Cost]) -> bool:
     print("|---|---|---|---|---|---|---|---|")
     met = True
     for line in (line for row in rows for line in ROWS[row]):
-        cost, baseline = costs[line.cost], costs[line.baseline]
+        cost = costs[line.cost]
+        baseline = costs[line.baseline]
         pairs = zip(cost, baseline, strict=True)
         cells = " | ".join(f"{own:.1f} | {other:.1f} | {own / other:.2f}" for own, other in pairs)
         print(f"| {line.title} | {cells} | {line.target or ''} |")

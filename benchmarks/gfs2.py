@@ -29,7 +29,8 @@ from b2ct.lab.lab import Lab  # noqa: E402
 from b2ct.lab.open import find  # noqa: E402
 from tests.lab.runs import lab_of, played  # noqa: E402
 
-SHARED, OWN = "/var/lib/one/datastores", "/var/tmp"
+SHARED = "/var/lib/one/datastores"
+OWN = "/var/tmp"
 #: Runs on a node; prints the rates in MiB/s and files/s. Arguments: folder, MiB, files.
 WORK = r"""
 import json, os, shutil, sys, tempfile, time

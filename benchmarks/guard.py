@@ -23,7 +23,8 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 #: Clients that send calls at the size limit, and for how many seconds.
-CLIENTS, LOAD_S = 40, 15
+CLIENTS = 40
+LOAD_S = 15
 LARGE = f'A="{"x" * ((4 << 20) - 1000)}"'
 POOL = ("one.vmpool.info", -2, -1, -1, -1)
 #: A template of ordinary size, for the filter to parse.
@@ -42,7 +43,8 @@ EOF"]
 
 def timed(endpoint, login, method, *arguments):
     """Return seconds and bytes of a call. The answer is not parsed: that would hide the guard."""
-    body, begun = xmlrpc.client.dumps((login, *arguments), method).encode(), time.perf_counter()
+    body = xmlrpc.client.dumps((login, *arguments), method).encode()
+    begun = time.perf_counter()
     connection = http.client.HTTPConnection(urlsplit(endpoint).netloc)
     connection.request("POST", "/RPC2", body, {"Content-Type": "text/xml"})
     answer = connection.getresponse().read()
@@ -78,7 +80,8 @@ def send_large_calls(endpoint, refusals):
 
 def small_calls(endpoint, login, seconds):
     """Return the sorted milliseconds of calls during some seconds."""
-    end, times = time.monotonic() + seconds, []
+    end = time.monotonic() + seconds
+    times = []
     while time.monotonic() < end:
         times.append(timed(endpoint, login, "one.user.info", -1)[0] * 1000)
         time.sleep(0.02)
@@ -128,7 +131,8 @@ def on_front_end():
     from b2ct_node.programs.guard.tokens import Tokens
     from b2ct_node.serveradmin import FILTER, GUARD
 
-    oned, machines = Client(timeout=600), int(sys.argv[1]) if sys.argv[1:] else 10_000
+    oned = Client(timeout=600)
+    machines = int(sys.argv[1]) if sys.argv[1:] else 10_000
     for _ in range(machines - len(oned.info(*POOL))):
         oned.call("one.vm.allocate", "CPU=1\nMEMORY=64", True)
     claim = f"serveradmin:{oned.user}:"
@@ -144,7 +148,8 @@ def on_front_end():
         "password": (oned.endpoint, password),
     }
     template = oned.call("one.template.allocate", f"NAME=benchmark-{int(time.time())}\n{TEMPLATE}")
-    read, write = ("one.template.info", template), ("one.template.update", template, TEMPLATE, 0)
+    read = ("one.template.info", template)
+    write = ("one.template.update", template, TEMPLATE, 0)
     for call, rounds in ((read, 300), (write, 300), (POOL, 15)):
         seconds = {way: [] for way in ways}
         for _ in range(rounds):

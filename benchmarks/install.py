@@ -132,7 +132,8 @@ def main() -> None:
     firmwares = options.firmware
     with tempfile.TemporaryDirectory(prefix="b2ct-bench-") as temporary, ExitStack() as end:
         folder = Path(temporary)
-        pair, ssh_key = new_key("benchmark"), folder / "id"
+        pair = new_key("benchmark")
+        ssh_key = folder / "id"
         write_private(ssh_key, pair.private)
         ssh_key.with_suffix(".pub").write_text(pair.public)
         if options.mirror:

@@ -36,7 +36,8 @@ from tests.lab.runs import lab_of, played, until  # noqa: E402
 
 NODES = ("control1", "node1")
 STORES = "/var/lib/one/datastores"
-IMAGE, MIB = f"{STORES}/1/image", 64
+IMAGE = f"{STORES}/1/image"
+MIB = 64
 #: By transfer driver: the ID of the system datastore, and the image's source.
 DRIVERS = {"ssh": (0, IMAGE), "fs_lvm_ssh": (100, IMAGE), "lvm": (101, "vg-one-100/img-one-1")}
 SOURCES = (
@@ -139,7 +140,8 @@ def install(lab: Lab, checkout: Path, release: str) -> None:
 
 def clone(lab: Lab, driver: str, number: int) -> None:
     """Make the disk of a machine, as oned does in the state PROLOG."""
-    (store, source), node = DRIVERS[driver], NODES[number % 2]
+    (store, source) = DRIVERS[driver]
+    node = NODES[number % 2]
     machine = f"""<VM><ID>{number}</ID><STATE>3</STATE><LCM_STATE>1</LCM_STATE>
 <TEMPLATE><DISK><DISK_ID>0</DISK_ID><IMAGE_ID>1</IMAGE_ID><DATASTORE_ID>100</DATASTORE_ID>
 <SIZE>{MIB}</SIZE><ORIGINAL_SIZE>{MIB}</ORIGINAL_SIZE><TM_MAD>{driver}</TM_MAD></DISK></TEMPLATE>
@@ -153,7 +155,8 @@ def clone(lab: Lab, driver: str, number: int) -> None:
 
 def start(lab: Lab, driver: str, number: int) -> None:
     """Start a machine, and wait until it has run the boot sector of its disk."""
-    node, folder = NODES[number % 2], f"{STORES}/{DRIVERS[driver][0]}/{number}"
+    node = NODES[number % 2]
+    folder = f"{STORES}/{DRIVERS[driver][0]}/{number}"
     kind, key = ("file", "file") if driver == "ssh" else ("block", "dev")
     disk = f"""<disk type="{kind}"><driver name="qemu" type="raw" cache="none"/>
 <source {key}="{folder}/disk.0"/><target dev="vda"/></disk>"""

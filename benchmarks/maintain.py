@@ -94,7 +94,8 @@ def _plan(endpoint: str, login: Path) -> str:
             cloud = read_cloud(oned)
             assert len(plan(cloud, away_from(["node0"], cloud), Consents()).moves) == 20
 
-        planning, memory = seconds(drain), peak_mb()
+        planning = seconds(drain)
+        memory = peak_mb()
         reading = seconds(lambda: [oned.info(*call) for call in POOLS])
     return f"{planning:.2f} | {reading:.2f} | {planning / reading:.2f} | {memory:.0f}"
 
@@ -152,7 +153,8 @@ def status(_folder: Path, _options: argparse.Namespace) -> None:
         ask = partial(hosts.run, "sh", "-c", 'b2ct status "$0"; test $? -le 1', hosts.file)
         print(ask(), file=sys.stderr)
         times = [float(it) for it in hosts.run("python", "-c", _IN_TURN, hosts.file).split()]
-    one, whole = statistics.median(times[::2]), statistics.median(times[1::2])
+    one = statistics.median(times[::2])
+    whole = statistics.median(times[1::2])
     print("| status s | one command on all s | ratio |\n|---|---|---|")
     print(f"| {whole:.2f} | {one:.2f} | {whole / one:.1f} |")
 

@@ -78,11 +78,13 @@ def row(count: int, rounds: int) -> str:
         for text in render_all(site, NoHashes())
         if text.release.handler
     ]
-    ours, bare = [], []
+    ours = []
+    bare = []
     for _ in range(rounds):
         bare.append(timed(lambda: bare_parse_all(texts, processes)))
         ours.append(timed(lambda: render_all(site, NoHashes())))
-    middle, limit = statistics.median(ours), statistics.median(bare)
+    middle = statistics.median(ours)
+    limit = statistics.median(bare)
     return (
         f"| {count:,} | {middle:.2f} | {limit:.2f} | {middle / limit:.2f} |"
         f" ≤ {TARGET} | {1e3 * middle / count:.2f} |"

@@ -27,7 +27,8 @@ from tests.waiting import until
 EXAMPLE = Path(__file__).resolve().parents[1] / "inventories/example"
 SMALL = {"NAME": "small", "CPU": 0.01, "MEMORY": 16}
 #: If no machine starts for so long, the scheduler hangs; the case then counts as an hour.
-HANGS_S, HOUR_S = 180, 3600
+HANGS_S = 180
+HOUR_S = 3600
 IMAGE_MB = 32
 
 
@@ -42,19 +43,23 @@ def burst(count: int, *, tuned: bool, paced: bool) -> tuple[float, int, int]:
     """Submit machines without a pause; return seconds, how many run, and the most pending."""
     with cloud_with(tuned=tuned) as cloud:
         cloud.start(5)
-        user, template = cloud.user("belle"), cloud.template(SMALL)
+        user = cloud.user("belle")
+        template = cloud.template(SMALL)
         if paced:
             cloud.dispatch(["belle"])
-        begun, most = time.monotonic(), 0
+        begun = time.monotonic()
+        most = 0
         for number in range(count):
             user.call("one.template.instantiate", template, "", False, "", False)
             most = max(most, cloud.states()[PENDING, 0]) if number % 100 == 99 else most
-        running, since = 0, time.monotonic()
+        running = 0
+        since = time.monotonic()
         while running < count and time.monotonic() - since < HANGS_S:
             time.sleep(3)
             states = cloud.states()
             if states[ACTIVE, RUNNING] > running:
-                running, since = states[ACTIVE, RUNNING], time.monotonic()
+                running = states[ACTIVE, RUNNING]
+                since = time.monotonic()
             most = max(most, states[PENDING, 0])
             print(f"{since - begun:.0f} s: {running} run", end="\r", file=sys.stderr, flush=True)
         return since - begun if running == count else HOUR_S, running, most

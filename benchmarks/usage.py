@@ -77,7 +77,9 @@ def main() -> None:
     if options.step:
         STEPS[options.step[0]](Path(options.step[1]))
         return
-    step, many, few = (sys.executable, __file__, "--step"), options.machines, options.machines // 10
+    step = (sys.executable, __file__, "--step")
+    many = options.machines
+    few = options.machines // 10
     with tempfile.TemporaryDirectory() as data, tempfile.TemporaryDirectory() as out:
         for count in (many, few):
             subprocess.run([*step, "prepare", f"{data}/{count}"], check=True)

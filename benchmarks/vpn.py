@@ -74,7 +74,8 @@ def compare(build, rounds):
             rates[kind].append(float(spaces.sh(client, f"{sys.executable} - {address}", READ)))
         print(build.__name__.replace("_", " "), "(target: 0.9)")
         for kind, found in rates.items():
-            own, bare = statistics.median(found), statistics.median(rates["bare"])
+            own = statistics.median(found)
+            bare = statistics.median(rates["bare"])
             span = f"{min(found):.0f} to {max(found):.0f}"
             print(f"  {kind}: {own:.0f} Mbit/s ({span}): {own / bare:.2f}")
         if build is of_a_worker:

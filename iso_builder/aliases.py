@@ -66,7 +66,8 @@ def _adapt(
         return function(*args, **kwargs)
 
     # Not functools.wraps: the signature would deny the arguments that this accepts.
-    adapted.__name__, adapted.__qualname__ = method, function.__qualname__
+    adapted.__name__ = method
+    adapted.__qualname__ = function.__qualname__
     adapted.__doc__ = f"{method}{inspect.signature(function)}\n\n{inspect.getdoc(function)}"
     vars(adapted)["parameters"] = (*inspect.signature(function).parameters, *more)
     setattr(owner, method, adapted)

@@ -214,7 +214,8 @@ def _partitions(real: Path) -> Iterator[Path]:
 
 def _above(host: Host, real: Path) -> Iterator[tuple[str, Number]]:
     """Yield a disk, its partitions and all devices on top of them."""
-    waiting, seen = [real], set()
+    waiting = [real]
+    seen = set()
     while waiting:
         folder = waiting.pop()
         number = _number(folder)

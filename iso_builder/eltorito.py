@@ -94,7 +94,8 @@ def read_catalog(image: Image) -> BootCatalog | None:
     problems = _validation_problems(raw[:32])
     platform = _PLATFORMS.get(raw[1], Platform.OTHER)
     images = [_entry(raw[32:64], platform)]
-    position, more = 64, True
+    position = 64
+    more = True
     while more and position + 32 <= BLOCK and len(images) < _MAX_IMAGES:
         kind, number, count = struct.unpack_from("<BBH", raw, position)
         if kind not in (0x90, 0x91):

@@ -12,7 +12,9 @@ from iso_builder.volume import DAMAGED_HINT
 _MAX_FILES = 4096
 _MAX_DEPTH = 16
 _MAX_FOLDER = 1 << 20
-_LONG_NAME, _LABEL, _FOLDER = 0x0F, 0x08, 0x10
+_LONG_NAME = 0x0F
+_LABEL = 0x08
+_FOLDER = 0x10
 _DELETED = 0xE5
 
 
@@ -55,7 +57,8 @@ class _Reader:
         label_at = 43
         if not fat_size:
             (fat_size,) = struct.unpack_from("<I", raw, 36)
-            label_at, self.bits = 71, 32
+            label_at = 71
+            self.bits = 32
         sane = (
             raw[510:512] == b"\x55\xaa"
             and self.sector in (512, 1024, 2048, 4096)

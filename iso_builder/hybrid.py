@@ -85,7 +85,8 @@ def build_iso_from_files(
         assert set(late) <= set(files), "xorriso has put a small file behind the large ones"
         # As with isohybrid --uefi, partition 1 is the whole volume, and 2 the EFI image in it.
         boot = placed[_EFI_IMAGE]
-        start, sectors = boot.offset // SECTOR, boot.size // SECTOR
+        start = boot.offset // SECTOR
+        sectors = boot.size // SECTOR
         entry = partition_entry(kind=_TYPE_EFI, start=start, sectors=sectors, active=False)
         write_all(target, entry, _SECOND_PARTITION)
         _fill(target, {placed[path]: files[path] for path in late}, progress)
@@ -137,7 +138,8 @@ def _write_fat(file: Path, tree: FatTree) -> int:
 
 def _fill(target: int, places: Mapping[VolumeFile, Path], progress: Progress) -> None:
     """Copy files into their extents; one of 4 GiB or more has several."""
-    done, total = 0, sum(place.size for place in places)
+    done = 0
+    total = sum(place.size for place in places)
 
     for place, file in places.items():
         with file.open("rb") as source:

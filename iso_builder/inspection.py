@@ -210,7 +210,8 @@ class _Parts:
 
 
 def _boot_methods(parts: _Parts) -> tuple[BootMethod, ...]:
-    bios, uefi = parts.boot_image(Platform.BIOS), parts.boot_image(Platform.UEFI)
+    bios = parts.boot_image(Platform.BIOS)
+    uefi = parts.boot_image(Platform.UEFI)
     loader = parts.fat.find("/EFI/BOOT/BOOTX64.EFI") if parts.fat else None
     no_loader = "" if loader else parts.fat_reason or "no EFI/BOOT/BOOTX64.EFI in the boot image"
     wrong = any(
@@ -301,7 +302,8 @@ def inspect_iso(path: Path, *, full: bool = False, progress: Progress = silent) 
         volume = read_volume(image)
         check_is_whole(image, volume)
         problems: list[str] = []
-        layout, reason = None, ""
+        layout = None
+        reason = ""
         try:
             layout = read_medium(image).layout
         except MediaError as error:
@@ -309,7 +311,8 @@ def inspect_iso(path: Path, *, full: bool = False, progress: Progress = silent) 
         catalog = read_catalog(image)
         problems += catalog.problems if catalog else ()
         fat, fat_reason = _read_fat(image, catalog)
-        mbr, gpt = read_mbr(image), read_gpt(image)
+        mbr = read_mbr(image)
+        gpt = read_gpt(image)
         problems += gpt.problems if gpt else ()
         problems += [
             f"MBR partition {p.number} ends after the ISO does"

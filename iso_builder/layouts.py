@@ -239,7 +239,8 @@ def read_medium(image: Image) -> Medium:
         raise _refuse(image, volume, "it has no El Torito boot record, so no CD boots from it")
     if catalog.problems:
         raise MediaError(f"{image.path} is damaged: {catalog.problems[0]}", DAMAGED_HINT)
-    bios, uefi = catalog.image(Platform.BIOS), catalog.image(Platform.UEFI)
+    bios = catalog.image(Platform.BIOS)
+    uefi = catalog.image(Platform.UEFI)
     if bios is None or uefi is None:
         missing = "BIOS" if bios is None else "UEFI"
         raise _refuse(image, volume, f"it has no boot entry for {missing}")
@@ -247,7 +248,8 @@ def read_medium(image: Image) -> Medium:
         raise _refuse(image, volume, "another system's files are on it")
     fat = read_fat(image, uefi.offset)
     configs = read_configs(image, volume, fat)
-    mbr, gpt = read_mbr(image), read_gpt(image)
+    mbr = read_mbr(image)
+    gpt = read_gpt(image)
     release = read_release(image, volume)
     appended = next(
         (p for p in (gpt.partitions if gpt else ()) if p.extent.offset == uefi.offset), None

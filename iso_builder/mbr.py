@@ -12,7 +12,8 @@ CODE_LIMIT = 440
 TYPE_FAT16_LBA = 0x0E
 TYPE_FAT32_LBA = 0x0C
 TYPE_LINUX = 0x83
-_HEADS, _TRACK = 255, 63
+_HEADS = 255
+_TRACK = 63
 
 
 def master_boot_record(

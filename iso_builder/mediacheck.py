@@ -18,7 +18,8 @@ from iso_builder.image import BLOCK, Image
 from iso_builder.progress import Progress, silent
 from iso_builder.volume import descriptors
 
-_AREA_OFFSET, AREA_SIZE = 883, 512
+_AREA_OFFSET = 883
+AREA_SIZE = 512
 BLANK = b" " * AREA_SIZE
 _SKIPPED_BLOCKS = 15
 _FRAGMENTS = 20

@@ -71,7 +71,8 @@ def read_program(raw: bytes) -> EfiProgram:
     if table is None:
         return EfiProgram(is_program=False, is_signed=False)
     signers = []
-    found, position = 0, 0
+    found = 0
+    position = 0
     while position + 8 <= len(table) and found < _MAX_SIGNATURES:
         length, _, kind = struct.unpack_from("<IHH", table, position)
         if length < 8 or position + length > len(table):

@@ -95,7 +95,8 @@ def run_limited(
 ) -> bytes:
     """Run a program as :func:`run_program` does, and end it after ``most`` bytes of output."""
     path = os.environ.get("PATH", os.defpath) + _SYSTEM_FOLDERS
-    program, starter = _find(argv[0], path), _find("setpriv", path)
+    program = _find(argv[0], path)
+    starter = _find("setpriv", path)
     with memory_file(content) as stdin, memory_file() as errors:
         with subprocess.Popen(
             [starter, *tied([program, *argv[1:]])[1:]],

@@ -87,7 +87,8 @@ def grow(
     # Set the date of the changed folders, too, so that the image does not depend on the time.
     argv += ["-alter_date", "b", now, *sorted(folders), "--"]
     if appended is not None:
-        first, last = appended.offset // SECTOR, appended.end // SECTOR - 1
+        first = appended.offset // SECTOR
+        last = appended.end // SECTOR - 1
         interval = f"--interval:local_fs:{first}d-{last}d::{base}"
         argv += ["-append_partition", "2", str(EFI_SYSTEM).upper(), interval]
     run_program([*argv, "-commit"])

@@ -60,7 +60,8 @@ def content_extents(image: Image, volume: Volume, keep: Iterable[int]) -> tuple[
 
 def gaps_between(extents: Iterable[Extent], end: int) -> list[Extent]:
     """Return the extents between the sorted ``extents``, from 0 to ``end``."""
-    gaps, position = [], 0
+    gaps = []
+    position = 0
     for extent in extents:
         if extent.offset > position:
             gaps.append(Extent(position, extent.offset - position))
@@ -116,7 +117,9 @@ class _Copier(threading.Thread):
 
     def __init__(self, image: Image, part: int, pieces: list[Extent]) -> None:
         super().__init__(name="copier", daemon=True)
-        self._image, self._part, self._pieces = image, part, pieces
+        self._image = image
+        self._part = part
+        self._pieces = pieces
         self._allowed = threading.Semaphore(_AHEAD)
         self._stopped = False
         self._error: BaseException | None = None

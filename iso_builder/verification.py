@@ -92,9 +92,11 @@ def _equal(first: _Stream, second: _Stream, size: int, masks: tuple[Extent, ...]
     """Return whether two contents of ``size`` bytes are equal outside of ``masks``."""
     for offset in range(0, size, _CHUNK):
         count = min(_CHUNK, size - offset)
-        left, right = first.read(count), second.read(count)
+        left = first.read(count)
+        right = second.read(count)
         if offset == 0 and masks:
-            left, right = _masked(left, masks), _masked(right, masks)
+            left = _masked(left, masks)
+            right = _masked(right, masks)
         if left != right:
             return False
     return True
@@ -111,8 +113,10 @@ def _masked(block: bytes, masks: tuple[Extent, ...]) -> bytes:
 
 class _Comparison:
     def __init__(self, iso: Image, base: Image, progress: Progress) -> None:
-        self.iso, self.base = iso, base
-        self.new, self.old = read_medium(iso), read_medium(base)
+        self.iso = iso
+        self.base = base
+        self.new = read_medium(iso)
+        self.old = read_medium(base)
         self.changes: list[FileChange] = []
         self.problems: list[str] = []
         self.unchanged = 0

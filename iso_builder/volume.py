@@ -173,7 +173,9 @@ class _Tree:
     """Collect the tree of an opened pycdlib object."""
 
     def __init__(self, image: Image, start: int, rock_ridge: bool) -> None:
-        self._image, self._start, self._rock_ridge = image, start, rock_ridge
+        self._image = image
+        self._start = start
+        self._rock_ridge = rock_ridge
         self.files: dict[str, VolumeFile] = {}
         self.folders: dict[str, Extent] = {}
         self.symlinks: dict[str, str] = {}

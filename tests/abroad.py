@@ -107,7 +107,8 @@ def variables(folder: Path, text: str = SITE) -> dict:
 
 def rendered(role: str, name: str, values: dict) -> str:
     """Return a file as a role writes it."""
-    folder, own = ROLES / role / "templates", {}
+    folder = ROLES / role / "templates"
+    own = {}
     for file in (ROLES / role).glob("[dv]*s/main.yml"):
         own |= load(file)
     text = (folder / f"{name.lstrip('/')}.j2").read_text()

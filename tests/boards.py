@@ -25,7 +25,8 @@ from sushy_tools.emulator.resources.systems import fakedriver
 from werkzeug.serving import make_server
 from werkzeug.wrappers import Request, Response
 
-USER, PASSWORD = "b2ct", "board-7hq2-secret"
+USER = "b2ct"
+PASSWORD = "board-7hq2-secret"
 
 
 @dataclass
@@ -92,7 +93,8 @@ def emulated_boards(folder: Path, macs: Mapping[str, str]) -> Iterator[Boards]:
     power = dict.fromkeys(macs, "Off")
 
     def notified(_: object, system: dict) -> None:
-        name, state = system["name"], system["power_state"]
+        name = system["name"]
+        state = system["power_state"]
         if power[name] != state:
             power[name] = state
             cd = system.get("boot_image", {}).get("Cd", (None,))[0]

@@ -47,7 +47,8 @@ def keeping_checkout(mounts: str) -> str:
 
     They may lie below a folder that a test covers: /var/lib with Jenkins, or /mnt with WSL.
     """
-    before, after = [], []
+    before = []
+    after = []
     for descriptor, path in enumerate((ROOT, sys.prefix, sys.base_prefix), 7):
         folder = shlex.quote(str(Path(path).resolve()))
         bind = f"mount -n --no-canonicalize --rbind /proc/self/fd/{descriptor} {folder}"

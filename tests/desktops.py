@@ -71,7 +71,8 @@ def pack(path: Path, files: dict, mode: str = "w") -> Path:
         for name, content in files.items():
             entry = tarfile.TarInfo(name)
             if isinstance(content, Path):
-                entry.type, entry.linkname = tarfile.SYMTYPE, str(content)
+                entry.type = tarfile.SYMTYPE
+                entry.linkname = str(content)
                 archive.addfile(entry)
             else:
                 entry.size = len(content)

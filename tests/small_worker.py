@@ -72,13 +72,15 @@ def build() -> Path:
 
 
 def _make(work: Path, kernel: str) -> Path:
-    packages, tree = work / "packages", work / "tree"
+    packages = work / "packages"
+    tree = work / "tree"
     packages.mkdir()
     unpack(packages, kernel, "openssh-server")
     (image,) = (packages / "boot").glob("vmlinuz-*")
     version = image.name.removeprefix("vmlinuz-")
     run("/usr/sbin/depmod", "--basedir", str(packages), version)
-    grub, efi = tree / "boot/grub", tree / "boot/b2ct-efi"
+    grub = tree / "boot/grub"
+    efi = tree / "boot/b2ct-efi"
     grub.mkdir(parents=True)
     efi.mkdir()
     (efi / "empty").write_text("This machine starts with BIOS.\n")

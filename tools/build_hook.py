@@ -30,7 +30,8 @@ class CarryData(BuildHookInterface):  # type: ignore[type-arg]  # its parameters
         """Add the data to a real wheel; ``version`` is ``standard`` or ``editable``."""
         if version == "standard":
             build_data["force_include"].update(CARRIED)
-            tools, build = Path(self.root, "tools"), Path(self.root, "build")
+            tools = Path(self.root, "tools")
+            build = Path(self.root, "build")
             for program, folder in (("collection_files", "collection"), ("man_pages", "man")):
                 argv = [sys.executable, str(tools / f"{program}.py"), str(build / folder)]
                 subprocess.run(argv, check=True)

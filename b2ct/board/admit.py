@@ -101,7 +101,8 @@ def board_password(node: ResolvedNode, secrets: Secrets, vault: Path) -> str:
 
 def judge(node: ResolvedNode, server: Server, connection: Connection, consents: Consents) -> str:
     """Return the state of a node, as in :class:`Target`; raise if its power must not be cut."""
-    off, known = server.is_off(), systems.ask(connection)
+    off = server.is_off()
+    known = systems.ask(connection)
     # What a system with an unknown host key says is a reason to refuse, but none to go on.
     system = systems.ask_new(connection) if known.silence else known
     answers = not system.silence

@@ -362,7 +362,8 @@ def _refusal(board: ResolvedBoard, what: str, error: exceptions.HTTPError) -> B2
 def _no_connection(board: ResolvedBoard, error: Exception) -> B2ctError:
     """Say why; for a certificate that is not trusted, with its fingerprint."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    context.check_hostname = False
+    context.verify_mode = ssl.CERT_NONE
     url = urlsplit(board.url)
     try:
         with (

@@ -33,7 +33,9 @@ class ProgressView:
         """Print what is new."""
         now = time.monotonic() - self._begun
         for one in runs:
-            name, step, read = one.target.node.name, one.step, one.offer.sent
+            name = one.target.node.name
+            step = one.step
+            read = one.offer.sent
             former, when = self._shown.get(name, ("waiting", now))
             if step == former and (one.result or now - when < _AGAIN_S):
                 continue
@@ -115,7 +117,8 @@ class Outcome:
         """Return it for the admin."""
         lines = []
         for one in self.runs:
-            name, address = one.target.node.name, one.target.connection.address
+            name = one.target.node.name
+            address = one.target.connection.address
             if one.result == "installed":
                 lines += [
                     f"{name}: installed in {human_time(one.seconds)}, host key {one.host_key}",

@@ -105,7 +105,8 @@ class Installation:
             raise B2ctError(error.message.replace(self.offer.address, place), hint) from None
 
     def _start(self) -> None:
-        target, server = self.target, self.target.server
+        target = self.target
+        server = self.target.server
         # Minutes have passed, in which OpenNebula may have started a machine there.
         found = judge(target.node, server, target.connection, self.consents)
         if found == "idle":

@@ -29,7 +29,8 @@ _CHUNK: Final = 256 << 10
 #: How long a connection may be idle that has not asked for an ISO yet.
 _STRANGER_S: Final = 30.0
 #: Open connections, each with a thread: of one board's address, and of all other addresses.
-_MOST_OF_A_BOARD, _MOST_OF_STRANGERS = 256, 8
+_MOST_OF_A_BOARD = 256
+_MOST_OF_STRANGERS = 8
 
 
 def is_served_address(address: str) -> bool:
@@ -160,7 +161,8 @@ class _Handler(BaseHTTPRequestHandler):
     def do_GET(self) -> None:
         offer = self.server.offers.get(self.path)
         if offer is not None and self.client_address[0] not in offer.readers:
-            offer.refused, offer = self.client_address[0], None
+            offer.refused = self.client_address[0]
+            offer = None
         if offer is not None:
             offer.connections.add(self.connection)
         if offer is None or offer.withdrawn:

@@ -76,7 +76,8 @@ def _vms_of(element: Element) -> str:
 def _hosts(nodes: Nodes, front: str, pools: Pools, variables: Variables) -> Iterator[Edit]:
     from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import host_changes
 
-    site, etc_hosts = nodes.site, nodes.states[front].etc_hosts
+    site = nodes.site
+    etc_hosts = nodes.states[front].etc_hosts
     hosts = {text_of(host, "NAME"): host for host in pools.every("host").values()}
     addresses = {name: site.resolved[name].address for name in site.with_role(Role.HYPERVISOR)}
     renamed = host_changes.renamed(hosts.values(), etc_hosts, addresses)
@@ -107,9 +108,11 @@ def _images(pools: Pools, variables: Variables) -> Iterator[Edit]:
         vms = _vms_of(image)
         # An image's file decides its format.
         for key in ("datastore", "path", *([] if text_of(image, "PATH") else ["format"])):
-            old, new = text_of(image, key.upper()), wanted.get(key) or ""
+            old = text_of(image, key.upper())
+            new = wanted.get(key) or ""
             if key == "format":
-                old, new = old.lower(), new.lower()
+                old = old.lower()
+                new = new.lower()
             if new and old != new:
                 yield Edit((*section, key), old or "none", new, f"image {text_of(image, 'ID')}")
         is_persistent = number_of(image, "PERSISTENT") == 1

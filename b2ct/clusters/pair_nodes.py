@@ -152,7 +152,8 @@ def read(nodes: PairNodes, name: str, answer: CommandResult, fencing: str = "") 
     parts = sections(answer.text)
     peer = nodes.engine_name(nodes.other(name))
     if nodes.pair.engine is HaEngine.HEARTBEAT:
-        sees_peer, barred = parts.get("peer") or "unknown", False
+        sees_peer = parts.get("peer") or "unknown"
+        barred = False
         links = {
             part.removeprefix("link "): state or "unknown"
             for part, state in parts.items()
@@ -234,6 +235,8 @@ def _volume(answer: str) -> Volume:
     if len(words) < 3:
         return Volume(mounted=mounted)
     # DRBD 9 prints one word for each connection; the pair has a single one.
-    role, connection, disks = words[0], words[1], words[-1]
+    role = words[0]
+    connection = words[1]
+    disks = words[-1]
     disk, _, peer_disk = disks.partition("/")
     return Volume(role.partition("/")[0], connection, disk, peer_disk or "DUnknown", mounted)

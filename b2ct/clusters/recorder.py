@@ -175,7 +175,8 @@ class Recorder:
     def _write(self, process: subprocess.Popen[bytes]) -> None:
         assert process.stdin and process.stdout
         while not self._stop.is_set():
-            number, self._next = self._next, self._next + 1
+            number = self._next
+            self._next = self._next + 1
             self.doubtful.append(number)
             process.stdin.write(f"{number}\n".encode())
             process.stdin.flush()

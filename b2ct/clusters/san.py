@@ -149,7 +149,8 @@ def _check_paths(site: Site, member: MemberStatus) -> Iterator[str]:
 
 
 def _check_group(site: Site, member: MemberStatus) -> Iterator[str]:
-    san, group = _section(site), member.group
+    san = _section(site)
+    group = member.group
     if member.error:
         return
     if group is None:

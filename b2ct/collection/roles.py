@@ -109,7 +109,8 @@ def declaration(role: str) -> Declaration | None:
 
 def inputs(role: str) -> frozenset[str]:
     """Return what a role's own files read: its arguments, their old names, and its ``reads``."""
-    declared, old = declaration(role), (row.old for row in old_names(Kind.VARIABLE, role))
+    declared = declaration(role)
+    old = (row.old for row in old_names(Kind.VARIABLE, role))
     return frozenset({*arguments().get(role, ()), *old, *(declared.reads if declared else ())})
 
 
@@ -125,7 +126,8 @@ def packages(role: str, major: int) -> Iterator[tuple[list[str], str]]:
 
     :raises B2ctError: the declaration names a variable that the role does not have.
     """
-    file, declared = collection_folder("roles") / role / "meta" / "b2ct.yml", declaration(role)
+    file = collection_folder("roles") / role / "meta" / "b2ct.yml"
+    declared = declaration(role)
     for name, condition in declared.packages.items() if declared else ():
         _refuse_unknown(file, "variable", re.findall(r"\w+_\w+", str(condition)), inputs(role))
         value: Any = {}

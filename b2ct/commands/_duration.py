@@ -26,7 +26,8 @@ class Duration(click.ParamType):  # type: ignore[type-arg] # not generic in olde
     name = "time"
 
     def __init__(self, bare: Bare, limits: tuple[int, int] | None = None) -> None:
-        self.bare, self._limits = bare, limits
+        self.bare = bare
+        self._limits = limits
 
     def convert(
         self, value: str | float, param: click.Parameter | None, ctx: click.Context | None

@@ -68,7 +68,8 @@ def report(found: Sequence[Image], *, as_json: bool) -> None:
         else:
             title = RELEASES[ReleaseId(manifest.release)].title
             title += " for workers" * (manifest.kind is Kind.WORKER)
-        packed, installed = human_size(manifest.size), human_size(manifest.unpacked)
+        packed = human_size(manifest.size)
+        installed = human_size(manifest.unpacked)
         click.echo(f"{title} of {manifest.date[:10]}: {packed}, {installed} when installed")
         click.echo(f"  {contents(manifest, image.sha256)}")
         if vulnerabilities := summary(image.folder):

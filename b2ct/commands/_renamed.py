@@ -26,7 +26,8 @@ def _old_option(command: click.Command, row: OldName) -> click.Option:
     assert isinstance(today, click.Option)
     # It has the same name, so the parser collects the values of both.
     old = copy(today)
-    old.opts, old.hidden = [row.old], True
+    old.opts = [row.old]
+    old.hidden = True
     return old
 
 

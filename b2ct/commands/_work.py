@@ -60,7 +60,9 @@ def planned(plan: Callable[..., Work], *, urgent: bool = False) -> Callable[...,
         from b2ct.deploy.unfinished import can_give_up
         from b2ct.maintain.site import open_site
 
-        loaded, name, begun = read_site(site), command_name(), None
+        loaded = read_site(site)
+        name = command_name()
+        begun = None
         refuse_unknown_checks(loaded.path, ignored)
         try:
             with open_site(loaded, vault, login, ignored) as running, locked(

@@ -20,8 +20,10 @@ if TYPE_CHECKING:
 class _WithList(click.Group):
     """A command that does work of its own, unless its first word is ``list``."""
 
-    allow_extra_args, allow_interspersed_args = False, True
-    parse_args, invoke = click.Command.parse_args, click.Command.invoke
+    allow_extra_args = False
+    allow_interspersed_args = True
+    parse_args = click.Command.parse_args
+    invoke = click.Command.invoke
 
     def make_context(
         self,

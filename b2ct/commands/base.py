@@ -261,7 +261,8 @@ def verify_command(refs: tuple[str, ...], as_json: bool) -> None:
       b2ct base verify
       b2ct base verify almalinux-9 ./my.iso
     """
-    catalogue, store = load_catalogue(), Store()
+    catalogue = load_catalogue()
+    store = Store()
     records = find_records(refs, catalogue, store)
 
     def verify(record: Record, progress: ProgressPrinter) -> Record:
@@ -288,7 +289,8 @@ def remove_command(refs: tuple[str, ...]) -> None:
     Example:
       b2ct base remove debian-12
     """
-    catalogue, store = load_catalogue(), Store()
+    catalogue = load_catalogue()
+    store = Store()
     for ref in refs:
         removed = remove(ref, catalogue, store)
         for path in removed:

@@ -101,7 +101,8 @@ def deploy(
     from b2ct.deploy.view import view
     from b2ct.leftovers import report
 
-    loaded, again = read_site(site), _again(site, names, nodes)
+    loaded = read_site(site)
+    again = _again(site, names, nodes)
     chosen = stages_of(loaded.site, names)
     refuse_unknown_checks(loaded.path, ignored)
     with open_session(
@@ -113,11 +114,13 @@ def deploy(
         verbosity=verbose,
         images="opennebula" in chosen,
     ) as session:
-        begun, log = time.monotonic(), f"Log: {session.log}"
+        begun = time.monotonic()
+        log = f"Log: {session.log}"
         say(log)
         shown = view(sys.stdout, chosen, as_json=as_json)
         interrupted = f"Interrupted; Ansible has ended. {again}"
-        full, search = full or bool(names), chosen != (PRECHECK,)
+        full = full or bool(names)
+        search = chosen != (PRECHECK,)
         outcome = replace(session, ignored=ignored).stages(
             chosen, shown, full=full, interrupted=interrupted, leftovers=search, consent=consent
         )
@@ -133,7 +136,8 @@ def deploy(
             elif found.leftovers or found.unknown:
                 event = {"event": "leftovers", **report.as_json(found.leftovers, found.unknown)}
                 click.echo(json.dumps(event, ensure_ascii=False))
-    hosts, unfinished = session.selected.hosts, {one.host for one in outcome.unfinished}
+    hosts = session.selected.hosts
+    unfinished = {one.host for one in outcome.unfinished}
     behind = [name for name in hosts if name in unfinished]
     count = human_count(len(hosts) - len(behind), "host")
     done = ", ".join({end.stage: 0 for end in outcome.ends if not end.skipped}) or "nothing"

@@ -289,7 +289,8 @@ def _cards(findings: Sequence[Finding], plan: Plan, site: Site) -> Mapping[str, 
 
 def _reading(listed: ServerList, cards: Mapping[str, Sequence[str]]) -> Iterator[str]:
     """Say which column was taken for what, and what was left out."""
-    taken, left = [], []
+    taken = []
+    left = []
     for column in listed.columns:
         if column.use == "ignore":
             left.append(column.label + (f" ({column.why})" if column.why else ""))

@@ -176,7 +176,8 @@ def _notes(answers: Answers, values: Mapping[str, str | None]) -> Iterator[str]:
 
 
 def _next_steps(written: tuple[Path, ...], shown: str) -> None:
-    file, site = shlex.quote(str(written[0])), load_site(written[0])
+    file = shlex.quote(str(written[0]))
+    site = load_site(written[0])
     click.echo("\nNext steps:")
     click.echo(f"  1. Add the MAC addresses or serial numbers: $EDITOR {file}")
     if len(written) > 1:

@@ -71,7 +71,8 @@ def show_plan(
     from b2ct.deploy.session import open_session, stages_of
 
     loaded = read_site(site)
-    chosen, limit = stages_of(loaded.site, names), host_pattern(loaded.site, nodes, names)
+    chosen = stages_of(loaded.site, names)
+    limit = host_pattern(loaded.site, nodes, names)
     refuse_unknown_checks(loaded.path, ignored)
     planner = Planner(sys.stderr, chosen)
     try:

@@ -100,7 +100,8 @@ def command(
     if steps:
         equip(lab)
         write_inventory(lab.folder, lab.running)
-    folder, report = str(lab.folder / FOLDER), lab.folder / "acceptance.html"
+    folder = str(lab.folder / FOLDER)
+    report = lab.folder / "acceptance.html"
     failed = ""
     for step in steps:
         since = time.monotonic()

@@ -35,7 +35,8 @@ class _Verify(click.Command):
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         """Take the word after ``--json`` for the site, unless another word is that."""
         given = self.make_parser(ctx).parse_args(list(args))[0]
-        site, file = given.get("site"), given.get("json_file")
+        site = given.get("site")
+        file = given.get("json_file")
         is_taken = isinstance(file, str) and file != "-" and "--json" in args
         if is_taken and not _is_site(site) and (_is_site(file) or not isinstance(site, str)):
             args.insert(args.index("--json") + 1, "-")

@@ -77,7 +77,8 @@ class Checks:
                 self._note(check.host, f"a check fails ({excuse}): {check.summary}")
                 continue
             # A host that stops answering is in no area.
-            area, mine = self._areas.get(check.area), {*roles[check.host]}
+            area = self._areas.get(check.area)
+            mine = {*roles[check.host]}
             for role in mine & {*area.menders(check.name)} if area else mine:
                 found.setdefault((check.host, role), []).append(check)
         self._failed |= found
@@ -100,7 +101,8 @@ class Checks:
         if not stages:
             return [], []
         say("Repeating the checks that have failed.")
-        end, failed = time.monotonic() + PATIENCE_S, self._still_failed(stages)
+        end = time.monotonic() + PATIENCE_S
+        failed = self._still_failed(stages)
         while urgent := [one for one in failed if all_stages and not self._can_wait(one)]:
             if time.monotonic() >= end:
                 break

@@ -41,9 +41,11 @@ def _file(arguments: Mapping[str, Any], item: Item) -> str:
     added = removed = 0
     new = False
     for diff in item.diffs:
-        before, after = Counter(diff.before.splitlines()), Counter(diff.after.splitlines())
+        before = Counter(diff.before.splitlines())
+        after = Counter(diff.after.splitlines())
         new = new or (not before and bool(after))
-        added, removed = added + len(after - before), removed + len(before - after)
+        added = added + len(after - before)
+        removed = removed + len(before - after)
     if new:
         return f"write the new file {path}"
     if not added and not removed:
@@ -52,7 +54,8 @@ def _file(arguments: Mapping[str, Any], item: Item) -> str:
 
 
 def _path(arguments: Mapping[str, Any], item: Item) -> str:
-    path, state = arguments.get("path") or arguments.get("dest"), str(arguments.get("state", ""))
+    path = arguments.get("path") or arguments.get("dest")
+    state = str(arguments.get("state", ""))
     if not path:
         return ""
     if state == "absent":

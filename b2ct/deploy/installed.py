@@ -32,7 +32,8 @@ def refuse_other_line(hosts: RemoteHosts, names: Iterable[str], line: str, folde
 
     :raises B2ctError: the site in ``folder`` needs `b2ct upgrade`.
     """
-    script, found = question(line), defaultdict(list)
+    script = question(line)
+    found = defaultdict(list)
     for name, answer in hosts.run_each(dict.fromkeys(names, script)).items():
         if answer.code == _REFUSED:
             found[answer.text].append(name)

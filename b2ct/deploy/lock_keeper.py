@@ -60,9 +60,12 @@ _REFUSED_LOGIN: Final = re.compile(r"sudo|Sorry, try again|Permission denied|Hos
 #: What ssh says after its reason.
 _LAST_WORDS: Final = ("Disconnected from", "kex_exchange", "stdio forw", "Connection closed by UNK")
 #: How long a login, a later answer and the answer to a release may take.
-_LOGIN_S, _ANSWER_S, _RELEASE_S = 120.0, 15.0, 2.0
+_LOGIN_S = 120.0
+_ANSWER_S = 15.0
+_RELEASE_S = 2.0
 #: How long slower nodes are waited for when most have answered, and all when the lock is only read.
-_GRACE_S, _LOOK_S = 0.3, 3.0
+_GRACE_S = 0.3
+_LOOK_S = 3.0
 _TICK_S: Final = 0.05
 _RETRY_S: Final = 1.0
 
@@ -151,7 +154,8 @@ class _Link:
                 if line and not (self._last and line.startswith(_LAST_WORDS)):
                     self._last = line
             elif rest == "ready":
-                self.ready, self.due = True, 0.0
+                self.ready = True
+                self.due = 0.0
             else:
                 self.answer, _, self.details = rest.partition(" ")
                 self.was_granted |= self.answer == "granted"
@@ -164,7 +168,8 @@ class _Link:
     def fail(self, why: str) -> None:
         self.close()
         if self.answer != "other":
-            self.answer, self.details = "failed", why
+            self.answer = "failed"
+            self.details = why
         hopeless = not self.was_granted and _REFUSED_LOGIN.search(why)
         self.due = float("inf") if hopeless else _now() + _RETRY_S * (1 if self.was_granted else 5)
 
@@ -173,7 +178,9 @@ class _Link:
             # At the end of the block its pipes are closed, which ends what sudo has started.
             with self.process, contextlib.suppress(PermissionError):
                 self.process.kill()
-        self.process, self.ready, self.pending = None, False, 0
+        self.process = None
+        self.ready = False
+        self.pending = 0
 
 
 class _Keeper:
@@ -205,7 +212,9 @@ class _Keeper:
         Of two runs that begin together, at most one gets most of the nodes. With fewer, a run
         begins only if all the others have failed to answer.
         """
-        looks, spares, enough = not self._request["owner"], self._request["spares"], float("inf")
+        looks = not self._request["owner"]
+        spares = self._request["spares"]
+        enough = float("inf")
         while self._step():
             if other := self._other("running"):
                 return other

@@ -39,7 +39,8 @@ def answer(request: dict[str, Any]) -> dict[str, Any]:
     A write can end one stage, with ``receipts`` or ``unmark``, and begin the ``roles`` of another.
     If a newer b2ct has written the file, nothing is changed, and the answer is its ``format``.
     """
-    file, roles = Path(request["file"]), request.get("roles", [])
+    file = Path(request["file"])
+    roles = request.get("roles", [])
     before = file.with_name(f"{file.stem}-before-{request.get('stage')}.json")
     with ExitStack() as stack:
         if request["do"] == "write":
@@ -48,7 +49,8 @@ def answer(request: dict[str, Any]) -> dict[str, Any]:
             stack.callback(os.close, folder)
             # Another run may have lost the site's lock without having noticed it yet.
             fcntl.flock(folder, fcntl.LOCK_EX)
-        receipts, mark = read(file), {"run": request["run"]}
+        receipts = read(file)
+        mark = {"run": request["run"]}
         if str(version := receipts.pop("format", FORMAT)) != FORMAT:
             return {"format": version}
         if request["do"] == "read":
@@ -75,7 +77,8 @@ def unfinished(receipts: Receipts, snapshot: Path, roles: list[str]) -> Unfinish
     finished = [role for role in roles if "run" not in receipts.get(role, {})]
     if finished == roles:
         return None
-    before, written = read(snapshot), []
+    before = read(snapshot)
+    written = []
     for top, then in before.items():
         now = files_in(top)
         written += [path for path in {*then, *now} if then.get(path) != now.get(path)]

@@ -148,7 +148,8 @@ class Ansible:
         """
         if isinstance(playbook, str):
             log.write(f"{playbook}\n")
-            text, playbook = playbook, self._pipes[0].with_suffix(".yml")
+            text = playbook
+            playbook = self._pipes[0].with_suffix(".yml")
             playbook.write_text(text, encoding="utf-8")
         log.write(redact(f"$ ansible-playbook {' '.join(self._argv)} {playbook or 'first.yml'}\n"))
         reader = _Reader(log, redact, on_event)

@@ -130,7 +130,8 @@ class Receipts:
         }
 
     def _never_had(self, name: str, role: StageRole) -> bool:
-        feature, target = self._features.get(role), self._targets[name]
+        feature = self._features.get(role)
+        target = self._targets[name]
         if feature is None or name not in self._answers:
             return False
         if target.reads_facts or any(switch in target.unknown for switch in feature.switches):
@@ -188,7 +189,8 @@ class Receipts:
             for role, hosts in own.items()
         }
         for role in own:
-            source, members = _source(role.name), self.members(role)
+            source = _source(role.name)
+            members = self.members(role)
             failures = {
                 name: f"{CHECK_FAILS}: {failed[name, role.name]}"
                 for name in members
@@ -306,7 +308,8 @@ class Receipts:
 
     def _others(self, role: StageRole, which: str) -> tuple[str, str] | None:
         """Hash what some hosts know each other by, and their groups; None if one is missing."""
-        key, groups = (which, role), self._fleet.groups
+        key = (which, role)
+        groups = self._fleet.groups
         if key not in self._of_others:
             names = identified = self._needed(role, which)
             if which == _NEAR and _source(role.name).together:
@@ -342,7 +345,8 @@ class Receipts:
         receipt = self._answers[name]["receipts"].get(str(role))
         if receipt is None or not _source(role.name).hash:
             return NEW if _source(role.name).hash else UNDECLARED
-        source, expected = _source(role.name), self._main_hash(role, name)
+        source = _source(role.name)
+        expected = self._main_hash(role, name)
         if expected is None:
             return OTHERS if source.others and not self._others(role, source.others) else FACTS
         if not hmac.compare_digest(receipt["hash"][: len(expected)], expected):
@@ -427,7 +431,8 @@ class Receipts:
         self, do: str, requests: Mapping[str, Mapping[str, Any]], timeout_s: float = ANSWER_S
     ) -> tuple[dict[str, dict[str, Any]], dict[str, CommandResult]]:
         """Return the answers to requests by host, and why the other hosts gave none."""
-        commands, source = {}, inspect.getsource(on_host)
+        commands = {}
+        source = inspect.getsource(on_host)
         for name, request in requests.items():
             python = str(self._targets[name].variables.get("ansible_python_interpreter", ""))
             program = python if python.startswith("/") else "python3"
@@ -486,7 +491,8 @@ def _source(role: str) -> _Source:
     if role == OWN_ROLE:  # they may use the roles of b2ct
         ours = "" if _is_overridden() else _digest(collection_folder("roles"))
         return _Source(ours, together=True, others=_ALL)
-    roles, hosts = [role], set()
+    roles = [role]
+    hosts = set()
     for name in roles:  # it grows
         declared = declaration(name)
         if declared is None or _is_overridden():

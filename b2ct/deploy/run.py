@@ -222,7 +222,8 @@ class Runner:
                 else ({}, {})
             )
             if self._first:
-                first, self._first = self._first, frozenset()
+                first = self._first
+                self._first = frozenset()
                 self._try_mitogen(first, begun=self._trying)
             if not (silent or stage == PRECHECK or stage in self.own) and self._untried():
                 self._try_mitogen(self._untried())
@@ -251,7 +252,8 @@ class Runner:
         elif receipts and not failed:
             following = self._due(self._following())
             receipts.finish(self._due(stage), played.paths, following, played.incomplete)
-        seconds, once = time.monotonic() - begun, tuple(dict.fromkeys(unfinished))
+        seconds = time.monotonic() - begun
+        once = tuple(dict.fromkeys(unfinished))
         end = StageEnd(stage, seconds, tuple(dict.fromkeys(failed)), unfinished=once)
         self.view.ended(end)
         return end

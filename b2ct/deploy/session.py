@@ -126,7 +126,8 @@ class Session:
                 outcome = _repaired(runner, runner.receipts, checks, outcome, sockets)
             # Other work has steps left after its deployment, and ends with checks of its own.
             if checks and not (outcome.stopped or self.call.check or self.held):
-                behind, whole = {one.host for one in outcome.unfinished}, {*names} >= {*STAGES}
+                behind = {one.host for one in outcome.unfinished}
+                whole = {*names} >= {*STAGES}
                 failed, later = checks.again(runner.due, behind, all_stages=whole)
                 for one in later:
                     runner.note(one.host, one.message)
@@ -180,7 +181,8 @@ class Session:
         )
         if full:
             runner.start()
-        site, runner.waves = self.loaded.site, Waves(fleet)
+        site = self.loaded.site
+        runner.waves = Waves(fleet)
         remote = RemoteHosts(site, {one.name: one.connection for one in fleet.targets}, sockets)
         key = key_from((password for _, password in self.selected.vault), site.site.name)
         own = folder_digest(self.loaded.path.parent) if runner.own.keys() & set(names) else ""
@@ -202,7 +204,8 @@ class Session:
 
     def _refuse_unfinished(self, remote: RemoteHosts, answering: Collection[str]) -> None:
         """Also ask the control nodes outside of the run: a new node must get their release line."""
-        site, known = self.loaded.site, dict(remote.connections)
+        site = self.loaded.site
+        known = dict(remote.connections)
         names = [
             name for name in site.with_role(Role.CONTROL, Role.HYPERVISOR) if name in answering
         ]
@@ -212,7 +215,8 @@ class Session:
                 known[name] = self.selected.connection_to(name)
                 outside.append(name)
         names += outside if names else []
-        hosts, folder = replace(remote, connections=known), self.loaded.path.parent
+        hosts = replace(remote, connections=known)
+        folder = self.loaded.path.parent
         if not self.held:
             record = Record(hosts).read({*answering, *names})
             if unfinished.in_the_way(record, "deploy"):

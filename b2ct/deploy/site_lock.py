@@ -180,7 +180,8 @@ def _holder(verdict: dict[str, Any]) -> lock.Holder | None:
 def _interrupted_by(keeper: subprocess.Popen[bytes]) -> Iterator[None]:
     """Interrupt the block when the keeper writes or ends: the kernel sends SIGIO for both."""
     assert keeper.stdout is not None
-    pipe, lost = keeper.stdout, False
+    pipe = keeper.stdout
+    lost = False
 
     def interrupt(*_: object) -> None:
         nonlocal lost

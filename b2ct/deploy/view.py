@@ -44,7 +44,8 @@ class Lines(View):
     def __init__(self, stream: TextIO, stages: tuple[str, ...]) -> None:
         self.stream = stream
         self.stages = stages
-        self.now, self.number = "", 0
+        self.now = ""
+        self.number = 0
         #: The last task that was announced.
         self.task = ""
         self.begun = 0.0

@@ -62,7 +62,8 @@ def holding_mount(site: Site, name: str) -> str:
 
 def volumes_elsewhere(site: Site, name: str) -> dict[str, str]:
     """Return the mount points of a node's volumes for datastores outside OpenNebula's folder."""
-    place, volumes = location(site), site.resolved[name].volumes
+    place = location(site)
+    volumes = site.resolved[name].volumes
     mounts = {key: volume.mount for key, volume in volumes.items() if volume.mount}
     holder = holding_mount(site, name)
     return {
@@ -79,7 +80,8 @@ def linked_volume(site: Site, name: str) -> str | None:
 
     None unless that volume is the only storage that the node has for datastores.
     """
-    place, volumes = location(site), site.resolved[name].volumes.values()
+    place = location(site)
+    volumes = site.resolved[name].volumes.values()
     elsewhere = list(volumes_elsewhere(site, name).values())
     if len(elsewhere) != 1 or sum(one.purpose is VolumePurpose.DATASTORE for one in volumes) > 1:
         return None

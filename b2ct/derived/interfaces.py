@@ -112,7 +112,8 @@ def link_ip(site: Site, node: ResolvedNode, link: Link) -> Ip | None:
     """Return the addresses of one link, None if it has none."""
     if link.ipv4 is None and link.ipv6 is None:
         return None
-    net4, net6 = link.network.ipv4, link.network.ipv6
+    net4 = link.network.ipv4
+    net6 = link.network.ipv6
     default4 = link is node.default_link
     default6 = link is node.default_link6
     named = naming_link(

@@ -175,7 +175,8 @@ def direct(site: Site) -> tuple[str, ...]:
     """
     if site.site.proxy is None:
         return ()
-    cloud, install = site.opennebula, site.install
+    cloud = site.opennebula
+    install = site.install
     inside = ["localhost", "127.0.0.1", "::1", f".{site.site.domain}", *cloud.names]
     inside += [*site.subnets, *site.site.proxy.direct]
     addresses = [

@@ -47,7 +47,8 @@ def with_limits(site: Site, settings: Mapping[str, Any]) -> dict[str, Any]:
     """Add to the settings of oned.conf those with which it keeps up with the scheduler."""
     if not site.opennebula.line.plans:
         return dict(settings)
-    per_host, driver = starts_per_host(site), settings.get("SCHED_MAD", {})
+    per_host = starts_per_host(site)
+    driver = settings.get("SCHED_MAD", {})
     limits = {PER_HOST: per_host, IN_ALL: per_host * _size(site), **_WINDOW}
     driver = _READERS | driver if isinstance(driver, dict) else driver
     return {**limits, **settings, "SCHED_MAD": driver}

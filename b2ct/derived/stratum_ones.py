@@ -25,9 +25,12 @@ _APPTAINER: Final = "oasis.opensciencegrid.org"
 #: DIRAC's ``cloudinit.template`` takes the grid's certificates from it.
 _CERTIFICATES: Final = "grid.cern.ch"
 
-_CERN, _RAL = "cvmfs-stratum-one.cern.ch", "cvmfs-egi.gridpp.rl.ac.uk:8000"
-_BNL, _FNAL = "cvmfs-s1bnl.opensciencegrid.org", "cvmfs-s1fnal.opensciencegrid.org"
-_NIKHEF, _SAMPA = "cvmfs01.nikhef.nl:8000", "sampacs01.if.usp.br:8000"
+_CERN = "cvmfs-stratum-one.cern.ch"
+_RAL = "cvmfs-egi.gridpp.rl.ac.uk:8000"
+_BNL = "cvmfs-s1bnl.opensciencegrid.org"
+_FNAL = "cvmfs-s1fnal.opensciencegrid.org"
+_NIKHEF = "cvmfs01.nikhef.nl:8000"
+_SAMPA = "sampacs01.if.usp.br:8000"
 _USA: Final = (f"{_BNL}:8000", f"{_FNAL}:8000")
 _OTHERS: Final = ("cvmfs-stratum-one.ihep.ac.cn:8000", "cvmfs-s1.hpc.swin.edu.au:8000", _SAMPA)
 _OF_CERN: Final = (f"{_CERN}:8000", _RAL, *_USA, *_OTHERS)

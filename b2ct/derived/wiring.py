@@ -105,7 +105,8 @@ def wiring(site: Site, name: str, section: CloudNetwork) -> Wiring:
     )
     if not found.is_tagged:
         return found
-    vlan_id, mtu = section.number("VLAN_ID"), section.number("MTU")
+    vlan_id = section.number("VLAN_ID")
+    mtu = section.number("MTU")
     automatic = vlan_id is None and section.says_yes("AUTOMATIC_VLAN_ID")
     wanted = guest_mtu(site, network) if network else DEFAULT_MTU
     if found.driver == VLAN:

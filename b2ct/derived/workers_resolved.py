@@ -102,7 +102,8 @@ def _attributes(site: Site, one: Workers) -> Attributes:
     the owner is named.
     """
     cloud = site.opennebula
-    image, network = cloud.images.get(one.image), virtual_networks(site).get(one.network)
+    image = cloud.images.get(one.image)
+    network = virtual_networks(site).get(one.network)
     image_owner = (image.owner if image else None) or _ADMIN
     network_owner = (network.owner if network else None) or _ADMIN
     attributes: Attributes = {

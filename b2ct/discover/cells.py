@@ -118,7 +118,8 @@ def read_addresses(cell: str) -> tuple[IPv4Address | IPv6Address, ...]:
 
 def read_roles(cell: str) -> tuple[Role, ...]:
     """Return the roles that a cell names."""
-    rest, roles = cell.lower(), []
+    rest = cell.lower()
+    roles = []
     for role, words in _ROLES.items():
         longest_first = "|".join(sorted(words.split("|"), key=len, reverse=True))
         rest, count = re.subn(rf"\b(?:{longest_first})s?\b", "", rest)

@@ -250,11 +250,13 @@ def _header(sheet: Sheet, names: Names) -> tuple[Row, tuple[Row, ...]]:
             "add one, such as node,serial,eno1, or number the columns: --column 1=node"
             " --column 2=eno1",
         )
-    header, below = rows[best], best + 1
+    header = rows[best]
+    below = best + 1
     # A header of two rows: "MAC addresses" stands above eno1 and eno2.
     for upper in (best - 1, best):
         if upper >= 0 and upper + 1 < first < len(rows):
-            top, low = rows[upper], rows[upper + 1]
+            top = rows[upper]
+            low = rows[upper + 1]
             spans = [
                 cell for i, cell in enumerate(top.cells) if is_known(cell) and low[i] in ("", cell)
             ]
@@ -262,7 +264,8 @@ def _header(sheet: Sheet, names: Names) -> tuple[Row, tuple[Row, ...]]:
             if any(_BOARD.fullmatch(_key(cell)) for cell in top.cells if upper < best) or (
                 spans and any(map(names.is_card, over_macs))
             ):
-                header, below = _joined(top, low, names), upper + 2
+                header = _joined(top, low, names)
+                below = upper + 2
     # Long lists repeat it on each page.
     again = [_key(cell) for cell in header.cells if cell]
     return header, tuple(
@@ -272,7 +275,8 @@ def _header(sheet: Sheet, names: Names) -> tuple[Row, tuple[Row, ...]]:
 
 def _joined(top: Row, low: Row, names: Names) -> Row:
     """Return a header of two rows as one; what stands below ``iDRAC`` is the board's."""
-    joined, group = [], ""
+    joined = []
+    group = ""
     for index in range(max(len(top.cells), len(low.cells))):
         group = top[index] or group
         of_board = _BOARD.fullmatch(_key(group)) and not names.is_card(low[index])
@@ -296,7 +300,8 @@ def _reads(read: Callable[[str], object], values: Iterable[str]) -> bool:
 
 def _column(column: Column, values: Sequence[str], names: Names) -> Column:
     """Decide by the option, or by header and values, what a column is."""
-    header, key = column.header, _key(column.header)
+    header = column.header
+    key = _key(column.header)
     card = names.card(header, f"column{column.index + 1}")
     if chosen := names.chosen(str(column.index + 1), header):
         use = Use(chosen) if chosen in list(Use) else Use.MAC

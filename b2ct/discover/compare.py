@@ -51,7 +51,8 @@ def compare(
     :raises ProblemsError: each server that would be several nodes, or may be one.
     """
     lookup = _Lookup(site, records, shared, names, is_node)
-    findings, problems = [], lookup.problems
+    findings = []
+    problems = lookup.problems
     for record in records:
         nodes = lookup.nodes(record)
         if len(nodes) > 1:
@@ -90,7 +91,8 @@ class _Lookup:
         names: Mapping[int, str],
         is_node: IsNode,
     ) -> None:
-        self._site, self._is_node = site, is_node
+        self._site = site
+        self._is_node = is_node
         self._by_mac = {mac: n for n, node in site.nodes.items() for mac in node.macs.values()}
         self._by_serial = {node.serial: n for n, node in site.nodes.items() if node.serial}
         self._names = {one.number: names.get(one.number) or one.node for one in records}

@@ -45,7 +45,8 @@ def fenced_at(node: ResolvedNode) -> list[str]:
 
 def has_other_bmc(node: ResolvedNode, server: ServerRecord) -> bool:
     """Return whether the addresses show that fencing the node would switch off another server."""
-    known, bmc = _bmc_addresses(node), bmc_host(server.board)
+    known = _bmc_addresses(node)
+    bmc = bmc_host(server.board)
     return bool(known) and any(addresses_in(bmc)) and bmc not in known
 
 
@@ -121,7 +122,8 @@ def fencing_notes(
 ) -> Iterator[Note]:
     """Yield what the admin must still do about the fencing and the SAN of these nodes."""
     for name, server in servers.items():
-        node, bmc = after.resolved[name], bmc_host(server.board)
+        node = after.resolved[name]
+        bmc = bmc_host(server.board)
         known = _bmc_addresses(node)
         if has_other_bmc(node, server):
             message = f"{name} is fenced at {known[0]}, but its server's BMC is {bmc}"

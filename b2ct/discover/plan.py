@@ -79,7 +79,8 @@ def plan_nodes(
     :raises ProblemsError: each server that cannot become a node, and why.
     """
     planner = _Planner(site, data, wishes, choose, compared)
-    placements, problems = [], []
+    placements = []
+    problems = []
     for record in planner.new:
         try:
             placements.append(planner.place(record))
@@ -142,10 +143,12 @@ class _Planner:
         self._placed.add(name)
         raw = self.data["nodes"][like.name]
         own_disk = self._own_disk(record, like)
-        hardware, copied = self.site.nodes[like.name].hardware, self._own(like, bool(own_disk))
+        hardware = self.site.nodes[like.name].hardware
+        copied = self._own(like, bool(own_disk))
         fits = not own_disk and self.wishes.disk is None and self._fits(record, like, like.disk)
         if not hardware or not (own_disk or fits):
-            hardware, copied = self._hardware(record, like, has_disk=bool(own_disk)), {}
+            hardware = self._hardware(record, like, has_disk=bool(own_disk))
+            copied = {}
         planned = like if "disk" in copied else self._with_disk(like, hardware, own_disk)
         roles = like.roles if set(_roles(record)) in (set(), set(like.roles)) else _roles(record)
         entries: dict[str, Any] = {"roles": [role.value for role in roles], "hardware": hardware}
@@ -175,7 +178,8 @@ class _Planner:
         self, record: ServerRecord, like: str, name: str, roles: tuple[Role, ...]
     ) -> dict[str, Any]:
         """Return ``fence`` and ``board`` of a new node, where those of its hardware do not fit."""
-        bmc, copied = fencing.bmc_host(record.board), self.site.nodes[like]
+        bmc = fencing.bmc_host(record.board)
+        copied = self.site.nodes[like]
         devices = fencing.fence_devices(self.site, like, name, bmc)
         inherited = self.site.hardware[copied.hardware].fence if copied.hardware else ()
         if not devices and not inherited and fencing.must_be_fenced(self.site, roles):

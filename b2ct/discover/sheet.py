@@ -117,14 +117,16 @@ def _decoded(content: bytes, file: str) -> str:
 
 def _text_rows(text: str, file: str) -> tuple[Row, ...]:
     if named := re.match(r'"?sep=([^"\n]).*', text, re.IGNORECASE):  # Excel's way to name it
-        separator, text = named[1], text[named.end() :]
+        separator = named[1]
+        text = text[named.end() :]
     else:
         separator = _separator(text.split("\n"))
     rows = []
     # The added empty lines are a row, unless a quote is still open.
     lines = io.StringIO(text + "\n\n").readlines()
     reader = csv.reader(lines, delimiter=separator, skipinitialspace=True)
-    line, width = 1, 0
+    line = 1
+    width = 0
     try:
         for cells in reader:
             if (cells and reader.line_num == len(lines)) or any(

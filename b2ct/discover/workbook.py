@@ -48,7 +48,9 @@ class _Archive(zipfile.ZipFile):
 
     def __init__(self, content: bytes, file: str) -> None:
         self._parts: dict[str, bytes] = {}
-        self._name, self._elements, self._others = file, 0, 0
+        self._name = file
+        self._elements = 0
+        self._others = 0
         super().__init__(io.BytesIO(content))
         if sum(one.file_size for one in self.infolist()) > LARGEST_WORKBOOK:
             raise too_large(file, f"more than {LARGEST_WORKBOOK >> 20} MiB when it is unpacked")
@@ -83,7 +85,10 @@ class Workbook:
     """
 
     def __init__(self, content: bytes, file: str) -> None:
-        self._file, self._text, self._area, self._merged_area = file, 0, 0, 0
+        self._file = file
+        self._text = 0
+        self._area = 0
+        self._merged_area = 0
         demand_at_most(file, content.count(_ZIP_ENTRY), _MOST_PARTS, "parts")
         self._archive = archive = _Archive(content, file)
         self._reader = reader = ExcelReader(io.BytesIO(content), keep_links=False)
@@ -113,7 +118,8 @@ class Workbook:
         merged = []
         for name in _MERGED.findall(text):
             left, top, right, bottom = range_boundaries(name.decode())
-            lines, columns = range(top, bottom + 1), range(left, right + 1)
+            lines = range(top, bottom + 1)
+            columns = range(left, right + 1)
             self._merged_area += len(lines) * max(len(columns), 1)
             demand_at_most(self._file, self._merged_area, _MOST_MERGED, "merged cells")
             merged.append((lines, columns))

@@ -135,7 +135,8 @@ def with_route(argv: list[str], archive: Archive, place: Path) -> list[str]:
     outside = route().apt_settings(addresses, bundle)
     if not outside:
         return argv
-    copy, settings = Path("/etc/apt/b2ct-route.pem"), '"$1/etc/apt/apt.conf.d/99b2ct-route"'
+    copy = Path("/etc/apt/b2ct-route.pem")
+    settings = '"$1/etc/apt/apt.conf.d/99b2ct-route"'
     (place / "outside.conf").write_text(outside, "utf-8")
     (place / "inside.conf").write_text(route().apt_settings(addresses, bundle and copy), "utf-8")
     for name in ("outside.conf", "inside.conf"):

@@ -113,9 +113,11 @@ def build_rocci(mirror: str | None = None, progress: Progress = silent) -> tuple
     with disk_errors(folder):
         folder.mkdir(parents=True, exist_ok=True)
         demand_room(Path(tempfile.gettempdir()), _ROOM, "TMPDIR")
-        archive, sources = _read_archive(mirror), {one.name: _get(one) for one in SOURCES}
+        archive = _read_archive(mirror)
+        sources = {one.name: _get(one) for one in SOURCES}
         with tempfile.TemporaryDirectory(prefix=".making-", dir=folder) as temporary:
-            made, reason = Path(temporary) / "system.tar.gz", ""
+            made = Path(temporary) / "system.tar.gz"
+            reason = ""
             try:
                 _bootstrap(archive, sources, made, progress)
             except B2ctError as error:

@@ -43,7 +43,8 @@ def shared_list(name: str, whole: list[Any], without: Iterable[str] = ()) -> lis
 def shared_mapping(name: str, whole: dict[str, Any]) -> dict[str, Any]:
     """Return a mapping that other hosts have too."""
     found = _SharedMapping(whole)
-    found.name, found.whole = name, whole
+    found.name = name
+    found.whole = whole
     return found if len(whole) > SHORT else whole
 
 
@@ -70,7 +71,8 @@ class Store:
 
         :raises LookupError: there is no such value.
         """
-        whole, own = self._wholes[name][variant], tuple(without)
+        whole = self._wholes[name][variant]
+        own = tuple(without)
         return [entry for entry in whole if entry not in own] if own else whole
 
     def _reference(self, value: Shared) -> Reference:

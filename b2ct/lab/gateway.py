@@ -55,7 +55,8 @@ def main(*words: str) -> None:
     option, _, addresses = words[0].partition("=")
     translator = Translator(addresses.split(",")) if option == "--ipv6" else None
     own_inner, servers, own_outer, host, *qemu = words[1:] if translator else words
-    inner, outer = _plug(own_inner), _plug(own_outer)
+    inner = _plug(own_inner)
+    outer = _plug(own_outer)
     running = subprocess.Popen(tied(qemu), stdin=subprocess.DEVNULL)
     while running.poll() is None:
         for ready in select.select([inner, outer], [], [], _LOOK_EVERY_S)[0]:

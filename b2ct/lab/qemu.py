@@ -13,7 +13,9 @@ from b2ct.lab.plan import HOST_MAC, OWN_DISK, Guest
 
 PROGRAM: Final = "qemu-system-x86_64"
 #: Sockets of a guest, below the lab's folder of sockets: monitor, console, virtio-serial port.
-QMP, CONSOLE, PORT = "qmp", "console", "port"
+QMP = "qmp"
+CONSOLE = "console"
+PORT = "port"
 #: An old CPU is cheap to emulate; with its SVM a guest can run virtual machines itself.
 #: QEMU 7.2 can corrupt the flags in CMPXCHG16B, and Debian 13's kernel then dies of a double fault.
 _CPU: Final = {"tcg": "qemu64,+npt,-cx16", "kvm": "host"}
@@ -166,7 +168,8 @@ class Cable:
 
     def end(self, *, at_server: bool) -> str:
         """Return QEMU's network for one of its ends."""
-        here, there = self.server, self.gateway
+        here = self.server
+        there = self.gateway
         local, remote = (here, there) if at_server else (there, here)
         return f"dgram,local.type=unix,local.path={local},remote.type=unix,remote.path={remote}"
 

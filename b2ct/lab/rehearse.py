@@ -205,12 +205,14 @@ def _install(
     lab.power(guest.name, "off")
     console.unlink(missing_ok=True)
     lab.power(guest.name, "begin")
-    length, silence = 0, lab.deadline(guest, _SILENCE_LIMIT_S)
+    length = 0
+    silence = lab.deadline(guest, _SILENCE_LIMIT_S)
     while not ended.wait(_LOOK_EVERY_S):
         on = lab.power(guest.name, "status") == "on"
         text = console.read_text("utf-8", "replace") if console.exists() else ""
         if len(text) != length:
-            length, silence = len(text), lab.deadline(guest, _SILENCE_LIMIT_S)
+            length = len(text)
+            silence = lab.deadline(guest, _SILENCE_LIMIT_S)
         percents[guest.name] = max(map(int, _PERCENT.findall(text)), default=0)
         if not on and _READY in text:
             (guest.folder / INSTALLED).touch()

@@ -334,7 +334,8 @@ def _unused(
     subnet: IPv4Network | IPv6Network, taken: Sequence[tuple[int, int]]
 ) -> Iterator[Address]:
     """Yield the addresses of a subnet that site.yml does not use, the last one first."""
-    lowest, number = int(subnet[0]), int(subnet[-1]) - 1
+    lowest = int(subnet[0])
+    number = int(subnet[-1]) - 1
     while number > lowest:
         begins = [first for first, last in taken if first <= number <= last]
         if not begins:

@@ -104,7 +104,8 @@ def _read(site_file: Path) -> tuple[Settings, Document]:
     document = read_document(text, str(file), Settings)
     problems = list(document.problems)
     if not isinstance(document.data, dict | None):
-        message, hint = "this file has no settings", "write lines such as: memory: 768"
+        message = "this file has no settings"
+        hint = "write lines such as: memory: 768"
         raise ProblemsError([*problems, Problem(str(file), 1, message, hint)])
     try:
         settings = Settings.model_validate(document.data or {})

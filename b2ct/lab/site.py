@@ -50,7 +50,8 @@ def lab_site(loaded: LoadedSite, guests: Collection[str], *, rehearsal: bool) ->
     :param rehearsal: also leave out the other nodes, and the sections that need them.
     :raises B2ctError: the guests would reach real disks, or cannot do without the other nodes.
     """
-    site, file = loaded.site, str(loaded.path)
+    site = loaded.site
+    file = str(loaded.path)
     text = decode(read_bytes(loaded.path), file)
     changes = {
         name: _hardware(site, node, rehearsal=rehearsal) for name, node in site.resolved.items()

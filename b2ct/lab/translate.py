@@ -17,14 +17,19 @@ from typing import Final
 
 #: QEMU's default network. The host has its address 2, the name server 3, and the servers follow.
 SUBNET: Final = IPv4Network("10.0.2.0/24")
-HOST, NAME_SERVER, FIRST_SERVER = 2, 3, 4
+HOST = 2
+NAME_SERVER = 3
+FIRST_SERVER = 4
 
-_IPV4, _ARP, _IPV6 = b"\x08\x00", b"\x08\x06", b"\x86\xdd"
+_IPV4 = b"\x08\x00"
+_ARP = b"\x08\x06"
+_IPV6 = b"\x86\xdd"
 #: The MAC address of the translator, on both sides; the filter passes frames that are sent to it.
 _MAC: Final = bytes.fromhex("525600000064")
 #: Where TCP and UDP have their checksum.
 _CHECKSUM_AT: Final[dict[int, int]] = {socket.IPPROTO_TCP: 16, socket.IPPROTO_UDP: 6}
-_SOLICITATION, _ADVERTISEMENT = 135, 136
+_SOLICITATION = 135
+_ADVERTISEMENT = 136
 _SYN: Final = 0x02
 #: Yields each frame with its direction: True towards the servers.
 Frames = Iterator[tuple[bool, bytes]]
@@ -79,7 +84,10 @@ class Translator:
         """Yield what becomes of a frame that a server has sent to the gateway or to everybody."""
         if frame[12:14] != _IPV6 or len(frame) < 54:
             return
-        mac, protocol, source, target = frame[6:12], frame[20], frame[22:38], frame[38:54]
+        mac = frame[6:12]
+        protocol = frame[20]
+        source = frame[22:38]
+        target = frame[38:54]
         payload = frame[54 : 54 + int.from_bytes(frame[18:20])]
         self._macs[source] = mac
         for waiting in self._waiting.pop(source, ()):
@@ -122,8 +130,10 @@ class Translator:
             yield False, frame[6:12] + _MAC + _ARP + answer
 
     def _to_server(self, packet: bytes) -> Frames:
-        source, target = self._ipv6.get(packet[12:16]), self._ipv6.get(packet[16:20])
-        protocol, is_fragment = packet[9], int.from_bytes(packet[6:8]) & 0x3FFF
+        source = self._ipv6.get(packet[12:16])
+        target = self._ipv6.get(packet[16:20])
+        protocol = packet[9]
+        is_fragment = int.from_bytes(packet[6:8]) & 0x3FFF
         if source is None or target is None or protocol not in _CHECKSUM_AT or is_fragment:
             return
         payload = packet[(packet[0] & 15) * 4 : int.from_bytes(packet[2:4])]

@@ -73,7 +73,8 @@ class Document:
 
     def line(self, path: YamlPath) -> int:
         """Return the line of a key or list entry; of its nearest parent if it is not there."""
-        here, line = self.written, 1
+        here = self.written
+        line = 1
         for step in path:
             if step == 0 and isinstance(here, dict):  # the only entry, in place of its list
                 continue
@@ -208,7 +209,8 @@ class _Builder:
             return
         if plain and text[:1] in OPENING_QUOTES and text[-1:] in CLOSING_QUOTES:
             self.problem(line, *CURLY_QUOTES)
-            text, plain = text[1:-1], False
+            text = text[1:-1]
+            plain = False
         value: Any = text
         if plain and not text and frame is not None and frame.key is not None:
             if self._after_comma(frame):
@@ -324,7 +326,10 @@ class _Builder:
         if HARD_BLANK.search(key):
             self.problem(line, *HARD_BLANKS)
             key = HARD_BLANK.sub(" ", key).strip()
-        frame.key, frame.key_line, frame.merging, frame.key_event = key, line, merge, None
+        frame.key = key
+        frame.key_line = line
+        frame.merging = merge
+        frame.key_event = None
 
     def _duplicate(self, frame: _Frame, key: str) -> None:
         where = ".".join(above.key for above in self.open[:-1] if above.key)
@@ -346,9 +351,11 @@ class _Builder:
             frame.lines[key] = line
         else:
             assert frame.key is not None
-            key, frame.key = frame.key, None
+            key = frame.key
+            frame.key = None
             if frame.key_parts:
-                key, frame.key_parts = ",".join([*frame.key_parts, key]), []
+                key = ",".join([*frame.key_parts, key])
+                frame.key_parts = []
                 self.problem(frame.key_line, COMMA_IN_KEY, f'put the key in quotes: "{key}"')
             if frame.merging:
                 self._note_merge(frame, value, line)
@@ -432,5 +439,6 @@ def parse(text: str, file: str, tags: Mapping[str, TagReader] | None = None) -> 
         raise ProblemsError([*builder.problems, *syntax_problems(error, text, file)]) from None
     except RecursionError:
         raise ProblemsError([Problem(file, 0, "nested too deep to be read")]) from None
-    root, problems = builder.root, tuple(builder.problems)
+    root = builder.root
+    problems = tuple(builder.problems)
     return Document(file, root, problems, root, builder.lines, builder.raw, builder.commas)

@@ -137,7 +137,8 @@ def remove_entry(text: str, path: YamlPath) -> str:
     pairs = section.value if isinstance(section, yaml.MappingNode) else []
     for key, value in pairs:
         if key.value == path[-1]:
-            before, after = text[: key.start_mark.index], text[value.end_mark.index :]
+            before = text[: key.start_mark.index]
+            after = text[value.end_mark.index :]
             if line_end := re.match(r"[ \t]*,?[ \t]*(?:\r?\n|\Z)", after):
                 head, newline, indent = before.rpartition("\n")
                 if not indent.strip():

@@ -117,7 +117,8 @@ def _message(
 def _bad_value(
     error: Mapping[str, Any], path: YamlPath, document: Document, root: type[BaseModel]
 ) -> tuple[str, str]:
-    kind, value = error["type"], error["input"]
+    kind = error["type"]
+    value = error["input"]
     if path == ("plugin",):
         return (
             "plugin: this is the name of another inventory plugin",
@@ -173,7 +174,8 @@ def _as_section(value: object, fields: Mapping[str, FieldInfo]) -> str:
 def _not_a_number(
     kind: str, value: object, path: YamlPath, document: Document, root: type[BaseModel]
 ) -> tuple[str, str]:
-    shown, text = _shown(value, document.raw(path)), str(value).strip()
+    shown = _shown(value, document.raw(path))
+    text = str(value).strip()
     if comma := decimal_comma(text):
         return comma
     if kind.startswith("float"):
@@ -208,7 +210,8 @@ def _missing(path: YamlPath, name: str, root: type[BaseModel]) -> tuple[str, str
 
 def _meant_key(path: YamlPath, document: Document, root: type[BaseModel]) -> str | None:
     """Return the key that an unknown one is a slip of, or the only missing one for its value."""
-    fields, section = shape.fields(path[:-1], root), document.data
+    fields = shape.fields(path[:-1], root)
+    section = document.data
     if near := own_word(str(path[-1]), fields) or misspelt(str(path[-1]), fields):
         return near
     for step in path[:-1]:

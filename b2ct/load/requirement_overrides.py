@@ -37,7 +37,8 @@ def read_overrides(folder: Path, site: Site) -> Iterator[Override]:
 
 def _owners(folder: Path, site: Site) -> Iterator[tuple[Path, str, tuple[str, ...]]]:
     """Iterate over the groups and nodes, each with the folder of its variables and its nodes."""
-    group_vars, host_vars = folder / "group_vars", folder / "host_vars"
+    group_vars = folder / "group_vars"
+    host_vars = folder / "host_vars"
     if group_vars.is_dir():
         yield group_vars, "all", tuple(site.nodes)
         by_name = {group.name: group for group in groups(site)}

@@ -94,7 +94,8 @@ class _Speller:
         return section | {"endpoint": found["host"].strip("[]"), "port": port}
 
     def _as_list(self, value: str, kind: Any, path: YamlPath) -> Any:  # noqa: ANN401 - raw YAML
-        entry, word = shape.entry(kind), value.strip()
+        entry = shape.entry(kind)
+        word = value.strip()
         if word.lower() in _NO_ENTRY | _EACH_ENTRY and shape.takes(entry, word):
             none = word.lower() in _NO_ENTRY
             other, how = ("no entry", "[]") if none else ("every entry", "each of them")

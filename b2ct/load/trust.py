@@ -19,7 +19,8 @@ def with_authorities(document: Document) -> Document:
     general = document.data.get("site") if isinstance(document.data, dict) else None
     if not isinstance(general, dict) or not isinstance(general.get("trust"), list):
         return document
-    entries, problems = list(general["trust"]), {}
+    entries = list(general["trust"])
+    problems = {}
     for position, name in enumerate(entries):
         if not isinstance(name, str) or PEM_BEGIN in name:
             continue

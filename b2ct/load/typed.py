@@ -82,7 +82,8 @@ class _Reader:
         entry = shape.entry(kind) if isinstance(value, dict) else None
         if entry and any(shape.step(entry, key)[1] for key in value):  # the only one of a list
             return [self.read(value, entry, (*path, 0), None)]
-        texts, parts = self.document.texts(value), {}
+        texts = self.document.texts(value)
+        parts = {}
         for key, part in value.items() if isinstance(value, dict) else enumerate(value):
             below, field = shape.step(kind, key)
             parts[key] = self.read(part, below, (*path, key), texts.get(key))
@@ -105,13 +106,15 @@ class _Reader:
                 self.notes.append(severity(*self._at(path, found[0]), found[1]))
 
     def _comma(self, path: YamlPath, pieces: list[str], kind: Any) -> None:  # noqa: ANN401 - a type
-        whole, takes_text = ",".join(pieces), str in shape.alternatives(kind)
+        whole = ",".join(pieces)
+        takes_text = str in shape.alternatives(kind)
         message = f"between {{ and }} a comma ends the value, so {pieces[1]!r} has no key"
         hint = f'put a value with a comma in quotes: "{whole}"'
         if shape.entry(kind):
             hint = f"put a list in brackets: [{', '.join(pieces)}]"
         elif comma := decimal_comma(whole):
-            message, hint = comma[0], comma[1] + (f", or {hint}" if takes_text else "")
+            message = comma[0]
+            hint = comma[1] + (f", or {hint}" if takes_text else "")
         self.problems[path] = Problem(*self._at(path, message), hint)
 
     def _at(self, path: YamlPath, message: str) -> tuple[str, int, str]:

@@ -237,7 +237,8 @@ def vault_texts(folder: Path, options: VaultOptions) -> list[str] | None:
     :raises ProblemsError: the password is wrong, or the file is damaged.
     """
     file = folder / VAULT_FILE
-    raw, vault = _read(file), Vault(options, file)
+    raw = _read(file)
+    vault = Vault(options, file)
     if raw is not None and not vault.has_passwords:
         return None
     data = None if raw is None else _document(raw, file, options, None).data
@@ -391,7 +392,8 @@ def _secrets(document: Document, site: Site, notes: list[Note] | None = None) ->
         raise ProblemsError(reader.problems)
     if notes is not None:
         notes += reader.notes
-    boards, fences = _by_node(data, BOARDS), _by_node(data, FENCES)
+    boards = _by_node(data, BOARDS)
+    fences = _by_node(data, FENCES)
     oneadmin = data.get("vault_oneadmin_password")
     oneadmin = SecretStr(str(oneadmin)) if isinstance(oneadmin, str) else None
     vpn = data.get(VPN)

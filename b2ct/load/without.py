@@ -38,7 +38,8 @@ def without_node(file: Path, name: str) -> Without:
     raw = read_bytes(file)
     text = before = decode(raw, str(file))
     document = parse_site(text, str(file))
-    data, paths = document.data, list(_entries(document.data, name, ()))
+    data = document.data
+    paths = list(_entries(document.data, name, ()))
     for path in paths:
         data = _pruned(data, path)
     known = {note.message for note in check_document(document, file).notes}
@@ -51,7 +52,8 @@ def without_node(file: Path, name: str) -> Without:
             if isinstance(one, Fault) and one.message not in known
         )
     except ProblemsError as error:
-        site, problems = None, error.problems
+        site = None
+        problems = error.problems
     try:
         for path in paths:
             text = _cut(text, path, name)
@@ -109,10 +111,12 @@ def _cut(text: str, path: YamlPath, name: str) -> str:
             inside = rf"(?:(?:[ \t]*(?:#.*)?\r?\n)* {{{depth + 1},}}\S.*\n?)*"
             entry = re.compile(rf".*\n?{inside}").match(text, line)
             assert entry is not None
-            before, after = text[:line], text[entry.end() :]
+            before = text[:line]
+            after = text[entry.end() :]
             spaced = re.search(r"(\n|:[ \t]*)\r?\n\Z", before)
             return before + (re.sub(r"\A\r?\n", "", after) if spaced else after)
-        before, after = text[:begin], text[last.end_mark.index :]
+        before = text[:begin]
+        after = text[last.end_mark.index :]
         if comma := re.match(r"[ \t]*,[ \t]*", after):
             after = after[comma.end() :]
         else:

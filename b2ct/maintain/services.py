@@ -70,7 +70,8 @@ def _take_login(running: RunningSite, login: str) -> bool:
     front = running.frontend()
     # The module opennebula_login looks at this name too, if a run ends in between.
     trial = replace(front, auth_file=f"{front.auth_file}.next")
-    file, new = shlex.quote(front.auth_file), shlex.quote(trial.auth_file)
+    file = shlex.quote(front.auth_file)
+    new = shlex.quote(trial.auth_file)
     running.hosts.run(front.name, f"cp -p {file} {new} && tail -n 1 >{new}", feed=login)
     with contextlib.suppress(RefusedError), open_oned(running.hosts, trial) as oned:
         oned.call("one.system.version")

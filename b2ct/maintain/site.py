@@ -281,7 +281,8 @@ def cause(output: str) -> str:
 
 def until_none(problems: Callable[[], list[str]], limit_s: float) -> list[str]:
     """Wait until there are no problems, or the time is over; return those that remain."""
-    end, before = time.monotonic() + limit_s, ""
+    end = time.monotonic() + limit_s
+    before = ""
     while (found := problems()) and time.monotonic() < end:
         if found[0] != before:
             say(f"  waiting up to {human_time(end - time.monotonic())}: {found[0]}")

@@ -243,7 +243,8 @@ def _add_root_causes(
         if answer.code != 0:
             report.problems.append(f"{name} does not answer: {answer.reason}")
             continue
-        target, clock = running.targets[name], wrong_clocks.get(name, "")
+        target = running.targets[name]
+        clock = wrong_clocks.get(name, "")
         for finding in node_health.findings(site, target, sections(answer.text), clock):
             if finding.is_harmless:
                 report.notes.append(f"{name}: {finding.text}")
@@ -254,8 +255,10 @@ def _add_root_causes(
 
 
 def _judge(running: RunningSite, name: str, report: Status) -> Iterator[str]:
-    site, line = running.site, running.site.opennebula.version
-    node, release = report.nodes[name], site.resolved[name].release
+    site = running.site
+    line = running.site.opennebula.version
+    node = report.nodes[name]
+    release = site.resolved[name].release
     if node.error:
         return
     if node.system.rpartition(" ")[2].partition(".")[0] != str(release.major):
@@ -275,7 +278,8 @@ def _judge(running: RunningSite, name: str, report: Status) -> Iterator[str]:
 
 
 def _add_dates(site: Site, report: Status, answers: dict[str, CommandResult]) -> None:
-    nodes, now = report.nodes.values(), time.time()
+    nodes = report.nodes.values()
+    now = time.time()
     if ends := [end for node in nodes for end in node.certificates.values()]:
         report.certificate_days = max(int(min(ends) - now) // _DAY_S, 0)
     last = max((node.backup for node in nodes if node.backup), default=None)
@@ -290,7 +294,8 @@ def _add_dates(site: Site, report: Status, answers: dict[str, CommandResult]) ->
 
 
 def _unfinished(running: RunningSite, report: Status) -> list[str]:
-    entries, folder = in_order(list(running.record.entries.values())), running.loaded.path.parent
+    entries = in_order(list(running.record.entries.values()))
+    folder = running.loaded.path.parent
     report.unfinished = [one.as_json(folder) for one in entries]
     return [f"{one}; run: {one.ending(folder)}" for one in entries]
 

@@ -24,7 +24,8 @@ from iso_builder.usb import UsbResult, build_usb_from_files
 
 #: The folder where the packaged installer's signed GRUB looks for its configuration.
 _INSTALLER = "/debian-installer/amd64"
-_KERNEL, _INITRD = f"{_INSTALLER}/linux", f"{_INSTALLER}/initrd.gz"
+_KERNEL = f"{_INSTALLER}/linux"
+_INITRD = f"{_INSTALLER}/initrd.gz"
 _GRUB_CONFIG = f"{_INSTALLER}/grub/grub.cfg"
 
 

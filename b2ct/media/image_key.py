@@ -155,7 +155,8 @@ def _contents(images: Sequence[Image]) -> tuple[str, str, dict[str, Path], dict[
     """Return the paths of kernel and initrd on a medium, its large files, and its UEFI loaders."""
     image = images[0]
     folder = image_folder(image)
-    kernel, initrd = f"{folder}/vmlinuz", f"{folder}/initrd.img"
+    kernel = f"{folder}/vmlinuz"
+    initrd = f"{folder}/initrd.img"
     files = {
         kernel: image.folder / "vmlinuz",
         initrd: image.folder / "initrd.img",

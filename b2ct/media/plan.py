@@ -71,7 +71,9 @@ def select_nodes(
     one of those in ``among`` (all, if None), unless the medium can install ``several``. Raises
     :class:`B2ctError` for unknown names and mixed releases.
     """
-    names, everything, release = request.nodes, request.everything, request.release
+    names = request.nodes
+    everything = request.everything
+    release = request.release
     if everything == bool(names):
         raise B2ctError(
             "say which nodes to install", "name one or more nodes, or --all for the whole site"

@@ -129,7 +129,8 @@ def plan_nodes(
 
 def free_range(answers: Mapping[str, str]) -> str:
     """Return the last free addresses of the subnet, for virtual machines; ``none`` without room."""
-    subnet, used = IPv4Network(answers["subnet"]), _used(answers)
+    subnet = IPv4Network(answers["subnet"])
+    used = _used(answers)
     plan = _plan(answers, None)
     if plan is None or not int(answers["hypervisors"]):
         return NO_RANGE
@@ -214,7 +215,8 @@ def storage_addresses(subnet: IPv4Network, answers: Mapping[str, str]) -> tuple[
 
 def gateway_problem(answers: Mapping[str, str]) -> str:
     """Return why the gateway does not fit the subnet, and what to do; empty if it does."""
-    subnet, gateway = IPv4Network(answers["subnet"]), IPv4Address(answers["gateway"])
+    subnet = IPv4Network(answers["subnet"])
+    gateway = IPv4Address(answers["gateway"])
     if gateway in subnet and gateway not in _edges(subnet):
         return ""
     return f"{gateway} is not a host address of {subnet}; write the address of the router"
@@ -229,7 +231,8 @@ def boards_problem(answers: Mapping[str, str], key: str = "boards") -> str:
 
 def range_problem(answers: Mapping[str, str]) -> str:
     """Return why the range for virtual machines is not free, and what to do; empty if it is."""
-    subnet, machines = IPv4Network(answers["subnet"]), parse_range(answers["vm_range"])
+    subnet = IPv4Network(answers["subnet"])
+    machines = parse_range(answers["vm_range"])
     if machines is None:
         return ""
     taken = sorted(one for one in _used(answers) | _edges(subnet) if one in machines)

@@ -77,12 +77,14 @@ def disk_lines(answer: str) -> tuple[str, ...]:
         return (f"by_path: {answer}",)
     kind, _, size = answer.rpartition(" ")
     if size in _TYPES:
-        kind, size = size, ""
+        kind = size
+        size = ""
     if answer == ONLY or not size:
         return (f"rule: {{type: {kind or 'any'}, min_size: {_USUAL_LEAST}}}",)
     # Drives of one nominal size differ a little.
     gigabytes = parse_size(size) / 10**9
-    low, high = int(gigabytes * 0.95), int(gigabytes * 1.05) + 1
+    low = int(gigabytes * 0.95)
+    high = int(gigabytes * 1.05) + 1
     return (
         f"rule: {{type: {kind or 'any'}, min_size: {low}GB, max_size: {high}GB}}",
         f"size: {size}",

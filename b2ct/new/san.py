@@ -149,7 +149,8 @@ def _usual_subnets(machine: MachineDefaults, answers: Mapping[str, str]) -> str:
 
 
 def _subnets_problem(answers: Mapping[str, str]) -> str:
-    subnets, portals = _subnets(answers), _portals_elsewhere(answers)
+    subnets = _subnets(answers)
+    portals = _portals_elsewhere(answers)
     for portal in portals:
         if not any(portal in subnet for subnet in subnets):
             return f"the portal {portal} is in none of these subnets; add its subnet"

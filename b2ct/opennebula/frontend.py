@@ -113,7 +113,8 @@ def active_frontend(hosts: RemoteHosts, targets: Mapping[str, Target]) -> Fronte
 
     :raises B2ctError: there is none.
     """
-    site, failed = hosts.site, {}
+    site = hosts.site
+    failed = {}
     control = site.with_role(Role.CONTROL)
     if not control:
         raise B2ctError("no node has the role control, so there is no OpenNebula")

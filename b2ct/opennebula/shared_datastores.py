@@ -90,7 +90,8 @@ def problems(hosts: RemoteHosts, store: SharedDatastore) -> list[str]:
     if len(names) < 2:
         return []
     writer, *readers = names
-    where, file = f"{store.name} ({store.folder})", f".b2ct-verify-{uuid4().hex}"
+    where = f"{store.name} ({store.folder})"
+    file = f".b2ct-verify-{uuid4().hex}"
 
     def as_oneadmin(script: str, *words: str) -> str:
         shell = ["sh", "-c", script, "sh", store.folder, file, *words]

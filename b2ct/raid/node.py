@@ -98,7 +98,10 @@ class RunningNode:
 
     def survey(self) -> Survey:
         """Look at all its disks."""
-        disks, selected, groups, efi = {}, [], [], ""
+        disks = {}
+        selected = []
+        groups = []
+        efi = ""
         for line in self._ask("look").splitlines():
             match line.split("\t"):
                 case ["selector", group, kind, *hits]:

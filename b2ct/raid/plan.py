@@ -74,7 +74,9 @@ class _Group:
     """A volume group on a RAID, with the small arrays that share its disks."""
 
     def __init__(self, node: RunningNode, survey: Survey, group: VolumeGroup) -> None:
-        self.node, self.survey, self.group = node, survey, group
+        self.node = node
+        self.survey = survey
+        self.group = group
         self.place = f"disks.{group.key}" if group.key else "disk"
         self.title = f"{node.node.name}: {self.place}"
         devices = {device for name, device in survey.groups if name == group.name}
@@ -150,7 +152,8 @@ class _Group:
 
     def _new_disks(self) -> tuple[list[tuple[NodeDisk, Content]], list[str]]:
         """Return the disks that join, and what there is to say about the others."""
-        disks, reasons = [], []
+        disks = []
+        reasons = []
         for kind, disk in self._selected():
             if objection := self._objection(kind, disk):
                 reasons.append(f"not {disk}: {objection}")
@@ -217,7 +220,8 @@ class _Group:
         return {int(one["node"][prefix:]): one for one in table["partitions"]}
 
     def _rejoining(self, disk: NodeDisk, arrays: list[Array]) -> Joining:
-        own, small = self._partitions(disk.name), self._numbers(arrays)
+        own = self._partitions(disk.name)
+        small = self._numbers(arrays)
         for array, (_, number) in zip(arrays, small, strict=True):
             model = self._partitions(self._complete(array).disk)[number]
             if any(own.get(number, {}).get(key) != model[key] for key in ("size", "type")):
@@ -238,13 +242,17 @@ class _Group:
                 "use a disk with the same size of sectors",
             )
         partitions = self._partitions(model.disk)
-        lines, needed = ["label: gpt"], 0
+        lines = ["label: gpt"]
+        needed = 0
         for number, one in partitions.items():
-            start, size = int(one["start"]) * sector, int(one["size"]) * sector
-            least, name = size, ""
+            start = int(one["start"]) * sector
+            size = int(one["size"]) * sector
+            least = size
+            name = ""
             if number == model.number:
                 # The member that stays may be larger than the array needs.
-                least, name = model.offset + self.main.share, f', name="{REPLACING}"'
+                least = model.offset + self.main.share
+                name = f', name="{REPLACING}"'
                 size = min(size, disk.size - _GPT_END - start)
             needed = max(needed, start + least + _GPT_END)
             place = f"start={start // sector}, size={size // sector}"

@@ -87,7 +87,8 @@ def replace(node: RunningNode, progress: Progress, *, dry_run: bool) -> Replacem
     :raises B2ctError: nothing can be done for a degraded RAID, a disk is refused, or a step fails.
     """
     planned = plan(node)
-    arrays, problems = tuple(planned.arrays), planned.problems
+    arrays = tuple(planned.arrays)
+    problems = planned.problems
     if not dry_run:
         for member, group in planned.members:
             _unmark(node, member.disk, member.number, group)
@@ -106,7 +107,8 @@ def replace(node: RunningNode, progress: Progress, *, dry_run: bool) -> Replacem
 
 
 def _join(node: RunningNode, one: Joining, progress: Progress) -> None:
-    name, (main, number) = one.disk.name, one.main
+    name = one.disk.name
+    (main, number) = one.main
     small = [array for array, _ in one.small]
     # udev takes the partitions of a changed disk away for a moment, unless the disk is locked.
     locked = f"flock /dev/{name}"

@@ -122,7 +122,8 @@ class NodeBackend(BaseBackend):  # type: ignore[misc] # testinfra is untyped
     def _call(
         self, command: str, as_root: Callable[[str, str | None], tuple[list[str], str]]
     ) -> tuple[list[str], bytes | None]:
-        argv, typed = ["/bin/sh", "-c", command], ""
+        argv = ["/bin/sh", "-c", command]
+        typed = ""
         if self._connection.become:
             argv, typed = as_root(command, self._connection.become_password)
         if not self._connection.local:

@@ -259,7 +259,8 @@ class _Site:
         return [str(host.name) for host in self._inventory.get_hosts(pattern or "all")]
 
     def named(self, names: tuple[str, ...]) -> list[str]:
-        hosts, groups = self.all(), self.groups()
+        hosts = self.all()
+        groups = self.groups()
         chosen = set() if names else set(hosts)
         for name in names:
             if name in hosts:
@@ -394,7 +395,8 @@ def _connection(name: str, variables: Mapping[str, Any], login: Login) -> Connec
             "add your ssh key to site.admins, and remove the password",
         )
     setting = _SshSettings(known)
-    user, key = login.user or setting("remote_user"), setting("private_key_file")
+    user = login.user or setting("remote_user")
+    key = setting("private_key_file")
     return Connection(
         address=str(known.get("ansible_host", name)),
         user=str(user) if user else None,

@@ -33,7 +33,8 @@ _WRITE: Final = (
     f" && mv {FILE}.part {FILE} && sync {Path(FILE).parent}"
 )
 #: So many nodes learn of each step, and have so long for it.
-_STEP_NODES, _STEP_S = 3, 10.0
+_STEP_NODES = 3
+_STEP_S = 10.0
 
 
 @dataclass
@@ -227,7 +228,8 @@ class Job:
 
     def at(self, step: str) -> None:
         """Note a step before it runs. The first one begins the job."""
-        is_begun, entry = self.is_begun, self._begin()
+        is_begun = self.is_begun
+        entry = self._begin()
         entry.step = step
         (self.record.write_step if is_begun else self.record.write)()
 
@@ -246,7 +248,8 @@ class Job:
             self.record.write()
 
     def _begin(self) -> Entry:
-        record, now = self.record, datetime.now(UTC).isoformat(timespec="seconds")
+        record = self.record
+        now = datetime.now(UTC).isoformat(timespec="seconds")
         new = Entry(self.command, self.subject, self.subject.split(), record.typed, record.who, now)
         entry = record.entries.setdefault((self.command, self.subject), new)
         entry.words = entry.words if self.words is None else list(self.words)

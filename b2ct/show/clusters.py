@@ -41,7 +41,8 @@ def cluster_tables(site: Site) -> tuple[Table, ...]:
 
 
 def _ha_rows(ha_pair: Pair) -> Iterator[_Row]:
-    section, (preferred, other) = ha_pair.section, ha_pair.nodes
+    section = ha_pair.section
+    (preferred, other) = ha_pair.nodes
     yield "Engine", ha_pair.engine.value.capitalize()
     yield "Nodes", f"{preferred.name} (preferred), {other.name}"
     yield "Virtual IP", str(ha_pair.address.ip)

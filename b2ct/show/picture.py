@@ -138,7 +138,8 @@ def picture(site: Site) -> Picture:
         )
         if rows:
             sections.append(Section(_HEADINGS[role], role, rows))
-    general, tables = site.site, cluster_tables(site)
+    general = site.site
+    tables = cluster_tables(site)
     return Picture(
         general.name, general.domain, _facts(site), tuple(buses), tuple(sections), tables
     )
@@ -265,7 +266,8 @@ def _kind(rule: DiskRule) -> str:
 
 
 def _sizes(rule: DiskRule) -> str:
-    low, high = rule.min_size, rule.max_size
+    low = rule.min_size
+    high = rule.max_size
     if low and high:
         return f" of {_drive(low)} to {_drive(high)}"
     if low or high:

@@ -149,7 +149,9 @@ class _Drawing:
         self._text(_MARGIN, _MARGIN + 42, " · ".join(facts_shown), "muted")
 
     def _bus_head(self, number: int, bus: Bus) -> None:
-        x, y, purpose = self.left[number], self.top, bus.purpose.value
+        x = self.left[number]
+        y = self.top
+        purpose = bus.purpose.value
         self.parts.append(
             f'<rect class="h-{purpose}" x="{x:g}" y="{y:g}" rx="8"'
             f' width="{self.widths[number] - 16:g}" height="{self.head_height:g}"/>'
@@ -172,7 +174,8 @@ class _Drawing:
             self.parts.append(_stroke(_MARGIN + self.card, y, end, y, "wire"))
 
     def _card(self, section: Section, row: Row, y: float) -> None:
-        top, height = y - 23, 46
+        top = y - 23
+        height = 46
         self.parts.append(
             f'<rect class="card" x="{_MARGIN}" y="{top:g}" rx="6" width="{self.card:g}"'
             f' height="{height}"/><rect class="r-{section.role.value}" x="{_MARGIN}" y="{top:g}"'
@@ -184,7 +187,8 @@ class _Drawing:
         self._text(_MARGIN + 16, y + 14, " · ".join(facts), "muted")
 
     def _stop(self, number: int, bus: Bus, stop: Stop, y: float) -> None:
-        x, purpose = self.left[number] + 16, bus.purpose.value
+        x = self.left[number] + 16
+        purpose = bus.purpose.value
         fill = f"f-{purpose}" if stop.addresses else "open"
         self.parts.append(f'<circle class="dot {purpose} {fill}" cx="{x:g}" cy="{y:g}" r="6"/>')
         for above, address in enumerate(reversed(stop.addresses)):

@@ -36,14 +36,16 @@ class Handover:
 
 def handover(loaded: LoadedSite, vault: VaultOptions) -> Handover:
     """Describe the site's end of the tunnel; no node is asked."""
-    site, network = loaded.site, joined_network(loaded.site)
+    site = loaded.site
+    network = joined_network(loaded.site)
     if site.vpn is None or network is None:
         raise B2ctError(
             f"{loaded.path} has no {'section vpn' if network else 'network with nat'}",
             "add it;"
             " see docs/optional/connect-to-other-clouds.md, Connect two sites with a WireGuard VPN",
         )
-    file, key = loaded.path.with_name(VAULT_FILE), load_secrets(loaded.path, site, vault).vpn_key
+    file = loaded.path.with_name(VAULT_FILE)
+    key = load_secrets(loaded.path, site, vault).vpn_key
     if key is None or any(check_secret((VPN,), key.get_secret_value(), str(file))):
         raise B2ctError(
             f"{file}: {VPN} {rule_for(VPN).message if key else 'is missing'}",

@@ -128,7 +128,10 @@ class ProgressPrinter:
         begins = what != self._what
         if begins:
             self._close_line()
-            self._what, self._begun, self._first, self._tenth = what, now, done, -1
+            self._what = what
+            self._begun = now
+            self._first = done
+            self._tenth = -1
         ends = bool(total) and done >= total
         if self._json:
             if begins or ends or now - self._printed >= _JSON_INTERVAL_S:

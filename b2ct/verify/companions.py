@@ -24,7 +24,8 @@ def follows_oned(host: Host, variables: Mapping[str, Any], name: str) -> None:
     """Assert that a program runs where oned does, and that only root reads its settings."""
     if not variables["opennebula_frontend_address"]:
         pytest.skip("this is not a front-end")
-    unit, settings = host.service(f"b2ct-{name}.service"), host.file(rounds.SETTINGS.format(name))
+    unit = host.service(f"b2ct-{name}.service")
+    settings = host.file(rounds.SETTINGS.format(name))
     assert unit.is_enabled, f"b2ct-{name} will not start with oned"
     assert (settings.user, settings.mode) == ("root", 0o600), f"others can read {settings.path}"
     if is_active(host.check_output, variables):

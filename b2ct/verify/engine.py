@@ -99,7 +99,8 @@ def verify(
         raise B2ctError(f"these checks do not apply to any of the hosts: {names}")
     if limits.narrow:
         plan = [(target, mine) for target, mine in plan if mine]
-    begun, epoch = datetime.now(UTC), time.time()
+    begun = datetime.now(UTC)
+    epoch = time.time()
     hosts = run_areas(site, fleet, plan, limits, progress, shared=shared)
     has_reach = plain.has_site(site) and any(area.name == reach.AREA for area in available)
     return Report(
@@ -125,12 +126,14 @@ def run_areas(
 
     Parts that are the same share their checks.
     """
-    epoch, flags = time.time(), (limits.explain, limits.old_checks, limits.advice)
+    epoch = time.time()
+    flags = (limits.explain, limits.old_checks, limits.advice)
     # The owner of shared connections ends what is left. It may have started other programs.
     cleaning = nullcontext() if shared else contained()
     shared = shared if len(fleet.targets) <= AT_ONCE else None
     with nullcontext(shared) if shared else socket_folder() as sockets:
-        runs, parts = [], Counter(target.name for target, _ in plan)
+        runs = []
+        parts = Counter(target.name for target, _ in plan)
         keys = [(target.name, mine) for target, mine in plan]
         for number, (target, mine) in enumerate(plan):
             share = keys[:number].count(keys[number]), keys.count(keys[number])
@@ -216,7 +219,8 @@ def _child(job: Job, pipe: Connection) -> None:
 
 
 def _run_all(runs: list[_Run], limits: Limits, progress: Progress) -> None:
-    waiting, done = list(runs), 0
+    waiting = list(runs)
+    done = 0
     running: list[_Run] = []
     try:
         while waiting or running:

@@ -38,7 +38,8 @@ def text(report: Report, *, verbose: bool = True, all_details: bool = False) -> 
 
 def summary(report: Report) -> str:
     """Return the verdict in one line."""
-    passed, failed = report.count(Outcome.PASSED), report.count(Outcome.FAILED)
+    passed = report.count(Outcome.PASSED)
+    failed = report.count(Outcome.FAILED)
     skipped = report.count(Outcome.SKIPPED)
     causes = Counter(check.cause_text for check in report.failed if check.cause_text)
     because = "; ".join(f"{count} because {cause}" for cause, count in causes.items())

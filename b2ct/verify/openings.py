@@ -14,7 +14,8 @@ _Area = tuple[int, int, int, int]
 def _read(rule: Rule) -> tuple[tuple[object, ...], _Area]:
     """Return with which rules one can be compared, and what it opens."""
     protocol, port, source = rule
-    ports, sources = (port or "0").split("-"), (source or "::").split("-")
+    ports = (port or "0").split("-")
+    sources = (source or "::").split("-")
     try:
         first, last = (ip_network(sources[at], strict=False) for at in (0, -1))
         area = int(ports[0]), int(ports[-1]) + 1, int(first[0]), int(last[-1]) + 1
@@ -24,8 +25,10 @@ def _read(rule: Rule) -> tuple[tuple[object, ...], _Area]:
 
 
 def _without(one: _Area, other: _Area) -> Iterator[_Area]:
-    left, right = max(one[0], other[0]), min(one[1], other[1])
-    low, high = max(one[2], other[2]), min(one[3], other[3])
+    left = max(one[0], other[0])
+    right = min(one[1], other[1])
+    low = max(one[2], other[2])
+    high = min(one[3], other[3])
     if left >= right or low >= high:
         yield one
         return
@@ -37,7 +40,8 @@ def _without(one: _Area, other: _Area) -> Iterator[_Area]:
 
 def beyond(rules: Collection[Rule], others: Collection[Rule]) -> list[Rule]:
     """Return the rules that open something which all the others together do not."""
-    known, found = list(map(_read, others)), []
+    known = list(map(_read, others))
+    found = []
     for rule in sorted({*rules} - {*others}):
         kind, area = _read(rule)
         rest = [area]

@@ -105,7 +105,8 @@ def first_minute(steps: Sequence[Step]) -> str:
     parts = list(_axis(total, left, scale, bottom))
     begun = 0.0
     for number, step in enumerate(steps):
-        x, y = left + begun * scale, _TOP + _ROW * number
+        x = left + begun * scale
+        y = _TOP + _ROW * number
         width = max(step.seconds * scale, 1.5)
         parts.append(f'<text x="0" y="{y + 17}">{escape(step.title)}</text>')
         parts.append(

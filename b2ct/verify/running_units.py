@@ -125,7 +125,8 @@ def _of_system(target: Target, *, is_el: bool) -> Iterator[str]:
 
 
 def _of_clusters(target: Target) -> Iterator[str]:
-    groups, variables = set(target.groups), target.variables
+    groups = set(target.groups)
+    variables = target.variables
     if "san" in groups:
         transport = variables["san_transport"]
         if transport == "iscsi":
@@ -147,7 +148,8 @@ def _of_clusters(target: Target) -> Iterator[str]:
 
 
 def _of_cloud(site: Site, target: Target, *, is_el: bool, has_vip: bool) -> Iterator[str]:
-    groups, variables = target.groups, target.variables
+    groups = target.groups
+    variables = target.variables
     if "database" in groups and variables["mariadb_member"] == "arbitrator":
         yield "garbd" if is_el else "garb"
     elif "database" in groups and not variables["mariadb_failover"]:
@@ -164,7 +166,8 @@ def _of_cloud(site: Site, target: Target, *, is_el: bool, has_vip: bool) -> Iter
 
 
 def _of_services(target: Target) -> Iterator[str]:
-    groups, variables = target.groups, target.variables
+    groups = target.groups
+    variables = target.variables
     if "cache" in groups:
         yield "frontier-squid" if variables["squid_flavour"] == "frontier" else "squid"
     if "cvmfs" in groups:

@@ -229,10 +229,14 @@ class _Plugin:
         left = next((report for _, report in self._parts if report.skipped), None)
         area = self._areas[item.path]
         warnings = [str(value) for name, value in item.user_properties if name == WARNING]
-        outcome, detail, journal = Outcome.PASSED, "\n".join(warnings), ""
-        cause, accepted_because = Cause.SITE, ""
+        outcome = Outcome.PASSED
+        detail = "\n".join(warnings)
+        journal = ""
+        cause = Cause.SITE
+        accepted_because = ""
         if bad is not None:
-            outcome, detail = Outcome.FAILED, self._reason(*bad)
+            outcome = Outcome.FAILED
+            detail = self._reason(*bad)
             error = bad[0].excinfo.value if bad[0].excinfo else None
             if accepted_because := self._reason_to_accept(area, item.name):
                 outcome = Outcome.PASSED
@@ -242,7 +246,8 @@ class _Plugin:
                 own_units = error.units if isinstance(error, CheckError) else ()
                 journal = self._journal(own_units or area.units)
         elif left is not None:
-            outcome, detail = Outcome.SKIPPED, _why_skipped(left)
+            outcome = Outcome.SKIPPED
+            detail = _why_skipped(left)
         steps = tuple(value for name, value in item.user_properties if name == STEP)
         trials = tuple(value for name, value in item.user_properties if name == TRIAL)
         self._writer.add(

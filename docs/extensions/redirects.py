@@ -23,7 +23,8 @@ def write_redirects(app: Sphinx, error: Exception | None) -> None:
     for line in Path(app.srcdir, "redirects.txt").read_text(encoding="utf-8").splitlines():
         old, target = line.split()
         page, _, heading = target.partition("#")
-        old, page = old.removesuffix(".md"), page.removesuffix(".md")
+        old = old.removesuffix(".md")
+        page = page.removesuffix(".md")
         address = app.builder.get_relative_uri(old, page)
         if heading:
             # The anchor is GitHub's. In HTML it may differ: siteyml is site-yml.

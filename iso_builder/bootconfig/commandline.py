@@ -51,7 +51,8 @@ def has_argument(text: str, *names: str) -> bool:
 
 def remove_arguments(text: str, *names: str) -> str:
     """Remove the arguments with these names, each with the white space before it."""
-    kept, position = [], 0
+    kept = []
+    position = 0
     for word in words(text):
         if word.name in names:
             kept.append(text[position : word.start].rstrip())

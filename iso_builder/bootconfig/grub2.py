@@ -59,7 +59,9 @@ def _read_one(lines: list[str], first: int, last: int) -> MenuEntry:
     line = first
     for number in range(first, last + 1):
         if match := _KERNEL.match(lines[number]):
-            kernel, command_line, line = match["kernel"], match["args"].strip(), number
+            kernel = match["kernel"]
+            command_line = match["args"].strip()
+            line = number
         elif match := _INITRD.match(lines[number]):
             initrds = tuple(match["files"].split())
     return MenuEntry(

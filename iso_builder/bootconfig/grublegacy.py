@@ -49,7 +49,9 @@ def read_entries(text: str) -> tuple[MenuEntry, ...]:
         line = first
         for number in range(first, end):
             if match := _KERNEL.match(lines[number]):
-                kernel, command_line, line = match["kernel"], match["args"].strip(), number
+                kernel = match["kernel"]
+                command_line = match["args"].strip()
+                line = number
             elif match := _INITRD.match(lines[number]):
                 initrds = tuple(match["files"].split())
         entries.append(

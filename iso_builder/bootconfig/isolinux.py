@@ -21,7 +21,8 @@ def _keyword(line: str) -> tuple[str, str]:
     match = re.match(r"\s*(\S+)\s*(.*?)\s*$", line)
     if not match or match[1].startswith("#"):
         return "", ""
-    word, rest = match[1].lower(), match[2]
+    word = match[1].lower()
+    rest = match[2]
     if word in ("menu", "text") and rest:
         second, _, rest = rest.partition(" ")
         return f"{word} {second.lower()}", rest.strip()
@@ -35,7 +36,8 @@ def _keywords(lines: list[str]) -> list[tuple[str, str]]:
     for line in lines:
         keyword, rest = _keyword(line)
         if in_help and keyword != "endtext":
-            keyword, rest = "help", ""
+            keyword = "help"
+            rest = ""
         in_help = keyword == "text help" or (in_help and keyword != "endtext")
         found.append((keyword, rest))
     return found
@@ -51,7 +53,8 @@ def _belongs(keyword: str) -> bool:
 def _entry(lines: list[str], first: int, last: int) -> MenuEntry:
     ident = title = kernel = command_line = ""
     initrds: tuple[str, ...] = ()
-    line, is_default = first, False
+    line = first
+    is_default = False
     for number in range(first, last + 1):
         keyword, rest = _keyword(lines[number])
         if keyword == "label":
@@ -65,7 +68,8 @@ def _entry(lines: list[str], first: int, last: int) -> MenuEntry:
         elif keyword == "initrd":
             initrds = tuple(rest.split(","))
         elif keyword == "append":
-            command_line, line = rest, number
+            command_line = rest
+            line = number
     return MenuEntry(
         ident=ident,
         title=title or ident,
@@ -83,7 +87,8 @@ def read_entries(text: str) -> tuple[MenuEntry, ...]:
     """Return every ``label`` entry of the file."""
     lines = text.splitlines()
     spans: list[list[int]] = []
-    default, is_open = "", False
+    default = ""
+    is_open = False
     for number, (keyword, rest) in enumerate(_keywords(lines)):
         if keyword == "label":
             spans.append([number, number])

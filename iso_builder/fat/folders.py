@@ -8,7 +8,10 @@ from datetime import UTC, datetime
 from iso_builder.fat.names import is_stored_short
 
 _ENTRY = struct.Struct("<11sBBBHHHHHHHI")
-_LABEL, _FOLDER, _FILE, _LONG = 0x08, 0x10, 0x20, 0x0F
+_LABEL = 0x08
+_FOLDER = 0x10
+_FILE = 0x20
+_LONG = 0x0F
 _UNITS = 13
 
 

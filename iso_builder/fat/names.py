@@ -79,7 +79,8 @@ def short_names(names: Sequence[str]) -> list[bytes]:
 
 def is_stored_short(name: str, short: bytes) -> bool:
     """Return whether the 8.3 name is exactly ``name``, so that no long name is needed."""
-    base, extension = short[:8].rstrip(b" "), short[8:].rstrip(b" ")
+    base = short[:8].rstrip(b" ")
+    extension = short[8:].rstrip(b" ")
     return name == (base + (b"." + extension if extension else b"")).decode("ascii")
 
 
@@ -102,5 +103,6 @@ def _basis(name: str) -> tuple[str, str]:
     stem = fold(name).lstrip(".").replace(" ", "")
     base, dot, extension = stem.rpartition(".")
     if not dot:
-        base, extension = stem, ""
+        base = stem
+        extension = ""
     return clean(base.replace(".", ""))[:6] or "_", clean(extension)[:3]

@@ -35,7 +35,8 @@ class ActionModule(ActionBase):
         trial = self._template(task_vars, check_mode=True, diff=True)
         # Ansible's diff lacks the texts if they are large, binary or secret: then they differ.
         texts = trial["diff"][0] if isinstance(trial.get("diff"), list) and trial["diff"] else {}
-        before, after = texts.get("before"), texts.get("after")
+        before = texts.get("before")
+        after = texts.get("after")
         given = self._task.args
         path = str(given.get("dest"))
         if before and after and before != after and settings(before, path) == settings(after, path):
@@ -49,7 +50,8 @@ class ActionModule(ActionBase):
 
     def _template(self, task_vars: Any, *, check_mode: bool, diff: bool) -> dict[str, Any]:  # noqa: ANN401 - Ansible has no types
         task = self._task.copy()
-        task.check_mode, task.diff = check_mode, diff
+        task.check_mode = check_mode
+        task.diff = diff
         action = self._shared_loader_obj.action_loader.get(
             "ansible.legacy.template",
             task=task,

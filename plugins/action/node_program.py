@@ -32,7 +32,8 @@ class ActionModule(ActionBase):
             raise AnsibleActionFail(f"the package has no program {given['name']!r}") from None
         place = Path(packing.ARCHIVE)
         with tempfile.TemporaryDirectory() as folder:
-            archive, entry = Path(folder, place.name), Path(folder, "entry")
+            archive = Path(folder, place.name)
+            entry = Path(folder, "entry")
             archive.write_bytes(packing.archive(packing.sources()))
             entry.write_text(script, encoding="utf-8")
             # With a final slash, copy creates the folder.
@@ -47,7 +48,8 @@ class ActionModule(ActionBase):
 
     def _copy(self, task_vars: Any, file: Path, diff: bool, **arguments: str) -> dict[str, Any]:  # noqa: ANN401 - Ansible has no types
         task = self._task.copy()
-        task.args, task.diff = {"src": str(file), "owner": "root", **arguments}, diff
+        task.args = {"src": str(file), "owner": "root", **arguments}
+        task.diff = diff
         action = self._shared_loader_obj.action_loader.get(
             "ansible.legacy.copy",
             task=task,

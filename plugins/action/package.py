@@ -30,7 +30,8 @@ class ActionModule(package.ActionModule):
                 "state": {"choices": ["present"]},
             }
         )
-        names, query = given["name"], _QUERIES.get(task_vars["ansible_facts"].get("pkg_mgr"))
+        names = given["name"]
+        query = _QUERIES.get(task_vars["ansible_facts"].get("pkg_mgr"))
         if query and names and all(re.fullmatch(r"\w[\w.+-]*", name) for name in names):
             asked = self._low_level_execute_command(query.format(" ".join(names)))
             if asked["rc"] == 0:

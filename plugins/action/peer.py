@@ -25,7 +25,8 @@ class ActionModule(ActionBase):
             }
         )
         result |= {"changed": False, "answers": False, "exists": False}
-        path, subset = options["path"], options["gather_subset"]
+        path = options["path"]
+        subset = options["gather_subset"]
         try:
             test = f"test -e {shlex.quote(path)}" if path else "true"
             code = self._low_level_execute_command(test, sudoable=bool(path))["rc"]

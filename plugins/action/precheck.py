@@ -120,9 +120,11 @@ def _unfit(
         )
         return
     for secret in secrets:
-        name, keys = secret["name"], tuple(secret.get("keys") or ())
+        name = secret["name"]
+        keys = tuple(secret.get("keys") or ())
         for variable in secret.get("variables") or [name]:
-            value, lines = _value(variables, variable), bool(secret.get("lines"))
+            value = _value(variables, variable)
+            lines = bool(secret.get("lines"))
             for fault in check_needed(name, value, str(vault), keys, lines=lines):
                 yield problem(fault.message, fault.hint)
 

@@ -70,7 +70,10 @@ def pacemaker_fencing(
 ) -> dict[str, Any]:
     """Return Pacemaker's fencing configuration; see the documentation above."""
     is_pair = len(members) == 2
-    resources, secrets, locations, levels = [], {}, [], []
+    resources = []
+    secrets = {}
+    locations = []
+    levels = []
     for member, devices in fencing.items():
         is_first = member == members[0]
         for device in devices:

@@ -124,7 +124,8 @@ def _networkd(files: Mapping[str, str], cards: Mapping[str, str]) -> list[Device
             found[device.name] = device
     for name, made in kinds.items():
         device = found.setdefault(name, made)
-        device.kind, device.making = made.kind, made.making
+        device.kind = made.kind
+        device.making = made.making
     for name, parent in vlans.items():
         if name in found:
             found[name].parent = parent
@@ -232,7 +233,8 @@ def lost_uplinks(
         if guests:
             yield f"the bridge {name}, which connects {', '.join(guests)}"
     for link in links:
-        name, bridge = link.get("ifname", ""), link.get("master")
+        name = link.get("ifname", "")
+        bridge = link.get("master")
         controller = after[name].controller if name in after else ""
         if not bridge or bridge in before or bridge == controller:
             continue

@@ -29,7 +29,8 @@ def interrupted_devices(before: Mapping[str, Device], after: Mapping[str, Device
     change = activation(before, after)
     names = {*change.delete, *change.released}
     for name in dict(change.links):
-        old, new = before.get(name), after[name]
+        old = before.get(name)
+        new = after[name]
         is_bond_port = new.controller in after and after[new.controller].kind == "bond"
         if old is None or is_bond_port or _link_settings(old) != _link_settings(new):
             names.add(name)

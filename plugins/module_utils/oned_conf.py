@@ -239,7 +239,8 @@ def only(text: str, settings: Mapping[str, Value | list[Value]], *, secret: bool
     """Return the text with these settings, and without those of earlier calls."""
     original = _put_back(text)
     changed = merged(original, settings)
-    before, after = _values(original), _values(changed)
+    before = _values(original)
+    after = _values(changed)
     if after == _values(text):
         return text
     notes = ([key, before.get(key), new] for key, new in after.items() if before.get(key) != new)

@@ -46,7 +46,8 @@ def extract(data: bytes, fingerprint: str) -> bytes:
     :raises KeyFileError: the file does not contain it as a primary key.
     """
     with tempfile.TemporaryDirectory(prefix="b2ct-gpg-") as folder:
-        source, result = Path(folder, "source"), Path(folder, "result")
+        source = Path(folder, "source")
+        result = Path(folder, "result")
         for home in (source, result):
             home.mkdir(mode=0o700)
         _gpg(source, "--import", data=data)

@@ -34,7 +34,9 @@ _DNF_TRUST = ("etc/pki/ca-trust/source/anchors", "usr/bin/update-ca-trust", "ext
 _APT_TRUST = ("usr/local/share/ca-certificates", "usr/sbin/update-ca-certificates", "--fresh")
 #: In dnf's files, the lines between these marks are b2ct's, and it has switched off those with
 #: _OFF. rpm keeps a changed file when it updates the vendor's package (noreplace).
-_BEGIN, _END, _OFF = "# b2ct: from site.yml", "# b2ct: end", "#b2ct-off "
+_BEGIN = "# b2ct: from site.yml"
+_END = "# b2ct: end"
+_OFF = "#b2ct-off "
 #: The folders of the vendors' repositories below a release's address, by the repositories' names.
 _FOLDERS = {
     name: f"{folder}/x86_64/os/"
@@ -49,7 +51,8 @@ _FOLDERS = {
 
 def is_direct(url: str, settings: Settings) -> bool:
     """Return whether an address is reached without the proxy. Nothing is looked up."""
-    host, direct = (urlsplit(url).hostname or "").rstrip("."), settings.get("direct") or ()
+    host = (urlsplit(url).hostname or "").rstrip(".")
+    direct = settings.get("direct") or ()
     try:
         address = ip_address(host)
     except ValueError:
@@ -106,7 +109,8 @@ def _mirror_lacks(url: str, settings: Settings) -> bool:
 
 def _options(name: str, section: str, settings: Settings) -> dict[str, str | None]:
     """Return the options that a section of dnf's files gets; None switches one off."""
-    proxy, mirror = settings.get("proxy"), settings.get("mirror")
+    proxy = settings.get("proxy")
+    mirror = settings.get("mirror")
     if name == "main":
         return {"proxy": proxy, "proxy_username": None, "proxy_password": None} if proxy else {}
     options: dict[str, str | None] = {}

@@ -66,7 +66,8 @@ def _parts(version: str) -> tuple[int, ...]:
 def _release(seen: Mapping[str, Any], required: Mapping[str, Any]) -> Iterator[dict[str, str]]:
     found = seen["release"]
     known = {found.get("ID", ""), *found.get("ID_LIKE", "").split()}
-    family, major = required.get("family") or "", int(required.get("major") or 0)
+    family = required.get("family") or ""
+    major = int(required.get("major") or 0)
     name = found.get("PRETTY_NAME") or "an unknown system"
     remedy = "reinstall the node, or correct its release in site.yml"
     if family and known.isdisjoint(_FAMILIES[family]):

@@ -62,7 +62,8 @@ def rescan(lun: Lun, mapper: Path = _MAPPER, block: Path = _BLOCK) -> list[Step]
             f"{lun.name} ({lun.wwid}) has different sizes on its paths: {listing}; configure the"
             " array to export it alike on all of its ports"
         )
-    size, has = next(iter(sizes.values())), _size(own)
+    size = next(iter(sizes.values()))
+    has = _size(own)
     if size < has:
         raise SanError(
             f"{lun.name} ({lun.wwid}) has become smaller in the array, {size >> 20} MiB instead of"

@@ -83,7 +83,8 @@ def link(path: Path, target: Path) -> None:
     """Make the same empty folders on the volume, and replace ``path`` by a link to them."""
     found = list(entries(path)) if path.exists() else []
     for old in found:
-        new, was = target / old.relative_to(path), old.stat()
+        new = target / old.relative_to(path)
+        was = old.stat()
         if not os.path.lexists(new):
             if old.is_dir():
                 new.mkdir()
@@ -106,7 +107,8 @@ def main() -> None:
     """Run the module."""
     spec = {name: {"type": "path", "required": True} for name in ("path", "volume")}
     module = AnsibleModule(argument_spec=spec, supports_check_mode=True)
-    path, volume = Path(module.params["path"]), Path(module.params["volume"])
+    path = Path(module.params["path"])
+    volume = Path(module.params["volume"])
     target = volume / "datastores"
     try:
         if is_used(path, volume):

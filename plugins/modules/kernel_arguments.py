@@ -169,7 +169,8 @@ def keep(machine: Machine, wanted: list[str], drop_in: str, *, check: bool) -> d
         if not _ARGUMENT.fullmatch(word):
             raise LoaderError(f"{word!r} is not one kernel argument")
     loader = Debian(machine, drop_in) if drop_in else EnterpriseLinux(machine)
-    old, withdrawn = loader.own, machine.read(WITHDRAWN).split()
+    old = loader.own
+    withdrawn = machine.read(WITHDRAWN).split()
 
     def is_set() -> bool:
         return all(in_force(wanted, line) for line in loader.lines())

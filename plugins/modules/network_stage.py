@@ -384,7 +384,8 @@ class Change:
             _write(PENDING / "new", path, self.requested[path], int(self.modes[path], 8))
         for path, (_before, after, _names) in self.foreign.items():
             _write(PENDING / "new", path, after, stat.S_IMODE(Path(path).stat().st_mode))
-        does, undoes = activation(self.running, self.after), activation(self.after, self.running)
+        does = activation(self.running, self.after)
+        undoes = activation(self.after, self.running)
         # VMs may be on a bridge that existed before b2ct took it over.
         adopted = {name for name in self.present if Path(f"/sys/class/net/{name}/bridge").exists()}
         undoes = replace(

@@ -126,7 +126,8 @@ class BackupJob(Owned):
     @cached_property
     def _machines(self) -> str:
         """Those that exist: oned takes a machine out of its job when it is terminated."""
-        living, named = set[int](), self.params["machines"]
+        living = set[int]()
+        named = self.params["machines"]
         pool = read_machines(self.client, lambda number, _: living.add(number), extended=False)
         living.update([one.number for one in pool])
         for number in sorted(set(named) - living):
@@ -151,7 +152,8 @@ class BackupJob(Owned):
         # It is changed in its place, so it stays older than those that somebody adds.
         weekly = filter(_is_weekly, element.findall("TEMPLATE/SCHED_ACTION"))
         own = sorted(weekly, key=lambda one: number_of(one, "ID"))[:1]
-        before, after = {"schedule": list(map(_schedule, own))}, self.requested_extras()
+        before = {"schedule": list(map(_schedule, own))}
+        after = self.requested_extras()
         if not after or before == after:
             return Plan([])
         hour, minute = map(int, self.params["time"].split(":"))
@@ -164,7 +166,8 @@ class BackupJob(Owned):
         ):
             first += timedelta(days=1)
         action = {"TIME": str(int(first.timestamp())), "REPEAT": _WEEKLY, "DAYS": self._days}
-        number, text = number_of(element, "ID"), texts.compose({"SCHED_ACTION": action})
+        number = number_of(element, "ID")
+        text = texts.compose({"SCHED_ACTION": action})
         method = f"{self.prefix}.{'schedupdate' if own else 'schedadd'}"
         arguments = (number, *(number_of(one, "ID") for one in own), text)
         return Plan([Step(f"schedule {self.label}", method, arguments)], before, after)

@@ -90,12 +90,14 @@ class Group(Numerous):
 
     def requested_changes(self, element: Element) -> dict[str, Any]:
         """Add the views that the vendor's ``onegroup create`` gives to administrators."""
-        requested, present = self.requested_template(), self.template(element)
+        requested = self.requested_template()
+        present = self.template(element)
         # FireEdge shows these views instead of the others, so oneadmin's would lose the view admin.
         if not self.params["admins"] or number_of(element, "ID") == 0:
             return requested
         for interface in ("FIREEDGE", "SUNSTONE") if self.is_before_7 else ("FIREEDGE",):
-            old, new = present.get(interface, {}), requested.get(interface, {})
+            old = present.get(interface, {})
+            new = requested.get(interface, {})
             if isinstance(old, dict) and isinstance(new, dict) and _VIEWS not in {**old, **new}:
                 requested[interface] = {**_FOR_ADMINS, **old, **new}
         return requested

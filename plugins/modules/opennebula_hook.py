@@ -136,7 +136,8 @@ class Hook(Kind):
         return requested
 
     def refuse(self, element: Element) -> None:
-        kind, resource = text_of(element, "TYPE"), text_of(element, "TEMPLATE/RESOURCE")
+        kind = text_of(element, "TYPE")
+        resource = text_of(element, "TEMPLATE/RESOURCE")
         for name, present in (("type", kind), ("resource", resource)):
             if self.params[name] and self.params[name] != present:
                 raise OneError(

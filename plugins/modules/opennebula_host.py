@@ -241,9 +241,14 @@ def _manage(module: AnsibleModule, subject: Kind, done: list[str]) -> dict[str, 
     if params["hosts"] is None:
         return manage(module, subject, done)
     _refuse_renamed(subject)
-    problems, diffs, awaited, changes, names = {}, [], {}, [], []
+    problems = {}
+    diffs = []
+    awaited = {}
+    changes = []
+    names = []
     for entry in params["hosts"]:
-        name, host = entry["name"], _one_of_several(subject, entry)
+        name = entry["name"]
+        host = _one_of_several(subject, entry)
         if name in params["not_ready"] and host.find() is None:
             problems[name] = "it becomes a host of OpenNebula when it has been deployed"
             continue

@@ -123,7 +123,8 @@ class Image(Owned):
                 )
         if text_of(element, "PATH"):  # its file decides format and size
             return
-        stored, size = text_of(element, "FORMAT"), number_of(element, "SIZE")
+        stored = text_of(element, "FORMAT")
+        size = number_of(element, "SIZE")
         if self.params["format"] and stored.lower() != self.params["format"].lower():
             raise OneError(
                 f"{self.label} has format {stored!r}, not {self.params['format']!r}: the driver of"

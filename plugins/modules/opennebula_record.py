@@ -117,7 +117,9 @@ def _before(compared: Comparison, warn: Callable[[str], None]) -> Iterator[Step]
 
 def _renew_bans(client: Client, pools: Pools, done: list[str], *, checking: bool) -> list[str]:
     """Ban the accounts again that somebody has enabled or made anew; return what has failed."""
-    bans, keeper, problems = Bans.of_pools(pools.root), Keeper(client, OneError, str), []
+    bans = Bans.of_pools(pools.root)
+    keeper = Keeper(client, OneError, str)
+    problems = []
     for user in filter(bans.documents, bans.undone(pools.every("user").values())):
         number = number_of(user, "ID")
         label = f"the banned user {pools.name('user', number)!r}"
@@ -134,7 +136,8 @@ def _renew_bans(client: Client, pools: Pools, done: list[str], *, checking: bool
 
 def _after(compared: Comparison) -> Iterator[Step]:
     """Yield the steps; a user who is back has the site's password and groups by now."""
-    locked, bans = set(compared.record.locked), Bans.of_pools(compared.pools.root)
+    locked = set(compared.record.locked)
+    bans = Bans.of_pools(compared.pools.root)
     for one in compared.objects("user"):
         there = compared.pools.find("user", one["name"])
         if there is None or number_of(there, "ID") not in locked:
@@ -167,7 +170,8 @@ def main() -> None:
         **{key: option for key, option in CONNECTION.items() if key != "state"},
     }
     module = AnsibleModule(options, supports_check_mode=True)
-    params, lists = module.params, module.params["objects"]
+    params = module.params
+    lists = module.params["objects"]
     done: list[str] = []
     try:
         unknown = sorted(set(lists) - set(LISTS))

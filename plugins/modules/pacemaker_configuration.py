@@ -243,7 +243,8 @@ def wait_until_it_runs(
     while True:
         state = cluster.state()
         if state is not None and state.online != online:
-            online, found = state.online, cluster.configuration() or _EMPTY
+            online = state.online
+            found = cluster.configuration() or _EMPTY
             if "<primitive" not in found and not same(found, after := merged(found, described)):
                 cluster.replace(after, described)
                 state = None

@@ -410,7 +410,8 @@ def main() -> None:
     """Return the node's properties; the controller checks them (module_utils/precheck.py)."""
     module = AnsibleModule(argument_spec=ARGUMENTS, supports_check_mode=True)
     params = module.params
-    timeout, logins = params["timeout"], params["logins"]
+    timeout = params["timeout"]
+    logins = params["logins"]
     module.exit_json(
         changed=False,
         seen={

@@ -101,7 +101,8 @@ def settings_problem(name: str, groups: List[str], settings: Dict[str, List[str]
     if settings.get("pubkeyauthentication", ["yes"]) != ["yes"]:
         return "sshd accepts no keys (PubkeyAuthentication)"
     for who, names in (("users", [name]), ("groups", groups)):
-        allowed, denied = settings.get(f"allow{who}", []), settings.get(f"deny{who}", [])
+        allowed = settings.get(f"allow{who}", [])
+        denied = settings.get(f"deny{who}", [])
         if any(fnmatchcase(one, pattern) for one in names for pattern in denied):
             return f"sshd denies it (Deny{who.capitalize()})"
         patterns = [pattern.split("@")[0] for pattern in allowed]

@@ -37,7 +37,9 @@ KEYRING = Path("/usr/share/keyrings/debian-archive-keyring.gpg")
 #: The index of the installer's components.
 INDEX = "main/debian-installer/binary-amd64/Packages.xz"
 _PASSED_ON = ("Content-Length", "Content-Type", "Content-Range", "Last-Modified")
-_TRIES, _PAUSE_S, _TIMEOUT_S = 4, 3, 120
+_TRIES = 4
+_PAUSE_S = 3
+_TIMEOUT_S = 120
 
 
 class Archive:

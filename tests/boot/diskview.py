@@ -113,15 +113,19 @@ def boot_catalog(image: Path) -> tuple[BootImage, ...]:
     validation = struct.unpack("<16H", catalog[:32])
     assert sum(validation) & 0xFFFF == 0, "validation entry: wrong checksum"
     assert catalog[30:32] == b"\x55\xaa", "validation entry: wrong key"
-    platform, found, at = catalog[1], [], 32
-    remaining, more = 1, True
+    platform = catalog[1]
+    found = []
+    at = 32
+    remaining = 1
+    more = True
     while remaining or more:
         entry = catalog[at : at + 32]
         at += 32
         if remaining == 0:
             if entry[0] not in (0x90, 0x91):
                 break
-            more, platform = entry[0] == 0x90, entry[1]
+            more = entry[0] == 0x90
+            platform = entry[1]
             remaining = struct.unpack_from("<H", entry, 2)[0]
             continue
         remaining -= 1
@@ -168,7 +172,8 @@ class _Window(io.RawIOBase):
     """The file from ``offset`` on, as the kernel shows a partition."""
 
     def __init__(self, file: BinaryIO, offset: int) -> None:
-        self._file, self._offset = file, offset
+        self._file = file
+        self._offset = offset
         self.mode = "rb"
         file.seek(offset)
 

@@ -39,7 +39,8 @@ from tests.boot.qemu import Machine, MachineError
 #: The release that is installed unless a test names another.
 RELEASE = "debian-13"
 #: Of QEMU's user-mode network.
-NAME_SERVER, SUBNET = "10.0.2.3", "10.0.2.0/24"
+NAME_SERVER = "10.0.2.3"
+SUBNET = "10.0.2.0/24"
 #: Of the file systems that files of tests lie on; holes begin and end at its multiples.
 _BLOCK = 4096
 #: Components for file systems, disks and boot loaders that no test's site has.
@@ -62,7 +63,9 @@ _UNUSED = frozenset(
         "partman-md",
     }
 )
-_TRUST, _PARTS, _AUTHORITIES = "/b2ct/trust.img", "/b2ct/parts.img", "/b2ct/ca.img"
+_TRUST = "/b2ct/trust.img"
+_PARTS = "/b2ct/parts.img"
+_AUTHORITIES = "/b2ct/ca.img"
 
 
 def installer_base(release: str) -> VerifiedBase:
@@ -285,7 +288,8 @@ def read_volume_group(disk: Path, offset: int) -> VolumeGroup:
         file.seek(offset + 4096 + where)
         text = file.read(size).decode("ascii").rstrip("\0\n")
     head, _, volumes = text.partition("logical_volumes {")
-    sizes, starts = {}, {}
+    sizes = {}
+    starts = {}
     for name, body in re.findall(r"\n(\S+) \{\n(id = .*?)\n\}\n\}?", volumes, re.DOTALL):
         sizes[name] = sum(int(n) for n in re.findall(r"extent_count = (\d+)", body))
         starts[name] = int(re.findall(r'"pv0", (\d+)', body)[0])

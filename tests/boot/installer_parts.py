@@ -177,7 +177,10 @@ class _Parts:
     """The archive while it grows; ``folder`` is scratch space."""
 
     def __init__(self, folder: Path, initrd: Path, mirror: str, suite: str, kernel: str) -> None:
-        self.folder, self.mirror, self.suite, self.kernel = folder, mirror, suite, kernel
+        self.folder = folder
+        self.mirror = mirror
+        self.suite = suite
+        self.kernel = kernel
         self.files: dict[str, bytes] = {}
         self.links: dict[str, str] = {}
         self.programs: set[str] = set()
@@ -280,7 +283,8 @@ class _Parts:
         base = next(p for p in image.rglob(f"lib/modules/{self.kernel}") if p.is_dir())
         target = next(p for p in self.tree.rglob(f"lib/modules/{self.kernel}") if p.is_dir())
         subprocess.run(["depmod", "-b", str(base.parents[2]), self.kernel], check=True)
-        depends, path_of = {}, {}
+        depends = {}
+        path_of = {}
         for line in (base / "modules.dep").read_text().splitlines():
             path, _, rest = line.partition(":")
             path_of[Path(path).name.split(".ko")[0].replace("-", "_")] = path

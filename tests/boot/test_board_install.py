@@ -31,7 +31,8 @@ pytestmark = [pytest.mark.boot, pytest.mark.install]
 
 
 def test_from_the_board_to_ssh(tmp_path: Path, ssh_key: Path, monkeypatch) -> None:
-    port, over = free_port(), Event()
+    port = free_port()
+    over = Event()
     other = blank_disk(tmp_path / "other.img", 16)
     disks = (
         Drive(other, "virtio", serial="WRONG01", keep_writes=True),

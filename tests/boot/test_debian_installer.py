@@ -36,7 +36,8 @@ from tests.unit.site_texts import SSH_KEY
 pytestmark = [pytest.mark.boot, pytest.mark.install]
 
 MIB = 1 << 20
-FIRST_MAC, SECOND_MAC = "52:54:00:b2:c7:11", "52:54:00:b2:c7:12"
+FIRST_MAC = "52:54:00:b2:c7:11"
+SECOND_MAC = "52:54:00:b2:c7:12"
 FOREIGN_MACS = ("52:54:00:b2:c7:99", "52:54:00:b2:c7:9a")
 TARGET = "TARGET01"
 SITE = f"""\
@@ -139,7 +140,8 @@ def made(tmp_path_factory):
 def test_known_server_over_a_bond_in_bios(made, tmp_path: Path) -> None:
     key, log = made
     log.mark()
-    wrong, right = blank_disk(tmp_path / "wrong.img", 16), blank_disk(tmp_path / "right.img", 16)
+    wrong = blank_disk(tmp_path / "wrong.img", 16)
+    right = blank_disk(tmp_path / "right.img", 16)
     before = digest(key.image), digest(wrong)
     machine = Machine(
         spec("debian-bios", "bios", key.image, (wrong, right), (FIRST_MAC, SECOND_MAC)), tmp_path
@@ -160,7 +162,8 @@ def test_known_server_over_a_bond_in_bios(made, tmp_path: Path) -> None:
 def test_unknown_server_by_dialog_in_uefi(made, tmp_path: Path) -> None:
     key, log = made
     log.mark()
-    wrong, right = blank_disk(tmp_path / "wrong.img", 16), blank_disk(tmp_path / "right.img", 16)
+    wrong = blank_disk(tmp_path / "wrong.img", 16)
+    right = blank_disk(tmp_path / "right.img", 16)
     before = digest(wrong)
     machine = Machine(
         spec("debian-uefi", "uefi", key.image, (wrong, right), FOREIGN_MACS), tmp_path

@@ -37,7 +37,8 @@ pytestmark = pytest.mark.install
 
 #: Where QEMU's user-mode network forwards ports to.
 ADDRESS = "10.0.2.15"
-FIRST_MAC, SECOND_MAC = "52:54:00:b2:c7:21", "52:54:00:b2:c7:22"
+FIRST_MAC = "52:54:00:b2:c7:21"
+SECOND_MAC = "52:54:00:b2:c7:22"
 TARGET = "TARGET01"
 ROOT_HASH = sha512_crypt.using(rounds=5000, salt="b2ctinstalltest").hash("a password of the test")
 SITE = f"""\
@@ -126,7 +127,8 @@ def test_from_the_key_to_ssh(tmp_path: Path) -> None:
 
 def install(folder: Path, mirror: Archive, key: Path) -> str:
     """Install on ``right.img`` from a key of the site; give the preseed's SHA256."""
-    wrong, right = blank_disk(folder / "wrong.img", 16), blank_disk(folder / "right.img", 16)
+    wrong = blank_disk(folder / "wrong.img", 16)
+    right = blank_disk(folder / "right.img", 16)
     with SystemLog(folder / "syslog") as log:
         site = SITE.replace("{mirror}", mirror.address).replace("{ssh_key}", public(key))
         # Guests need no protection from each other's caches here, and are faster without.

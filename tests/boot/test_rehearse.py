@@ -325,7 +325,8 @@ def test_a_server_installs_itself_after_a_power_cut(tmp_path: Path) -> None:
             # It continues where it has ended: the server is not installed again.
             assert "install server1" not in admin.run(*rehearse)
 
-        server, lab = console.parent, console.parents[1]
+        server = console.parent
+        lab = console.parents[1]
         assert has_boot_entry(server / "efi-variables.fd")
         assert digest(lab / "luns" / "other.raw") == digest(blank_disk(tmp_path / "blank", 1))
         subprocess.run(["qemu-img", "compare", lab / "key.img", server / "key.qcow2"], check=True)

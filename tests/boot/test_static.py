@@ -58,13 +58,15 @@ def _run(*argv: str | Path) -> str:
 
 
 def test_partition_tables_are_sound_and_like_the_bases(built: Built) -> None:
-    before, after = diskview.mbr(built.base), diskview.mbr(built.iso)
+    before = diskview.mbr(built.base)
+    after = diskview.mbr(built.iso)
     assert [(p.number, p.kind, p.start) for p in after] == [
         (p.number, p.kind, p.start) for p in before
     ]
     whole = built.iso.stat().st_size // diskview.SECTOR
     assert after[0].start + after[0].sectors == whole
-    before, after = built.gpt_or_none(built.base), built.gpt_or_none(built.iso)
+    before = built.gpt_or_none(built.base)
+    after = built.gpt_or_none(built.iso)
     assert [(p.number, p.kind) for p in after[:2]] == [(p.number, p.kind) for p in before[:2]]
     assert [p.start for p in after[:1]] == [p.start for p in before[:1]]
     # xorriso names the padding behind the last partition "Gap1", if there is any.
@@ -124,7 +126,8 @@ def _report(image: Path) -> list[str]:
     kept = []
     for line in _run("xorriso", "-indev", image, *plain).splitlines():
         name, _, rest = line.partition(":")
-        name, words = name.strip(), rest.split()
+        name = name.strip()
+        words = rest.split()
         if name in _WHOLE_LINES or name.startswith("System area"):
             kept.append(line)
         elif name == "El Torito boot img":
@@ -156,7 +159,8 @@ def test_loaders_find_themselves(built: Built) -> None:
 
 
 def test_tree_is_the_bases_plus_the_plans(built: Built) -> None:
-    before, after = diskview.tree(built.base).files, diskview.tree(built.iso).files
+    before = diskview.tree(built.base).files
+    after = diskview.tree(built.iso).files
     assert set(after) == set(before) | set(KICKSTARTS)
     for path, content in KICKSTARTS.items():
         assert after[path] == hashlib.sha256(content).hexdigest()

@@ -33,7 +33,8 @@ from tests.cvmfs import build as packages
 pytestmark = [pytest.mark.boot, pytest.mark.install]
 
 EXAMPLE = Path(__file__).resolve().parents[2] / "inventories/example"
-MAC, ADDRESS = "02:00:0a:00:02:4d", "10.0.2.77"
+MAC = "02:00:0a:00:02:4d"
+ADDRESS = "10.0.2.77"
 USER_DATA = """\
 #cloud-config
 write_files:
@@ -46,7 +47,8 @@ runcmd:
 @pytest.fixture(scope="module")
 def image():
     """Build the image of the example site's workers by the command."""
-    folder, signer = packages.build() / "repo", packages.VENDOR
+    folder = packages.build() / "repo"
+    signer = packages.VENDOR
     server = ThreadingHTTPServer(("127.0.0.1", 0), partial(Files, directory=folder))
     threading.Thread(target=server.serve_forever, daemon=True).start()
     address = f"http://127.0.0.1:{server.server_address[1]}/apt"

@@ -58,7 +58,8 @@ def deploy(site: Path, *words: str, kill: tuple[Result, float] | None = None) ->
     :param kill: after which task of which host, and how many seconds more, b2ct gets SIGKILL.
     """
     results: list[Result] = []
-    output, expected = "", -signal.SIGKILL if kill else 0
+    output = ""
+    expected = -signal.SIGKILL if kill else 0
     with subprocess.Popen(
         [B2CT, "deploy", site, "--json", *words],
         stdout=subprocess.PIPE,

@@ -62,7 +62,8 @@ def test_the_selection_of_scenarios_long_runs_and_distant_tests(selector) -> Non
     assert "real-test" in real.due
     assert {"mariadb", "vpn"} <= selector.select(["tests/containers/runner.py"]).scenarios
 
-    near, thorough = selector.select([RULE]), selector.select([RULE], thorough=True)
+    near = selector.select([RULE])
+    thorough = selector.select([RULE], thorough=True)
     assert (near.central, thorough.central) == ([RULE], [])
     assert "tests/unit/test_proxy.py" in thorough.tests - near.tests
     unplaced = [".editorconfig", "b2ct/deleted.py", "pyproject.toml"]

@@ -310,7 +310,8 @@ def test_a_help_names_only_options_that_its_command_has() -> None:
 
 
 def test_a_hint_names_only_options_that_its_command_has() -> None:
-    wrong, count = [], 0
+    wrong = []
+    count = 0
     for file in (*ROOT.glob("b2ct/**/*.py"), *ROOT.glob("iso_builder/**/*.py")):
         path = str(file.relative_to(ROOT))
         if not re.search(OPTION, file.read_text()) or path.startswith(OF_KICKSTARTS):

@@ -88,7 +88,8 @@ def test_every_role_is_told_with_its_stage() -> None:
 
 def test_pages_that_messages_name_exist() -> None:
     """``see docs/guides/x.md, A heading``: in code, templates, tasks and scripts."""
-    named, missing = 0, []
+    named = 0
+    missing = []
     for file in (path for folder in PRODUCT for path in sorted((ROOT / folder).rglob("*"))):
         if not file.is_file() or file.suffix == ".pyc":
             continue

@@ -18,7 +18,8 @@ from b2ct.opennebula.objects import probe
 pytestmark = pytest.mark.integration
 
 ROOT = Path(__file__).resolve().parents[2]
-SYSTEM, ANSIBLE = (3, 6), (3, 9)
+SYSTEM = (3, 6)
+ANSIBLE = (3, 9)
 
 
 def role_scripts() -> Iterator[tuple[str, str, tuple[int, int]]]:
@@ -35,7 +36,8 @@ def sent_programs() -> Iterator[tuple[str, str, tuple[int, int]]]:
     """Yield what b2ct gives to ``python3 -c``: its constants that are Python, and some files."""
     yield "b2ct/opennebula/objects.py", probe(), SYSTEM
     for file in sorted(ROOT.glob("b2ct/**/*.py")):
-        name, text = str(file.relative_to(ROOT)), file.read_text()
+        name = str(file.relative_to(ROOT))
+        text = file.read_text()
         tree = ast.parse(text)
         if re.search(
             r"This\sprogram\sruns\son|Requires\sonly\sPython", ast.get_docstring(tree) or ""

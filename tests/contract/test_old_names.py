@@ -87,7 +87,8 @@ def test_old_checks_and_their_successors_exist() -> None:
 
 def test_the_inventory_sets_what_playbooks_could_read() -> None:
     known = inventory(load_site(ROOT / "inventories/example"))
-    hosts, passwords = known.host_variables, "opennebula_objects_user_passwords"
+    hosts = known.host_variables
+    passwords = "opennebula_objects_user_passwords"
     assert hosts["control1"]["opennebula_frontend_host_failure"] is True
     assert "opennebula_frontend_host_failure" not in hosts["node1"]
     assert passwords in known.site_variables
@@ -174,8 +175,10 @@ def test_old_roles_and_variables_in_somebody_s_own_playbook(tmp_path: Path) -> N
         named = {"role": f"b2ct.cloud.{role}", **(parameters or {})}
         return {"vars": {"shown": shown, **variables}, "roles": [named]}
 
-    dead, fenced = "pair_heartbeat_deadtime", "opennebula_frontend_fenced_hosts"
-    front, switch = "opennebula_frontend", "opennebula_frontend_host_failure"
+    dead = "pair_heartbeat_deadtime"
+    fenced = "opennebula_frontend_fenced_hosts"
+    front = "opennebula_frontend"
+    switch = "opennebula_frontend_host_failure"
     pair_of = {"fence_nodes": {"peer": [], "node1": []}, f"{front}_failover_hosts": ["peer"]}
     both = {switch: True, fenced: ["node2"]}
     cases = [

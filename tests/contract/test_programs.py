@@ -18,7 +18,8 @@ from tests.templates import evaluate, load
 pytestmark = pytest.mark.integration
 
 ROOT = Path(__file__).resolve().parents[2]
-PYTHON, SHELL = r"#!.*\bpython", r"#!.*\b(ba|da)?sh\b"
+PYTHON = r"#!.*\bpython"
+SHELL = r"#!.*\b(ba|da)?sh\b"
 #: For each role with templates of shell scripts: a site that uses it, and the group of its hosts.
 SITES = {
     "cvmfs_client": ("extensions/molecule/cvmfs_client/inventory", "cvmfs"),

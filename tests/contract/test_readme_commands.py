@@ -81,7 +81,8 @@ def without_servers(script: str) -> str:
 @pytest.fixture
 def terminal(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Terminal:
     """Return a shell in a fresh clone, after the README's set-up."""
-    clone, home = tmp_path / "my b2ct", tmp_path / "home"
+    clone = tmp_path / "my b2ct"
+    home = tmp_path / "home"
     tracked = subprocess.check_output(["git", "ls-files", "-z"], cwd=plain.ROOT, text=True)
     for name in tracked.split("\0")[:-1]:
         (clone / name).parent.mkdir(parents=True, exist_ok=True)

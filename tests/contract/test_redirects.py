@@ -37,7 +37,8 @@ def test_each_source_is_one_former_page() -> None:
 
 
 def test_a_built_redirect_leads_to_its_target_by_a_relative_address(tmp_path: Path) -> None:
-    source, built = tmp_path / "docs", tmp_path / "html"
+    source = tmp_path / "docs"
+    built = tmp_path / "html"
     files = {
         "index.md": "# Index\n\n## Core\n\n1. [Operate](core/operate.md): updates\n",
         "core/operate.md": "# Operate\n\n## Edit site.yml\n",

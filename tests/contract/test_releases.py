@@ -164,7 +164,8 @@ def at_path() -> dict[str, str]:
 def test_a_program_on_the_nodes_keeps_its_path_and_options(path, at_path, tmp_path) -> None:
     name, *words = PROGRAMS[path].split()
     assert at_path.get(path) == name
-    script, verb = installed(name, tmp_path / "program"), []
+    script = installed(name, tmp_path / "program")
+    verb = []
     for word in words:
         if word.startswith("--"):
             assert word in subprocess.check_output([script, *verb, "--help"], text=True).split()

@@ -69,7 +69,8 @@ def with_its_plays(folder: Path) -> RoleText:
 
 def differences(folder: Path, settings: frozenset[str]) -> list[str]:
     """Return what must change in a role's declaration."""
-    role, text = folder.name, with_its_plays(folder)
+    role = folder.name
+    text = with_its_plays(folder)
     declared = roles.declaration(role)
     if declared is None:
         return ["write meta/b2ct.yml"]

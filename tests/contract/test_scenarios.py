@@ -99,7 +99,8 @@ def test_a_role_without_hosts_or_switched_off_does_not_count() -> None:
 
 def test_every_switch_of_a_role_is_known() -> None:
     for file in ROOT.glob("roles/*/defaults/main.yml"):
-        role, defaults = file.parents[1].name, yaml.safe_load(file.read_text()) or {}
+        role = file.parents[1].name
+        defaults = yaml.safe_load(file.read_text()) or {}
         if isinstance(defaults.get(f"{role}_enabled"), bool):
             assert SWITCHES[role] == f"{role}_enabled"
         assert role not in SWITCHES or SWITCHES[role] in defaults

@@ -98,7 +98,8 @@ def test_the_note_of_an_idle_vm(stored):
         (stored / "idle/b2ct_notes_key").write_text("today's key")
         expected = Note("woken", 1800000100, state=8, record=0)
     else:
-        attribute, expected = "", Note("told", 1800000100, 2, 1800600000, serial=5)
+        attribute = ""
+        expected = Note("told", 1800000100, 2, 1800600000, serial=5)
     vm = read_xml(
         "<VM><ID>7</ID><STIME>1800000000</STIME>"
         f"<USER_TEMPLATE><B2CT_IDLE>{attribute}</B2CT_IDLE></USER_TEMPLATE><HISTORY_RECORDS>"

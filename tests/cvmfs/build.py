@@ -22,7 +22,8 @@ from tests.containers.places import CACHE
 from tests.containers.vendor import File, Package
 
 FOLDER = CACHE / "cvmfs"
-DEBIAN, EL = ("bookworm", "trixie"), ("9",)
+DEBIAN = ("bookworm", "trixie")
+EL = ("9",)
 #: Under this name containers know the server.
 SERVER = "packages.scenario.example.org"
 VENDOR = vendor.Vendor("b2ct tests (not CernVM)", FOLDER, SERVER)
@@ -106,7 +107,8 @@ def build() -> Path:
     with (FOLDER / ".lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         _keys()
-        mark, made_of = _mark(), FOLDER / "made-of"
+        mark = _mark()
+        made_of = FOLDER / "made-of"
         if made_of.exists() and made_of.read_text() == mark:
             return FOLDER
         repo = FOLDER / "repo"

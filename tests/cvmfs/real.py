@@ -25,7 +25,8 @@ from tests.containers.vendor import File, Package, run
 FOLDER = CACHE / "real-cvmfs"
 VENDOR = vendor.Vendor("b2ct tests (not CernVM)", FOLDER, "packages.scenario.example.org")
 #: The release of Debian for which the programs must be built.
-RELEASE, SUITE = "debian-12", "bookworm"
+RELEASE = "debian-12"
+SUITE = "bookworm"
 #: ``data`` of the first repository: large files, which come in chunks, and small ones.
 SIZES = (*[20_000_000] * 5, *[1_000_000] * 90, *[20_000] * 500)
 REPOSITORIES = (
@@ -139,7 +140,8 @@ def _mark(*parts: object) -> str:
 
 def _publish(storage: Path, name: str, files: Mapping[str, bytes]) -> None:
     """Do what ``cvmfs_server mkfs`` and ``publish`` do, without their web server and mounts."""
-    target, tree = storage / name, given("CVMFS_TREE")
+    target = storage / name
+    tree = given("CVMFS_TREE")
     for part in ("txn", *(f"{number:02x}" for number in range(256))):
         (target / "data" / part).mkdir(parents=True)
     (target / ".cvmfswhitelist").write_bytes(_whitelist(name))
@@ -159,7 +161,8 @@ def _publish(storage: Path, name: str, files: Mapping[str, bytes]) -> None:
                 "env", f"LD_LIBRARY_PATH={tree}/usr/lib", f"{tree}/usr/bin/cvmfs_swissknife",
                 *map(str, words), "-t", made, "-r", upstream)  # fmt: skip
 
-        named, url = ("-n", name, "-R", work / "reflog"), f"file://{target}"
+        named = ("-n", name, "-R", work / "reflog")
+        url = f"file://{target}"
         sign = ("sign", *named, "-c", _CERTIFICATE, "-k", _KEY, "-u", url, "-m", manifest)
         knife("create", *named, "-o", manifest)
         base = re.findall(r"(?m)^C(\w+)$", manifest.read_text())[0]

@@ -21,7 +21,8 @@ from tests.cvmfs import real
 from tests.cvmfs.world import CACHE, EXAMPLE, Box, World, cache_log, dirac_settings, mounting
 
 RUNS = int(os.environ.get("CVMFS_RUNS") or 20)
-WORKERS, MOST_COPIES = 10, 1.05
+WORKERS = 10
+MOST_COPIES = 1.05
 SETTINGS = pytest.mark.parametrize("dirac", [False, True], ids=["image", "dirac"])
 
 

@@ -144,7 +144,8 @@ def test_diracs_workers_run_a_program_through_the_cache(
     monkeypatch.setenv("no_proxy", real.VENDOR.server)
     with real.VENDOR.serving(real.package_repository()) as mirror:
         site = site_with_image(tmp_path, mirror)
-    image, key = worker_image(load_site(site)), tmp_path / "id"
+    image = worker_image(load_site(site))
+    key = tmp_path / "id"
     run("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", str(key))
     with World(tmp_path, site).entered() as world, world.cache() as cache:
         run("sh", "-ec", _GATEWAY)

@@ -38,7 +38,9 @@ from tests.unit.test_proxy_programs import template
 from tests.waiting import FAR_S, until
 
 EXAMPLE = Path(__file__).resolve().parents[2] / "inventories/example"
-CACHE, NAME_SERVER, ORIGIN = "10.20.0.31", "192.0.2.53", "203.0.113.1"
+CACHE = "10.20.0.31"
+NAME_SERVER = "192.0.2.53"
+ORIGIN = "203.0.113.1"
 BACKUP_PORT = 3126
 _CLONE_NEWNET = 0x40000000
 _NETWORK = f"""
@@ -113,17 +115,21 @@ class _Origin(BaseHTTPRequestHandler):
     disable_nagle_algorithm = True
 
     def do_GET(self) -> None:
-        world, path = self.server.world, urlsplit(self.path).path
+        world = self.server.world
+        path = urlsplit(self.path).path
         file = world.storage / path.removeprefix("/cvmfs/").lstrip("/")
-        status, seconds = 200, 259200 if "/data/" in path else 61
+        status = 200
+        seconds = 259200 if "/data/" in path else 61
         if "/api/v1.0/geo/" in path:
             names = path.rpartition("/")[2].split(",")
             order = sorted(range(len(names)), key=names.__getitem__)
-            body, seconds = ",".join(str(one + 1) for one in order).encode() + b"\n", 300
+            body = ",".join(str(one + 1) for one in order).encode() + b"\n"
+            seconds = 300
         elif file.is_file():
             body = file.read_bytes()
         else:
-            status, body = 404, b""
+            status = 404
+            body = b""
         self.send_response(status)
         self.send_header("Cache-Control", f"max-age={seconds}")
         self.send_header("Content-Length", str(len(body)))
@@ -152,12 +158,16 @@ class World:
     """``sent`` counts the origin's bytes by their way: cache, backup (proxy) or direct."""
 
     def __init__(self, folder: Path, site: Path = EXAMPLE) -> None:
-        self.folder, self.site = folder, load_site(site)
-        self.storage, self._debs, self._mounts = real.published(), folder / "debs", folder / "box"
+        self.folder = folder
+        self.site = load_site(site)
+        self.storage = real.published()
+        self._debs = folder / "debs"
+        self._mounts = folder / "box"
         self._debs.mkdir()
         self._mounts.mkdir()
         unpack_with_needs(self._debs, "squid", "squid-common", "squid-langpack")
-        self.sent, self.lock = Counter(), threading.Lock()
+        self.sent = Counter()
+        self.lock = threading.Lock()
         # By default the client wants more open files than a container may have.
         few = {"/etc/cvmfs/default.d/10-tests.conf": File("CVMFS_NFILES=4096\n")}
         self._client = real.client_files() | few

@@ -121,7 +121,8 @@ def demand_host(product: Product, iso: Path, *, deploys: bool = True) -> None:
         )
     RUNS.mkdir(parents=True, exist_ok=True)
     status = os.statvfs(RUNS)
-    room, needed = status.f_bavail * status.f_frsize, ROOM + iso.stat().st_size
+    room = status.f_bavail * status.f_frsize
+    needed = ROOM + iso.stat().st_size
     if room < needed:
         raise B2ctError(
             f"two servers need {human_size(needed)} below {RUNS}, and {human_size(room)} are free",

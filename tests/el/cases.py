@@ -194,7 +194,8 @@ def write_context(run: Run, server: Server) -> Path:
         "ETH0_DNS": NAME_SERVER,
         "SSH_PUBLIC_KEY": run.ssh_key,
     }
-    script, iso = run.folder / "context.sh", run.folder / "context.iso"
+    script = run.folder / "context.sh"
+    iso = run.folder / "context.iso"
     script.write_text("".join(f"{name}='{value}'\n" for name, value in variables.items()))
     options = ("-as", "mkisofs", "-quiet", "-r", "-V", "CONTEXT")
     run_program(["xorriso", *options, "-o", str(iso), str(script)], {})

@@ -80,7 +80,8 @@ class Server:
 
     def spec(self, key: Path | None = None) -> MachineSpec:
         """Return the machine that starts from a key or ISO, or without one from its disk."""
-        node, name = self.node, self.node.name
+        node = self.node
+        name = self.node.name
         assert node.disk
         disk_type = node.disk.rule.type if node.disk.rule else "nvme"
         (bus,) = (bus for bus in get_args(Bus) if bus == disk_type)
@@ -191,7 +192,8 @@ def follow_installer(machine: Machine, server: Server, status: Status) -> None:
         log = server.installer_log
         now = (len(console), log.stat().st_size, server.disk.stat().st_blocks)
         if now != seen:
-            seen, silence = now, machine.deadline(SILENCE_S)
+            seen = now
+            silence = machine.deadline(SILENCE_S)
         elif silence.over:
             raise MachineError(f"the installer did nothing for {human_time(SILENCE_S)}")
         machine.rest(_LOOK_EVERY_S)

@@ -75,7 +75,8 @@ class Life:
         """Update and restart some nodes; nobody may be fenced."""
         for name in names:
             offer_update(self.lab, name)
-        before, boots = self.switched(), self.said(BOOT_ID, names)
+        before = self.switched()
+        boots = self.said(BOOT_ID, names)
         self.b2ct("update", *names, "--timeout", "15")
         assert set(self.said("dpkg-query -W -f '${Version}' offer", names)) == {"2"}
         assert set(boots).isdisjoint(self.said(BOOT_ID, names))
@@ -90,7 +91,8 @@ class Life:
 
     def startup(self, late: str, engine: str) -> None:
         """Start the site, one node long after the others; nobody may be fenced."""
-        before, early = self.switched(), [name for name in self.names if name != late]
+        before = self.switched()
+        early = [name for name in self.names if name != late]
         for name in early:
             self.lab.power(name, "on")
         for name in early:
@@ -106,7 +108,8 @@ class Life:
 @contextmanager
 def life_of(lab: Lab, folder: Path, *areas: str) -> Iterator[Life]:
     """Let the site have only the lab's nodes, some areas of checks, and the double of oned."""
-    life, find = Life(lab), verify.find_areas
+    life = Life(lab)
+    find = verify.find_areas
     login = folder / "one_auth"
     login.touch(mode=0o600)
     login.write_text("oneadmin:correct-horse\n")

@@ -104,7 +104,8 @@ def _image_with(packages: list[str]) -> image.Image:
                 f'--customize-hook=sh "{place}/hooks/setup.sh" "$1"',
             )
             argv = mmdebstrap(str(RELEASE.suite), "apt", packages, *hooks)
-            packing, archive = image.pack_argv(result), read_archive(RELEASE)
+            packing = image.pack_argv(result)
+            archive = read_archive(RELEASE)
             bootstrap("the lab", argv, packing, archive, place=place, progress=silent)
             fill_free_blocks(image.Image(result).root)
             result.rename(folder)
@@ -168,7 +169,8 @@ def repository(folder: Path) -> Iterator[tuple[str, list[str]]]:
 @contextmanager
 def served(packages: Path, folder: Path) -> Iterator[tuple[str, list[str]]]:
     """Serve a folder of packages to the guests; see :func:`repository`."""
-    key, certificate = folder / "server.key", folder / "server.pem"
+    key = folder / "server.key"
+    certificate = folder / "server.pem"
     argv = ["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=packages"]
     argv += ["-addext", f"subjectAltName=IP:{HOST}", "-keyout", str(key), "-out", str(certificate)]
     # A lab that is kept must find the same server again.

@@ -135,7 +135,8 @@ def test_nightly_updates_move_nothing(pair: LabPair) -> None:
 
 
 def test_a_lost_vip_is_restored(pair: LabPair) -> None:
-    active, vip = pair.active(), pair.nodes.pair.address
+    active = pair.active()
+    vip = pair.nodes.pair.address
     assert pair.nodes.run(active, f"ip address delete {vip} dev lan0").code == 0
     pair.wait_whole(300)
     assert pair.active() == active
@@ -143,7 +144,8 @@ def test_a_lost_vip_is_restored(pair: LabPair) -> None:
 
 
 def test_a_vip_that_cannot_be_restored_moves(pair: LabPair) -> None:
-    active, vip = pair.active(), address_query(pair.nodes.pair.address.ip)
+    active = pair.active()
+    vip = address_query(pair.nodes.pair.address.ip)
     standby = pair.nodes.other(active)
     assert pair.nodes.run(active, "ip address flush dev lan0; ip link set lan0 down").code == 0
     pair.wait("the standby has the VIP", lambda: bool(pair.nodes.run(standby, vip).text), 300)

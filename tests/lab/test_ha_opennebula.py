@@ -50,7 +50,8 @@ MOVE = {
 }
 NODES = ("control1", "control2")
 FRONT = "https://10.77.0.5"
-ADMIN, USER = "oneadmin:of-the-admin-123", "grace:of-the-user-1234"
+ADMIN = "oneadmin:of-the-admin-123"
+USER = "grace:of-the-user-1234"
 VAULT = f"""\
 vault_opennebula_db_password: of-the-database-12
 vault_oneadmin_password: {ADMIN.partition(":")[2]}

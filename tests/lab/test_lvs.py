@@ -28,7 +28,8 @@ LOAD = Path(__file__).with_name("load.py")
 DIRECTORS = ("lvs1", "lvs2")
 SERVERS = ("real1", "real2")
 #: Service addresses: servers behind directors, and directors that answer themselves.
-WEB, PAIR = "10.77.0.6", "10.77.0.7"
+WEB = "10.77.0.6"
+PAIR = "10.77.0.7"
 PORT = 8080
 RATE = 100
 #: What is demanded: fewer failures than one in this many requests.

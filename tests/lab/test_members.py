@@ -107,7 +107,10 @@ def until(condition, limit_s=180):
 
 class Members:
     def __init__(self, site, packages, stack) -> None:
-        self.site, self.stack, self.processes, self.pids = site, stack, {}, {}
+        self.site = site
+        self.stack = stack
+        self.processes = {}
+        self.pids = {}
         with_cluster(site)
         for program in (site.nodes / "bin").iterdir():
             program.unlink()
@@ -250,7 +253,8 @@ def test_a_dead_member_that_cannot_be_fenced_is_removed(cluster):
 
 
 def test_heartbeat_rejects_no_packet_while_its_key_changes(members, monkeypatch):
-    pair, start = HYPERVISORS[:2], "systemctl start heartbeat"
+    pair = HYPERVISORS[:2]
+    start = "systemctl start heartbeat"
     state = SimpleNamespace(active=SimpleNamespace(name="node1"))
     monkeypatch.setattr("b2ct.clusters.pair.status", lambda _: state)
 

@@ -22,7 +22,8 @@ pytestmark = [pytest.mark.lab, pytest.mark.xdist_group("lab-sbd")]
 NODES = ("node1", "node2")
 DISK = "/dev/disk/by-id/scsi-350000b2c70000001"
 #: Seconds of the site file.
-WATCHDOG_S, MSGWAIT_S = 40, 80
+WATCHDOG_S = 40
+MSGWAIT_S = 80
 #: Emulated on a busy host, everything takes several times as long as on hardware.
 until = partial(runs.until, limit_s=1200.0)
 

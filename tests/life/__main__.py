@@ -20,7 +20,8 @@ def main():
     parser.add_argument("--plain", action="store_true", help="sites without helper services")
     seeds = parser.parse_args()
     numbers = range(seeds.first, (seeds.last or seeds.first) + 1)
-    counts, failed = Counter(), []
+    counts = Counter()
+    failed = []
     with wired() as (wiring, patch):
         if seeds.without:
             GUARDS[seeds.without](patch)

@@ -19,7 +19,8 @@ _TRIES = 14
 
 def heal(life):
     """Fail unless `b2ct status` is content in the end, and the cloud is the site's own."""
-    world, said = life.world, []
+    world = life.world
+    said = []
     life.tell("the admin sets to work")
     life.mend()
     for _ in range(_TRIES):
@@ -29,7 +30,8 @@ def heal(life):
             return
         told = "\n".join(line for line in output.splitlines() if line.startswith("problem:"))
         told = output if "error: no node answers" in output else told
-        lines, tried = [*_advice(life, told)], set()
+        lines = [*_advice(life, told)]
+        tried = set()
         if not is_own and "b2ct restore" not in told:
             # docs/guides/back-up-and-restore.md
             lines.insert(0, f"restore SITE --backup {life.good[-1]}")
@@ -54,7 +56,8 @@ def advised(output):
 
 def _advice(life, text, line=""):
     """Do what a text asks for apart from b2ct's commands, and iterate over those."""
-    world, cloud = life.world, life.world.cloud
+    world = life.world
+    cloud = life.world.cloud
     text = "\n".join(one for one in text.splitlines() if not one.startswith("note:"))
     if "No route to host" in text and "b2ct startup" not in text:
         life.mend(only_off=True)
@@ -76,7 +79,8 @@ def _advice(life, text, line=""):
     for one in cloud.oned.world.machines():
         if ("in the state failed" in text and one.get("move")) or str(one["id"]) in hopeless:
             life.tell(f"onevm recover --delete {one['id']}")
-            one["move"], one["lock"] = None, 0
+            one["move"] = None
+            one["lock"] = 0
             cloud.call("one.vm.recover", one["id"], 3)
     if found := re.search(r'set opennebula.version to "(\S+)"', text):
         life.set_line(found[1])

@@ -18,7 +18,9 @@ from tests.oned.stage import Stage
 _NETWORK = "NAME=lan\nVN_MAD=bridge\nAR=[TYPE=IP4,IP=10.30.0.1,SIZE=50]"
 _SOURCE = f"/var/lib/one/datastores/1/{'a' * 32}"
 _IMAGE = f"NAME=data\nTYPE=DATABLOCK\nSIZE=1\nPERSISTENT=YES\nFORMAT=raw\nSOURCE={_SOURCE}"
-_RUNNING, _UNKNOWN, _OFF = (3, 3), (3, 16), (8, 0)
+_RUNNING = (3, 3)
+_UNKNOWN = (3, 16)
+_OFF = (8, 0)
 #: Seconds for each step of a migration, so that things happen meanwhile.
 _MOVE_S = 2.0
 
@@ -47,10 +49,15 @@ class Cloud:
 
     def __init__(self, world, oned, empty):
         self._empty = empty
-        self.world, self.oned, self.births, self.folders = world, oned, 0, {}
+        self.world = world
+        self.oned = oned
+        self.births = 0
+        self.folders = {}
         self._workers = set()
         self.lose()
-        oned.entered, oned.events, oned.calls = self._entered, [], []
+        oned.entered = self._entered
+        oned.events = []
+        oned.calls = []
 
     @property
     def data(self):
@@ -64,7 +71,8 @@ class Cloud:
         self.load(self._empty)
 
     def load(self, dump):
-        self.oned.world.data, self.oned.events = json.loads(dump), []
+        self.oned.world.data = json.loads(dump)
+        self.oned.events = []
 
     def start(self, node):
         """Return whether oned starts. Without a database or a key it makes one."""
@@ -105,10 +113,12 @@ class Cloud:
         """Let the machines go on, and oned monitor its hosts."""
         if not self.world.serves:
             return
-        machines, nodes = self.oned.world.machines(), self.world.nodes
+        machines = self.oned.world.machines()
+        nodes = self.world.nodes
         for one in machines:
             if move := one.get("move"):
-                source, guest = move["from"]["HOSTNAME"], f"one-{one['id']}"
+                source = move["from"]["HOSTNAME"]
+                guest = f"one-{one['id']}"
                 is_possible = {
                     "RUNNING": self._works(source) and guest in nodes[source].guests,
                     "UNKNOWN": self.world.shape.shared,
@@ -135,8 +145,12 @@ class Cloud:
         """Do what oned's drivers do on the hosts that they reach."""
         if not one["history"]:
             return
-        number, state, nodes = one["id"], lifecycle.state_name(one), self.world.nodes
-        guest, host, move = f"one-{number}", one["history"][-1]["HOSTNAME"], one.get("move")
+        number = one["id"]
+        state = lifecycle.state_name(one)
+        nodes = self.world.nodes
+        guest = f"one-{number}"
+        host = one["history"][-1]["HOSTNAME"]
+        move = one.get("move")
         if state == "PROLOG" and number in self._workers and self._works(host):
             self.folders[number] = Folder(host, (), ())
         if state in ("POWEROFF", "SUSPENDED", "DONE") and self._works(host):

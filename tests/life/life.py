@@ -57,22 +57,32 @@ class BrokenError(AssertionError):
 class Life:
     def __init__(self, seed, wiring, *, loud=False, plain=False):
         self.dice = dice = Random(seed)
-        self.file, self.loud, self.story, self.counts = wiring.file, loud, [], Counter()
+        self.file = wiring.file
+        self.loud = loud
+        self.story = []
+        self.counts = Counter()
         pair, cluster, shared, is_old = (dice.random() < it for it in (0.4, 0.6, 0.6, 0.5))
         shape = Shape(pair, cluster, shared, OLD if is_old else NEW, not plain)
         self.tell(f"life {seed}: {shape}")
         self.file.write_text(site_text(shape))
         shutil.rmtree(self.file.parent.parent / "state", ignore_errors=True)
-        self.line, self.mishap, self.countdown, self.doomed = "", None, None, False
+        self.line = ""
+        self.mishap = None
+        self.countdown = None
+        self.doomed = False
         wiring.life, self.world = self, World(shape, wiring.oned, wiring.empty)
         self.services = None if plain else Services(self, Random(f"services {seed}"))
         #: The workstation has shut the site down, and has not seen a node since.
         self.believes_it_off = False
-        self.killed, self.step, self.at = False, "", 0.0
+        self.killed = False
+        self.step = ""
+        self.at = 0.0
         self.world.meanwhile = self._in_migration
         self.world.repository.contact = self.contact
         self.world.deploy(("base", "storage", "ha", "opennebula"), self.world.nodes, shape.line)
-        self.key, self.good, self._judged = self.world.front.files[KEY], [], None
+        self.key = self.world.front.files[KEY]
+        self.good = []
+        self._judged = None
 
     def tell(self, line):
         self.story.append(line)
@@ -94,7 +104,8 @@ class Life:
         self.judge()
 
     def day(self):
-        dice, world = self.dice, self.world
+        dice = self.dice
+        world = self.world
         world.now += dice.choice((600, 86400))
         for _ in range(dice.randint(0, 3)):
             self.user()
@@ -156,7 +167,8 @@ class Life:
         """Whether the admin calls a node off that runs, and b2ct has no way to notice."""
         if not (said := re.search(r"--is-off(?: (node\d))?", line)):
             return False
-        node, world = self.world.nodes[said[1] or "node1"], self.world
+        node = self.world.nodes[said[1] or "node1"]
+        world = self.world
         can_ask = world.shape.has_boards and any(it.line and not it.silence for it in world.control)
         return node.on and (world.no_route or (node.fault == "cut off" and not can_ask))
 
@@ -168,7 +180,8 @@ class Life:
 
     def user(self):
         """Users stay away from a cloud that was deployed by mistake."""
-        cloud, dice = self.world.cloud, self.dice
+        cloud = self.world.cloud
+        dice = self.dice
         if not self.world.serves or cloud.data.get("closed") or cloud.data["birth"] != 1:
             return
         cloud.settle()
@@ -190,7 +203,8 @@ class Life:
                 cloud.settle()
 
     def break_node(self, name, *, sure=False):
-        world, how = self.world, self.dice.choice(FAULTS[: -1 if sure else None])
+        world = self.world
+        how = self.dice.choice(FAULTS[: -1 if sure else None])
         node = world.nodes[name]
         if not node.on or node.fault or (node in world.control and how == "without libvirt"):
             return
@@ -215,7 +229,8 @@ class Life:
 
     def hear(self, text):
         if step := re.match(r"\[(\d+)/(\d+)\]", text):
-            self.world.surprised, self.step = False, text
+            self.world.surprised = False
+            self.step = text
             if self.services and _MOVES.search(text):
                 self.services.backfill()
             if self.mishap and self.countdown is None and int(step[1]) > self.at * int(step[2]):
@@ -243,13 +258,17 @@ class Life:
 
     def sabotage(self):
         """Whether the program that is about to run fails."""
-        doomed, self.doomed = self.doomed, False
+        doomed = self.doomed
+        self.doomed = False
         return doomed
 
     def _strike(self):
-        what, self.mishap, self.world.surprised = self.mishap, None, True
+        what = self.mishap
+        self.mishap = None
+        self.world.surprised = True
         self.tell(f"  in {self.step}: {what}")
-        self.killed, self.doomed = what == "a kill", what == "a program fails"
+        self.killed = what == "a kill"
+        self.doomed = what == "a program fails"
         self.world.no_route |= what == "the route is lost"
         if what == "a node fails":
             # Mostly one of the same kind as that which is worked on.
@@ -262,26 +281,34 @@ class Life:
     def _in_migration(self, node):
         if self.mishap and self.dice.random() < 0.6:
             self.tell(f"  in the migration, {node.name} restarts")
-            self.mishap, self.world.surprised = None, True
+            self.mishap = None
+            self.world.surprised = True
             self.world.switch_off(node)
             self.world.switch_on(node)
 
     def b2ct(self, line, mishaps=0.0):
         """Run a command, judge the site, and return exit code and output."""
-        world, dice, folder = self.world, self.dice, str(self.file.parent)
+        world = self.world
+        dice = self.dice
+        folder = str(self.file.parent)
         kinds = ("a kill", "a node fails", "a program fails", "the route is lost", "a user acts")
         self.mishap = dice.random() < mishaps and dice.choices(kinds, (5, 4, 1, 1, 1))[0]
-        self.line, self.at, self.countdown, self.killed = line, dice.random(), None, False
+        self.line = line
+        self.at = dice.random()
+        self.countdown = None
+        self.killed = False
         world.surprised = self.doomed = False
         world.cloud.settle()
         self.tell(f"b2ct {line}")
-        place, listed = len(self.story) - 1, world.listed
+        place = len(self.story) - 1
+        listed = world.listed
         try:
             words = line.replace("SITE", folder).split()
             done = CliRunner().invoke(main, words, catch_exceptions=False)
             code, output = done.exit_code, done.output.replace(folder, "SITE")
         except Killed:
-            code, output = "killed", ""
+            code = "killed"
+            output = ""
         except Exception as error:
             error.add_note("\n  ".join(self.story))
             raise
@@ -289,7 +316,8 @@ class Life:
             print(output, file=self.loud)
         self.story[place] += f"  -> {code}"
         self.counts[line.partition(" SITE")[0], code] += 1
-        self.mishap, self.killed = None, False
+        self.mishap = None
+        self.killed = False
         world.listed = [name for name in world.nodes if f"  {name}:" in self.file.read_text()]
         world.now += 60
         world.cloud.settle()
@@ -309,7 +337,8 @@ class Life:
 
     def untrue(self, line, output, listed):
         """Return what contradicts the success of a command."""
-        world, words = self.world, line.split()
+        world = self.world
+        words = line.split()
         nodes = [world.nodes[name] for name in listed]
         named = [
             one for one in nodes if one.name in words or ("hall-a" in words and one.name == "node1")

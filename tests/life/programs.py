@@ -9,7 +9,8 @@ import json
 
 from tests.life.world import HOLD, MASKS, ONE, VERSION
 
-MARKS, KEPT = "/var/lib/b2ct/upgrade", "/var/backups/b2ct/upgrade"
+MARKS = "/var/lib/b2ct/upgrade"
+KEPT = "/var/backups/b2ct/upgrade"
 DUMP = "/var/backups/b2ct/database/one.sql"
 
 
@@ -17,7 +18,8 @@ class FailedError(Exception):
     """A command ends with an exit code other than 0."""
 
     def __init__(self, text="", code=1):
-        self.text, self.code = text, code
+        self.text = text
+        self.code = code
 
 
 def need(condition, text="", code=1):
@@ -51,7 +53,8 @@ def _has_database(world, node):
 
 def base_updates(_, node, verb):
     if verb == "install":
-        node.updates, node.files["/run/reboot-required"] = False, ""
+        node.updates = False
+        node.files["/run/reboot-required"] = ""
     said = {"list": node.updates, "restart-needed": "/run/reboot-required" in node.files}
     return "libc6" if said.get(verb) else ""
 
@@ -129,7 +132,8 @@ def opennebula_frontend_upgrade_sqlite(world, node, verb, file=f"{KEPT}/one.db")
 def _migrate(world, node):
     _has_database(world, node)
     need(world.cloud.data["line"] != "half" and not world.serves, "onedb upgrade has failed")
-    boots, world.cloud.data["line"] = node.boots, "half"
+    boots = node.boots
+    world.cloud.data["line"] = "half"
     world.meanwhile(node)
     need(node.on and node.boots == boots, code=255)
     world.cloud.data["line"] = node.line
@@ -153,7 +157,8 @@ def opennebula_repository_packages(world, node, verb, line="", *_):
     files = node.files
     if verb == "keep":
         files.pop(f"{KEPT}/one.db", None)
-        files[f"{KEPT}/installed"], files[f"{KEPT}/repository"] = node.line, node.repository
+        files[f"{KEPT}/installed"] = node.line
+        files[f"{KEPT}/repository"] = node.repository
     elif verb not in ("newer", "add"):
         need(f"{KEPT}/installed" in files, f"{KEPT} is missing")
     if verb in ("fetch", "install"):

@@ -33,7 +33,10 @@ class Repository:
     repository = "sftp:backup.invalid:/"
 
     def __init__(self, world):
-        self.world, self.stored, self.made, self.contact = world, {}, 0, lambda: None
+        self.world = world
+        self.stored = {}
+        self.made = 0
+        self.contact = lambda: None
 
     def snapshots(self, *_):
         return [snapshot for snapshot, _ in self.stored.values()]

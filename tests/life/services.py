@@ -52,15 +52,19 @@ class Services:
     """They have dice of their own, so that a life without them tells its earlier story."""
 
     def __init__(self, life, dice):
-        self.life, self.dice, self.world = life, dice, life.world
-        self.troubles, self.crashed = [], ""
+        self.life = life
+        self.dice = dice
+        self.world = life.world
+        self.troubles = []
+        self.crashed = ""
         self._worker_mib = dice.choice((7680, 15360))
         self._cloud = dispatcher.Cloud()
         self._cloud.oned = _Oned(self.world.cloud)
         self._backfill = dispatcher.Backfill(self._cloud, [WORKERS])
 
     def day(self):
-        dice, tell = self.dice, self.life.tell
+        dice = self.dice
+        tell = self.life.tell
         if dice.random() < 0.5:
             self.troubles = dice.sample(_TROUBLES, dice.randint(0, 2))
             told = "; ".join(f"{name}: {text}" for name, text in self.troubles)
@@ -83,7 +87,8 @@ class Services:
         pools = cloud.oned.world
         if not pools.named("user", WORKERS):
             cloud.call("one.user.allocate", WORKERS, "a-long-password", "core", [1])
-        user, text = pools.named("user", WORKERS), f"CPU=1\nMEMORY={self._worker_mib}"
+        user = pools.named("user", WORKERS)
+        text = f"CPU=1\nMEMORY={self._worker_mib}"
         waiting = [it for it in pools.machines() if it["uid"] == user["id"] and not it["history"]]
         for _ in range(3 - len(waiting)):
             cloud.add_worker(

@@ -41,7 +41,11 @@ def answer(world, node, script, feed=""):
 
 class Shell:
     def __init__(self, world, node, feed):
-        self.world, self.node, self.files, self.feed, self.here = world, node, node.files, feed, "/"
+        self.world = world
+        self.node = node
+        self.files = node.files
+        self.feed = feed
+        self.here = "/"
 
     def run(self, script):
         method, groups = _meaning(script)
@@ -63,12 +67,14 @@ class Shell:
         ]
 
     def commands(self, *commands):
-        said, good = [], True
+        said = []
+        good = True
         for joint, words, target in commands:
             if joint != ";" and good != (joint == "&&"):
                 continue
             try:
-                text, good = self.simple(*words), True
+                text = self.simple(*words)
+                good = True
             except FailedError:
                 good = False
                 continue
@@ -275,7 +281,8 @@ def _meaning(script):
             raise UnknownCommandError(unknown[0])
         return Shell.programs, [(getattr(programs, name), words.split()) for name, words in names]
     lexer = shlex.shlex(script.replace("2>/dev/null", ""), posix=True, punctuation_chars=True)
-    lexer.whitespace_split, commands = True, [[";", [], ""]]
+    lexer.whitespace_split = True
+    commands = [[";", [], ""]]
     for word in lexer:
         if word in ("&&", "||", ";"):
             commands.append([word, [], ""])

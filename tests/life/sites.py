@@ -13,7 +13,8 @@ from tests.unit.site_texts import BASE
 HYPERVISORS = ("node1", "node2", "node3")
 #: The user of the opportunistic workers.
 WORKERS = "belle"
-OLD, NEW = "7.0", "7.4"
+OLD = "7.0"
+NEW = "7.4"
 
 
 @dataclass(frozen=True)

@@ -78,7 +78,8 @@ class Wiring:
     """``life`` is the one that is lived now. It hears of each step, contact and pause."""
 
     def __init__(self, folder):
-        self.file, self.life = folder / "site/site.yml", None
+        self.file = folder / "site/site.yml"
+        self.life = None
         self._is_broken = False
         self.file.parent.mkdir()
         (folder / "one_auth").write_text("oneadmin:correct-horse\n")
@@ -177,7 +178,8 @@ class Wiring:
     def _from_node(self, _hosts, name, what, script):
         part = script.split()[-1]
         code, text = self._run(name, "true" if part in _FOLDERS else script)
-        files, wanted = self.world.nodes[name].files, _FOLDERS.get(part, text)
+        files = self.world.nodes[name].files
+        wanted = _FOLDERS.get(part, text)
         found = {file: files[file] for file in files if file.startswith(wanted)}
         if code or not found:
             raise archive.TarError(name, what, code or 2, text or "No such file or directory")
@@ -201,7 +203,8 @@ class Wiring:
         return {name: f"{name}: {text}" for name, (code, text) in answers.items() if code}
 
     def _verify(self, _site, fleet, areas, *_, **__):
-        names, services = [target.name for target in fleet.targets], self.life.services
+        names = [target.name for target in fleet.targets]
+        services = self.life.services
         silent = self._silent(names)
         lines = [*silent.values()] or self.world.failing_checks(names)
         area = verify.CONNECTION if silent else "system"
@@ -255,7 +258,8 @@ class Wiring:
         return not failed
 
     def _play(self, running, _playbook, names, _option, tags, *_):
-        silent, line = self._silent(names), running.site.opennebula.version
+        silent = self._silent(names)
+        line = running.site.opennebula.version
         for node in (self.world.nodes[name] for name in names if name not in silent):
             if tags == "upgrade_repository":
                 node.repository = line

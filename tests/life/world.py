@@ -10,8 +10,10 @@ from tests.life.sites import HYPERVISORS
 
 HOLD = "/etc/systemd/system/{}.service.d/b2ct-hold.conf"
 MASKS = "/var/lib/b2ct/opennebula-stopped"
-AUTHORITY, ONE = "/etc/b2ct/ca/key.pem", "/var/lib/one"
-KEY, VERSION = f"{ONE}/.one/one_key", f"{ONE}/remotes/VERSION"
+AUTHORITY = "/etc/b2ct/ca/key.pem"
+ONE = "/var/lib/one"
+KEY = f"{ONE}/.one/one_key"
+VERSION = f"{ONE}/remotes/VERSION"
 
 
 @dataclass
@@ -44,12 +46,17 @@ class World:
     """A site. ``broken`` are the invariants that have failed."""
 
     def __init__(self, shape, oned, empty):
-        self.shape, self.broken, self.now, self.no_route = shape, [], 1.8e9, False
+        self.shape = shape
+        self.broken = []
+        self.now = 1.8e9
+        self.no_route = False
         self.nodes = {name: Node(name) for name in (*shape.control, *HYPERVISORS)}
         #: The nodes that site.yml has, and those that Corosync counts.
-        self.listed, self.members = list(self.nodes), list(HYPERVISORS) * shape.cluster
+        self.listed = list(self.nodes)
+        self.members = list(HYPERVISORS) * shape.cluster
         #: In a pair: who has the services, and whose copy of the volume is outdated.
-        self.holder, self.outdated = None, set()
+        self.holder = None
+        self.outdated = set()
         #: Whether something has happened since the step began, too late for its condition.
         self.surprised = False
         self.cloud, self.repository, self.keys = Cloud(self, oned, empty), Repository(self), 0

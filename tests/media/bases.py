@@ -36,7 +36,8 @@ SYSLINUX = Path("/usr/lib/syslinux/modules/bios")
 ISOLINUX = Path("/usr/lib/ISOLINUX")
 GRUB_PC = Path("/usr/lib/grub/i386-pc")
 #: Room left in the FAT image: EL 6 adds 100 KiB, lorax 256 blocks of 2 KiB.
-_SLACK_EL6, _SLACK_LORAX = 100 << 10, 256 * 2048
+_SLACK_EL6 = 100 << 10
+_SLACK_LORAX = 256 * 2048
 #: Bigger bases are not kept.
 _CACHED_UP_TO_MIB = 64
 

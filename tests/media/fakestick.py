@@ -34,7 +34,8 @@ def attach(machine: FakeHost, backing: Path, size: int) -> Stick:
     ).stdout.strip()
     number = Path(node).stat().st_rdev
     name = Path(node).name
-    major, minor = os.major(number), os.minor(number)
+    major = os.major(number)
+    minor = os.minor(number)
     link = machine.disk(name, f"{major}:{minor}", size=size)
     (machine.root / "dev" / name).unlink()
     os.mknod(machine.root / "dev" / name, 0o600 | 0o060000, number)

@@ -57,11 +57,14 @@ def cpio_newc(files: dict[str, bytes | str | None]) -> bytes:
     """
     out = bytearray()
     for number, (name, content) in enumerate([*files.items(), ("TRAILER!!!", b"")], start=1):
-        mode, data = 0o100755, content
+        mode = 0o100755
+        data = content
         if content is None:
-            mode, data = 0o040755, b""
+            mode = 0o040755
+            data = b""
         elif isinstance(content, str):
-            mode, data = 0o120777, content.encode()
+            mode = 0o120777
+            data = content.encode()
         assert isinstance(data, bytes)
         raw = name.encode() + b"\0"
         fields = (number, mode, 0, 0, 1, 0, len(data), 0, 0, 0, 0, len(raw), 0)

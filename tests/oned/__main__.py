@@ -55,7 +55,8 @@ def main() -> int:
         return 1
     logins = oned.world.logins
     logins.authn = options.authn.split(",") if options.authn else logins.authn
-    logins.session_s, logins.drivers = options.session, options.drivers
+    logins.session_s = options.session
+    logins.drivers = options.drivers
     # shutdown() waits for serve(), which runs in this thread: it must come from another one.
     for number in (signal.SIGTERM, signal.SIGINT):
         signal.signal(number, lambda *_: threading.Thread(target=oned.stop).start())

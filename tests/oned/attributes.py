@@ -56,7 +56,8 @@ def _statement(text: str, at: int, template: Template) -> int:
     name = _VARIABLE.match(text, at)
     if name is None:
         raise _wrong(text, at, "VARIABLE")
-    key, at = name[0].upper(), name.end()
+    key = name[0].upper()
+    at = name.end()
     empty = _EQUAL_EMPTY.match(text, at)
     if empty:
         template.append([key, ""])

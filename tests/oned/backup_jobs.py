@@ -16,7 +16,8 @@ _LISTS = ("UPDATED_VMS", "OUTDATED_VMS", "BACKING_UP_VMS", "ERROR_VMS")
 
 
 def allocate(oned: Any, user: Any, text: str) -> int:
-    world, template = oned.world, oned.world.read_template(text)
+    world = oned.world
+    template = oned.world.read_template(text)
     world.may(user, "CREATE", "backupjob")
     name = at.get(template, "NAME")
     check_name(name)

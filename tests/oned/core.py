@@ -10,8 +10,13 @@ from typing import Any
 from . import attributes as at
 from .logins import Logins
 
-AUTHENTICATION, AUTHORIZATION, NO_EXISTS, ACTION = 0x0100, 0x0200, 0x0400, 0x0800
-API, INTERNAL, ALLOCATE = 0x1000, 0x2000, 0x4000
+AUTHENTICATION = 0x0100
+AUTHORIZATION = 0x0200
+NO_EXISTS = 0x0400
+ACTION = 0x0800
+API = 0x1000
+INTERNAL = 0x2000
+ALLOCATE = 0x4000
 
 #: kind -> (noun in refusals, name in rights, name in "already taken", first number of a user's)
 KINDS = {
@@ -40,7 +45,9 @@ class RefusalError(Exception):
 
     def __init__(self, code: int, text: str, oid: int = -1) -> None:
         super().__init__(text)
-        self.code, self.text, self.oid = code, text, oid
+        self.code = code
+        self.text = text
+        self.oid = oid
 
 
 def no_such(kind: str, oid: int) -> RefusalError:

@@ -43,7 +43,8 @@ def _network(world, one) -> str:
 
 def save(oned: Oned, file: Path) -> None:
     """Write a database of SQLite. The table ``rest`` has all that the others lack."""
-    world, machines = oned.world, oned.world.pool("vm").values()
+    world = oned.world
+    machines = oned.world.pool("vm").values()
     with oned._lock, contextlib.closing(sqlite3.connect(file)) as database, database:
         tables = {
             "rest (body)": [(json.dumps(world.data),)],
@@ -82,7 +83,8 @@ def load(oned: Oned, file: Path) -> None:
         world.data["last"] |= {kind: last[it] for kind, it in _TABLES.items() if it in last}
         for kind in ("vm", "image", "vn"):
             for number, body in database.execute(f"SELECT oid, body FROM {_TABLES[kind]}"):
-                one, root = world.get(kind, number), fromstring(body)
+                one = world.get(kind, number)
+                root = fromstring(body)
                 one["lock"] = int(root.findtext("LOCK/LOCKED", "0"))
                 one["locker"] = [
                     int(root.findtext(f"LOCK/{it}", "0")) for it in ("OWNER", "REQ_ID")

@@ -93,7 +93,8 @@ def _wait(one: Any, seconds: float | None, since: float) -> None:
 
 def _enter(events: list[Any], one: Any, state: str, lcm: str = "LCM_INIT") -> None:
     one["before"] = [one["state"], one["lcm"]]
-    one["state"], one["lcm"] = _STATE[state], _LCM[lcm]
+    one["state"] = _STATE[state]
+    one["lcm"] = _LCM[lcm]
     events.append(copy.deepcopy(one))
     # Only the hooks of the new state see the one before.
     one["before"] = [one["state"], one["lcm"]]
@@ -110,7 +111,8 @@ def advance(world: World, events: list[Any]) -> None:
 
 def _next(world: World, one: Any, events: list[Any], time: float) -> None:
     """End the present state, which was due at a time."""
-    fate, state = one["fate"], state_name(one)
+    fate = one["fate"]
+    state = state_name(one)
     record = one["history"][-1] if one["history"] else {}
     one["due"] = None
     if one.get("move"):
@@ -248,7 +250,8 @@ def _fail(one: Any, words: str) -> None:
 
 
 def _done(one: Any, events: list[Any], time: float) -> None:
-    one["due"], one["etime"] = None, int(time)
+    one["due"] = None
+    one["etime"] = int(time)
     if one["history"]:
         record = one["history"][-1]
         record["ETIME"] = record["ETIME"] or int(time)
@@ -270,7 +273,8 @@ def vm_action(oned: Any, user: Any, word: str, oid: int) -> int:
 def _act(one: Any, word: str, events: list[Any]) -> None:
     if word not in _SCHEDULABLE:
         raise RefusalError(ACTION, f'Action "{word}" is not supported')
-    state, time = state_name(one), now()
+    state = state_name(one)
+    time = now()
     hard = word.endswith("-hard")
     if word.startswith("terminate"):
         if not _terminate(one, hard, events, time):
@@ -369,7 +373,8 @@ def vm_recover(oned: Any, user: Any, oid: int, operation: int) -> int:
 def schedule(one: Any, wanted: list[dict[str, str]], first: int) -> None:
     """Take the ``SCHED_ACTION`` of a template; a time that begins with + counts from now."""
     for number, action in enumerate(wanted, first):
-        word, time = action.get("ACTION", ""), action.get("TIME", "")
+        word = action.get("ACTION", "")
+        time = action.get("TIME", "")
         if word not in _SCHEDULABLE:
             raise RefusalError(INTERNAL, f"{word} is not supported.")
         if not re.fullmatch(r"\+?\d+", time):

@@ -149,7 +149,8 @@ def _checked(world: World, user: Any, template: at.Template, oid: int) -> dict[s
     problem = quota_problem(world, user, asked)
     if problem:
         raise RefusalError(AUTHORIZATION, f"User [{user['id']}] : {problem}.")
-    cards, aliases = at.every(template, "NIC"), at.every(template, "NIC_ALIAS")
+    cards = at.every(template, "NIC")
+    aliases = at.every(template, "NIC_ALIAS")
     for number, card in enumerate([*cards, *aliases]):
         if number >= len(cards) and card.get("PARENT") not in [one["NAME"] for one in cards]:
             words = f"NIC named {card.get('PARENT', '')} not found for alias"
@@ -315,7 +316,8 @@ def _powered_off(oned: Any, user: Any, oid: int) -> Any:
 
 def vm_resize(oned: Any, user: Any, oid: int, text: str, _enforce: bool) -> int:
     """Resize a machine, without a look at quotas or the host."""
-    vm, size = _powered_off(oned, user, oid), oned.world.read_template(text)
+    vm = _powered_off(oned, user, oid)
+    size = oned.world.read_template(text)
     at.merge(vm["machine"], [pair for pair in size if pair[0] in ("CPU", "VCPU", "MEMORY")])
     vm.update(cpu=float(at.get(vm["machine"], "CPU")), memory=int(at.get(vm["machine"], "MEMORY")))
     return oid

@@ -124,7 +124,8 @@ def _selected(
         raise RefusalError(API, "Incorrect filter_flag")
     found = []
     for one in sorted(world.pool(kind).values(), key=lambda one: -one["id"]):
-        mine, group = one["uid"] == user["id"], one["gid"]
+        mine = one["uid"] == user["id"]
+        group = one["gid"]
         if not {
             -4: group == user["gid"],
             -3: mine,

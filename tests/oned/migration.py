@@ -22,11 +22,13 @@ def is_pinned(template: at.Template) -> bool:
 def vm_migrate(oned: Any, user: Any, oid: int, hid: int, live: bool, enforce: bool = False,
                datastore: int = -1, off: int = 0) -> int:  # fmt: skip
     world = oned.world
-    host, one = world.get("host", hid), world.get("vm", oid)
+    host = world.get("host", hid)
+    one = world.get("vm", oid)
     world.may(user, "ADMIN", "vm", oid)
     if one.get("lock"):
         raise RefusalError(AUTHORIZATION, f"User [{user['id']}] : VM is locked.")
-    state, last = state_name(one), one["history"][-1]
+    state = state_name(one)
+    last = one["history"][-1]
     cpu, memory = world.load(hid)
     wanted = at.every(one["machine"], "PCI")
     free = [device for device in pci_devices(world, host) if device["VMID"] == "-1"]
@@ -72,7 +74,9 @@ def _hand_over(one: Any, time: float) -> None:
 
 def go_on(one: Any, events: list[Any], time: float) -> None:
     """End the present step of a migration."""
-    move, state, target = one["move"], state_name(one), one["history"][-1]["HID"]
+    move = one["move"]
+    state = state_name(one)
+    target = one["history"][-1]["HID"]
     runs = move["was"] in ("RUNNING", "UNKNOWN")
     last_step = "BOOT_MIGRATE" if runs else "PROLOG_MIGRATE_" + move["was"].removesuffix("ED")
     if state == "RUNNING":
@@ -88,7 +92,8 @@ def go_on(one: Any, events: list[Any], time: float) -> None:
 
 
 def _end(one: Any, events: list[Any], state: str, time: float) -> None:
-    move, fails = one["move"], one["fate"]["failing_moves"] > 0
+    move = one["move"]
+    fails = one["fate"]["failing_moves"] > 0
     one["fate"]["failing_moves"] -= fails
     one["held"] = []
     if fails and state != "MIGRATE":

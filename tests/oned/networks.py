@@ -68,7 +68,8 @@ def _checked(template: at.Template, oid: int) -> dict[str, Any]:
     mad = at.take(template, "VN_MAD")
     if not mad:
         raise RefusalError(INTERNAL, "No VN_MAD in template for Virtual Network.")
-    phydev, bridge = at.take(template, "PHYDEV"), at.take(template, "BRIDGE")
+    phydev = at.take(template, "PHYDEV")
+    bridge = at.take(template, "BRIDGE")
     automatic = at.take(template, "AUTOMATIC_VLAN_ID").upper() == "YES"
     vlan = at.take(template, "VLAN_ID")
     outer = at.take(template, "OUTER_VLAN_ID")

@@ -48,7 +48,10 @@ _RESOURCES = {
     "VNTEMPLATE": 0x40000000000000, "BACKUPJOB": 0x100000000000000,
 }  # fmt: skip
 RIGHTS = {"USE": 1, "MANAGE": 2, "ADMIN": 4, "CREATE": 8}
-_ONE, _GROUP, _ALL, _CLUSTER = 0x100000000, 0x200000000, 0x400000000, 0x800000000
+_ONE = 0x100000000
+_GROUP = 0x200000000
+_ALL = 0x400000000
+_CLUSTER = 0x800000000
 
 
 def first_start(world: World, user: str, password: str, server_password: str) -> None:
@@ -168,7 +171,8 @@ def user_passwd(oned: Any, user: Any, oid: int, password: str) -> int:
 def user_chauth(oned: Any, user: Any, oid: int, driver: str, password: str) -> int:
     oned.world.may(user, "ADMIN", "user", oid)
     one = oned.world.get("user", oid)
-    before, one["driver"] = one["driver"], driver
+    before = one["driver"]
+    one["driver"] = driver
     if password:
         try:
             user_passwd(oned, user, oid, password)
@@ -475,7 +479,8 @@ def quotas_xml(world: World, one: Any) -> str:
     usage = _usage(world, one)
     text = ""
     for word in ("DATASTORE", "NETWORK", "VM", "IMAGE"):
-        metrics, tag = _metrics(world, word), _METRICS[word][1]
+        metrics = _metrics(world, word)
+        tag = _METRICS[word][1]
         inner = ""
         kept = one["quotas"].get(word, {})
         # What is used is listed without a limit, too; but not for oneadmin.

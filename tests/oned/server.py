@@ -161,7 +161,8 @@ class Oned:
             if not self.events and not self.world.machines():
                 return
             advance(self.world, self.events)
-            events, self.events = self.events, []
+            events = self.events
+            self.events = []
             told = [(one, vm_xml(self.world, one)) for one in events]
             if events:
                 self.save()

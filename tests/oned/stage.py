@@ -17,7 +17,8 @@ class Stage:
     """Hosts have 8 processors and 16 GiB."""
 
     def __init__(self, oned: Oned, *hosts: str) -> None:
-        self.oned, self.world = oned, oned.world
+        self.oned = oned
+        self.world = oned.world
         self.admin = self.world.get("user", 0)
         for name in hosts:
             things.host_allocate(oned, self.admin, name, "kvm", "kvm", -1)
@@ -37,7 +38,8 @@ class Stage:
             drivers = {"VM_MAD": "kvm", "TM_MAD": "local", "SEQ": 0, "ACTION": 0}
             one["history"] = [dict.fromkeys(times, 0) | place | drivers]
             one["state"], one["lcm"] = _STATES[state]
-            one["fate"], one["due"] = asdict(lifecycle.Fate(**fate)), None
+            one["fate"] = asdict(lifecycle.Fate(**fate))
+            one["due"] = None
         return number
 
     def group(self, *roles: dict[str, Any], **rules: str) -> None:

@@ -68,7 +68,8 @@ def cluster_member(kind: str, add: bool) -> Any:
 # -- hosts ---------------------------------------------------------------------------------------
 
 #: What a monitored host has, in percent of a CPU and in kB.
-HOST_CPU, HOST_MEMORY = 800, 16777216
+HOST_CPU = 800
+HOST_MEMORY = 16777216
 #: Seconds of silence after which monitord tries to reach a host (monitord.conf).
 MONITORING_INTERVAL_HOST = 180
 
@@ -156,7 +157,8 @@ def hostpool_monitoring(oned: Any, user: Any, seconds: int = -1) -> str:
     """
     records = []
     for one in oned.world.pool("host").values():
-        is_offline, last = one["status"] == 2, one.setdefault("measured", int(now()) - 120)
+        is_offline = one["status"] == 2
+        last = one.setdefault("measured", int(now()) - 120)
         if is_offline or not _is_out_of_reach(one):
             one["measured"] = max(int(now()), last + 1)
         free = f"<FREE_CPU>{HOST_CPU - oned.world.load(one['id'])[0]:.0f}</FREE_CPU>"

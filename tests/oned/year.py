@@ -14,9 +14,11 @@ from pathlib import Path
 from xml.etree.ElementTree import fromstring
 
 FILES = Path(__file__).parents[2] / "roles/usage/files"
-HOUR, DAY = 3600, 86400
+HOUR = 3600
+DAY = 86400
 MONTHS = [int(datetime(2025 + n // 12, n % 12 + 1, 1, tzinfo=UTC).timestamp()) for n in range(13)]
-START, END = MONTHS[0], MONTHS[-1]
+START = MONTHS[0]
+END = MONTHS[-1]
 OWNERS = [("belle", "dirac"), ("belle", "ada"), ("alice", "grace"), ("theory", "emmy")]
 
 
@@ -146,9 +148,12 @@ class Past:
 
 def year(count: int, servers: int) -> list[Machine]:
     """Return workers, and servers that live for months; some are migrated or suspended."""
-    dice, machines = random.Random(38), []
+    dice = random.Random(38)
+    machines = []
     for number, start in enumerate(sorted(dice.sample(range(START, END - DAY), count))):
-        server, runs, at = number < servers, [], start
+        server = number < servers
+        runs = []
+        at = start
         for _ in range(20 if server else dice.choice((1, 1, 1, 2, 3))):
             stop = min(at + dice.randrange(60, (35 if server else 2) * DAY), END - 60)
             if at < stop:

@@ -91,7 +91,9 @@ class RealCloud(contextlib.ExitStack):
 
     def __init__(self, folder: Path, settings: Mapping[str, Mapping[str, object]]) -> None:
         super().__init__()
-        self.folder, self.one, source = folder, folder / "one", Path(os.environ["ONE_LOCATION"])
+        self.folder = folder
+        self.one = folder / "one"
+        source = Path(os.environ["ONE_LOCATION"])
         for name in ("etc", "var"):
             shutil.copytree(source / name, self.one / name, symlinks=True)
         for name in ("bin", "lib", "share"):
@@ -170,7 +172,8 @@ class RealCloud(contextlib.ExitStack):
 
     def add_disks(self, hosts: int, megabytes: int) -> None:
         """Give each host an ssh server, a network card and a disk of its own."""
-        key, sshd = self.folder / "key", Path(os.environ[_SSHD])
+        key = self.folder / "key"
+        sshd = Path(os.environ[_SSHD])
         sh(f"ssh-keygen -q -t ed25519 -N '' -f {key}")
         (self.folder / "passwd").write_text(users_with_sshd())
         Path("/etc/ssh/ssh_config").write_text(

@@ -46,7 +46,8 @@ def _mark() -> str:
 
 def _line(version: str, base: Path) -> None:
     """Make the repositories of a line; the releases of a system get the same packages."""
-    content, full = packages(version), f"{version}.0"
+    content = packages(version)
+    full = f"{version}.0"
     made: dict[str, Path] = {}
     for folder in PUBLISHED[version]:
         system = folder.partition("/")[0]
@@ -65,7 +66,8 @@ def build() -> Path:
     with (FOLDER / ".lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         VENDOR.keys()
-        mark, made_of = _mark(), FOLDER / "made-of"
+        mark = _mark()
+        made_of = FOLDER / "made-of"
         if made_of.exists() and made_of.read_text() == mark:
             return FOLDER
         shutil.rmtree(FOLDER / "repo", ignore_errors=True)

@@ -11,7 +11,8 @@ import boto3
 from tests.opennebula.first_site import FOLDER, FRONT, attempt, oneadmin, run
 from tests.waiting import until
 
-URL, EC2_SECRET = f"https://{FRONT}/ec2/", "not-a-real-key-for-ec2"
+URL = f"https://{FRONT}/ec2/"
+EC2_SECRET = "not-a-real-key-for-ec2"
 
 
 def as_user(name: str, command: str) -> subprocess.CompletedProcess[str]:
@@ -28,7 +29,8 @@ def ec2(user: str = "ada", url: str = URL):
 
 class Guest:
     def __init__(self, number: int | str, key: str = "") -> None:
-        self.id, self.key = int(number), key or os.environ["ANSIBLE_PRIVATE_KEY_FILE"]
+        self.id = int(number)
+        self.key = key or os.environ["ANSIBLE_PRIVATE_KEY_FILE"]
         self.address = self.shown("TEMPLATE/NIC/IP")
 
     @classmethod

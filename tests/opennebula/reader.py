@@ -100,7 +100,8 @@ def accept_host_key(address: str) -> None:
 
 def lose_the_control_node(scenario_name: str) -> None:
     """Make its container anew, as the install key would leave its server."""
-    node, scenario = "control1", SCENARIOS / scenario_name
+    node = "control1"
+    scenario = SCENARIOS / scenario_name
     run("podman", "rm", "--force", "--time=0", "--volumes", node)
     play = ("ansible-playbook", "--inventory", scenario / "inventory", "--limit")
     run(*play, node, SCENARIOS / "shared/create.yml")

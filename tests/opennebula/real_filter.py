@@ -33,7 +33,8 @@ from tests.waiting import until
 SEED = int(os.environ.get("B2CT_TEST_SEED", "75"))
 PASSWORD = "a-long-password"
 SMALL = {"CPU": "0.01", "MEMORY": "1"}
-HOLD, APPEND = True, 1
+HOLD = True
+APPEND = 1
 
 
 @pytest.fixture(scope="module")
@@ -175,7 +176,9 @@ def test_ordinary_content_reaches_the_guest_unchanged(cloud, ada, value):
 
 def test_the_filter_reads_the_text_syntax_as_oned_does(cloud, ada):
     parts = ("A=", "b = ", "V=[", "K=", "]", ",", '"', '"x y"', '\\"', "x", "\n", " ", "#", ";")
-    rng, number, compared = random.Random(SEED), cloud.oned.call("one.group.allocate", "g"), 0
+    rng = random.Random(SEED)
+    number = cloud.oned.call("one.group.allocate", "g")
+    compared = 0
 
     def read_by_oned(text):
         cloud.oned.call("one.group.update", number, text, 0)
@@ -199,7 +202,8 @@ def test_passwords_and_admins(cloud, endpoint):
     password = "]]><a/>&@^_^@]]"
     first = Client(endpoint, login=f"cy:{PASSWORD}")
     first.call("one.user.passwd", own_id(first), password)
-    user, admin = Client(endpoint, login=f"cy:{password}"), Client(endpoint, str(cloud.login))
+    user = Client(endpoint, login=f"cy:{password}")
+    admin = Client(endpoint, str(cloud.login))
     raw = {"NAME": "raw", "RAW": {"TYPE": "kvm", "DATA": "<devices/>"}, "NOTE": "[[a]]"}
     number = admin.call("one.template.allocate", as_xml(raw))
     assert stored(admin, "one.template.info", number).findtext("TEMPLATE/NOTE") == "[[a]]"

@@ -28,7 +28,8 @@ from tests.pages import section
 from tests.unit.site_texts import SSH_KEY
 from tests.waiting import until
 
-CORE_HOUR, GIB_HOUR = Decimal("0.0235"), Decimal("0.00512")
+CORE_HOUR = Decimal("0.0235")
+GIB_HOUR = Decimal("0.00512")
 SETTINGS = {
     "DB": {"BACKEND": "sqlite", "TIMEOUT": 2500},
     "SHOWBACK_ONLY_RUNNING": "YES",
@@ -41,7 +42,10 @@ HOLD = True
 #: The group that may create VMs.
 USERS = 1
 #: STATE and LCM_STATE.
-RUNNING, SUSPENDED, DONE, OFF = ("3", "3"), ("5", "0"), ("6", "0"), ("8", "0")
+RUNNING = ("3", "3")
+SUSPENDED = ("5", "0")
+DONE = ("6", "0")
+OFF = ("8", "0")
 #: Group, user, CPU, VCPU and MEMORY. Only the last VM has fewer CPUs than virtual ones.
 MACHINES = (
     ("belle", "ada", 2, 2, 4096),
@@ -157,7 +161,8 @@ def assert_agreement(costs, showback, factor=1):
     """oned rounds each VM's month to cents, and b2ct each user's."""
     assert showback
     for key, records in showback.items():
-        own, expected = Decimal(costs.get(key, 0)), total(records, "TOTAL_COST") * factor
+        own = Decimal(costs.get(key, 0))
+        expected = total(records, "TOTAL_COST") * factor
         print(*key, f"b2ct {own}, showback {expected}")
         assert abs(own - expected) <= Decimal("0.005") * (len(records) * factor + 1), key
 

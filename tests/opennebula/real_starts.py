@@ -36,7 +36,8 @@ def test_a_full_cloud_of_workers_gives_way_and_fills_up_again(cloud) -> None:
     priority = {"USER_PRIORITY": derived.attributes["USER_PRIORITY"]}
     worker = cloud.template({"NAME": "worker", "CPU": 2, "MEMORY": 512, **priority})
     own = cloud.template({"NAME": "own", "CPU": 3, "MEMORY": 512})
-    fill, ada = cloud.user("fill"), cloud.user("ada")
+    fill = cloud.user("fill")
+    ada = cloud.user("ada")
     cloud.dispatch(["fill"], ["fill"])
     for _ in range(14):
         start(fill, worker)
@@ -83,7 +84,8 @@ def disks(cloud, image: int, count: int = 1) -> list[int]:
 def test_a_full_cache_fails_no_start(cloud) -> None:
     cloud.add_disks(1, 100)
     cloud.start(1, copies=True)
-    first, second = cloud.add_image("first", 12), cloud.add_image("second", 12)
+    first = cloud.add_image("first", 12)
+    second = cloud.add_image("second", 12)
     # The vendor's cache alone fails at the second use of an image that takes 60 % of it.
     bare = f'CACHE_ENABLE=YES\nCACHE_MAX_SIZE=20\nCACHE_PATH="{cloud.datastores}/bare"'
     cloud.oned.call("one.datastore.update", 1, bare, 1)
@@ -91,7 +93,8 @@ def test_a_full_cache_fails_no_start(cloud) -> None:
     cloud.oned.call("one.datastore.update", 1, "CACHE_ENABLE=NO", 1)
     sh(f"ssh node1 rm -r {cloud.datastores}/bare")
 
-    program, large = cloud.install_cache(20), cloud.add_image("large", 92)
+    program = cloud.install_cache(20)
+    large = cloud.add_image("large", 92)
 
     def copies(image: int, count: int) -> int:
         before = cloud.sent()

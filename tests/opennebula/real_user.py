@@ -190,7 +190,8 @@ def test_saving_leaves_out_all_that_is_both_inherited_and_restricted(cloud):
     ["FS=ext4$x", "FORMAT=raw$x", "SIZE=1$x", "DISK_TYPE=RBD", "POOL_NAME=a", "SOURCE=a"],
 )
 def test_the_filter_refuses_what_oned_leaves_to_it(cloud, attribute):
-    disk, vm = f"DISK=[TYPE=fs,{attribute},SIZE=1]", started(cloud)
+    disk = f"DISK=[TYPE=fs,{attribute},SIZE=1]"
+    vm = started(cloud)
     own = cloud.call("template.clone", 0, attribute.partition("=")[0], False)
     calls = (
         ("one.vm.attach", vm, disk),

@@ -33,7 +33,11 @@ from tests.waiting import until
 
 PASSWORD = "a-long-password"
 #: The IDs of datastores. ``FILES`` and ``ON_DISK`` have the real driver fs.
-SYSTEM, ON_DISK, FILES, IMAGES, BACKUPS = 0, 1, 2, 100, 101
+SYSTEM = 0
+ON_DISK = 1
+FILES = 2
+IMAGES = 100
+BACKUPS = 101
 #: A site with Ceph has the longest lists of restricted attributes.
 SITE = BASE + "opennebula: {datastores: {system: {tm_mad: ceph}}}\n"
 CEPH = {"POOL_NAME": "one", "CEPH_HOST": "mon1 mon2", "CEPH_USER": "libvirt", "CEPH_SECRET": "0-1"}
@@ -43,7 +47,8 @@ NETWORK_OF_B2CT = {
 }  # fmt: skip
 _QUICK = {"DB": {"BACKEND": "sqlite", "TIMEOUT": 2500}, "SCHED_MAX_WND_TIME": 1}
 _BEHIND_GUARD = {"AUTH_MAD": {"AUTHN": serveradmin.DRIVER}, "SESSION_EXPIRATION_TIME": 0}
-_ONEFLOW, _MARKET = "http://127.0.0.1:2474", "http://127.0.0.1:8080"
+_ONEFLOW = "http://127.0.0.1:2474"
+_MARKET = "http://127.0.0.1:8080"
 
 
 class UserCloud(RealCloud):

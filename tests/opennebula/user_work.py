@@ -18,11 +18,21 @@ from b2ct.node.client import RefusedError
 from tests.opennebula.user_cloud import BACKUPS, FILES, IMAGES, ON_DISK, PASSWORD, SYSTEM, UserCloud
 from tests.waiting import until
 
-REPLACE, APPEND, ADA, USERS = 0, 1, 2, 1
+REPLACE = 0
+APPEND = 1
+ADA = 2
+USERS = 1
 #: STATE and LCM_STATE of a VM, and the state of an image, appliance or network.
-RUNNING, HOLD, STOPPED, SUSPENDED = ("3", "3"), ("2", "0"), ("4", "0"), ("5", "0")
-DONE, POWEROFF, UNDEPLOYED, READY = ("6", "0"), ("8", "0"), ("9", "0"), "1"
-SERVICE_RUNNING, COOLDOWN = 2, 10
+RUNNING = ("3", "3")
+HOLD = ("2", "0")
+STOPPED = ("4", "0")
+SUSPENDED = ("5", "0")
+DONE = ("6", "0")
+POWEROFF = ("8", "0")
+UNDEPLOYED = ("9", "0")
+READY = "1"
+SERVICE_RUNNING = 2
+COOLDOWN = 10
 SCRIPT = "#!/bin/bash\n[[ -d /srv ]]"
 CONTEXT = {"NETWORK": "YES", "START_SCRIPT_BASE64": base64.b64encode(SCRIPT.encode()).decode()}
 SMALL = {"CPU": "0.1", "MEMORY": "32"}

@@ -57,7 +57,8 @@ def lives_and_goes(cloud: Cloud, login: str) -> dict[str, float]:
     :param login: user and password; the template has the name of the user.
     :return: the seconds that the steps took.
     """
-    run, hypervisor = cloud.run, cloud.hypervisor
+    run = cloud.run
+    hypervisor = cloud.hypervisor
     run(hypervisor, f"[ -e {_KEY} ] || ssh-keygen -q -t ed25519 -N '' -f {_KEY}")
     key = run(hypervisor, f"cat {_KEY}.pub").strip()
     context = f'CONTEXT=[NETWORK="YES",SSH_PUBLIC_KEY="{key}"]'

@@ -16,7 +16,9 @@ VM = 7
 #: How much the guest writes at a time.
 BLOCK = MIB // 8
 #: The IDs of its disks. A copy is larger than its image.
-COPY, PERSISTENT, VOLATILE = 0, 1, 2
+COPY = 0
+PERSISTENT = 1
+VOLATILE = 2
 IMAGE_DATASTORE = 1
 SYSTEM_DATASTORES = (0, 100)
 _CEPH = {"POOL_NAME": "one", "CEPH_CONF": RIG / "ceph/ceph.conf"}

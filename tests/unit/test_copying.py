@@ -44,7 +44,8 @@ def test_any_range_is_copied_and_nothing_else_is_touched(
 
 @pytest.fixture
 def btrfs(tmp_path):
-    image, folder = tmp_path / "btrfs.img", tmp_path / "btrfs"
+    image = tmp_path / "btrfs.img"
+    folder = tmp_path / "btrfs"
     folder.mkdir()
     with image.open("wb") as handle:
         handle.truncate(128 << 20)
@@ -56,7 +57,8 @@ def btrfs(tmp_path):
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="mounting needs root")
 def test_blocks_are_shared_where_the_file_system_can(btrfs, monkeypatch):
-    real, shared = copying._clone, []
+    real = copying._clone
+    shared = []
 
     def clone(*arguments):
         done = real(*arguments)

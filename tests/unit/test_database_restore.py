@@ -278,7 +278,8 @@ def test_the_command(machines: Machines, monkeypatch: pytest.MonkeyPatch) -> Non
     # The nodes are this machine.
     monkeypatch.setattr("b2ct.remote.record._WRITE", "cat >/dev/null")
     # Only extra variables replace those of a role or a play; a local task runs beside its playbook.
-    argv, places = playbook._argv, ["-e", json.dumps(machines.places)]
+    argv = playbook._argv
+    places = ["-e", json.dumps(machines.places)]
     monkeypatch.setattr(playbook, "_argv", lambda *given: [*places, *argv(*given)])
     (folder / "b2ct-database-restore").write_text(f'#!/bin/sh\necho "$*" > {folder}/calls\n')
     words = ["database", "restore", str(folder / "site")]
@@ -314,7 +315,8 @@ def test_the_command(machines: Machines, monkeypatch: pytest.MonkeyPatch) -> Non
 
 
 def test_nothing_changes_while_oned_is_busy(machines: Machines) -> None:
-    auth_file, copy = machines.folder / "one_auth", machines.folder / "plays.json"
+    auth_file = machines.folder / "one_auth"
+    copy = machines.folder / "plays.json"
     auth_file.write_text("oneadmin:correct-horse\n")
     plays = yaml.safe_load((ROOT / "playbooks/database_restore.yml").read_text())
     with Oned(auth_file) as oned:

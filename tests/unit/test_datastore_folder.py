@@ -18,8 +18,11 @@ class Node:
     def __init__(
         self, root: Path, patch: pytest.MonkeyPatch, output: pytest.CaptureFixture
     ) -> None:
-        self.path, self.volume = root / "one/datastores", root / "mnt"
-        self.mounts, self.patch, self.output = {self.volume}, patch, output
+        self.path = root / "one/datastores"
+        self.volume = root / "mnt"
+        self.mounts = {self.volume}
+        self.patch = patch
+        self.output = output
         self.warnings: list[str] = []
         (self.path / "0").mkdir(parents=True, mode=0o750)
         (self.path / "0/.monitor").write_text("local\n")

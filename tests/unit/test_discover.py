@@ -422,7 +422,8 @@ def test_the_address_of_another_server_is_not_given_out(site: Path, noted) -> No
 
 def consenting(site: Path) -> None:
     """Let the installer erase whatever is on the disks of the hypervisors."""
-    file, size = site / "site.yml", "      size: 960GB\n"
+    file = site / "site.yml"
+    size = "      size: 960GB\n"
     file.write_text(file.read_text().replace(size, f"{size}      erase: anything\n"))
 
 

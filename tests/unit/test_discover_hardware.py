@@ -76,7 +76,9 @@ class Admin:
     """Has a site with one node, and reads one key after the other."""
 
     def __init__(self, folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-        self.folder, self.file, self.monkeypatch = folder, folder / "site.yml", monkeypatch
+        self.folder = folder
+        self.file = folder / "site.yml"
+        self.monkeypatch = monkeypatch
         self.file.write_text(SITE)
 
     def edit(self, old: str, new: str) -> None:

@@ -136,7 +136,8 @@ def test_a_server_that_is_not_there_fails_the_deployment(
 def test_the_media_of_a_case(
     name: str, labels: list[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    case, iso = cases.CASES[name], cached_base("el9", label="vendor")
+    case = cases.CASES[name]
+    iso = cached_base("el9", label="vendor")
     ((node, firmware),) = case.firmware.items()
     site_file = write_site(tmp_path / "site", ReleaseId.ALMALINUX_9, {node: 1},
                            time_server="192.0.2.1", mirror="", disks=case.disks)  # fmt: skip
@@ -224,7 +225,8 @@ def test_packages_that_do_not_answer_are_told_before_anything_begins() -> None:
 
 
 def test_a_mirror_with_a_private_ca(tmp_path: Path) -> None:
-    authority, file = trustme.CA(), tmp_path / "ca.pem"
+    authority = trustme.CA()
+    file = tmp_path / "ca.pem"
     authority.cert_pem.write_to_path(str(file))
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     authority.issue_cert("localhost").configure_cert(context)

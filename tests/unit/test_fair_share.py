@@ -22,7 +22,8 @@ SHARES = (
     f"{inline('programs.batch_shares')}\nfrom b2ct_node.programs.batch_shares import main\nmain()"
 )
 #: Accounts that each Debian has.
-PHYS, THEO = "games", "news"
+PHYS = "games"
+THEO = "news"
 AS_SLURM = "setpriv --reuid slurm --regid slurm --init-groups"
 START = """
 hostname localhost
@@ -128,7 +129,8 @@ def test_a_running_queue_gets_groups_and_serves_them_by_their_shares(slurm):
     running = slurm.submit(PHYS, command="until test -e /run/go; do sleep 1; done")
     slurm.wait("squeue --format=%T", "RUNNING")
     earlier = slurm.submit(THEO)
-    shares, groups = {"belle": 1_000_000, "theory": 1}, {PHYS: "belle", THEO: "theory"}
+    shares = {"belle": 1_000_000, "theory": 1}
+    groups = {PHYS: "belle", THEO: "theory"}
     slurm.start_accounting()
     slurm.start_controller(shares)
     slurm.wait("sacctmgr --noheader show cluster", "b2ct")

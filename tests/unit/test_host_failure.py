@@ -212,10 +212,12 @@ def test_without_another_host_the_router_is_asked(
     fake: Fake, strike: Callable[..., int], up: set[str], fenced: bool, hosts: dict[str, str]
 ) -> None:
     """The front-end always reaches itself, which says nothing about its network."""
-    fake.hosts, fake.up = hosts, {"control1", *up}
+    fake.hosts = hosts
+    fake.up = {"control1", *up}
     assert strike() == (0 if fenced else 1)
     assert bool(fake.did) is fenced
-    fake.gateways, fake.did = [], []
+    fake.gateways = []
+    fake.did = []
     assert strike() == 1
     assert fake.did == []
 
@@ -311,7 +313,8 @@ def test_a_vm_on_ceph_is_relaunched_only_with_all_its_disks(
 def test_one_machine_keeps_no_other_from_its_relaunch(
     fake: Fake, strike, monkeypatch, capsys, trouble: str
 ) -> None:
-    call, tagged = fake.call, TAGGED.format(16)
+    call = fake.call
+    tagged = TAGGED.format(16)
 
     def with_machine_10(method: str, *arguments: Any) -> str:
         if 10 not in arguments:

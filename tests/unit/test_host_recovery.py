@@ -242,7 +242,9 @@ def test_the_timer_does_only_what_the_hook_allows(site, arguments):
     site.rounds()
     assert site.did == (["fence node1"] if arguments else [])
     site.did.clear()
-    site.state, site.uptime, site.vms = 2, 200, {11: vanished()}
+    site.state = 2
+    site.uptime = 200
+    site.vms = {11: vanished()}
     site.rounds()
     assert site.did == []
 
@@ -264,7 +266,9 @@ def test_a_quick_reboot_resumes_only_the_marked_vms_that_it_stopped(site):
 
 
 def test_a_vm_that_has_run_since_the_reboot_stays_off(site):
-    site.state, site.uptime, site.vms = 2, 200, {11: vanished()}
+    site.state = 2
+    site.uptime = 200
+    site.vms = {11: vanished()}
     site.deployed = "/var/lib/one/datastores/100/11/deployment.0\n"
     site.rounds()
     assert site.did == []
@@ -272,7 +276,9 @@ def test_a_vm_that_has_run_since_the_reboot_stays_off(site):
 
 @pytest.mark.parametrize("broken", ["find", "activate", "held"])
 def test_a_vm_waits_for_its_storage(site, broken):
-    site.state, site.uptime, site.vms = 2, 200, {11: vanished()}
+    site.state = 2
+    site.uptime = 200
+    site.vms = {11: vanished()}
     site.held = "100/11\n"
     site.broken = broken
     site.rounds()
@@ -301,7 +307,9 @@ def test_a_returning_host_activates_only_the_volumes_of_its_own_vms(site):
 
 
 def test_a_startup_activates_volumes_before_oned_has_monitored_the_host(site, monkeypatch):
-    site.uptime, site.vms, site.held = 200, {11: vanished()}, "100/11\n"
+    site.uptime = 200
+    site.vms = {11: vanished()}
+    site.held = "100/11\n"
     monkeypatch.setattr(host_recovery, "Client", lambda: site)
 
     def run(_node, command, **_):

@@ -16,7 +16,8 @@ PEM = '"-----BEGIN CERTIFICATE-----\\nQUJD\\n-----END CERTIFICATE-----"'
 
 def test_the_first_control_node_is_active_and_signs() -> None:
     found = inventory(load_site(EXAMPLE))
-    one, two = found.host_variables["control1"], found.host_variables["control2"]
+    one = found.host_variables["control1"]
+    two = found.host_variables["control2"]
     assert (one["opennebula_frontend_active"], two["opennebula_frontend_active"]) == (True, False)
     assert found.site_variables["tls_authority"] == "control1"
     assert found.site_variables["tls_authority_address"] == "10.20.0.11"

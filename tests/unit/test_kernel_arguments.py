@@ -28,7 +28,9 @@ class Node(Machine):
 
     def __init__(self, root: Path, *, debian: bool) -> None:
         super().__init__(root, self.command)
-        self.debian, self.entry, self.broken = debian, VENDOR.split(), False
+        self.debian = debian
+        self.entry = VENDOR.split()
+        self.broken = False
         self.write(
             "etc/default/grub", f'GRUB_CMDLINE_LINUX="{VENDOR}"\nGRUB_CMDLINE_LINUX_DEFAULT=\n'
         )

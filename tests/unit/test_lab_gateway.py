@@ -16,7 +16,8 @@ from b2ct.lab.qemu import Cable, gateway_argv
 from tests.waiting import FAR_S, until
 
 MACS = [bytes.fromhex("525400000001"), bytes.fromhex("525400000002")]
-SERVER, GATEWAY = socket.inet_aton("10.0.2.21"), socket.inet_aton("10.0.2.2")
+SERVER = socket.inet_aton("10.0.2.21")
+GATEWAY = socket.inet_aton("10.0.2.2")
 
 
 def checksum(data: bytes) -> int:

@@ -92,7 +92,8 @@ def test_whole_file(site: Path) -> None:
 
 
 def test_inline_values(site: Path) -> None:
-    root, ada = "not a common one", "nor this one"
+    root = "not a common one"
+    ada = "nor this one"
     text = f"vault_root_password: {inline(root)}\nvault_admin_passwords:\n  ada: {inline(ada)}\n"
     secrets = load(site, text)
     assert passwords(secrets) == (root, ada)

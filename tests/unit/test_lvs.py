@@ -266,7 +266,8 @@ def test_a_director_that_answers_marks_only_while_it_is_active(tmp_path: Path) -
         *("start", "again", "INSTANCE service MASTER 100", "again"),
         *("INSTANCE service BACKUP 100", "INSTANCE service FAULT 100", "stop"),
     )
-    less, both = {"10.20.0.6 3128"}, {"10.20.0.6 3128", "10.20.0.6 8080"}
+    less = {"10.20.0.6 3128"}
+    both = {"10.20.0.6 3128", "10.20.0.6 8080"}
     assert marks(tmp_path, "node1", BOTH, *steps) == [less, less, both, both, less, less, set()]
 
 

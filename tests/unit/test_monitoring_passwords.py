@@ -41,7 +41,8 @@ def password(file: Path, *, check: bool = False) -> dict[str, Any]:
 def test_a_password_is_made_once_on_the_node(tmp_path: Path) -> None:
     file = tmp_path / "password"
     assert password(file, check=True)["changed"] and not file.exists()
-    first, again = password(file), password(file)
+    first = password(file)
+    again = password(file)
     assert (first["changed"], again["changed"], again["hash"]) == (True, False, first["hash"])
     assert bcrypt.checkpw(file.read_bytes(), first["hash"].encode())
     assert file.stat().st_mode & 0o777 == 0o640

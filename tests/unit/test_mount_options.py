@@ -26,7 +26,8 @@ FSTAB = (
 
 def test_options_reach_fstab_only_if_the_kernel_takes_them(tmp_path):
     (tmp_path / "play.yml").write_text(PLAY)
-    fstab, mount = tmp_path / "fstab", tmp_path / "mount"
+    fstab = tmp_path / "fstab"
+    mount = tmp_path / "mount"
     fstab.write_text(FSTAB)
     mount.write_text('#!/bin/sh\n[ "$*" = "--options remount,noatime /srv" ]\n')
     mount.chmod(0o755)

@@ -138,7 +138,8 @@ def with_sysfs(**files: str) -> SimpleNamespace:
 def test_verify_reads_the_options_of_a_bond() -> None:
     """The texts are as the kernel's bond_sysfs.c writes them."""
     options = {"arp_validate": "all", "primary": "lan0", "arp_ip_target": "10.20.0.1,10.20.0.2"}
-    bond, links = [{"name": "bond0", "options": options}], {"lan0": {"ifname": "eno1"}}
+    bond = [{"name": "bond0", "options": options}]
+    links = {"lan0": {"ifname": "eno1"}}
     files = {
         "arp_validate": "all 3\n",
         "primary": "eno1\n",

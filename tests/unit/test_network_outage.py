@@ -34,7 +34,8 @@ KERNEL = [
     {"ifname": "bond0.20", "link": "bond0"},
     {"ifname": "bond0.30", "link": "bond0"},
 ]
-NEAR, ROUTED = "10.20.0.22", "203.0.113.5"
+NEAR = "10.20.0.22"
+ROUTED = "203.0.113.5"
 
 
 def cuts(family: Family, old: dict[str, str], new: dict[str, str], peer: str = NEAR) -> bool:

@@ -68,7 +68,8 @@ class Node:
     """A node with the files ``OLD``, on which the change to ``NEW`` is prepared."""
 
     def __init__(self, folder: Path, pid: int) -> None:
-        self.folder, self.pid = folder, pid
+        self.folder = folder
+        self.pid = pid
         self.network = folder / "etc/network"
         self.reset()
         files = [

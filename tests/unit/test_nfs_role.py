@@ -18,7 +18,8 @@ from tests.checkout import keeping_checkout
 pytestmark = pytest.mark.slow
 
 ROOT = Path(__file__).parents[2]
-SOURCE, FOLDER = "filer:/one", "/mnt/data-1"
+SOURCE = "filer:/one"
+FOLDER = "/mnt/data-1"
 SYSTEMCTL = f"""\
 #!/bin/sh
 case $1 in

@@ -99,7 +99,8 @@ def command_of(line: str) -> str:
 
 
 def b2ct(line: str, *more: str) -> Result:
-    name, needs = command_of(line), NEEDS.get(line.removesuffix(" --dry-run"), "")
+    name = command_of(line)
+    needs = NEEDS.get(line.removesuffix(" --dry-run"), "")
     words = [*name.split(), ".", *needs.split(), *line.removeprefix(name).split(), *more]
     return CliRunner().invoke(main, words, catch_exceptions=False)
 

@@ -67,7 +67,8 @@ def trusted(folder: Path, key_file: bytes) -> list[str]:
      "comment of the other", "CRLF", "text around"],
 )  # fmt: skip
 def test_only_the_expected_key_is_taken(keys: Keys, tmp_path: Path, form: str) -> None:
-    vendor, stranger = keys.vendor.public, keys.stranger.public
+    vendor = keys.vendor.public
+    stranger = keys.stranger.public
     data = {
         "alone": vendor,
         "binary": keys.binary(keys.vendor.fingerprint),

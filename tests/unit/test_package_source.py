@@ -247,7 +247,8 @@ def test_base_repairs_the_sources_of_a_node(node: Node, tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("url_type", ["metalink", "mirrorlist"])
 def test_a_list_of_mirrors_has_its_own_option_and_no_login(node: Node, url_type: str) -> None:
-    file, url = node.etc / "yum.repos.d/own.repo", f"{node.url}/list?repo=a&arch=x86_64"
+    file = node.etc / "yum.repos.d/own.repo"
+    url = f"{node.url}/list?repo=a&arch=x86_64"
     source = {"dest": file, "url": url, "url_type": url_type, "gpg_key": "/etc/key"}
     assert "every mirror" in node.run(**source, login=LOGIN)["msg"] and not file.exists()
     assert node.run(**source)["changed"]

@@ -14,12 +14,14 @@ from b2ct.node.packing import script
 from b2ct.verify.checks import test_hardware
 
 PROGRAM = script("passthrough")
-GPU, CARD = "10de:20b5", "15b3:101b"
+GPU = "10de:20b5"
+CARD = "15b3:101b"
 
 
 class Server:
     def __init__(self, root: Path) -> None:
-        self.root, self.sys = root, root / "sys"
+        self.root = root
+        self.sys = root / "sys"
         self.program("modprobe", f'echo "$*" >{root}/loaded')
         self.program("ip", "echo '4: ib0    inet6 fe80::1/64 scope link'")
 

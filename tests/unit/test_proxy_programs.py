@@ -189,7 +189,8 @@ def test_dnf_keeps_the_mirror_over_an_update_and_returns_to_the_vendor(
     world: World, tmp_path: Path
 ) -> None:
     (tmp_path / "debs").mkdir()
-    debs, root = unpack_with_needs(tmp_path / "debs", "dnf"), tmp_path / "root"
+    debs = unpack_with_needs(tmp_path / "debs", "dnf")
+    root = tmp_path / "root"
     run("createrepo_c", "-q", world.served)
     for folder in ("vendor", "own", "9/BaseOS/x86_64/os", "9/CRB/x86_64/os"):
         (world.served / folder).mkdir(parents=True)

@@ -100,7 +100,8 @@ def test_role_says_how_to_build_the_system(tmp_path: Path, family: str) -> None:
 
 def test_without_the_archive_the_system_in_use_stays(tmp_path: Path) -> None:
     """Not that of an update which was interrupted before the unit was written."""
-    home, unit = tmp_path / "rocci", tmp_path / "rocci.service"
+    home = tmp_path / "rocci"
+    unit = tmp_path / "rocci.service"
     for name in (SHA256, "00" * 32, "ff" * 32):
         (home / name).mkdir(parents=True)
     unit.write_text(f"[Service]\nRootDirectory={home}/{SHA256}\n")

@@ -40,7 +40,8 @@ def run_tasks(folder, role, tasks, variables, programs, mounts="true"):
 
 
 def test_selinux_gets_its_mode_now_and_at_boot_unless_it_is_disabled(tmp_path):
-    config, enforce = tmp_path / "etc/selinux/config", tmp_path / "fs/selinux/enforce"
+    config = tmp_path / "etc/selinux/config"
+    enforce = tmp_path / "fs/selinux/enforce"
     for file, text in ((config, "SELINUX=enforcing\nSELINUXTYPE=targeted\n"), (enforce, "1")):
         file.parent.mkdir(parents=True)
         file.write_text(text)

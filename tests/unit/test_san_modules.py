@@ -265,7 +265,8 @@ class Kernel:
     """A disk on two paths below a folder that stands for /dev/mapper and /sys/class/block."""
 
     def __init__(self, folder: Path, mapped: int, **paths: int) -> None:
-        self.mapper, self.block = folder / "mapper", folder / "block"
+        self.mapper = folder / "mapper"
+        self.block = folder / "block"
         self.mapper.mkdir()
         (folder / "dm-2").touch()
         (self.mapper / "disk1").symlink_to(folder / "dm-2")

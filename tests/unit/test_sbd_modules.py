@@ -48,7 +48,8 @@ class Member:
     def __init__(self, folder: Path, beginning: bytes, found: str = EMPTY, group: str = "") -> None:
         self.device = folder / "scsi-350000b2c70000001"
         self.device.write_bytes(beginning + bytes(sbd.SECTORS * 512 - len(beginning)))
-        self.found, self.group = found, group
+        self.found = found
+        self.group = group
         self.dump = (0, DUMP.format(device=self.device, watchdog=30, msgwait=60))
         self.asked: list[tuple[str, ...]] = []
 

@@ -300,7 +300,8 @@ def test_a_new_volume_gets_its_labels_once_it_is_mounted(
 def test_a_hypervisor_labels_its_datastores_for_good_and_allows_nfs_if_it_has_some(
     machine: Machine, by_opennebula: bool, findmnt: int, state: str
 ) -> None:
-    volume, link = machine.folder / "big.1", machine.folder / "datastores"
+    volume = machine.folder / "big.1"
+    link = machine.folder / "datastores"
     volume.mkdir()
     link.symlink_to(volume)
     (volume / "disk.0").touch()
@@ -338,7 +339,8 @@ def test_nginx_may_serve_the_status_page_and_nrpe_may_answer(machine: Machine) -
         "ansible_search_path": [str(ROOT / "roles/monitoring")],
         **load(str(ROOT / "roles/monitoring/vars/main.yml")),
     }
-    folder, labels = ROOT / "roles/monitoring/tasks", {}
+    folder = ROOT / "roles/monitoring/tasks"
+    labels = {}
     for task in (*load(f"{folder}/page.yml"), *load(f"{folder}/nrpe.yml")):
         arguments = evaluate(task.get(MODULE, {}), variables)
         # These paths are the host's own here, so they are only looked up.

@@ -180,7 +180,8 @@ class TestShow:
         root = ET.fromstring(b2ct("show", EXAMPLE, "--format", "svg").stdout)
         texts = {element.text for element in root.iter("{http://www.w3.org/2000/svg}text")}
         assert {"control1", "cache1", "10.20.0.11", "2001:db8:40::12", "private"} <= texts
-        width, height = float(root.attrib["width"]), float(root.attrib["height"])
+        width = float(root.attrib["width"])
+        height = float(root.attrib["height"])
         for element in root.iter():
             for name, limit in (("x", width), ("y", height), ("cy", height), ("y2", height)):
                 assert 0 <= float(element.attrib.get(name, 0)) <= limit

@@ -55,7 +55,8 @@ def about(found: list[str], subject: str = "opennebula.version") -> list[str]:
 
 def media(site: Site, name: str) -> list[str]:
     node = site.resolved[name]
-    own, common = render_node(site, node, NoHashes()), render_site(site, node.release, NoHashes())
+    own = render_node(site, node, NoHashes())
+    common = render_site(site, node.release, NoHashes())
     return [own.text, common.text]
 
 
@@ -91,7 +92,8 @@ def test_roles_and_precheck_use_what_the_vendor_publishes(
 
 @pytest.mark.parametrize("version", LINES)
 def test_the_table_fits_the_vendors_packages(version: str) -> None:
-    line, files = LINES[version], CONFIGURATIONS[version]
+    line = LINES[version]
+    files = CONFIGURATIONS[version]
     for service in line.services:
         content = yaml.safe_load(files[service.file])
         section = content[service.section] if service.section else content
@@ -162,7 +164,8 @@ def test_a_login_reaches_no_medium(release: str, in_vault: bool, tmp_path: Path)
     cloud = f"version: '7.4', repository: 'https://{user}ee.example.org/repo'"
     own = f"name: own, url: 'https://{user}own.example.org', gpg_key: 'https://own.example.org/k'"
     if in_vault:
-        cloud, own = f"{cloud}, repository_login: vault_one", f"{own}, login: vault_own"
+        cloud = f"{cloud}, repository_login: vault_one"
+        own = f"{own}, login: vault_own"
     found = notes(tmp_path, text(release, cloud, f"repositories: [{{{own}}}]"))
     assert sum("contains a password or token" in note for note in found) == (0 if in_vault else 2)
     assert TOKEN not in str(found)

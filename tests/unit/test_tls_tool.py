@@ -268,7 +268,8 @@ def test_a_foreign_certificate_is_refused(node: Machine, ca: Machine, tmp_path: 
 
 
 def test_the_names_are_the_sites_not_the_requests(ca: Machine, tmp_path: Path) -> None:
-    key, request = tmp_path / "k", tmp_path / "r"
+    key = tmp_path / "k"
+    request = tmp_path / "r"
     openssl("genpkey", "-algorithm", "EC", "-pkeyopt", "ec_paramgen_curve:P-256", "-out", str(key))
     openssl(
         "req", "-new", "-key", str(key), "-subj", "/CN=bank.example.com",
@@ -453,7 +454,8 @@ def serve(ca: Machine) -> tuple[int, threading.Thread]:
 
 def test_renewal_on_another_machine(node: Machine, ca: Machine) -> None:
     folder = issued(node, ca, days=20)
-    before, key = (folder / "cert.pem").read_text(), (folder / "key.pem").read_text()
+    before = (folder / "cert.pem").read_text()
+    key = (folder / "key.pem").read_text()
     record = ca.ca / "requests/n1/web.json"
     record.write_text(json.dumps({**json.loads(record.read_text()), "days": 397}))
     assert ca.do("renew")["done"] == ["signed n1/web"]
@@ -575,7 +577,8 @@ def checks() -> ModuleType:
 
 
 def test_an_authority_without_limits_is_no_failure(ca: Machine, tmp_path: Path) -> None:
-    module, host = checks(), testinfra.get_host("local://")
+    module = checks()
+    host = testinfra.get_host("local://")
     module.TLS_FOLDER = str(ca.ca)  # type: ignore[attr-defined]
     with pytest.raises(pytest.skip.Exception, match="can sign for any name"):
         module.test_authority_is_limited(host, SimpleNamespace(advice=True))

@@ -132,7 +132,8 @@ def test_a_silent_site_is_named(tmp_path):
 def workers(tmp_path):
     """The controller, and two workers behind NAT."""
     with Machines() as spaces:
-        spaces.values, spaces.peers = variables(tmp_path), {}
+        spaces.values = variables(tmp_path)
+        spaces.peers = {}
         spaces.join("control1", "10.20.0.11")
         spaces.controller("control1", spaces.values)
         nat = "add table ip t; add chain ip t c { type nat hook postrouting priority 100; };"

@@ -98,7 +98,8 @@ def test_bios_finds_an_active_partition_and_syslinux_on_it(built):
     assert (active, kind, start) == (0x80, 0x0C, 2048)
     assert (start + sectors) * 512 == result.size == result.out.stat().st_size
     assert head[462:510] == bytes(48)
-    boot, backup = head[1 << 20 :][:512], head[(1 << 20) + 6 * 512 :][:512]
+    boot = head[1 << 20 :][:512]
+    backup = head[(1 << 20) + 6 * 512 :][:512]
     assert boot[3:11] == b"SYSLINUX"
     assert boot == backup
     assert {"/syslinux/ldlinux.sys", "/syslinux/ldlinux.c32", "/syslinux/menu.c32"} <= set(found)

@@ -22,7 +22,8 @@ from tests.waiting import until
 
 SENT = (*frames.tags(0), *frames.tags(30), *frames.tags(41), frames.UNTAGGED)
 #: Their ports in the bridge are one-eth0, like a VM's, and lan-eth0.
-VM, LAN = "one", "lan"
+VM = "one"
+LAN = "lan"
 
 
 @pytest.fixture(scope="module")

@@ -37,8 +37,14 @@ from tests.waiting import until
 
 pytestmark = pytest.mark.integration
 
-BOARD, PORTAL, PUBLIC, INTERNET = "203.0.113.21", "203.0.113.40", "192.0.2.200", "198.51.100.1"
-MIRROR, FILES, OFFICE, LINK_LOCAL = "172.16.0.8", "172.16.5.5", "192.168.7.7", "169.254.7.7"
+BOARD = "203.0.113.21"
+PORTAL = "203.0.113.40"
+PUBLIC = "192.0.2.200"
+INTERNET = "198.51.100.1"
+MIRROR = "172.16.0.8"
+FILES = "172.16.5.5"
+OFFICE = "192.168.7.7"
+LINK_LOCAL = "169.254.7.7"
 ALLOW = f"    allow: [{{to: {FILES}, ports: [2049, 7000-7010]}}, {{to: 172.16.9.0/24}}]\n"
 FULL = (
     SITE.replace("    nat: true\n", f"    nat: true\n{ALLOW}")

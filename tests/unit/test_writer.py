@@ -41,7 +41,8 @@ def yes(device):
 
 
 def test_the_image_is_on_the_stick_and_the_rest_is_untouched(stick, image):
-    asked, lines = [], []
+    asked = []
+    lines = []
 
     def confirm(device):
         asked.append(device.phrase)

@@ -19,10 +19,12 @@ from b2ct.text.suggest import did_you_mean
 
 _LVM_GROUP = re.compile(r"vg-one-[0-9]+")
 #: What gfs2_jadd(8) of gfs2-utils 3 takes; mkfs.gfs2 would take less.
-_LEAST_JOURNAL, _MOST_JOURNAL = 32 << 20, 1 << 30
+_LEAST_JOURNAL = 32 << 20
+_MOST_JOURNAL = 1 << 30
 #: Members of GFS2: what Red Hat supports (access.redhat.com/articles/3069031), and MAX_NODES of
 #: dlm_controld (dlm_daemon.h).
-_SUPPORTED_MEMBERS, MOST_MEMBERS = 16, 128
+_SUPPORTED_MEMBERS = 16
+MOST_MEMBERS = 128
 
 
 def disks(report: Report) -> None:

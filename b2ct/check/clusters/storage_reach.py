@@ -52,7 +52,8 @@ def guests(report: Report) -> None:
             harm = "can take the address of a node or of the server"
             remedy = "give their virtual network the driver fw and ranges with addresses"
         elif beside and not has_secret:
-            harm, remedy = kind.harm, kind.remedy
+            harm = kind.harm
+            remedy = kind.remedy
         else:
             continue
         names = short_list([repr(one.name) for one in forging or beside])

@@ -109,7 +109,8 @@ def arrays(report: Report) -> None:
 
 def _array_problem(group: VolumeGroup, disk: Disk) -> tuple[str, str, str] | None:
     """Return the key, the message and the hint of what is wrong with the members of a disk."""
-    selecting, number = _selecting(disk), len(disk.drives)
+    selecting = _selecting(disk)
+    number = len(disk.drives)
     listing = "members" if disk.members else "count"
     if disk.members and selecting:
         return selecting[0], f"{selecting[0]} and members both choose disks", "keep members"
@@ -215,7 +216,8 @@ def _kernel_name(report: Report, path: YamlPath, disk: Disk, device: str) -> Non
 
 def _rule(report: Report, setup: Setup, keys: YamlPath, disk: Disk, rule: DiskRule) -> None:
     path = _path(setup, keys, "rule")
-    low, high = rule.min_size, rule.max_size
+    low = rule.min_size
+    high = rule.max_size
     if low is not None and high is not None and low > high:
         report.problem(
             path,
@@ -250,7 +252,8 @@ def drive_numbers(report: Report) -> None:
         own: dict[tuple[str, object], YamlPath] = {}
         for keys, _, drive in _drives(setup):
             for name in _selecting(drive):
-                value, path = getattr(drive, name), _path(setup, keys, name)
+                value = getattr(drive, name)
+                path = _path(setup, keys, name)
                 if (name, value) in own:
                     report.problem(
                         path,

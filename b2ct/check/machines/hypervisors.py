@@ -17,7 +17,8 @@ _PAGE: Final = "docs/reference/opennebula.md"
 def datastore_volumes(report: Report) -> None:
     """A volume for datastores is mounted where OpenNebula writes them, or can be linked there."""
     site = report.site
-    place, cloud = location(site), set(site.with_role(Role.CONTROL, Role.HYPERVISOR))
+    place = location(site)
+    cloud = set(site.with_role(Role.CONTROL, Role.HYPERVISOR))
     for setup in setups(site):
         unlinked = (name for name in setup.nodes if name in cloud and not linked_volume(site, name))
         node = next(unlinked, None)

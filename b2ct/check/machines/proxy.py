@@ -73,7 +73,8 @@ def authorities(report: Report) -> None:
         from cryptography import x509  # slow to load, and few sites need it
 
         for one in x509.load_pem_x509_certificates(text.encode()):
-            path, name = ("site", "trust", position), one.subject.rfc4514_string()
+            path = ("site", "trust", position)
+            name = one.subject.rfc4514_string()
             limits = (e.value for e in one.extensions if isinstance(e.value, x509.BasicConstraints))
             if one.issuer != one.subject and not any(limit.ca for limit in limits):
                 hint = f"give the certificate of its CA, {one.issuer.rfc4514_string()}"
@@ -89,7 +90,8 @@ def packages(report: Report) -> None:
     families = {release.family for release in report.site.releases}
     repositories = {one.name: one for one in install.repositories if one.name not in PINNED}
     for position, package in enumerate(install.packages):
-        path, source = (*_PACKAGES, position), repositories.get(package.repository or "")
+        path = (*_PACKAGES, position)
+        source = repositories.get(package.repository or "")
         wanted = {package.family, source.family if source else None} - {None}
         if package.repository and source is None:
             report.problem(

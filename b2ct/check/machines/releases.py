@@ -44,7 +44,8 @@ def errata(report: Report) -> None:
 
 def selinux(report: Report) -> None:
     """SELinux protects the nodes that have it."""
-    mode, where = report.site.install.selinux, ("install", "selinux")
+    mode = report.site.install.selinux
+    where = ("install", "selinux")
     if mode and all(release.family is not Family.EL for release in _chosen(report).values()):
         report.note(where, "no node has Enterprise Linux", "remove it", depends_on=RELEASE_PATHS)
     elif mode is SelinuxMode.PERMISSIVE:

@@ -46,7 +46,8 @@ def _is_below_top(one: Repository, *, debian: bool) -> bool:
 def addresses(report: Report) -> None:
     """The address of a repository is of a form that its readers know."""
     for path, one, families in _repositories(report.site):
-        debian, listed = Family.DEBIAN in families, one.dnf_option is not UrlType.BASEURL
+        debian = Family.DEBIAN in families
+        listed = one.dnf_option is not UrlType.BASEURL
         if debian and (listed or "?" in one.url):
             message = "apt reads neither dnf's lists of mirrors nor an address with a ?"
             hint = "give the folder that holds dists, or add family: el"
@@ -125,7 +126,8 @@ def packages(report: Report) -> None:
     """Some node gets each package, and Anaconda, which stops at a missing one, can find it."""
     site = report.site
     for position, package in enumerate(site.install.packages):
-        path, name = ("install", "packages", position), package.name
+        path = ("install", "packages", position)
+        name = package.name
         if not _families(site, package.family):
             hint = "correct it, or remove the package"
             report.note(

@@ -96,7 +96,8 @@ def places(report: Report) -> None:
     for setup in setups(report.site):
         if not setup.nodes:
             continue
-        disks, volumes = setup.hardware.disks, setup.hardware.volumes
+        disks = setup.hardware.disks
+        volumes = setup.hardware.volumes
         depends = [*setup.depends_on("disks"), *setup.depends_on("volumes")]
         for name, volume in volumes.items():
             path = (*setup.path("volumes", name), "disk")
@@ -273,7 +274,8 @@ def _sum(report: Report, setup: Setup, group: VolumeGroup, disk: Disk) -> None:
     what = "disk" if disk.size else "smallest disk that the rule takes"
     if disk.raid is not None:
         what = f"RAID {disk.raid} of {len(disk.drives)} disks of {format_size(each)}"
-    volumes, room = group.volumes, disk.usable(each)
+    volumes = group.volumes
+    room = disk.usable(each)
     overhead = room - min(capacity(group, each, release) for release in setup.releases)
     needed = sum(volume.size for volume in volumes.values() if volume.size != "rest")
     rest = next((name for name, volume in volumes.items() if volume.size == "rest"), None)
@@ -332,7 +334,8 @@ def kept(report: Report) -> None:
 
 
 def _keep(report: Report, setup: Setup, group: VolumeGroup, name: str) -> None:
-    volume, path = group.volumes[name], (*setup.path("volumes", name), "keep")
+    volume = group.volumes[name]
+    path = (*setup.path("volumes", name), "keep")
     mount = volume.mount or ""
     on_el = any(release.family is Family.EL for release in setup.releases)
     if volume.purpose not in _MOUNTED:

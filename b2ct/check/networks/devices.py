@@ -132,7 +132,8 @@ def _card_hint(card: str, known: set[str], remedy: str) -> str:
 
 
 def _missing_card(report: Report, setup: Setup, device: str, names: list[str]) -> None:
-    node, bonds = report.site.nodes[names[0]], setup.hardware.bonds
+    node = report.site.nodes[names[0]]
+    bonds = setup.hardware.bonds
     known = {*setup.hardware.nics, *node.nics, *node.macs}
     if not any(device in bond.members for bond in bonds.values()):
         known |= set(bonds)
@@ -280,7 +281,8 @@ def mtus(report: Report) -> None:
             carrier = below.get(attachment.device)
             if carrier is None or carrier == network:
                 continue
-            mtu, limit = report.site.networks[network].mtu, report.site.networks[carrier].mtu
+            mtu = report.site.networks[network].mtu
+            limit = report.site.networks[carrier].mtu
             if mtu > limit:
                 report.problem(
                     (*setup.path("attach", network), "device"),

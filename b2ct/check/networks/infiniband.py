@@ -87,7 +87,8 @@ def _card(report: Report, setup: Setup, network: str) -> None:
     attach = setup.hardware.attach
     infiniband = report.site.networks[network].infiniband
     assert infiniband is not None
-    path, device = setup.path("attach", network), attach[network].device
+    path = setup.path("attach", network)
+    device = attach[network].device
     if attach[network].bridge:
         hint = "remove it; VMs can get the NIC by PCI passthrough"
         report.problem((*path, "bridge"), "a bridge cannot have an InfiniBand NIC", hint)

@@ -168,13 +168,15 @@ def _outside(report: Report, pool: _Pool) -> bool:
 
 def _side(site: Site, pool: _Pool) -> Side | None:
     """Return the subnet that the machines of a range are told, or else the site's that has it."""
-    one, version = pool.network, 4 if pool.kind == "ip" else 6
+    one = pool.network
+    version = 4 if pool.kind == "ip" else 6
     first = ip_address(_text(pool.kind, pool.first))
     every = [side for name, net in site.networks.items() for side in sides(name, net)]
     own = next(
         (side for side in every if (side.network, side.version) == (one.below, version)), None
     )
-    address, mask = one.section.text("NETWORK_ADDRESS"), one.section.text("NETWORK_MASK")
+    address = one.section.text("NETWORK_ADDRESS")
+    mask = one.section.text("NETWORK_MASK")
     if version == 4 and (address or mask) and (mask or own):
         with contextlib.suppress(ValueError):
             length = mask or (own.subnet.prefixlen if own else 0)
@@ -206,7 +208,8 @@ def _twice(report: Report, pool: _Pool, earlier: list[_Pool]) -> bool:
     for other in earlier:
         if other.kind != pool.kind or other.last < pool.first or pool.last < other.first:
             continue
-        one, two = pool.network, other.network
+        one = pool.network
+        two = other.network
         inherited = not (pool.is_written or other.is_written)
         if inherited and (one is two or one.below != two.below):
             return True  # reported with the vm_ranges, or with their subnets

@@ -213,7 +213,8 @@ def vm_ranges(report: Report) -> None:
                     span.path, f"the range {span.text} ends before it starts", "swap first and last"
                 )
                 continue
-            low, high = int(side.subnet.network_address), int(side.subnet.broadcast_address)
+            low = int(side.subnet.network_address)
+            high = int(side.subnet.broadcast_address)
             if span.first < low or span.last > high:
                 report.problem(
                     span.path,

@@ -69,7 +69,8 @@ class _Rules:
 
     def settings(self) -> bool:
         """The driver exists, and nothing that is written is lost."""
-        one, section = self._one, self._one.section
+        one = self._one
+        section = self._one.section
         if section.network is not None and self._network is None:
             path = path_of(self._site, one, "network")
             report_missing(self._report, "networks", path, section.network)
@@ -94,7 +95,8 @@ class _Rules:
 
     def own_bridges(self) -> bool:
         """The driver leaves the bridges of b2ct as they are."""
-        one, section = self._one, self._one.section
+        one = self._one
+        section = self._one.section
         for key in ("PHYDEV", "BRIDGE", "CONF", "IP_LINK_CONF"):
             if "{{" in (section.text(key) or ""):
                 message = "cannot come from the vault: the hypervisors are set up for it"
@@ -116,7 +118,8 @@ class _Rules:
 
     def tag(self) -> bool:
         """The drivers 802.1Q and vxlan have a device and an ID."""
-        one, section = self._one, self._one.section
+        one = self._one
+        section = self._one.section
         if not one.is_tagged:
             return False
         highest = _HIGHEST_ID[one.driver]
@@ -148,7 +151,8 @@ class _Rules:
 
     def tagged_device(self) -> bool:
         """The device that such a driver makes has a valid name, and works without more."""
-        one, section = self._one, self._one.section
+        one = self._one
+        section = self._one.section
         if not one.is_tagged:
             return False
         offered = vxlan_ids(self._site) if one.driver == VXLAN and one.automatic else ()
@@ -246,8 +250,10 @@ class _Rules:
 
     def reach(self) -> bool:
         """Each hypervisor of its clusters has its bridge or device."""
-        site, one = self._site, self._one
-        every, able = site.with_role(Role.HYPERVISOR), carriers(site, one)
+        site = self._site
+        one = self._one
+        every = site.with_role(Role.HYPERVISOR)
+        able = carriers(site, one)
         if every and not able and one.phydev:
             known = {card for name in every for card in site.resolved[name].nics}
             if one.driver == VXLAN and one.phydev in known.union(

@@ -50,7 +50,8 @@ def _in_use(site: Site) -> Iterator[tuple[IPv4Network, str]]:
 
 def subnets(report: Report) -> None:
     """No subnet behind a tunnel overlaps another one, or anything of the site."""
-    site, vpn = report.site, report.site.vpn
+    site = report.site
+    vpn = report.site.vpn
     if vpn is None:
         return
     taken = list(_in_use(site))
@@ -133,7 +134,8 @@ def _is_local(host: str) -> bool:
 
 def sites(report: Report) -> None:
     """The site has a network that can be joined, and each other site is told apart by its key."""
-    site, network = report.site, joined_network(report.site)
+    site = report.site
+    network = joined_network(report.site)
     others = site.vpn.sites if site.vpn else {}
     if others and network is None:
         report.problem(
@@ -166,7 +168,8 @@ def sites(report: Report) -> None:
 
 def ends(report: Report) -> None:
     """Each tunnel has a node with WireGuard, a port, and an address that leads to it."""
-    site, vpn = report.site, report.site.vpn
+    site = report.site
+    vpn = report.site.vpn
     if vpn is None:
         return
     for name in sites_nodes(site):

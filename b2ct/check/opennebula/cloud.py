@@ -201,7 +201,8 @@ def _quotas(report: Report) -> Iterator[tuple[YamlPath, Quota]]:
 
 def quotas(report: Report) -> None:
     """Each object that a quota limits exists, and oned counts its use."""
-    cloud, stores = report.site.opennebula, all_datastores(report.site)
+    cloud = report.site.opennebula
+    stores = all_datastores(report.site)
     known = {
         "clusters": (*_CLUSTERS, *cloud.clusters),
         "datastores": (*BUILT_IN, *cloud.datastores),
@@ -278,7 +279,8 @@ def acls(report: Report) -> None:
         path: YamlPath = (_CLOUD, "acls", position)
         for key, signs in (("users", "@#"), ("which", "@%")):
             text = getattr(rule, key)
-            sign, name = text[:1], text[1:]
+            sign = text[:1]
+            name = text[1:]
             if sign in signs and sign in known and not name.isdigit():
                 _known(report, (*path, key), known[sign][0], name, known[sign][1])
         if unfit := [one for one in rule.resources if not _selects(rule.which[0], one)]:

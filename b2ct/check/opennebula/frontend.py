@@ -154,9 +154,11 @@ def _effect(report: Report, path: YamlPath, name: str, value: Any) -> None:  # n
 
 def servers(report: Report) -> None:
     """An account can act for others only if the site says so, and knows what that costs."""
-    cloud, path = report.site.opennebula, ("opennebula", "server_accounts")
+    cloud = report.site.opennebula
+    path = ("opennebula", "server_accounts")
     for name, user in cloud.users.items():
-        driver, where = user.auth_driver, ("opennebula", "users", name, "auth_driver")
+        driver = user.auth_driver
+        where = ("opennebula", "users", name, "auth_driver")
         if name == "serveradmin" and "auth_driver" in user.model_fields_set:
             report.note(where, "has no effect: serveradmin has the guard's driver", "remove it")
         elif driver.startswith("server") and cloud.server_accounts.get(name) != driver:

@@ -130,7 +130,8 @@ class _Machine:
 
     def hosts(self) -> list[str]:
         """Return the hypervisors that can run it, if they have a fitting system datastore."""
-        site, clusters = self._site, self.clusters()
+        site = self._site
+        clusters = self.clusters()
         hosts = [
             name for name in site.with_role(Role.HYPERVISOR) if cluster_of(site, name) in clusters
         ]

@@ -18,7 +18,8 @@ def limits(report: Report) -> None:
     site = report.site
     if not site.opennebula.line.plans:
         return
-    per_host, hosts = starts.starts_per_host(site), len(site.with_role(Role.HYPERVISOR))
+    per_host = starts.starts_per_host(site)
+    hosts = len(site.with_role(Role.HYPERVISOR))
     for name, needed in ((starts.PER_HOST, per_host), (starts.IN_ALL, per_host * hosts)):
         if (own := starts.own_limit(site, name)) and own < needed:
             # Without the key, the site is as a release has accepted it.

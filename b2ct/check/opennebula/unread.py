@@ -162,7 +162,8 @@ class _Rules:
                 self._say(where, "has no effect as a single value", hint)
 
     def single(self, path: YamlPath, place: str, known: Mapping[str, Read], value: object) -> None:
-        name, is_closed = str(path[-1]), "/" in place and place not in _OPEN
+        name = str(path[-1])
+        is_closed = "/" in place and place not in _OPEN
         if read := find(known, name):
             if self._cloud.line.name not in read.lines:
                 self._other_lines(path, read.lines)
@@ -203,7 +204,8 @@ class _Rules:
         return False
 
     def _unknown(self, path: YamlPath, place: str, known: Mapping[str, Read]) -> None:
-        name, kind = str(path[-1]), place.partition("/")[0]
+        name = str(path[-1])
+        kind = place.partition("/")[0]
         names = [key for key in known if "*" not in key]
         names += [at.partition("/")[2] for at in places() if at.startswith(f"{place}/")]
         if "/" in place and name in self._inherited():

@@ -9,7 +9,8 @@ from b2ct.check.report import Report
 
 def repository(report: Report) -> None:
     """The repository outlives the nodes, and its address holds no password."""
-    site, path = report.site, ("backup", "repository")
+    site = report.site
+    path = ("backup", "repository")
     if site.backup is None:
         return
     address = re.match(

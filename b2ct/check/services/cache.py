@@ -45,7 +45,8 @@ _WIDEST: Final = {4: 8, 6: 24}
 
 def _room(volumes: Mapping[str, Volume], folder: str) -> tuple[str, int | None, int]:
     """Return where squid's cache is: mount point, size (None: rest), usable per cent."""
-    mount, size = "", None
+    mount = ""
+    size = None
     for volume in volumes.values():
         here = volume.mount
         if here is None or not f"{folder}/".startswith(here.rstrip("/") + "/"):
@@ -189,7 +190,8 @@ def servers(report: Report) -> None:
     site = report.site
     if not site.with_role(Role.CACHE):
         return
-    allowed, known = allowed_hosts(site), site_servers(site)
+    allowed = allowed_hosts(site)
+    known = site_servers(site)
     refused = {
         name: [host for host in map(host_of, urls) if not any(covers(one, host) for one in allowed)]
         for name, urls in known.items()

@@ -22,7 +22,8 @@ def _ordinary(report: Report, path: YamlPath, name: str, danger: str) -> CloudAc
 
 def ec2(report: Report) -> None:
     """The gateway can log in as each user, and none can act for others."""
-    site, danger = report.site, "the gateway keeps no credentials that can act for others"
+    site = report.site
+    danger = "the gateway keeps no credentials that can act for others"
     for number, name in enumerate(site.ec2.users if site.ec2 else ()):
         path: YamlPath = ("ec2", "users", number)
         user = None if name in site.workers else _ordinary(report, path, name, danger)

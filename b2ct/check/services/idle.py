@@ -24,7 +24,8 @@ def measurements(report: Report) -> None:
 
 def mail(report: Report) -> None:
     """Owners can be told, and the password of the mail server stays secret."""
-    idle, alerts = report.site.idle, report.site.monitoring.mail
+    idle = report.site.idle
+    alerts = report.site.monitoring.mail
     if idle and idle.mail is None and idle.action is not IdleAction.REPORT:
         report.problem(
             ("idle", "action"),

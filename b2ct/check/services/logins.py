@@ -52,7 +52,8 @@ def directory(report: Report) -> None:
     site = report.site
     if not site.identity or not (ldap := site.identity.ldap):
         return
-    known, seen = (*OWN_GROUPS, *with_workers(site).groups), set()
+    known = (*OWN_GROUPS, *with_workers(site).groups)
+    seen = set()
     for dn, group in ldap.groups.items():
         path: YamlPath = ("identity", "ldap", "groups", dn)
         if group not in known:
@@ -68,7 +69,8 @@ def directory(report: Report) -> None:
                 "whoever can change this group in the directory controls the whole cloud",
                 "map it to another group, unless you want that",
             )
-        name, base = compact(dn).lower(), compact(ldap.base).lower()
+        name = compact(dn).lower()
+        base = compact(ldap.base).lower()
         if name in seen:
             report.problem(path, "is mapped twice, in another spelling", "remove one of the two")
         seen.add(name)

@@ -32,7 +32,8 @@ _BIOS_BOOT: Final = UUID("21686148-6449-6e6f-744e-656564454649").bytes_le
 _LEAKS: Final = 3
 #: A disk may have so much data, and this multiple of its file's size. deflate packs 1032 times at
 #: most: with more, the disk's tables name the same blocks again and again.
-_FREE, _LARGEST_RATIO = 1 << 30, 2000
+_FREE = 1 << 30
+_LARGEST_RATIO = 2000
 #: Bytes of memory and seconds of processor time for qemu-img, besides what the file's size adds.
 _LIMITS: Final = {"info": (256 << 20, 10), "map": (256 << 20, 600), "check": (1 << 30, 600)}
 _LIMITS_TO_WRITE: Final = (2 << 30, 3600)

@@ -57,7 +57,8 @@ def disk_format(file: IO[bytes], name: str) -> str:
         elif start[64:68] == b"\x7f\x10\xda\xbe":
             kind, reference = "vdi", _vdi(file)
         elif b"createType" in start or start.startswith(b"COWD"):
-            kind, reference = "vmdk", _SPLIT
+            kind = "vmdk"
+            reference = _SPLIT
         elif re.search(rb"<(\w+:)?Envelope\b", start):
             raise B2ctError(
                 f"{name} refers to other files: an OVF only describes a VM",
@@ -96,8 +97,10 @@ def _vmdk(file: IO[bytes]) -> str:
 
 
 def _vdi(file: IO[bytes]) -> str:
-    (kind,), (parents,) = _fields(file, 76, "<I"), _fields(file, 424, "32s")
-    dynamic, fixed = 1, 2
+    (kind,) = _fields(file, 76, "<I")
+    (parents,) = _fields(file, 424, "32s")
+    dynamic = 1
+    fixed = 2
     return _SNAPSHOT if kind not in {dynamic, fixed} or any(parents) else ""
 
 

@@ -44,14 +44,16 @@ def read_machine(paths: Sequence[Path], scratch: Scratch, progress: Progress) ->
     require_qemu_img()
     if not any(path.suffix.lower() == ".ova" for path in paths):
         disks = [converted(_copy(path, scratch, progress)) for path in paths]
-        hardware, notes = Hardware(), []
+        hardware = Hardware()
+        notes = []
     elif len(paths) > 1:
         raise B2ctError("an OVA is a whole VM", "name one OVA, or the disks of one VM")
     else:
         with _reading(paths[0]), listed_archive(paths[0]) as archive:
             ova = Ova(archive, str(paths[0]), progress)
             disks = [converted(ova.disk(disk, scratch)) for disk in ova.description.disks]
-        hardware, notes = ova.description.hardware, ova.notes
+        hardware = ova.description.hardware
+        notes = ova.notes
     if hardware.uefi is None:
         hardware = replace(hardware, uefi=disks[0].needs_uefi())
     return DesktopMachine(hardware, disks, notes)

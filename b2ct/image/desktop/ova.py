@@ -39,7 +39,9 @@ class Ova:
     """An archive that is being read. It has been found to contain all of its disks."""
 
     def __init__(self, archive: tarfile.TarFile, name: str, progress: Progress) -> None:
-        self._archive, self._name, self._progress = archive, name, progress
+        self._archive = archive
+        self._name = name
+        self._progress = progress
         self._members: dict[str, tarfile.TarInfo] = {}
         self._sums: dict[str, tuple[str, str]] = {}
         for member in filter(tarfile.TarInfo.isfile, archive):
@@ -150,7 +152,8 @@ def write_ova(
     files: dict[str, IO[bytes]] = {}
     described = []
     for number, disk in enumerate(disks, 1):
-        member, file = f"disk{number}.vmdk", scratch()
+        member = f"disk{number}.vmdk"
+        file = scratch()
         disk.convert(file, member, progress, "-o", "subformat=streamOptimized")
         file.truncate(size_of(file) + SECTOR)  # the end-of-stream marker, which qemu-img omits
         files[member] = file

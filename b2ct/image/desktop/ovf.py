@@ -14,7 +14,12 @@ from b2ct.errors import B2ctError
 from b2ct.image.desktop.limits import MOST_DISKS
 
 #: Values of ``ResourceType`` (CIM_ResourceAllocationSettingData).
-_CPU, _MEMORY, _CARD, _DISK, _SATA, _LOGICAL_DISK = "3", "4", "10", "17", "20", "31"
+_CPU = "3"
+_MEMORY = "4"
+_CARD = "10"
+_DISK = "17"
+_SATA = "20"
+_LOGICAL_DISK = "31"
 _MOST_ELEMENTS: Final = 50_000
 _UNITS: Final = {"byte": 0, "kilobytes": 10, "megabytes": 20, "mb": 20, "gigabytes": 30, "gb": 30}
 _CIM: Final = "http://schemas.dmtf.org/wbem/wscim/1/cim-schema/2/CIM_"

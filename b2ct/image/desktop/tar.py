@@ -39,8 +39,11 @@ class _Headers:
 
     def __init__(self, file: IO[bytes], name: str, again: float) -> None:
         self.left: int | None = _ALL_HEADERS
-        self.tell, self.seekable = file.tell, file.seekable
-        self._file, self._name, self._again = file, name, again
+        self.tell = file.tell
+        self.seekable = file.seekable
+        self._file = file
+        self._name = name
+        self._again = again
         self.refusal = too_large(name, "it has more or longer tar headers than a VM needs")
 
     def seek(self, place: int) -> int:
@@ -66,7 +69,8 @@ def listed_archive(path: Path) -> Iterator[tarfile.TarFile]:
     """
     name = str(path)
     with path.open("rb") as packed, _unpacked(packed, name) as file:
-        most, size = _FREE + LARGEST_RATIO * size_of(packed), 0
+        most = _FREE + LARGEST_RATIO * size_of(packed)
+        size = 0
         headers = _Headers(file, name, math.inf if file is packed else 3 * most)
         try:
             archive = _first_header(cast("IO[bytes]", headers), name)

@@ -51,7 +51,8 @@ def sign(document: bytes, name: str, secret: Path) -> bytes:
     """
     password = os.environ.get(_VARIABLE)
     with tempfile.TemporaryDirectory(prefix="b2ct-minisign-") as temporary:
-        file, signature = Path(temporary, name), Path(temporary, "signature")
+        file = Path(temporary, name)
+        signature = Path(temporary, "signature")
         file.write_bytes(document)
         argv = [_program(), "-S", "-s", str(secret), "-m", str(file), "-x", str(signature)]
         done = subprocess.run(

@@ -58,7 +58,8 @@ def publish(
     :param publisher: who publishes it, for the manifest.
     :param remove_older: remove older images of the same release and settings.
     """
-    manifest, name = image.manifest, image.manifest.name
+    manifest = image.manifest
+    name = image.manifest.name
     if reason := revocation(image):
         raise B2ctError(f"{name} was revoked: {reason}", "publish a newer image")
     with _draft(target, key) as draft:
@@ -109,7 +110,9 @@ class _Draft:
     """The next list of a folder. ``files`` maps names of files to their SHA256."""
 
     def __init__(self, target: Path, key: Path) -> None:
-        self._target, self._key, self._public = target, key, public_key(key)
+        self._target = target
+        self._key = key
+        self._public = public_key(key)
         self._former: SignedList | None = None
         if (target / SIGNATURE).exists():
             # Without this check, the new signature would also cover files that somebody has
@@ -122,7 +125,9 @@ class _Draft:
                     "publish in a new folder, or with the key that has signed this one",
                 ) from error
         self.files = dict(self._former.files) if self._former else {}
-        self._name, self._text, self._signature = "", b"", b""
+        self._name = ""
+        self._text = b""
+        self._signature = b""
 
     def images(self) -> dict[str, Manifest]:
         """Return the manifests of the images that are published already."""

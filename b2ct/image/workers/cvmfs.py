@@ -53,7 +53,8 @@ def read_vendor(site: Site, release: Release) -> tuple[Vendor, bytes]:
     client = Client(Retries(attempts=2))
     address = f"{variables['cvmfs_client_package_repository']}/apt"
     suite = f"{release.suite}-prod"
-    url, fingerprint = variables["cvmfs_client_key_url"], variables["cvmfs_client_key_fingerprint"]
+    url = variables["cvmfs_client_key_url"]
+    fingerprint = variables["cvmfs_client_key_fingerprint"]
     try:
         state = client.get_small_file(f"{address}/dists/{suite}/InRelease")
         key = client.get_small_file(url)

@@ -150,14 +150,16 @@ def build_worker(
     """
     recipe = worker_recipe(site, release)
     refuse_logins("\n".join(line for file in recipe.files for line in file.lines))
-    archive, reason = read_archive(release, mirror), ""
+    archive = read_archive(release, mirror)
+    reason = ""
     try:
         vendor, state = cvmfs.read_vendor(site, release)
         archive = replace(archive, state=archive.state + state, vendors=(vendor,))
     except B2ctError as error:
         if site.cvmfs.package_repository is not None:
             raise
-        recipe, reason = worker_recipe(site, release, client=False), error.message
+        recipe = worker_recipe(site, release, client=False)
+        reason = error.message
     return build(recipe, archive, progress), reason
 
 

@@ -72,7 +72,8 @@ def _run(*argv: str) -> None:
 def main(folder: Path) -> None:
     """Read the archive, and write the disk and its size into the folder."""
     with tempfile.TemporaryDirectory() as work:
-        tree, disk = Path(work, "tree"), Path(work, "disk.raw")
+        tree = Path(work, "tree")
+        disk = Path(work, "disk.raw")
         tree.mkdir(mode=0o755)
         _run("tar", "-x", "--numeric-owner", "--xattrs", "--xattrs-include=*", "-C", str(tree),
              "--exclude=./dev/*")  # fmt: skip

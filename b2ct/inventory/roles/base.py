@@ -136,7 +136,8 @@ def _hosts(site: Site) -> list[dict[str, Any]]:
     A node's name resolves to its address on the service network. On other networks the node is
     called ``<name>-<network>``.
     """
-    service, other = [], []
+    service = []
+    other = []
     for node in site.resolved.values():
         for link in node.links:
             for address in link.fixed:

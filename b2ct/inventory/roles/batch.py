@@ -115,7 +115,8 @@ def cloud_settings(site: Site, name: str) -> dict[str, Any]:
 
 def _endpoint(site: Site, node: ResolvedNode) -> str:
     """Return the address of oned, which moves with the failover pair."""
-    front, found = control_nodes(site)[0], front_end_pair(site)
+    front = control_nodes(site)[0]
+    found = front_end_pair(site)
     host = front.address
     if found is not None:
         host = str(found.address.ip)

@@ -40,7 +40,8 @@ def stratum_ones(site: Site) -> list[str]:
 
 def allowed_hosts(site: Site) -> list[str]:
     """Return all hosts that the caches fetch from."""
-    squid, conditions = site.squid, site.belle2.conditions_servers
+    squid = site.squid
+    conditions = site.belle2.conditions_servers
     hosts = [*stratum_ones(site), *conditions, *squid.images, *squid.packages, *squid.destinations]
     return list(dict.fromkeys(hosts))
 
@@ -70,7 +71,8 @@ def _squid_ports(site: Site, node: ResolvedNode) -> tuple[Ports, ...]:
 
 def site_variables(site: Site) -> dict[str, Any]:
     """Return the settings of the caches and of their clients, which are the same everywhere."""
-    squid, cvmfs = site.squid, site.cvmfs
+    squid = site.squid
+    cvmfs = site.cvmfs
     of_workers = (name for one in site.workers.values() for name in one.needed_repositories)
     variables: dict[str, Any] = {
         "squid_flavour": squid.flavour.value,

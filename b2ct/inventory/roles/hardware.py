@@ -28,7 +28,8 @@ def host_filter(site: Site, name: str) -> dict[str, str]:
 
 def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
     """Return the variables that differ from the defaults."""
-    own, models = node.kernel.passthrough, passed_through(site)
+    own = node.kernel.passthrough
+    models = passed_through(site)
     exposed = Role.HYPERVISOR in node.roles and not host_filter(site, node.name)
     offered = [one for one in models if one not in own] if exposed else []
     cards = [*node.used_cards, *(node.macs[one] for one in node.used_cards if one in node.macs)]

@@ -95,7 +95,8 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
 
 
 def _receivers(site: Site) -> dict[str, Any]:
-    mail, webhook = site.monitoring.mail, site.monitoring.webhook
+    mail = site.monitoring.mail
+    webhook = site.monitoring.webhook
     variables: dict[str, Any] = {}
     if mail is not None:
         variables["monitoring_mail"] = mail.model_dump(mode="json", exclude_none=True)

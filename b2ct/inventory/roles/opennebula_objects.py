@@ -144,7 +144,8 @@ def _with_secrets(one: dict[str, Any]) -> dict[str, Any]:
 
 
 def _datastores(site: Site) -> list[dict[str, Any]]:
-    stores, found = datastores(site), []
+    stores = datastores(site)
+    found = []
     cached = cached_datastores(site) if cache_percent(site) else []
     on_san = [name for name, store in stores.items() if store.follows_san]
     excluded = {name: excluded_system_drivers(site, name) for name in stores}

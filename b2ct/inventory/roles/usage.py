@@ -17,7 +17,8 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
     """Return the section's keys, and the proxy on the way to APEL."""
     if site.usage is None or Role.CONTROL not in node.roles:
         return {}
-    apel, proxy = site.usage.apel, site.site.proxy
+    apel = site.usage.apel
+    proxy = site.site.proxy
     variables = {
         "purge_after_days": site.usage.purge_after_days or 0,
         "apel": apel.model_dump(mode="json", exclude_none=True) if apel else {},

@@ -25,7 +25,8 @@ def ports(site: Site, node: ResolvedNode) -> tuple[Ports, ...]:
 
 def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
     """Return the other sites for a gateway."""
-    vpn, network = site.vpn, joined_network(site)
+    vpn = site.vpn
+    network = joined_network(site)
     if vpn is None or network is None or node.name not in sites_nodes(site):
         return {}
     return {

@@ -29,7 +29,8 @@ from b2ct.text.console import human_count, say
 from b2ct.text.suggest import did_you_mean
 
 #: ``STATE`` of a machine that becomes pending (include/VirtualMachine.h).
-_INIT, _CLONING = 0, 10
+_INIT = 0
+_CLONING = 10
 _OFF = "poweroff-hard"
 _GRID_BANS = "to refuse grid jobs, add the token's subject to grid.banned in site.yml, and deploy"
 

@@ -37,7 +37,8 @@ def lookup(connection: Connection) -> Lookup:
     if done.returncode != 0:
         raise B2ctError(f"ssh does not show its settings: {done.stderr.strip()}")
     said = {key: rest for key, _, rest in (one.partition(" ") for one in done.stdout.splitlines())}
-    host, port = said["hostname"], said["port"]
+    host = said["hostname"]
+    port = said["port"]
     lists = said["userknownhostsfile"], said["globalknownhostsfile"]
     # ssh prints a name with blanks like several names.
     files = (Path(name).expanduser() for one in lists for name in (one, *one.split()))

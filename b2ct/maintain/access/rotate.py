@@ -40,7 +40,8 @@ _USERS_OF_KEY: Final = {
     "pair": ("ha", "cluster", "sbd", "mariadb", "opennebula_frontend"),
     "batch": ("batch", "overflow"),
 }
-_COROSYNC_KEY, _HELD_KEY = "/etc/corosync/authkey", "/etc/ha.d/authkeys.held"
+_COROSYNC_KEY = "/etc/corosync/authkey"
+_HELD_KEY = "/etc/ha.d/authkeys.held"
 
 
 def on_each(
@@ -136,7 +137,8 @@ class _Key:
 
     def share(self) -> None:
         """Give all nodes the file with the new key: the one that any of them has, or another."""
-        run, file = partial(on_each, self.running, self.nodes), self.file
+        run = partial(on_each, self.running, self.nodes)
+        file = self.file
         begun = run("read the new key", f"cat {file} 2>/dev/null || true").values()
         key = next(filter(None, begun), "") or secrets.token_hex(self.digits // 2)
         write = f'printf %s "$key" >{file}.part && sync {file}.part && mv {file}.part {file}'
@@ -215,7 +217,8 @@ def _needed(nodes: Sequence[str], what: str) -> Sequence[str]:
 
 def cluster_key(running: RunningSite) -> Work:
     """Plan to replace the key of the hypervisors' cluster."""
-    site, work = running.site, Work(remedy=REMEDY)
+    site = running.site
+    work = Work(remedy=REMEDY)
     nodes = _needed(site.cluster_nodes if site.cluster else (), "section cluster")
     _corosync(running, nodes, work)
     return _checked(running, "cluster", nodes, work)
@@ -223,7 +226,8 @@ def cluster_key(running: RunningSite) -> Work:
 
 def pair_keys(running: RunningSite) -> Work:
     """Plan to replace the key of the pair's engine, and the secret of its volumes."""
-    nodes, work = _needed(running.site.ha_nodes, "failover pair"), Work()
+    nodes = _needed(running.site.ha_nodes, "failover pair")
+    work = Work()
     members = running.seen_as(PairNodes)
     assert isinstance(members, PairNodes)
     engine: Callable[[RunningSite, Sequence[str], Work], bool]
@@ -247,7 +251,8 @@ def finish_writing(running: RunningSite, present: Collection[str]) -> list[str]:
     Otherwise one could not join, or be fenced. The files with the new key stay, for `b2ct rotate`
     to end the change. Return notes on what was written.
     """
-    site, notes = running.site, []
+    site = running.site
+    notes = []
     if site.cluster and running.job("rotate", "cluster").is_begun:
         members = [name for name in site.cluster_nodes if name in present]
         notes += _finish_corosync(running, members)
@@ -308,7 +313,8 @@ def give_up(running: RunningSite, job: Job) -> Work:
 
 def batch_key(running: RunningSite) -> Work:
     """Plan to replace the key of the batch queue."""
-    node, work = batch_node(running.site), Work()
+    node = batch_node(running.site)
+    work = Work()
     nodes = _needed([node] if node else [], "batch queue")
     key = _Key(running, nodes, "batch", "munge", 256)
     key.look(work)

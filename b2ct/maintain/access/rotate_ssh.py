@@ -38,8 +38,10 @@ def _as_oneadmin(*words: str) -> str:
 
 def oneadmin_key(running: RunningSite) -> Work:
     """Plan to replace the key with which OpenNebula logs in to its hosts."""
-    site, work = running.site, Work(remedy=REMEDY)
-    fronts, peers = site.with_role(Role.CONTROL), site.with_role(Role.CONTROL, Role.HYPERVISOR)
+    site = running.site
+    work = Work(remedy=REMEDY)
+    fronts = site.with_role(Role.CONTROL)
+    peers = site.with_role(Role.CONTROL, Role.HYPERVISOR)
     begun = look(running, fronts, _as_oneadmin("look"), work)
     look(running, [name for name in peers if name not in fronts], "true", work)
     if work.obstacles:
@@ -63,7 +65,8 @@ def oneadmin_key(running: RunningSite) -> Work:
 def _strangers(running: RunningSite) -> Iterator[str]:
     """Iterate over the hosts that OpenNebula logs in to, and that are not in site.yml."""
     with running.oned() as oned:
-        hosts, datastores = oned.info("one.hostpool.info"), oned.info("one.datastorepool.info")
+        hosts = oned.info("one.hostpool.info")
+        datastores = oned.info("one.datastorepool.info")
     names = [one.findtext("NAME", "") for one in hosts if one.findtext("VM_MAD") != "dummy"]
     for template in datastores.iterfind("DATASTORE/TEMPLATE"):
         names += datastore_logins({attribute.tag: attribute.text for attribute in template})
@@ -81,13 +84,15 @@ class _Oneadmin:
     keys: list[str] = field(default_factory=list)
 
     def make(self, maker: str) -> None:
-        run, maker = partial(on_each, self.running), maker or self.fronts[0]
+        run = partial(on_each, self.running)
+        maker = maker or self.fronts[0]
         run([maker], "make a key", _as_oneadmin("make"))
         if others := [name for name in self.fronts if name != maker]:
             key = run([maker], "read the new key", _as_oneadmin("show"))[maker]
             run(others, "keep the new key", _as_oneadmin("take"), key)
         said = run(self.fronts, "read the public keys", _as_oneadmin("prepare"))
-        new, lines = said[maker].splitlines()[0], "\n".join(said.values()).splitlines()
+        new = said[maker].splitlines()[0]
+        lines = "\n".join(said.values()).splitlines()
         # After an interruption, the key that a front-end uses may be the new one.
         self.keys = [new, *(line for line in lines if line and new.split()[1] not in line)]
 
@@ -118,7 +123,8 @@ class _Oneadmin:
 
 def host_keys(running: RunningSite, names: Sequence[str]) -> Work:
     """Plan to replace the host keys of some nodes, and of those whose change was interrupted."""
-    work, script = Work(remedy=REMEDY), partial(step_of, "base", "host_keys.sh")
+    work = Work(remedy=REMEDY)
+    script = partial(step_of, "base", "host_keys.sh")
     # Any node may know the keys of the others.
     answers = look(running, running.site.nodes, script("look"), work)
     if work.obstacles:
@@ -133,7 +139,8 @@ def host_keys(running: RunningSite, names: Sequence[str]) -> Work:
             work.obstacles.append(f"{name} has the keys of {short_list(twins)}; name them, too")
         if lookup.strict and not lookup.has(keys[name]):
             work.obstacles.append(f"this workstation has the key of {name} in no known_hosts file")
-    change, job = _HostKeys(running, lookups, work), rotation(running, "host-keys", names)
+    change = _HostKeys(running, lookups, work)
+    job = rotation(running, "host-keys", names)
     work.steps = [
         Step(f"Make new keys on {short_list(nodes)}", partial(change.make, script("prepare"))),
         Step("Add them wherever the old ones are known", partial(change.tell, "add"), change.files),
@@ -171,7 +178,8 @@ class _HostKeys:
         known_hosts.edit(self.running, self.running.site.nodes, self.files, verb, lines)
 
     def prove(self) -> list[str]:
-        file, problems = self.running.hosts.sockets / "new_keys", []
+        file = self.running.hosts.sockets / "new_keys"
+        problems = []
         file.write_text(
             "".join(f"{name} {one[1]} {one[2]}\n" for name in self.keys for one in self.keys[name])
         )

@@ -44,7 +44,8 @@ class TarError(B2ctError):
 
     def __init__(self, node: str, what: str, code: int, said: str) -> None:
         super().__init__(f"{node}: cannot read {what}: {printable(' '.join(said[:2000].split()))}")
-        self.code, self.said = code, said
+        self.code = code
+        self.said = said
         #: The lines that are tar's own, without its name.
         self.lines: list[str] = re.findall(r"^\S*tar: (.*)", said, re.MULTILINE)
 
@@ -155,11 +156,15 @@ def members(chunks: Iterable[bytes]) -> Iterator[Member]:
 
     :raises DamagedError: a header is wrong, or data follow the end mark.
     """
-    stream, before, name, path = _Stream(chunks), b"", b"", ""
+    stream = _Stream(chunks)
+    before = b""
+    name = b""
+    path = ""
     while any(header := stream.read(_BLOCK)):
         if not _is_header(header):
             stream.fail(path)
-        field, kind = header[124:136], header[156:157]
+        field = header[124:136]
+        kind = header[156:157]
         # From 8 GiB on, the size is binary.
         size = int.from_bytes(field[1:]) if field[0] & 128 else int(field.strip(b"\0 ") or b"0", 8)
         size += -size % _BLOCK
@@ -177,14 +182,17 @@ def members(chunks: Iterable[bytes]) -> Iterator[Member]:
         yield Member(path.rstrip("/"), kind, chain([before], data))
         for _ in data:
             pass
-        before, name = b"", b""
+        before = b""
+        name = b""
     if not all(map(_is_zeros, stream.rest())):
         stream.fail(path)
 
 
 def walk(chunks: Iterable[bytes]) -> tuple[Contents, list[str]]:
     """Read each member of an archive; return its contents, and the names of its sparse files."""
-    files, size, sparse_files = 0, 0, []
+    files = 0
+    size = 0
+    sparse_files = []
     for member in members(chunks):
         files += not member.is_directory
         size += sum(len(piece) for piece in member.data if not _is_zeros(piece))
@@ -205,7 +213,8 @@ def _is_header(block: bytes) -> bool:
 
 class _Stream:
     def __init__(self, chunks: Iterable[bytes]) -> None:
-        self.chunks, self._rest = iter(chunks), memoryview(b"")
+        self.chunks = iter(chunks)
+        self._rest = memoryview(b"")
 
     def take(self, size: int) -> Iterator[bytes]:
         while size:
@@ -213,7 +222,8 @@ class _Stream:
                 self._rest = memoryview(next(self.chunks, b""))
             if not self._rest:
                 raise DamagedError("the archive is cut off")
-            piece, self._rest = self._rest[:size], self._rest[size:]
+            piece = self._rest[:size]
+            self._rest = self._rest[size:]
             size -= len(piece)
             yield bytes(piece)
 

@@ -309,7 +309,8 @@ class Saving:
         contents, sparse_files = walk(read)
         if read.size != written.size:
             raise B2ctError(f"{file} has {read.size} bytes in restic, and had {written.size}")
-        self._snapshots[part], self._contents[part] = snapshot, contents
+        self._snapshots[part] = snapshot
+        self._contents[part] = contents
         return sparse_files
 
     def _store(self, file: str, data: Iterable[bytes], tags: Iterable[str]) -> str:

@@ -25,7 +25,8 @@ from b2ct.remote.hosts import in_sections, sections
 #: one_key at its first start, and never again (OpenNebulaTemplate::load_key).
 _KEYS: Final = {"opennebula": f"{ONEADMIN_HOME}/.one/one_key", "authority": "/etc/b2ct/ca/key.pem"}
 _VERSION: Final = f"{ONEADMIN_HOME}/remotes/VERSION"
-_SALT, _DIGITS = "b2ct", 12
+_SALT = "b2ct"
+_DIGITS = 12
 
 
 def cloud_now(running: RunningSite, *, counting: bool = True) -> About:

@@ -20,7 +20,8 @@ from b2ct.opennebula.machines.state import STORED
 
 #: States of an image whose file is whole, and does not change (include/Image.h).
 _RESTING: Final = {"1", "2", "3", "6"}
-_DELETED, _USED_PERSISTENT = "7", "8"
+_DELETED = "7"
+_USED_PERSISTENT = "8"
 #: With these transfer drivers, the disks of a machine are in its folder.
 _OF_FILES: Final = {"local", "ssh", *SHARED_FOLDER}
 

@@ -98,7 +98,8 @@ class Restic:
 
 def open_restic(loaded: LoadedSite, vault: VaultOptions) -> Restic:
     """Return the repository of a site."""
-    site, folder = loaded.site, loaded.path.parent
+    site = loaded.site
+    folder = loaded.path.parent
     if site.backup is None:
         raise B2ctError(
             f"the site {site.site.name} has no section backup",

@@ -54,8 +54,11 @@ HOLD_IF_DOWN: Final = (
 
 def restore(running: RunningSite, restic: Restic, progress: Progress, choice: Choice) -> Work:
     """Plan a restore, or the rest of one."""
-    site, job, every = running.site, running.job("restore"), site_stores(running)
-    work, facts = Work(job=job), job.facts
+    site = running.site
+    job = running.job("restore")
+    every = site_stores(running)
+    work = Work(job=job)
+    facts = job.facts
     restore_choice.refuse_unknown(every, choice.only)
     refuse_as_lost(site, choice.lost)
     if rest := only_the_check(running, _as_typed(job, choice), _CHECKS_S):
@@ -103,7 +106,8 @@ def _as_typed(job: Job, choice: Choice) -> Job:
 
 def give_up(running: RunningSite, job: Job) -> Work:
     """Plan to end a restore that has replaced nothing."""
-    facts, work = job.facts, Work()
+    facts = job.facts
+    work = Work()
     # Earlier releases have not noted how far they came.
     if "choice" in facts and "living" not in facts:
         work.obstacles.append("it may have replaced something")
@@ -137,7 +141,8 @@ class _Restoring(Plan):
     def steps(self) -> Iterator[Step]:
         running, first, stopped, last = self.running, *map(self._of, ("first", "stopped", "last"))
         stages = stages_of(running.site, ())
-        early, late = stages[: stages.index(_STAGE)], stages[stages.index(_STAGE) :]
+        early = stages[: stages.index(_STAGE)]
+        late = stages[stages.index(_STAGE) :]
         saved = self.archives.saved
         title = f"{'Go on with' if self.goes_on else 'Begin'} the restore of the backup {saved}"
         yield Step(title, self._begin)
@@ -193,7 +198,8 @@ class _Restoring(Plan):
             yield from self.archives.without_room(one, names) if names else ()
 
     def _begin(self) -> None:
-        facts, of_dump = self.job.facts, self.running.job(restore_dump.NAME)
+        facts = self.job.facts
+        of_dump = self.running.job(restore_dump.NAME)
         noted: dict[str, str | None] = {"living": " ".join(self._living())}
         if "choice" not in facts or ("loaded" in facts and not self.goes_on):
             _forget(self.running)
@@ -258,7 +264,8 @@ class _Restoring(Plan):
     def _authorize(self) -> list[str]:
         if failed := self._set_up("opennebula_frontend", "opennebula_node"):
             return failed
-        file, run = restore_keys.AUTHORIZED, self.running.run
+        file = restore_keys.AUTHORIZED
+        run = self.running.run
         add = f'read -r key && {{ grep -qF "$key" {file} || echo "$key" >>{file}; }}'
         for name in self.others:
             for control in self._control:
@@ -299,7 +306,8 @@ class _Restoring(Plan):
             feed(self.running, name, "keep the findings", script, [text])
 
     def _end(self) -> None:
-        notes, name = self.work.notes, self._control[0]
+        notes = self.work.notes
+        name = self._control[0]
         if self._of("stopped"):
             # Earlier releases have kept them in their mark.
             if earlier := self.job.facts.get("loaded"):

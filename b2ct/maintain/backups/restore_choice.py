@@ -124,7 +124,8 @@ def judge_emptied(
         part = store.name
         if part in LISTED or store.store.load:
             continue
-        contents, full = contents_of(restic, saved, part), saved.emptied.get(part)
+        contents = contents_of(restic, saved, part)
+        full = saved.emptied.get(part)
         if not contents.files:
             work.notes.append(f"the part {part} of the backup {saved.name} has no files")
         if is_chosen:
@@ -191,7 +192,8 @@ def of_other_lines(running: RunningSite, said: Answers, release: str, work: Work
 
     :param release: that of the backup, if it is known.
     """
-    line, others = running.site.opennebula.version, []
+    line = running.site.opennebula.version
+    others = []
     if numbers(release) > numbers(line):
         work.obstacles.append(f"the backup is one of OpenNebula {release}, and site.yml has {line}")
         work.remedy = f"OpenNebula has no downgrade; {set_line(release)}"

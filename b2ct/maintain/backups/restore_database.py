@@ -39,10 +39,12 @@ def survey(running: RunningSite, lost: Collection[str]) -> tuple[dict[str, Any],
 
 def reconcile(running: RunningSite, database: SiteStore, nodes: dict[str, Any]) -> list[str]:
     """Change the database after a :func:`survey`, and return the findings."""
-    name, which = database.nodes_now(running)[0], f"{ONEADMIN_HOME}/one.db"
+    name = database.nodes_now(running)[0]
+    which = f"{ONEADMIN_HOME}/one.db"
     if database.role == "mariadb":
         which = running.targets[name].variables["mariadb_database"]
-    script, given = program("reconcile", which), [json.dumps(nodes).encode()]
+    script = program("reconcile", which)
+    given = [json.dumps(nodes).encode()]
     return feed(running, name, "change the database", script, given).splitlines()
 
 

@@ -149,7 +149,9 @@ class Archives:
 
         :param settings: variables of the shell for the store's command ``load``.
         """
-        store, what, replaced = one.store, f"restore {one.store.what}", False
+        store = one.store
+        what = f"restore {one.store.what}"
+        replaced = False
         lists = _survivors(one), f"{_WRITTEN}/{one.name}"
         script = program("unpack", store.user, *lists, self.aside, *left)
         has_volumes = one.name == VOLUMES

@@ -85,8 +85,11 @@ class Plan:
 
     def judge(self) -> None:
         """Add to the work what is in its way, and what it will take back."""
-        running, work, facts = self.running, self.work, self.job.facts
-        left, living = self._of("last") if self._is_loaded else self.stores, self._living()
+        running = self.running
+        work = self.work
+        facts = self.job.facts
+        left = self._of("last") if self._is_loaded else self.stores
+        living = self._living()
         for one in () if self.choice.replace else left:
             for name in living.get(one.name, ()):
                 work.obstacles.append(f"{name} still has {one.store.what} (part {one.name})")
@@ -120,7 +123,8 @@ class Plan:
         """Whether a node has its room already; a deployment may bring it further volumes."""
         if store.is_on_san:
             return False
-        site, own = self.running.site, self.running.targets[name].variables
+        site = self.running.site
+        own = self.running.targets[name].variables
         more = site.ha or site.nfs or own.get("opennebula_frontend_datastore_volume")
         return not more or bool(not site.ha and self.said.get(name, {}).get(OPENNEBULA))
 

@@ -109,7 +109,8 @@ def date_of(time: str) -> str:
 
 def mark_tags(backup: Saved, snapshots: list[Snapshot]) -> Iterator[str]:
     """Iterate over the tags of a backup's mark; its parts are among the ``snapshots``."""
-    about, parts = backup.about, backup.snapshots
+    about = backup.about
+    parts = backup.snapshots
     lasting = {one["id"][:_DIGITS]: _lasting_id(one) for one in snapshots}
     missing = list(about.missing[:_NAMED])
     if more := len(about.missing[_NAMED:]):
@@ -170,7 +171,9 @@ def _marked(name: str, mark: Snapshot, by_id: Mapping[str, Snapshot]) -> list[Sa
     said = {key: unquote(it) for key, _, it in (tag.partition("=") for tag in sorted(mark["tags"]))}
     refuse_newer(said, f"the backup {name}", NewerBackupError, FORMAT)
     missing = list(_section(said, "missing").values())
-    parts, lenders, older = {}, [], _section(said, "older")
+    parts = {}
+    lenders = []
+    older = _section(said, "older")
     for key, lasting_id in said.items():
         if (part := key.removeprefix("part.")) == key:
             continue

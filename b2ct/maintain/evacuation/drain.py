@@ -136,7 +136,8 @@ def as_job(running: RunningSite, job: Job, names: Sequence[str], work: Work) -> 
 def release(running: RunningSite, names: Sequence[str], but: Job | None = None) -> None:
     """Take hosts out of unfinished drains, resumes and evacuations."""
     for one in list(running.record.entries.values()):
-        job, hosts = running.job(one.command, one.subject), one.facts.get("hosts", "").split()
+        job = running.job(one.command, one.subject)
+        hosts = one.facts.get("hosts", "").split()
         if one.command in _OF_HOSTS and job != but and (gone := set(hosts) & set(names)):
             if gone == set(hosts):
                 job.end()
@@ -215,7 +216,8 @@ def resume(
     running: RunningSite, names: Sequence[str], moving: Moving, *, bring_back: bool, checked: bool
 ) -> Work:
     """Plan to put drained hypervisors back into service."""
-    cloud, work = look(running), Work()
+    cloud = look(running)
+    work = Work()
     hosts = [host for host in cloud.hosts.values() if host.name in names]
     work.notes = [
         f"{host.name} is {host.state}, but b2ct has not drained it"
@@ -244,7 +246,8 @@ def resume(
         moving = replace(moving, keeps_workers=True)
         moves, stuck = moving.step(running, cloud, partial(back_to, names))
         if late:
-            moves, stuck = Step("Move the VMs back", moves.do), []
+            moves = Step("Move the VMs back", moves.do)
+            stuck = []
         work.steps.append(Step(moves.title, partial(_as_notes, moves, work), moves.details))
         work.notes += [f"it stays away: {line}" for line in stuck]
     work.steps.append(Step(f"Enable {short_list(names)}", partial(enable, running, names)))

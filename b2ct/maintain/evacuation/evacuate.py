@@ -58,7 +58,8 @@ def _is_idle(running: RunningSite, nodes: Collection[str]) -> bool:
 
 def evacuate(running: RunningSite, building: str, moving: drain.Moving) -> Work:
     """Plan to move out of a building all that can be moved."""
-    site, nodes = running.site, nodes_of(running.site, building)
+    site = running.site
+    nodes = nodes_of(running.site, building)
     hosts = hypervisors_of(site, building)
     work = drain.drain(running, hosts, moving, partly=True) if hosts else Work()
     inside = [name for name in site.ha_nodes if name in nodes]
@@ -86,7 +87,8 @@ def after_loss(running: RunningSite, building: str, moving: drain.Moving, *, is_
 
     :param is_off: the admin has seen that its hosts are off, so fencing may fail.
     """
-    names, cloud = hypervisors_of(running.site, building), drain.look(running)
+    names = hypervisors_of(running.site, building)
+    cloud = drain.look(running)
     hosts = [host for host in cloud.hosts.values() if host.name in names]
     work = Work(remedy="wait some minutes; if the building is not lost, leave out --lost")
     work.obstacles = life.against_off(running.hosts, names, power=False)

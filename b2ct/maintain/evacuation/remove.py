@@ -91,7 +91,9 @@ class _Removal:
         return self._is_listed and not self.dead
 
     def plan(self) -> Work:
-        running, name, work = self.running, self.name, self.work
+        running = self.running
+        name = self.name
+        work = self.work
         edited = without_node(running.loaded.path, name) if self._is_listed else None
         if edited:
             work.obstacles += _duties(running.site, name)
@@ -130,14 +132,17 @@ class _Removal:
         return work
 
     def _ask_nodes(self) -> None:
-        running, name, work = self.running, self.name, self.work
+        running = self.running
+        name = self.name
+        work = self.work
         in_hosts = "{ for (at = 2; at <= NF; at++) if ($at == name) print }"
         names = f"awk -v name={name} '{in_hosts}' /etc/hosts"
         self.names.update(running.job("node remove", name).facts.get("names", "").split())
         question = in_sections({"boot": f"cat {BOOT_ID}", "names": names})
         answers = running.hosts.run_each(dict.fromkeys(running.site.nodes, question))
         if own := answers.pop(name, None):
-            connection, node = running.hosts.connections[name], running.site.resolved[name]
+            connection = running.hosts.connections[name]
+            node = running.site.resolved[name]
             self.names |= {name, node.fqdn, connection.address, known_hosts.lookup(connection).name}
             if self.dead:
                 # It may still have power: it is fenced first.
@@ -158,7 +163,8 @@ class _Removal:
 
     def _cluster(self, after: Site) -> None:
         """Ask Pacemaker: the node may have left the list of members before it leaves the site."""
-        name, work = self.name, self.work
+        name = self.name
+        work = self.work
         members = after.cluster_nodes if after.cluster else ()
         asked = (one for one in members if one in self.others)
         answers = ((one, self.running.hosts.run(one, CRM_MON)) for one in asked)
@@ -199,7 +205,9 @@ class _Removal:
             ]
 
     def _cloud(self) -> None:
-        running, names, work = self.running, [self.name], self.work
+        running = self.running
+        names = [self.name]
+        work = self.work
         if not running.site.with_role(Role.CONTROL):
             return
         cloud = drain.look(running)
@@ -239,7 +247,8 @@ class _Removal:
 
     def _clear(self) -> None:
         """Remove what would be leftovers if the node had no role; its data stay."""
-        running, target = self.running, self.running.targets[self.name]
+        running = self.running
+        target = self.running.targets[self.name]
         leave = partial(running.run, self.name, timeout_s=_STOP_S)
         if self.member and leave("be asked", "ls /etc/corosync/corosync.conf 2>/dev/null || :"):
             leave("leave the cluster", step_of("cluster", "member.sh", "leave"))
@@ -258,7 +267,8 @@ class _Removal:
         return guests or can_spare(self.running, self.name)
 
     def _note(self) -> None:
-        running, record = self.running, self.running.record
+        running = self.running
+        record = self.running.record
         drain.release(running, [self.name])
         for command in ("update", "startup"):
             running.job(command, self.name).end()
@@ -291,7 +301,8 @@ class _Removal:
 
     def _end(self) -> list[str]:
         with self._site_without_it() as running:
-            nodes, connections = tuple(running.site.nodes), running.hosts.connections.values()
+            nodes = tuple(running.site.nodes)
+            connections = running.hosts.connections.values()
             lookups = [known_hosts.lookup(one) for one in connections]
             # Its address may belong to another node by now.
             used = {*(one.address for one in connections), *(one.name for one in lookups), ""}

@@ -22,9 +22,12 @@ from b2ct.opennebula.oned import Oned, RefusedError
 from b2ct.text.console import human_count, human_time, say
 
 NOTE: Final = "B2CT_SHUTDOWN"
-_ENABLE, _KEEP = "enable", "keep"
+_ENABLE = "enable"
+_KEEP = "keep"
 #: Arguments of one.host.status and one.host.update.
-_ENABLED, _DISABLED, _MERGE = 0, 1, 1
+_ENABLED = 0
+_DISABLED = 1
+_MERGE = 1
 #: b2ct makes no federations.
 _ZONE: Final = 0
 _AT_WORK: Final = (State.RUNNING, State.BUSY)
@@ -124,7 +127,8 @@ class Closer:
         return until_none(advance, self.patience.grace_s)
 
     def _advance(self) -> list[str]:
-        closed, (hosts, machines) = is_closed(self.oned), placed(self.oned)
+        closed = is_closed(self.oned)
+        (hosts, machines) = placed(self.oned)
         left = [one for one in machines if one.state in _AT_WORK]
         enabled = [one for one in hosts.values() if one.state not in {"disabled", "offline"}]
         if closed and not left and not enabled:
@@ -158,7 +162,8 @@ class Closer:
 
     def _stop(self, machine: Machine, buttons: list[str]) -> bool:
         """Do the next thing that stops a machine; return False if there is none."""
-        number, now = machine.number, time.monotonic()
+        number = machine.number
+        now = time.monotonic()
         if is_removed(machine) and (self.named is None or number in self.named):
             return self._try(machine, ["terminate-hard"])
         if now - self._since.setdefault(number, now) > self.patience.grace_s:
@@ -238,7 +243,8 @@ class _Starter:
         ]
         waiting = [why for name, why in late.items() if name not in offline]
         if time.monotonic() > self.end:
-            self.failed, waiting = [*self.failed, *waiting], []
+            self.failed = [*self.failed, *waiting]
+            waiting = []
         # An offline host without machines only loses its note.
         ready = [
             it for it in here if it.name not in late or (it.name in offline and not noted(it)[1])

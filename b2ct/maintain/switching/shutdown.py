@@ -32,7 +32,8 @@ def shutdown(
     running: RunningSite, without: Collection[str], patience: Patience, limit_s: float
 ) -> Work:
     """Plan to switch off all nodes but those ``without``, which count as off."""
-    site, job = running.site, running.job("shutdown")
+    site = running.site
+    job = running.job("shutdown")
     work = Work(job=job, lasts=True, obstacles=against_off(running.hosts, without))
     answers = _ask(running, [name for name in site.nodes if name not in without], work)
     if not answers:
@@ -145,7 +146,8 @@ def _close(power: Power, patience: Patience, workers: Collection[int]) -> list[s
 
 
 def _off(power: Power, names: Sequence[str], missed: list[str]) -> list[str]:
-    hosts, job = power.running.hosts, power.running.job("shutdown")
+    hosts = power.running.hosts
+    job = power.running.job("shutdown")
     errors = {name: it.error for name, it in hosts.run_each(dict.fromkeys(names, "true")).items()}
     missed += [
         f"{name} may still be on, although its services have stopped: {error}"

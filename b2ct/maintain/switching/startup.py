@@ -35,10 +35,8 @@ def startup(
     :param consent: one node of the HA pair may start without the other.
     """
     names = [name for name in running.site.nodes if name not in without]
-    power, work = (
-        Power(running, names, limit_s),
-        Work(remedy="switch it off, or leave out --is-off"),
-    )
+    power = Power(running, names, limit_s)
+    work = Work(remedy="switch it off, or leave out --is-off")
     # Its database could run, and a second cluster would be made beside it.
     work.obstacles = against_off(running.hosts, without, power=False)
     silent = list(_silent(running, names))
@@ -88,14 +86,16 @@ def _switch_on(
     power: Power, by_board: Sequence[str], secrets: Secrets | None, work: Work
 ) -> list[str]:
     """Ask the boards of silent nodes again and again: one may still be shutting down."""
-    running, usable = power.running, set(by_board)
+    running = power.running
+    usable = set(by_board)
 
     def switch(name: str) -> None:
         from b2ct.board.admit import board_password
         from b2ct.board.redfish import open_server
 
         assert secrets is not None
-        node, folder = running.site.resolved[name], running.loaded.path.parent
+        node = running.site.resolved[name]
+        folder = running.loaded.path.parent
         try:
             password = board_password(node, secrets, folder / VAULT_FILE)
             with open_server(running.site, node, password, folder) as server:
@@ -130,7 +130,8 @@ def _take_over(power: Power) -> list[str]:
     """Turn the record's shutdown into a startup. A node that is left out keeps an entry."""
     running = power.running
     running.record.read()
-    shutdown, late = running.job("shutdown"), running.site.nodes.keys() - power.nodes
+    shutdown = running.job("shutdown")
+    late = running.site.nodes.keys() - power.nodes
     running.job("startup").note()
     for name in running.site.nodes:
         if name not in late:

@@ -51,7 +51,8 @@ class _Node:
 
 def update(running: RunningSite, names: Sequence[str], moving: drain.Moving) -> Work:
     """Plan to update some nodes. This refreshes their lists of packages."""
-    site, work = running.site, Work()
+    site = running.site
+    work = Work()
     nodes = _ask(running, tuple(site.nodes), names, work)
     unfinished = [node.name for node in nodes if node.job.is_begun]
     due = [node for node in nodes if node.name in names and (node.packages or node.restart)]
@@ -101,7 +102,8 @@ def _plan_machines(
 ) -> dict[str, Staying]:
     """Add obstacles and removals for some hypervisors, and return what stays on each."""
     fresh = [name for name in names if not running.job("update", name).is_begun]
-    consents, staying = moving.consents_at(running), {}
+    consents = moving.consents_at(running)
+    staying = {}
     if planned := names if consents.remove_workers or consents.interrupt else fresh:
         cloud = drain.look(running)
         for name in planned:
@@ -118,7 +120,8 @@ def _plan_machines(
 
 def give_up(running: RunningSite, job: Job) -> Work:
     """Plan to put a node back into service without its updates."""
-    work, name = Work(), job.subject
+    work = Work()
+    name = job.subject
     if name not in running.record.answering:
         return Work(notes=[f"{name} does not answer; it stays out of service"])
     for node in _ask(running, [name], (), work):
@@ -154,7 +157,8 @@ def _ask(
             work.obstacles.append(not_asked(name, answer))
             continue
         said = {"packages": "", "restart": ""} | sections(answer.text)
-        packages, restart = said["packages"].split(), bool(said["restart"])
+        packages = said["packages"].split()
+        restart = bool(said["restart"])
         job = running.job("update", name)
         nodes.append(_Node(name, packages, restart, bool(said["held"]), said["boot"], job))
     return nodes
@@ -187,7 +191,8 @@ class _Update:
         return (replace(one, job=self.node.job) for one in (*leaving, *self.coming_back()))
 
     def _leaving(self) -> Iterator[Step]:
-        name, may_stop = self.node.name, self._may_stop
+        name = self.node.name
+        may_stop = self._may_stop
         if name in self.running.site.ha_nodes:
             yield Step(f"{name}: stand by", self._stand_by)
         if self._is_hypervisor:
@@ -216,7 +221,8 @@ class _Update:
         yield Step(f"{self.node.name}: back into service", resume)
 
     def _stand_by(self) -> None:
-        running, name = self.running, self.node.name
+        running = self.running
+        name = self.node.name
         if self.node.held and not pair.status(running.seen_as(PairNodes)).active:
             # After a restart, the other node does not start the services without this one.
             why = f"no node has the services of the HA pair, and {name} is held out of it"
@@ -225,7 +231,8 @@ class _Update:
         leave_pair(running, [name])
 
     def _drain(self) -> list[str]:
-        name, job = self.node.name, self.node.job
+        name = self.node.name
+        job = self.node.job
         if not drain.is_drained(self.running, name):
             job.note(resume="yes")
         with self.running.oned() as oned:
@@ -276,7 +283,8 @@ class _Update:
         return until_none(partial(self.running.check, [self.node.name]), self.moving.limit_s)
 
     def _resume(self, *, insist: bool) -> list[str]:
-        names, resumes = [self.node.name], "resume" in self.node.job.facts
+        names = [self.node.name]
+        resumes = "resume" in self.node.job.facts
         if not self._is_hypervisor:
             return []
         if resumes and (late := drain.await_measurement(self.running, names, self.moving.limit_s)):

@@ -24,12 +24,16 @@ from b2ct.text.console import say
 
 def upgrade(running: RunningSite, limit_s: float, *, back: bool = False) -> Work:
     """Plan an upgrade, or the rest of one. This may refresh the nodes' lists of packages."""
-    site, job = running.site, running.job("upgrade")
-    work, facts = Work(job=job), job.facts
+    site = running.site
+    job = running.job("upgrade")
+    work = Work(job=job)
+    facts = job.facts
     ask = in_sections({"version": question(), "migration": ASK_MIGRATION})
-    names, control = site.with_role(Role.CONTROL, Role.HYPERVISOR), site.with_role(Role.CONTROL)
+    names = site.with_role(Role.CONTROL, Role.HYPERVISOR)
+    control = site.with_role(Role.CONTROL)
     versions: dict[str, str] = {}
-    silent, begun_on = {}, set()
+    silent = {}
+    begun_on = set()
     for name, answer in running.hosts.run_each(dict.fromkeys(names, ask)).items():
         if answer.code != 0:
             silent[name] = f"{name} cannot be asked: {answer.reason.splitlines()[-1]}"
@@ -60,7 +64,8 @@ def upgrade(running: RunningSite, limit_s: float, *, back: bool = False) -> Work
             # The unfinished upgrade of a lost front-end blocks every other remedy.
             work.remedy = f"run: {running.command('give-up')} upgrade" if is_lost else work.remedy
             return work
-        plan, facts = found, {}
+        plan = found
+        facts = {}
     work.notes += [f"{why}; run the command again when it is back" for why in silent.values()]
     one = Upgrade(running, plan, facts, frozenset(versions), frozenset(silent), limit_s, work.notes)
     wants_back = back or plan.line != site.opennebula.version
@@ -88,7 +93,8 @@ def _begin(
     running: RunningSite, versions: dict[str, str], silent: dict[str, str], work: Work
 ) -> Plan | None:
     """Return the plan of a new upgrade; None if nothing is to do, or something is in the way."""
-    site, line = running.site, running.site.opennebula.version
+    site = running.site
+    line = running.site.opennebula.version
     if later := [name for name, one in versions.items() if numbers(one) > numbers(line)]:
         newest = max(versions.values(), key=numbers)
         work.obstacles.append(f"OpenNebula {newest} on {short_list(later)} is newer than {line}")
@@ -139,7 +145,8 @@ def _to_its_node(one: Upgrade) -> Iterator[Step]:
 
 
 def _steps(one: Upgrade) -> Iterator[Step]:
-    plan, facts = one.plan, one.facts
+    plan = one.plan
+    facts = one.facts
     if Fact.PLAN not in facts:
         if one.control:
             yield Step("Check the database", one.check_database, looks=True)

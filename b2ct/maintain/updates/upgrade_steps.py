@@ -41,7 +41,8 @@ _LOG: Final = "/var/log/b2ct-upgrade.log"
 #: The exit code of a migration that finds the remains of a killed one.
 _KILLED: Final = 75
 #: Arguments of one.host.status.
-_ENABLED, _DISABLED = 0, 1
+_ENABLED = 0
+_DISABLED = 1
 
 
 class Fact(StrEnum):
@@ -314,7 +315,8 @@ class Upgrade:
 
     def move_back(self) -> list[str]:
         """Make that node the active one."""
-        nodes, front = self.running.seen_as(PairNodes), self.plan.front
+        nodes = self.running.seen_as(PairNodes)
+        front = self.plan.front
         active = self.running.frontend().name
         self.running.wait_for_transfers([active], self.limit_s)
         switch.hand_over(nodes, active, front)
@@ -340,7 +342,8 @@ class Upgrade:
             self.notes.extend({note} - {*self.notes})
 
     def _new_packages(self, verb: str, names: list[str]) -> dict[str, str]:
-        line, scripts = line_of(self.plan.line), {}
+        line = line_of(self.plan.line)
+        scripts = {}
         for name in names:
             front = (*line.frontend_packages, *line.migration_packages)
             needed = front if name in self.control else line.node_packages
@@ -349,7 +352,8 @@ class Upgrade:
 
     def _database(self, verb: str, *words: str) -> tuple[str, str]:
         """Return the node that has the database, and the command for a step there."""
-        front, servers = self.plan.front, self.running.site.database_nodes
+        front = self.plan.front
+        servers = self.running.site.database_nodes
         variables = self.running.targets[front].variables
         if variables["opennebula_frontend_db_backend"] == "sqlite":
             return front, step_of("opennebula_frontend", "upgrade-sqlite.sh", verb, *words)

@@ -117,7 +117,8 @@ def _only(values: set[str]) -> str:
 
 def _address(device: ResolvedDevice) -> str:
     """Return the address of Redfish on a device's board; empty if it is none."""
-    host, port = device.options["ip"].strip("[]"), device.options.get("ipport")
+    host = device.options["ip"].strip("[]")
+    port = device.options.get("ipport")
     url = f"https://[{host}]" if ":" in host else f"https://{host}"
     try:
         return _url(f"{url}:{port}" if port and device.agent == "fence_redfish" else url).lower()

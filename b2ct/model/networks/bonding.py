@@ -142,7 +142,8 @@ def _are_targets(words: list[str]) -> bool:
 
 
 def _conflicts(own: Mapping[str, str], every: Mapping[str, str]) -> Iterator[tuple[str, str, str]]:
-    link, arp = int(every["miimon"]), int(every.get("arp_interval", 0))
+    link = int(every["miimon"])
+    arp = int(every.get("arp_interval", 0))
     if link and arp:
         yield "miimon", "the kernel uses either miimon or arp_interval", "remove one of them"
     elif not link and not arp:

@@ -338,7 +338,8 @@ class CloudAcl(Model):
 
 def _by_id(selector: str, signs: str) -> str:
     """Return a selector with the ID in place of a name, if each OpenNebula has that object."""
-    sign, name = selector[:1], selector[1:]
+    sign = selector[:1]
+    name = selector[1:]
     known = {"@": OWN_GROUPS, "#": OWN_USERS, "%": ("default",)}[sign] if sign in signs else ()
     if name in known:
         return f"{sign}{known.index(name)}"

@@ -116,7 +116,8 @@ class Identity(Model):
             names = f"{manager.get('AUTHN', _DRIVERS)},{FIRST_LOGIN_DRIVER}"
             settings |= {"AUTH_MAD": manager | {"AUTHN": names}, "DEFAULT_AUTH": FIRST_LOGIN_DRIVER}
         if self.x509:
-            manager, drivers = settings.get("AUTH_MAD", {}), own.get("AUTH_MAD_CONF", ())
+            manager = settings.get("AUTH_MAD", {})
+            drivers = own.get("AUTH_MAD_CONF", ())
             drivers = [drivers] if isinstance(drivers, dict) else list(drivers)
             if all(one["NAME"] != CERTIFICATE_DRIVER for one in drivers):
                 # A day, as the package has it for ldap. By default, tokens may last for ever.

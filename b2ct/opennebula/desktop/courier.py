@@ -74,7 +74,8 @@ def _image(source: str, driver: str, number: str, description: str) -> "Iterator
 
 def main(auth_file: str, place: str, name: str) -> None:
     """Answer whether this is the only run of that name, and then the requests."""
-    requests, answers = sys.stdin.buffer, sys.stdout.buffer
+    requests = sys.stdin.buffer
+    answers = sys.stdout.buffer
     while requests.readline() not in {BEGIN, b""}:
         pass
     owner = pwd.getpwuid(Path(auth_file).stat().st_uid)

@@ -57,7 +57,8 @@ def export_machine(
             f"a {target.suffix} file holds one disk, not the disks {', '.join(map(str, chosen))}",
             "write an .ova file, or choose one with --disk ID",
         )
-    name, hardware = Machine(machine).name, _hardware(machine)
+    name = Machine(machine).name
+    hardware = _hardware(machine)
     with (
         atomic_output(target, mode=0o600) as part,
         part.open("r+b") as file,
@@ -81,7 +82,8 @@ def _choose(machine: Element, only: Sequence[int]) -> tuple[dict[int, str], list
     places = {name: place for place, name in enumerate(dict.fromkeys(boot))}
     ordered = sorted(disks, key=lambda one: places.get(f"disk{one}", len(places)))
     hint = f"choose with --disk ID; to list the disks: onevm show {machine.findtext('ID')}"
-    chosen, notes = {}, []
+    chosen = {}
+    notes = []
     for number in only or ordered:
         if number not in disks:
             raise B2ctError(f"the VM has no disk {number}", hint)
@@ -112,7 +114,8 @@ def _hardware(machine: Element) -> Hardware:
 
 def _save(transfer: Transfer, before: Element, disk: int) -> Element:
     """Let OpenNebula copy a disk to a temporary image: its drivers know where the disk is."""
-    oned, number = transfer.oned, int(before.findtext("ID", ""))
+    oned = transfer.oned
+    number = int(before.findtext("ID", ""))
     new = oned.call("one.vm.disksaveas", number, disk, transfer.image_name(disk), *_AS_IT_IS)
     image = transfer.finished(int(new), f"disk {disk}")
     after = oned.info("one.vm.info", number)

@@ -62,7 +62,8 @@ def import_machine(transfer: Transfer, request: Request) -> Imported:
 
     :raises B2ctError: a file or an option is wrong, a name is taken, or OpenNebula fails.
     """
-    oned, name = transfer.oned, request.name
+    oned = transfer.oned
+    name = request.name
     owner = admin = oned.info("one.user.info", -1)
     if request.owner is not None:
         owner = find(oned.pool("one.userpool.info"), request.owner, "user")
@@ -114,7 +115,8 @@ def _cpu_model(oned: Oned) -> str:
 
 def _networks(oned: Oned, names: Sequence[str] | None, admin: Element, owner: Element) -> list[int]:
     """Return the IDs of networks. That of another user, such as a reservation, needs its ID."""
-    every, ours = oned.pool("one.vnpool.info"), Ours.read(oned.info, text_of(admin, "NAME"))
+    every = oned.pool("one.vnpool.info")
+    ours = Ours.read(oned.info, text_of(admin, "NAME"))
     pool = [
         one
         for one in every

@@ -36,7 +36,10 @@ from iso_builder.progress import Progress
 #: The name of a temporary image; its group is the name of the transfer.
 TEMPORARY: Final = re.compile(r"b2ct-((?:import|export)-.+)-part\d+")
 #: States of an image (include/Image.h).
-READY, LOCKED, ERROR, DELETE = "1", "4", "5", "7"
+READY = "1"
+LOCKED = "4"
+ERROR = "5"
+DELETE = "7"
 DRIVERS: Final = f"{ONEADMIN_HOME}/remotes/datastore"
 _PAUSE_S: Final = 0.5
 _END_S: Final = 30.0

@@ -130,7 +130,8 @@ class Mover:
         :raises B2ctError: the time limit is over, oned does not answer, or a machine runs on a
             host where it should not.
         """
-        calm, cloud = False, read_cloud(self.oned)
+        calm = False
+        cloud = read_cloud(self.oned)
         self._is_in_doubt(cloud, self.goal(cloud))
         while True:
             cloud = read_cloud(self.oned)
@@ -188,7 +189,8 @@ class Mover:
         return lines
 
     def _begin(self, move: Move) -> None:
-        number, source = move.machine.number, read_hosts(self.oned)[move.source.number]
+        number = move.machine.number
+        source = read_hosts(self.oned)[move.source.number]
         # The scheduler may have placed it just before the host was disabled.
         if source.drained and number not in source.had:
             _note(self.oned, source, source.before, {number, *source.had})
@@ -197,10 +199,8 @@ class Mover:
             self._remove([move.machine])
             return
         self._remove(move.displaces)
-        live, off = (
-            move.how is How.LIVE,
-            int(bool(move.machine.devices or move.machine.has_folders)),
-        )
+        live = move.how is How.LIVE
+        off = int(bool(move.machine.devices or move.machine.has_folders))
         if move.how is How.PAUSED and keeps_memory_off_disks(self.oned, move.machine.owner):
             self._fail(move, "it may have secrets in its memory, which would be written to a disk;"
                        " let its owner switch it off")  # fmt: skip

@@ -129,8 +129,12 @@ class _Room(Room):
 
 class _Planner:
     def __init__(self, cloud: Cloud, goal: Goal, consents: Consents, *, tight: bool) -> None:
-        self.cloud, self.goal, self.consents, self.tight = cloud, goal, consents, tight
-        self.rules, self.result = Affinities(cloud.groups), Plan()
+        self.cloud = cloud
+        self.goal = goal
+        self.consents = consents
+        self.tight = tight
+        self.rules = Affinities(cloud.groups)
+        self.result = Plan()
         on = defaultdict(list)
         for one in cloud.machines.values():
             if one.state is not State.GONE:
@@ -157,7 +161,8 @@ class _Planner:
     def _order(self, unit: Sequence[Machine]) -> tuple[float, ...]:
         """Important machines come first, then those with few possible hosts, then large ones."""
         hosts = sum(not self._objection(unit, room) for room in self._targets(unit))
-        priority, memory = max(one.priority for one in unit), sum(one.memory for one in unit)
+        priority = max(one.priority for one in unit)
+        memory = sum(one.memory for one in unit)
         return all(one.is_worker for one in unit), -priority, hosts, -memory
 
     def _targets(self, unit: Sequence[Machine]) -> list[_Room]:
@@ -218,7 +223,8 @@ class _Planner:
         )
 
     def _objections(self, one: Machine, room: _Room) -> Iterator[str]:
-        host, store = room.host, self.cloud.datastores[one.datastore]
+        host = room.host
+        store = self.cloud.datastores[one.datastore]
         source = self.cloud.hosts[one.host]
         if host.element.findtext("VM_MAD") != source.element.findtext("VM_MAD"):
             yield "another kind of hypervisor on"
@@ -251,7 +257,8 @@ class _Planner:
         return room.displaced(unit, sorted(workers, key=lambda it: not self.consents.preempts(it)))
 
     def _place(self, unit: Sequence[Machine]) -> None:
-        possible, reasons = [], defaultdict(list)
+        possible = []
+        reasons = defaultdict(list)
         for room in self._targets(unit):
             gone = self._displaced(unit, room)
             if why := self._objection(unit, room) or room.lack(unit, gone):

@@ -161,7 +161,8 @@ def read_hosts(oned: Oned) -> dict[int, Host]:
 
 def read_machines(oned: Oned, numbers: Collection[int]) -> Iterator[Machine]:
     """Return the machines with these IDs, except for terminated ones."""
-    ordered, large = sorted(numbers), set[int]()
+    ordered = sorted(numbers)
+    large = set[int]()
 
     def read(method: str, first: int, last: int) -> Iterator[Machine]:
         def ask(*ids: int) -> Element:
@@ -230,7 +231,8 @@ def _state(machine: vm.Machine) -> State:
 
 
 def _machine(machine: vm.Machine) -> Machine:
-    element, last = machine.element, machine.last
+    element = machine.element
+    last = machine.last
     policy = text_of(element, "TEMPLATE/TOPOLOGY/PIN_POLICY").strip().upper()
     return Machine(
         **needs_of(machine)._asdict(),

@@ -116,7 +116,8 @@ class _Cloud:
         where = (frontend.endpoint, frontend.auth_file, frontend.ca_file)
         program = CLIENT + _source("on_frontend").replace("from b2ct.node.", "from b2ct_node.")
         self._program = LineProgram(backend, program, *where)
-        self._hosts, self._name = hosts, frontend.name
+        self._hosts = hosts
+        self._name = frontend.name
 
     def __call__(self, method: str, *arguments: object) -> Any:  # noqa: ANN401 - JSON
         """Return the answer to a request.

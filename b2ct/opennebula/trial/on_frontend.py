@@ -122,7 +122,8 @@ class Machine:
 
     def _template(self, name: str, owner: str) -> ElementTree.Element:
         """Return the site's template. That of a user would be started with oneadmin's rights."""
-        pool, ours = self._pool("template"), Ours.read(self._oned.info, self._oned.user)
+        pool = self._pool("template")
+        ours = Ours.read(self._oned.info, self._oned.user)
         found = ours.find("template", pool, name, owner)
         if found is not None:
             return found
@@ -136,7 +137,8 @@ class Machine:
     def _network(self, card: ElementTree.Element) -> "ElementTree.Element | None":
         if card.findtext("NETWORK_ID"):
             return self._oned.info("one.vn.info", min(number_of(card, "NETWORK_ID"), 1 << 30))
-        pool, name = self._pool("vn"), text_of(card, "NETWORK")
+        pool = self._pool("vn")
+        name = text_of(card, "NETWORK")
         if card.findtext("NETWORK_UID"):
             pool = [one for one in pool if number_of(one, "UID") == number_of(card, "NETWORK_UID")]
             return next((one for one in pool if text_of(one, "NAME") == name), None)

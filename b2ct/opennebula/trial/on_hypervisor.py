@@ -183,7 +183,8 @@ def _stop(*_: Any) -> None:  # noqa: ANN401
 def main() -> None:
     """Do what the line of JSON says."""
     wanted = json.loads(sys.stdin.readline())
-    address, port = wanted["address"], wanted["port"]
+    address = wanted["address"]
+    port = wanted["port"]
     end = time.monotonic() + wanted["limit_s"]
     if wanted["bridge"]:
         join(wanted["bridge"], wanted["own"], address)

@@ -30,7 +30,9 @@ def html(report: UsageReport) -> str:
     ranked = sorted(report.grouped("organisation").items(), key=lambda one: -one[1].core_s)
     organisations = {name: amount for (name,), amount in ranked}
     colours = {name: _COLOURS[min(n, len(_COLOURS) - 1)] for n, name in enumerate(organisations)}
-    months, amounts, charts = _months(report), report.grouped("month", "organisation"), []
+    months = _months(report)
+    amounts = report.grouped("month", "organisation")
+    charts = []
     for figure, title in _CHARTS.items():
         values = {key: amount.figures()[figure] or 0 for key, amount in amounts.items()}
         columns = {one: {name: values.get((one, name), 0) for name in colours} for one in months}

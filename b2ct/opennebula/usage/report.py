@@ -178,7 +178,8 @@ class UsageReport:
             dict(zip(self.by, key, strict=True)) | self._json_figures(amount)
             for key, amount in self.grouped(*self.by).items()
         ]
-        counted, total = self.counted.isoformat(), self._json_figures(self.total)
+        counted = self.counted.isoformat()
+        total = self._json_figures(self.total)
         own = {"format": 1, "site": self.site, "counted": counted, "rows": rows, "total": total}
         abroad = [
             {"month": month, "cloud": cloud, "started": started, "wall_hours": round(hours, 4)}

@@ -43,9 +43,11 @@ def _report(hosts: Hosts) -> dict[str, Any]:
 
 def read_abroad(hosts: Hosts) -> dict[str, Abroad]:
     """Return the clouds of site.yml, and former ones with machines or hours in this month."""
-    report, found = _report(hosts), {}
+    report = _report(hosts)
+    found = {}
     for name, one in report["clouds"].items():
-        hours, cloud = one["hours"].get(report["month"], 0), hosts.site.clouds.get(name)
+        hours = one["hours"].get(report["month"], 0)
+        cloud = hosts.site.clouds.get(name)
         if cloud or hours or one["machines"]:
             limit = cloud.hours_per_month if cloud else None
             found[name] = Abroad(one["machines"], round(hours, 2), limit, printable(one["paused"]))

@@ -105,7 +105,8 @@ class Handover:
         """Return the text for the administrators."""
         if self._grid:
             return grid_text(self.site, self._grid)
-        one, general = self.workers, self.site.site
+        one = self.workers
+        general = self.site.site
         size = one.size
         login = {
             "OpenNebula": f"{self.access.endpoint} (XML-RPC, release {self._release})",

@@ -112,7 +112,8 @@ def probe(access: Access, name: str, workers: Workers, hosts: Sequence[HostSize]
 
 
 def _by_ec2(access: Access, name: str, workers: Workers, hosts: Sequence[HostSize]) -> Probe:
-    url, secret = access.ec2_endpoint, access.password(name, ec2=True)
+    url = access.ec2_endpoint
+    secret = access.password(name, ec2=True)
     trust = ssl.create_default_context(cadata=access.authority or None)
     try:
         images, types, instances = (

@@ -72,7 +72,8 @@ class Sent:
 
 def open_other(loaded: LoadedSite, name: str, vault: VaultOptions) -> OpenNebula:
     """Return the site's account in a cloud of site.yml."""
-    site, node = loaded.site, workers_node(loaded.site)
+    site = loaded.site
+    node = workers_node(loaded.site)
     if name not in site.clouds or node is None:
         hint = did_you_mean(name, site.clouds) or "describe it in clouds: of site.yml"
         raise B2ctError(f"unknown cloud {name!r}", hint)
@@ -91,7 +92,8 @@ def open_other(loaded: LoadedSite, name: str, vault: VaultOptions) -> OpenNebula
 def send(site: Site, cloud: OpenNebula, source: Source, limit_s: float, progress: Progress) -> Sent:
     """Let the cloud download the image, unless it has it; then remove the earlier ones."""
     image = worker_image(site)
-    where, name = cloud.settings["name"], f"{cloud.mark}-{image.sha256[:12]}"
+    where = cloud.settings["name"]
+    name = f"{cloud.mark}-{image.sha256[:12]}"
     try:
         same = [one for one in cloud.sent_images() if text_of(one, "NAME") == name]
         for one in same:
@@ -108,7 +110,8 @@ def send(site: Site, cloud: OpenNebula, source: Source, limit_s: float, progress
 
 def _remove_others(site: Site, cloud: OpenNebula, name: str) -> tuple[list[str], list[str]]:
     """Remove the sent images that no machine and no cloud has; return them, and warnings."""
-    removed, kept = [], []
+    removed = []
+    kept = []
     behind: dict[str, str] = {}
     for one in cloud.sent_images():
         other = text_of(one, "NAME")
@@ -146,7 +149,8 @@ def _datastore(cloud: OpenNebula, wanted: str | None) -> int:
 def _download(
     cloud: OpenNebula, name: str, file: Path, source: Source, limit_s: float, *, progress: Progress
 ) -> None:
-    store, end = _datastore(cloud, source.datastore), time.monotonic() + limit_s
+    store = _datastore(cloud, source.datastore)
+    end = time.monotonic() + limit_s
     with file.open("rb") as stream:
         # The strongest hash that OpenNebula checks. It gets there with TLS.
         sha1 = hashlib.file_digest(stream, "sha1").hexdigest()

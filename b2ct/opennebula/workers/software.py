@@ -155,10 +155,12 @@ def check_workers(
 
     :raises B2ctError: OpenNebula does not answer, or refuses to make a machine.
     """
-    site, workers = hosts.site, hosts.site.workers[name]
+    site = hosts.site
+    workers = hosts.site.workers[name]
     if not workers.needed_repositories:
         return ()
-    tried, text = [], worker_script(site, workers)
+    tried = []
+    text = worker_script(site, workers)
     for warm in (False, True) if caches(site) else (False,):
         begun = time.monotonic()
         report = try_machine(hosts, frontend, name, limit_s=limit_s, progress=progress, script=text)

@@ -177,7 +177,8 @@ def _sources(parsed: ParsedPreseed) -> Findings:
         if match := _URIS.match(line.text):
             if not signed:
                 yield start, "a package source names no key", "add Signed-By:"
-            signed, start = False, line.number
+            signed = False
+            start = line.number
             yield from _address(line.number, match[1], own)
         signed = signed or "Signed-By:" in line.text
     if not signed:

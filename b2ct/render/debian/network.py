@@ -33,7 +33,8 @@ from b2ct.render.views import UnknownMachine
 
 _FOLDER = "/etc/systemd/network"
 #: Devices first, then what stands on them: networkd sorts by name.
-_NETDEV_PREFIX, _NETWORK_PREFIX = "20-b2ct", "30-b2ct"
+_NETDEV_PREFIX = "20-b2ct"
+_NETWORK_PREFIX = "30-b2ct"
 
 
 def install_directives(site: Site, node: ResolvedNode) -> tuple[str, ...]:

@@ -91,7 +91,8 @@ def parse(path: str, text: str, fragment: str) -> ParsedPreseed:
 
 def _joined(lines: list[str]) -> Iterator[tuple[int, str]]:
     """Yield the lines without comments, with their numbers; continued lines are joined."""
-    start, collected = 0, ""
+    start = 0
+    collected = ""
     for number, line in enumerate(lines, 1):
         if not collected and (not line.strip() or line.startswith("#")):
             continue
@@ -100,7 +101,8 @@ def _joined(lines: list[str]) -> Iterator[tuple[int, str]]:
             collected += line[:-1]
             continue
         yield start, collected + line
-        start, collected = 0, ""
+        start = 0
+        collected = ""
 
 
 def _read(
@@ -119,7 +121,10 @@ def _read(
             Problem(path, number, f"{line.strip()!r} is not a valid line for debconf", hint)
         )
         return
-    owner, question, kind, value = match[1], match[2], match[3], (match[4] or "").strip()
+    owner = match[1]
+    question = match[2]
+    kind = match[3]
+    value = (match[4] or "").strip()
     message = None
     if not _QUESTION.fullmatch(question):
         message = f"{question!r} is not a valid name of a question"

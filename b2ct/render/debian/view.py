@@ -39,10 +39,12 @@ from b2ct.render.views import (
 #: The fragment with the answers that the script passes to the installer when the disk is known.
 ANSWERS = "answers.cfg"
 #: The fragments with the steps that bring up the network, and with the volumes without file system.
-NETWORK, RAW = "network", "raw"
+NETWORK = "network"
+RAW = "raw"
 #: The fragments for an installation from a system image: the volumes of the system's group (those
 #: of another are in ``volumes.GROUP``), and their mount options.
-VOLUMES, OPTIONS = "volumes", "options"
+VOLUMES = "volumes"
+OPTIONS = "options"
 
 _NFTABLES = (
     "#!/usr/sbin/nft -f",

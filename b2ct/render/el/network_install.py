@@ -104,7 +104,8 @@ def _link_lines(
 def _address_words(facts: Facts, link: Link, ip: Ip, routed: Container[int]) -> list[str]:
     """Write the addresses of a link, which has the default route of the IP versions ``routed``."""
     words: list[str] = []
-    net4, net6 = link.network.ipv4, link.network.ipv6
+    net4 = link.network.ipv4
+    net6 = link.network.ipv6
     if isinstance(ip.ipv4, IPv4Interface):
         words += ["--bootproto=static", f"--ip={ip.ipv4.ip}", f"--netmask={ip.ipv4.netmask}"]
         if 4 in routed and net4 and net4.gateway:

@@ -149,7 +149,8 @@ def _sections(
         if start is not None:
             if text == "%end" or text.startswith("%end "):
                 sections.append(Section(start.number, start.text, tuple(body)))
-                start, body = None, []
+                start = None
+                body = []
             else:
                 body.append(text)
         elif text.startswith("%") and text.split()[0] in _SECTIONS:

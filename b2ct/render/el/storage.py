@@ -158,7 +158,8 @@ def _bootloader(facts: Facts, boot: BootLoader) -> str:
 
 def _logvol(facts: Facts, group: str, name: str, volume: Volume) -> str:
     if volume.purpose is VolumePurpose.SWAP:
-        where, file_system = "swap", "swap"
+        where = "swap"
+        file_system = "swap"
     else:
         if volume.mount is None:
             raise B2ctError(f"volume {name} has no mount point", "give it one below mount:")

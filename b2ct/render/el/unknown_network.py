@@ -85,7 +85,8 @@ def _keyfiles(machine: UnknownMachine, search: tuple[str, ...]) -> tuple[TargetF
 
 
 def _keyfile_addresses(machine: UnknownMachine, search: tuple[str, ...]) -> tuple[str, ...]:
-    subnet, static = machine.subnet, keyfile_routes(machine.routes)
+    subnet = machine.subnet
+    static = keyfile_routes(machine.routes)
     if subnet is None:
         return ("[ipv4]", "method=disabled", "", "[ipv6]", "method=auto", *static)
     return (

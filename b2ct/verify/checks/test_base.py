@@ -221,7 +221,8 @@ def test_firewall_is_closed(host: Host, variables: Variables) -> None:
         pytest.skip("the site runs no firewall here")
     rules = _of_firewalld(host) if _is_el(host) else _of_nftables(host)
     needed = _rules(variables) | _ssh(variables)
-    closed, open_ = beyond(needed, rules), beyond(rules, needed)
+    closed = beyond(needed, rules)
+    open_ = beyond(rules, needed)
     assert not closed, f"not open: {_described(closed)}; run the stage base again"
     assert not open_, f"open, but not needed by the site: {_described(open_)}"
     guests = [*variables.get("base_firewall_guest_bridges", ())]
@@ -311,14 +312,17 @@ def _of_rule(expressions: list[dict[str, Any]]) -> set[Rule]:
     for part in expressions:
         match = part.get("match")
         if match and "meta" in match["left"] and _values(match["right"])[0] in ("112", "vrrp"):
-            protocol, ports = "vrrp", [""]
+            protocol = "vrrp"
+            ports = [""]
         if match and "meta" in match["left"] and _values(match["right"])[0] in ("2", "igmp"):
-            protocol, ports = "igmp", [""]
+            protocol = "igmp"
+            ports = [""]
         payload = match["left"].get("payload") if match else None
         if not payload:
             continue
         if payload["field"] == "dport":
-            protocol, ports = payload["protocol"], _values(part["match"]["right"])
+            protocol = payload["protocol"]
+            ports = _values(part["match"]["right"])
         elif payload["field"] == "saddr":
             sources = _values(part["match"]["right"])
     # A DHCPv6 server's answer, from the link only.

@@ -45,7 +45,8 @@ def test_configuration(
 
 
 def _use(host: Host, variables: Mapping[str, Any], what: str) -> dict[str, Any]:
-    caches, names = variables["cvmfs_client_proxies"], variables["cvmfs_client_repositories"]
+    caches = variables["cvmfs_client_proxies"]
+    names = variables["cvmfs_client_repositories"]
     return dict(json.loads(clients.run(host, script("cvmfs_use"), what, ",".join(caches), *names)))
 
 

@@ -27,7 +27,8 @@ def test_kernel_arguments(host: Host, variables: Variables) -> None:
     wanted = list(variables["hardware_kernel_arguments"])
     script = f"cat /proc/cmdline; echo $(cat /run/b2ct-withdrawn-arguments); cat {_FILES}"
     line, gone, *stored = host.run(script).stdout.split("\n")
-    running, kept = line.split(), "\n".join([*stored, ""])
+    running = line.split()
+    kept = "\n".join([*stored, ""])
     words = " ".join(wanted)
     is_kept = f'="{words}"\n' in kept or f"set: {words}\n" in kept if wanted else not kept.strip()
     assert is_kept, "the boot loader has other arguments than site.yml; run b2ct deploy"

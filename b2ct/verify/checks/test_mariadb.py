@@ -87,7 +87,8 @@ def test_runs(host: Host, variables: Mapping[str, Any]) -> None:
 @pytest.mark.usefixtures("running")
 def test_is_not_in_the_network(host: Host, variables: Mapping[str, Any]) -> None:
     """MariaDB listens on its configured address only."""
-    port, address = variables["mariadb_port"], variables["mariadb_bind_address"]
+    port = variables["mariadb_port"]
+    address = variables["mariadb_bind_address"]
     sockets = host.check_output("ss --no-header --listening --tcp --numeric")
     places = set(re.findall(rf"(\S+):{port}\s", sockets))
     assert places == {address}, f"it listens on {', '.join(sorted(places)) or 'nothing'}"

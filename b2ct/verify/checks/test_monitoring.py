@@ -164,7 +164,8 @@ def test_no_alert_is_raised(host: Host, warn: Callable[[str], None]) -> None:
     alerts = [one for one in _asked(host, "alerts")["alerts"] if one["state"] == "firing"]
     problems = []
     for alert in alerts:
-        labels, summary = alert["labels"], alert["annotations"]["summary"]
+        labels = alert["labels"]
+        summary = alert["annotations"]["summary"]
         is_unrelated = labels["alertname"] == "UnitFailed" and not is_needed(labels["unit"])
         if is_unrelated or labels["alertname"] in (*_OF_USERS, "SecurityUpdateDue"):
             warn(summary)

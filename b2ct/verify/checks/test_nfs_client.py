@@ -17,7 +17,8 @@ def test_folders_answer(host: Host, variables: Mapping[str, Any]) -> None:
     """Each NFS folder is mounted, and its server answers"""
     limit = str(2 * variables["nfs_client_timeout"])
     for one in variables["nfs_client_mounts"]:
-        path, source = one["path"], one["source"]
+        path = one["path"]
+        source = one["source"]
         # This mounts it if need be, and the kernel does not answer it from its cache.
         done = host.run("timeout --signal=KILL %s stat --file-system %s", limit, path)
         assert done.rc == 0, f"{path} cannot be used: check that {source} is there for this node"
@@ -53,7 +54,8 @@ def test_no_way_to_root(
 
 def test_owner(host: Host, variables: Mapping[str, Any]) -> None:
     """The NFS folders of datastores belong to oneadmin, who can write there"""
-    limit, owner = str(2 * variables["nfs_client_timeout"]), str(variables["nfs_client_owner"])
+    limit = str(2 * variables["nfs_client_timeout"])
+    owner = str(variables["nfs_client_owner"])
     for one in variables["nfs_client_mounts"]:
         if one.get("datastore"):
             probe = "timeout --signal=KILL %s /usr/libexec/b2ct/nfs-probe %s try %s"
@@ -69,7 +71,8 @@ def test_root_gets_in(
     if "hypervisor" not in job.target.groups:
         # The export may keep root out on other nodes: OpenNebula's drivers run as oneadmin.
         pytest.skip("libvirt runs only on hypervisors")
-    limit, owner = str(2 * variables["nfs_client_timeout"]), variables["nfs_client_owner"]
+    limit = str(2 * variables["nfs_client_timeout"])
+    owner = variables["nfs_client_owner"]
     for one in variables["nfs_client_mounts"]:
         if one.get("datastore"):
             look = "LC_ALL=C timeout --signal=KILL %s stat %s"

@@ -296,7 +296,8 @@ def test_local_ports(
         for name, value in variables.items()
         if name.endswith("_port") and str(value).isdecimal()
     }
-    internal, unknown = [], []
+    internal = []
+    unknown = []
     for listener in without_consoles(listeners(host)):
         if listener.unit in (*units, *HELPERS):
             if (listener.unit, listener.port) not in FOR_USERS:
@@ -355,7 +356,8 @@ def test_drivers_log_in(host: Host, job: Job, active: None) -> None:
     hypervisors = _hypervisors(job)
     front = _setting(host, "HOSTNAME") or host.check_output("hostname --fqdn")
     # The groups are of even size: a hypervisor alone in one would log in to no other.
-    lines, groups = [], -(-len(hypervisors) // LOGINS) or 1
+    lines = []
+    groups = -(-len(hypervisors) // LOGINS) or 1
     for some in (hypervisors[first::groups] for first in range(groups)):
         words = (f"SSH_AUTH_SOCK={AGENT}", "sh", "-c", clients.TRANSFER, "sh", front, *some)
         said = host.check_output("runuser -u oneadmin -- env" + " %s" * len(words), *words)

@@ -57,7 +57,9 @@ HOST_STATES = {
     "4": "is disabled",
     "8": "is offline",
 }
-ON, DISABLED, OFFLINE = "2", "4", "8"
+ON = "2"
+DISABLED = "4"
+OFFLINE = "8"
 #: The types of datastores, in the order of their numbers.
 TYPES = ("image", "system", "file", "backup")
 
@@ -105,7 +107,8 @@ def _differences(one: Mapping[str, Any], there: Element, **present: object) -> l
 
 
 def _state(one: Mapping[str, Any], there: Element, *good: str) -> list[str]:
-    state, error = there.findtext("STATE"), there.findtext("TEMPLATE/ERROR")
+    state = there.findtext("STATE")
+    error = there.findtext("TEMPLATE/ERROR")
     return [] if state in good else [f"{one['name']} is in state {state}: {error}"]
 
 
@@ -114,7 +117,8 @@ def test_hosts_are_on(cloud: Cloud, warn: Callable[[str], None]) -> None:
     allowed = {None: ON, "enabled": ON, "disabled": DISABLED, "offline": OFFLINE}
     wrong = []
     for one, there in cloud.wanted("hosts"):
-        state, error = there.findtext("STATE", ""), there.findtext("TEMPLATE/ERROR")
+        state = there.findtext("STATE", "")
+        error = there.findtext("TEMPLATE/ERROR")
         sizes = [int(there.findtext(f"HOST_SHARE/{key}") or 0) for key in ("MAX_CPU", "MAX_MEM")]
         if state == DISABLED and there.findtext(f"TEMPLATE/{DRAINED}"):
             warn(f"{one['name']} is drained; b2ct node resume puts it back into service")
@@ -295,7 +299,8 @@ def test_images_are_ready(cloud: Cloud) -> None:
 
 def _unplaced(cloud: Cloud, template: Element) -> str:
     """Return why oned and its scheduler would place no machine of a template; empty if they do."""
-    stores, networks = [], []
+    stores = []
+    networks = []
     for part, key, kind in (("DISK", "IMAGE", "images"), ("NIC", "NETWORK", "networks")):
         for one in template.findall(f"TEMPLATE/{part}[{key}]"):
             there = cloud.find(kind, one.findtext(key), one.findtext(f"{key}_UNAME"))
@@ -386,7 +391,8 @@ def test_names_are_not_taken(cloud: Cloud, warn: Callable[[str], None]) -> None:
 
 def test_machines_are_backed_up(cloud: Cloud, warn: Callable[[str], None]) -> None:
     """The site's backup jobs are there, and have saved their VMs"""
-    wrong, notes = [], []
+    wrong = []
+    notes = []
     for one, there in cloud.wanted("backup_jobs"):
         (store,) = cloud.names("datastores", [there.findtext("TEMPLATE/DATASTORE_ID")])
         wrong += _differences(one, there, datastore=store)
@@ -422,7 +428,8 @@ def test_passwords_are_those_of_the_vault(cloud: Cloud) -> None:
         pytest.skip("give the password of the vault to compare them")
     wrong = []
     for one, there in cloud.wanted("users"):
-        driver, password = there.findtext("AUTH_DRIVER"), passwords.get(one["name"])
+        driver = there.findtext("AUTH_DRIVER")
+        password = passwords.get(one["name"])
         if password is None or driver not in ("core", "x509"):
             continue
         stored = _sha256(str(password)) if driver == "core" else escaped_subject(password)

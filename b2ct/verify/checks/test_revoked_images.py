@@ -73,7 +73,8 @@ def test_no_image_is_revoked(host: Host, variables: Mapping[str, Any], job: Job)
 
 
 def _advice(image: Mapping[str, Any], reason: str) -> str:
-    name, machines = image["name"], image["machines"]
+    name = image["name"]
+    machines = image["machines"]
     told = f"The image {name!r} was revoked: {reason}. "
     if machines:
         numbers = " ".join(sorted(machines, key=int)[:_MOST_NUMBERS])

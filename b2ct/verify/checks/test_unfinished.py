@@ -15,7 +15,8 @@ ROLES = ()
 
 def test_no_work_is_unfinished(host: Host, job: Job) -> None:
     """No operation is unfinished"""
-    name, control = job.target.name, job.site.with_role(Role.CONTROL)
+    name = job.target.name
+    control = job.site.with_role(Role.CONTROL)
     if name not in control and not record.names_work(
         job.site, name, host.check_output(record.QUESTION)
     ):

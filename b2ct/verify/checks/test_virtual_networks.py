@@ -93,7 +93,8 @@ def test_networks_filter(cloud: Record, filtered: list[Record]) -> None:
     """Virtual networks have a driver that filters, and their security groups and no others"""
     problems = []
     for network in filtered:
-        name, found = network["name"], cloud["networks"][network["name"]]
+        name = network["name"]
+        found = cloud["networks"][network["name"]]
         if found is None:
             problems.append(f"{name} does not exist")
             continue
@@ -154,7 +155,8 @@ def _connection(network: Record) -> Connection:
 
 
 def _remains(wanted: Record, network: Record, cards: list[list[str]]) -> Iterator[str]:
-    name, present = wanted["name"], _connection(network)
+    name = wanted["name"]
+    present = _connection(network)
     if present.vlan_id in map(str, wanted.get("reserved_ids", ())):
         yield f"{name} has the automatic ID {present.vlan_id}, which another network needs"
     if present.has_long_port:

@@ -45,7 +45,8 @@ def note_admins(admins: list[dict[str, Any]]) -> None:
     """Note the present admins with their keys, and unlock the passwords of those who are back."""
     accounts = _accounts()
     for admin in admins:
-        name, account = admin["name"], accounts.get(admin["name"])
+        name = admin["name"]
+        account = accounts.get(admin["name"])
         if account is not None and _note(name, account).get("locked") and not account.password:
             run("usermod", "--unlock", name)
         _write_note(name, {"uid": account and account.uid, "keys": admin["ssh_keys"]})
@@ -178,7 +179,9 @@ def _accounts() -> dict[str, Account]:
         rows = (line.split(":") for line in read(at(f"/etc/{name}")).splitlines())
         return {row[0]: row for row in rows if len(row) == fields and row[0][:1] not in "+-"}
 
-    shadow, groups, accounts = table("shadow", 9), table("group", 4), {}
+    shadow = table("shadow", 9)
+    groups = table("group", 4)
+    accounts = {}
     for name, row in table("passwd", 7).items():
         secret = shadow.get(name, [name, row[1], *[""] * 7])
         accounts[name] = Account(

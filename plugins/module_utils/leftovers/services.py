@@ -342,7 +342,8 @@ NAMED = (
 
 def former_services(site: dict[str, Any]) -> Iterator[Item]:
     """Iterate over what former services and other nodes have left."""
-    started, units = _started(), site.get("pair_units")
+    started = _started()
+    units = site.get("pair_units")
     # To stop one of these would cause a failover, or the pair would start it again.
     held = {unit for unit, own in started.items() if not own or units is None or unit in units}
     held |= set(units or ())
@@ -407,7 +408,8 @@ def _started() -> dict[str, str]:
         found = dict.fromkeys(re.findall(r"b2ct-unit::(\S+)", text), _RESOURCES)
     if (text := read(at("/var/lib/pacemaker/cib/cib.xml"))) and _is_on("pacemaker.service"):
         for one in ET.fromstring(text).iter("primitive"):  # noqa: S314 - Pacemaker's own
-            unit, name = one.get("type", ""), one.get("id", "")
+            unit = one.get("type", "")
+            name = one.get("id", "")
             unit += "" if unit.endswith((".socket", ".timer")) else ".service"
             found[unit] = name if name.startswith("b2ct-unit-") else ""
     return found

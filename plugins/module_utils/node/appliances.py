@@ -15,7 +15,8 @@ from .user_text import text_of
 MARKET_NAME = "community"
 FOLDER = "/var/lib/one/marketplace"
 #: Attributes of the marketplace, in bytes. The driver gets them with each appliance.
-SIZE, KEEP_FREE = "B2CT_SIZE", "B2CT_KEEP_FREE"
+SIZE = "B2CT_SIZE"
+KEEP_FREE = "B2CT_KEEP_FREE"
 #: The attribute of an endorsed image that names the appliance's owner.
 AUTHOR = "B2CT_AUTHOR"
 #: ``STATE`` of an appliance (include/MarketPlaceApp.h).

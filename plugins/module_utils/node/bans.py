@@ -18,7 +18,8 @@ BANNED = "B2CT_BANNED"
 LISTED = "LISTED"
 #: OneGate's key is the first 32 letters of this attribute. A ban puts others before them.
 _GATE_KEY = "TOKEN_PASSWORD"
-_REPLACE, _MERGE = 0, 1
+_REPLACE = 0
+_MERGE = 1
 #: What an account keeps if oned cannot store it: the user's identity, and limits set by admins.
 _ESSENTIAL = (
     *("EMAIL", "SSH_PUBLIC_KEY"),
@@ -96,7 +97,9 @@ class Keeper:
     """
 
     def __init__(self, oned: Any, failure: "type[Any]", say: "Callable[[str], object]") -> None:  # noqa: ANN401
-        self._oned, self._failure, self._say = oned, failure, say
+        self._oned = oned
+        self._failure = failure
+        self._say = say
 
     def _attempt(self, do: "Callable[..., object]", *arguments: object, **more: str) -> str:
         """Do something, and return why it has failed, if it has."""
@@ -113,17 +116,22 @@ class Keeper:
 
         :param more: further attributes of a new document.
         """
-        call, bans = self._oned.call, Bans.read(self._oned.info)
-        number, name, wrong = number_of(user, "ID"), text_of(user, "NAME"), []
+        call = self._oned.call
+        bans = Bans.read(self._oned.info)
+        number = number_of(user, "ID")
+        name = text_of(user, "NAME")
+        wrong = []
         if not bans.documents(user) or note != bans.note(user):
             wrong.append(self._attempt(self.record, user, note, bans.documents(user), **more))
         for alone in (False, True):
             if alone:
                 self._say(f"  {printable(name)}: removing attributes that oned cannot store")
             try:
-                prefix, unmarked = self.mark(user, note, alone=alone), "oned has not stored it"
+                prefix = self.mark(user, note, alone=alone)
+                unmarked = "oned has not stored it"
             except self._failure as error:
-                prefix, unmarked = "", error.message
+                prefix = ""
+                unmarked = error.message
             refusal = is_enabled(user) and self._attempt(call, "one.user.enable", number, False)
             user = self._oned.info("one.user.info", number)
             is_marked = bool(prefix) and text_of(user, f"TEMPLATE/{_GATE_KEY}").startswith(prefix)

@@ -21,8 +21,12 @@ DEFAULT_AUTH_FILE = "/var/lib/one/.one/one_auth"
 #: Maximum size of a reply in bytes; a pool of some ten thousand objects is smaller.
 _LARGEST_REPLY = 256 << 20
 #: Error codes of oned (OpenNebula, XML-RPC API).
-AUTHENTICATION, AUTHORIZATION, NO_EXISTS, ACTION = 0x0100, 0x0200, 0x0400, 0x0800
-LOCKED, REPLICATION = 0x8000, 0x10000
+AUTHENTICATION = 0x0100
+AUTHORIZATION = 0x0200
+NO_EXISTS = 0x0400
+ACTION = 0x0800
+LOCKED = 0x8000
+REPLICATION = 0x10000
 _READING = (".info", ".infoextended", ".version", ".config")
 
 

@@ -7,13 +7,23 @@ from .client import BadAnswerError, Client, TooLargeError
 from .user_text import amount_of, merged_vector, number_of, printable, text_of
 
 #: Whose objects a pool has; a user's ID is possible, too.
-ALL, MINE = -2, -3
+ALL = -2
+MINE = -3
 #: Filters for the state of machines; a ``STATE`` is possible, too.
-ANY_STATE, NOT_DONE = -2, -1
+ANY_STATE = -2
+NOT_DONE = -1
 #: Values of ``STATE`` (include/VirtualMachine.h).
-PENDING, HOLD, ACTIVE, STOPPED, SUSPENDED, DONE, POWEROFF, UNDEPLOYED = 1, 2, 3, 4, 5, 6, 8, 9
+PENDING = 1
+HOLD = 2
+ACTIVE = 3
+STOPPED = 4
+SUSPENDED = 5
+DONE = 6
+POWEROFF = 8
+UNDEPLOYED = 9
 #: Values of ``LCM_STATE``, which is 0 unless a machine is active.
-RUNNING, UNKNOWN = 3, 16
+RUNNING = 3
+UNKNOWN = 16
 FAILURES = frozenset((*range(36, 43), 44, *range(46, 51), 61))
 #: EPILOG, SHUTDOWN and CLEANUP_DELETE: these machines are on their way out.
 ENDING = frozenset((11, 12, 23))
@@ -22,7 +32,8 @@ MOST_PENDING = 128
 #: The attribute of a drained host: its status before, and the IDs of the machines that it had.
 DRAINED = "B2CT_DRAINED"
 #: Attributes that are YES for a worker, and for a machine that leaves a dead host.
-EPHEMERAL, RELAUNCH = "B2CT_EPHEMERAL", "B2CT_RELAUNCH"
+EPHEMERAL = "B2CT_EPHEMERAL"
+RELAUNCH = "B2CT_RELAUNCH"
 #: Greater than any real size in MiB or number of processors; sums and products stay finite.
 LARGEST = 1 << 40
 _LAST_ID = (1 << 31) - 1
@@ -107,7 +118,8 @@ class Machine:
 
 def disks_with(template: Element, image: Element) -> "list[Element]":
     """Return the disks of a template, with another image in the first."""
-    disks, new = template.findall("TEMPLATE/DISK"), {"IMAGE_ID": text_of(image, "ID")}
+    disks = template.findall("TEMPLATE/DISK")
+    new = {"IMAGE_ID": text_of(image, "ID")}
     first = merged_vector("DISK", next(iter(disks), None), new, "IMAGE", "IMAGE_UNAME", "IMAGE_UID")
     return [first, *disks[1:]]
 

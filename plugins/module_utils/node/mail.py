@@ -28,12 +28,14 @@ class Mailer:
     """
 
     def __init__(self, settings: "dict[str, Any]", password: str) -> None:
-        self._settings, self._password = settings, password
+        self._settings = settings
+        self._password = password
 
     @contextlib.contextmanager
     def _server(self) -> "Iterator[smtplib.SMTP]":
         host, _, port = self._settings["server"].rpartition(":")
-        host, at_once = host.strip("[]"), int(port) == TLS_PORT
+        host = host.strip("[]")
+        at_once = int(port) == TLS_PORT
         with (
             smtplib.SMTP_SSL(host, int(port), timeout=30, context=ssl.create_default_context())
             if at_once
@@ -59,8 +61,11 @@ class Mailer:
         """Send a mail. Only ``text`` may quote a user."""
         if not is_plain(recipient):
             raise OSError(f"{printable(recipient, 80)} is not one plain address")
-        message, sender = EmailMessage(), self._settings["sender"]
-        message["From"], message["To"], message["Subject"] = sender, recipient, subject
+        message = EmailMessage()
+        sender = self._settings["sender"]
+        message["From"] = sender
+        message["To"] = recipient
+        message["Subject"] = subject
         message["Date"] = formatdate(localtime=True)
         message["Message-ID"] = make_msgid(domain=sender.partition("@")[2])
         message["Auto-Submitted"] = "auto-generated"

@@ -51,7 +51,8 @@ class Ours:
             self._made = {tuple(key[:2]) for key in record["made"]}
             self._coming = [wish for wish in record["coming"] if len(wish) == 3]
         except (ValueError, KeyError, TypeError):  # the module opennebula_record reports damage
-            self._made, self._coming = set(), []
+            self._made = set()
+            self._coming = []
 
     def find(
         self, kind: str, objects: "Iterable[Element]", name: str, owner: str = ""

@@ -82,7 +82,8 @@ def inline(*modules: str) -> str:
         if module in ordered or module in waiting:
             return
         file = _file(module)
-        text, parent = file.read_text(encoding="utf-8"), module.rpartition(".")[0]
+        text = file.read_text(encoding="utf-8")
+        parent = module.rpartition(".")[0]
         package = module if file.name == "__init__.py" else parent
         for needed in filter(None, (parent, *_imports(text, package))):
             add(needed, (*waiting, module))

@@ -11,7 +11,10 @@ from .machines import ALL, MINE, NOT_DONE, in_parts, left_out
 from .user_text import number_of, printable, text_of
 
 #: The types of b2ct's documents. oned takes any number; OneFlow and its like begin with 100.
-RECORD_TYPE, BAN_TYPE, KEY_PAIR_TYPE, JAIL_TYPE = 2228, 2229, 2230, 2231
+RECORD_TYPE = 2228
+BAN_TYPE = 2229
+KEY_PAIR_TYPE = 2230
+JAIL_TYPE = 2231
 IMAGE_OWNERS_TYPE = 2232
 #: The version of bans, the quarantine record and EC2's data; also of what names no version.
 FORMAT = 1

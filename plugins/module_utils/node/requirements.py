@@ -33,7 +33,10 @@ _COMPARE = {
     "<": operator.lt,
 }
 #: Users write expressions, and each is evaluated many times for each host.
-_LONGEST, _MOST_TOKENS, _LONGEST_WORD, _DEEPEST = 1 << 16, 2000, 256, 50
+_LONGEST = 1 << 16
+_MOST_TOKENS = 2000
+_LONGEST_WORD = 256
+_DEEPEST = 50
 
 
 @lru_cache(maxsize=4096)
@@ -67,7 +70,8 @@ def _tokens(text: str) -> "Iterator[str | Requirement]":
 
 
 def _expression(tokens: "list[str | Requirement]", depth: int) -> Requirement:
-    first, rest = _operand(tokens, depth), []
+    first = _operand(tokens, depth)
+    rest = []
     while tokens and tokens[-1] in ("&", "|"):
         rest.append((tokens.pop(), _operand(tokens, depth)))
 
@@ -96,7 +100,8 @@ def _operand(tokens: "list[str | Requirement]", depth: int) -> Requirement:
 
 
 def _comparison(name: str, sign: str, value: str) -> Requirement:
-    is_number, compare = value[0] in "-0123456789", _COMPARE[sign]
+    is_number = value[0] in "-0123456789"
+    compare = _COMPARE[sign]
     if max(len(name), len(value)) > _LONGEST_WORD:
         raise ValueError("too long")
     # A name can be any XPath.

@@ -85,7 +85,9 @@ class Room:
     """
 
     def __init__(self, host: Element, machines: "Iterable[int]") -> None:
-        self.element, self.number, self.machines = host, number_of(host, "ID"), set(machines)
+        self.element = host
+        self.number = number_of(host, "ID")
+        self.machines = set(machines)
         self.cpu = self._share("MAX_CPU") - self._share("CPU_USAGE")
         self.memory = self._share("MAX_MEM") - self._share("MEM_USAGE")
         self._disk_taken = 0

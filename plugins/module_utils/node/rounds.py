@@ -37,7 +37,8 @@ def repeat(name: str, work: "Callable[[], Iterable[str]]", pause_s: float) -> No
     """
     before: list[Problem] = []  # novermin
     while True:
-        problems, pause = [], pause_s
+        problems = []
+        pause = pause_s
         try:
             for problem in work():
                 problems.append(Problem(printable(problem), of_program(name, problem)))

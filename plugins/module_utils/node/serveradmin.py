@@ -16,7 +16,9 @@ from .client import Client
 from .pools import read_pool
 from .user_text import printable, text_of
 
-NAME, ID, DRIVER = "serveradmin", 1, "server_b2ct"
+NAME = "serveradmin"
+ID = 1
+DRIVER = "server_b2ct"
 #: Only root can listen on this port, so nobody can take the guard's place while it is down.
 GUARD = "http://127.0.0.1:263/RPC2"
 #: The guard's socket for everybody else. It only filters, and accepts no token.
@@ -35,7 +37,8 @@ def password_hash(file: Path) -> str:
 
 def differences(oned: Client) -> "list[str]":
     """Return what oned must be told before the services work through the guard."""
-    user, found = oned.info("one.user.info", ID), []
+    user = oned.info("one.user.info", ID)
+    found = []
     hashes = {password_hash(file) for file in _files(Path(oned.auth_file).parent)}
     if text_of(user, "AUTH_DRIVER") != DRIVER:
         found.append(f"{NAME} has the driver {printable(text_of(user, 'AUTH_DRIVER'))}")
@@ -58,7 +61,8 @@ def replace_password(oned: Client, driver: str = "") -> str:
 
     Nothing needs the old password, so a second run mends a killed one.
     """
-    password, folder = secrets.token_hex(32), Path(oned.auth_file).parent
+    password = secrets.token_hex(32)
+    folder = Path(oned.auth_file).parent
     hashed = hashlib.sha256(password.encode()).hexdigest()
     lock = os.open(str(folder), os.O_RDONLY)
     try:
@@ -76,7 +80,8 @@ def replace_password(oned: Client, driver: str = "") -> str:
 def write_password(folder: Path, password: str) -> None:
     """Replace the password in each file that has one of serveradmin."""
     for file in _files(folder):
-        part, old = file.with_suffix(".part"), file.stat()
+        part = file.with_suffix(".part")
+        old = file.stat()
         if os.path.lexists(str(part)):
             part.unlink()
         with os.fdopen(os.open(str(part), os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "w") as new:

@@ -12,7 +12,8 @@ Nodes = Dict[str, Set[str]]
 #: A machine takes no new jobs when half of its lifetime is over, the longest time of a job.
 MARGIN_S = 600
 #: A cloud in which a machine waits so long for a host is full, and is then left alone so long.
-WAIT_S, PAUSE_S = 180, 600
+WAIT_S = 180
+PAUSE_S = 600
 #: In these states, a node has no use for a machine; in the others of ``OFF``, it need not have one.
 UNUSED = frozenset(("POWERING_DOWN", "POWERED_DOWN"))
 OFF = UNUSED | {"POWERING_UP"}

@@ -110,7 +110,8 @@ def _between_slashes(text: str) -> "tuple[tuple[str, str], ...]":
 
 
 def _between_commas(text: str) -> "tuple[tuple[str, str], ...]":
-    parts, position = [], 0
+    parts = []
+    position = 0
     while position < len(text):
         found = _ATTRIBUTE.match(text, position)
         if not found:

@@ -9,7 +9,8 @@ from xml.parsers import expat
 _INTEGER = re.compile(r"\s*([+-]?)0*([0-9]{1,19})(?![0-9])", re.ASCII)
 _DECIMAL = re.compile(r"\s*([+-]?(?:[0-9]+(?:\.[0-9]*)?|\.[0-9]+)(?:[eE][+-]?[0-9]+)?)", re.ASCII)
 #: Oned's integers have 64 bits, like those of SQLite, and its decimal numbers 32.
-_LARGEST_INTEGER, _LARGEST_DECIMAL = (1 << 63) - 1, 3.4e38
+_LARGEST_INTEGER = (1 << 63) - 1
+_LARGEST_DECIMAL = 3.4e38
 _FORBIDDEN = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ud800-\udfff\ufffe\uffff]")
 _MARKUP = re.compile(r"<!\[CDATA\[.*?(?:\]\]>|\Z)|(<[^<>]*>)", re.DOTALL)
 _ACCOUNT = re.compile("(<USER>.*?)(<TEMPLATE>.*</TEMPLATE>)(.*)", re.DOTALL)
@@ -152,7 +153,8 @@ def write_template(values: "dict[str, str]", *vectors: Element) -> str:
 
 def merged_vector(tag: str, old: "Element | None", new: "dict[str, str]", *without: str) -> Element:
     """Return an attribute such as CONTEXT with new values: oned replaces a template's whole."""
-    vector, before = Element(tag), () if old is None else old
+    vector = Element(tag)
+    before = () if old is None else old
     for key, value in {**{one.tag: one.text for one in before}, **new}.items():
         if key in new or key not in without:
             SubElement(vector, key).text = value

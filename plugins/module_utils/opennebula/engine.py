@@ -215,9 +215,11 @@ class Kind:
 
         :param fresh: whether something was just changed; a failure may then be an old one.
         """
-        limit, pause = self.params["wait_timeout"], 0.1
+        limit = self.params["wait_timeout"]
+        pause = 0.1
         while True:
-            waits_for, failure = self.pending(element), self.failed(element)
+            waits_for = self.pending(element)
+            failure = self.failed(element)
             if failure is not None and not self.recovers:
                 raise OneError(f"{self.label} has failed: {failure}", self.failure_hint)
             if failure is not None and not fresh:
@@ -237,7 +239,8 @@ class Kind:
     def wait_until_gone(self, element: Element) -> None:
         """Wait until the deleted object no longer exists."""
         limit = self.params.get("wait_timeout") or _DELETION_S
-        deadline, pause = time.monotonic() + limit, 0.05
+        deadline = time.monotonic() + limit
+        pause = 0.05
         while True:
             left = self.find_again(element, None)
             if left is None:
@@ -272,11 +275,13 @@ class Kind:
         self.refuse(element)
         number = number_of(element, "ID")
         plan = Plan([])
-        present, requested = self.settings(element), self.requested()
+        present = self.settings(element)
+        requested = self.requested()
         for key, value in requested.items():
             if present.get(key) != value:
                 plan.steps += self.change(key, present.get(key), value, number)
-                plan.before[key], plan.after[key] = present.get(key), value
+                plan.before[key] = present.get(key)
+                plan.after[key] = value
         self._plan_template(element, plan)
         further = self.more(element)
         plan.steps += further.steps
@@ -348,7 +353,8 @@ class ModuleClient(Client):
 
 def connect(endpoint: str, auth_file: str, ca_file: str | None = None, timeout: int = 60) -> Client:
     """Return the client of a module, unless others can read its login on the way or in the file."""
-    client, address = ModuleClient(endpoint, auth_file, ca_file, timeout), urlsplit(endpoint)
+    client = ModuleClient(endpoint, auth_file, ca_file, timeout)
+    address = urlsplit(endpoint)
     try:
         is_own = ipaddress.ip_address(address.hostname or "").is_loopback
     except ValueError:
@@ -439,8 +445,10 @@ def _present(module: AnsibleModule, subject: Kind, done: list[str]) -> dict[str,
     first = subject.plan(element)
     if module.check_mode:
         return _result(subject, element, first, [step.words for step in first.steps])
-    plan, earlier = first, len(done)
-    made, waits = element is None, subject.params.get("wait")
+    plan = first
+    earlier = len(done)
+    made = element is None
+    waits = subject.params.get("wait")
     for _ in range(_ROUNDS):
         if not plan.steps:
             break

@@ -55,7 +55,10 @@ def _manage_entries(
     if entries is None:
         _refuse_null(validator, task.params)
         return manage(module, task, done)
-    changes, diffs, problems, labels = [], [], [], set()
+    changes = []
+    diffs = []
+    problems = []
+    labels = set()
     for position, entry in enumerate(entries, 1):
         label = f"entry {position}" + (f" ({entry['name']})" if "name" in entry else "")
         try:

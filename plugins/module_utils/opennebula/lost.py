@@ -20,7 +20,8 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.record impor
 )
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import ids_of
 
-_ADMINS, _USERS = 0, 1
+_ADMINS = 0
+_USERS = 1
 #: Objects that hold data, and what goes with them.
 _DATA = {
     "image": "with its data",
@@ -58,7 +59,8 @@ def access(compared: Comparison) -> Iterator[Lost]:
         step = Step(f"remove rule {rule}: {text}", "one.acl.delrule", (rule,))
         yield Lost("rule", str(rule), text, (step,))
     for user, group in compared.lost("admin"):
-        name, of = pools.name("user", user), pools.name("group", group)
+        name = pools.name("user", user)
+        of = pools.name("group", group)
         words = f"remove user {name!r} from the administrators of group {of!r}"
         step = Step(words, "one.group.deladmin", (group, user))
         yield Lost("administrator", f"{name}/{of}", "still manages the group", (step,))
@@ -105,7 +107,8 @@ def address_ranges(compared: Comparison, *, named: bool) -> Iterator[Lost]:
         if part is None or (network,) in compared.lost("network"):
             continue
         if (("network", network) in compared.named) == named:
-            name, text = compared.pools.name("network", network), ranges.shown(ranges.visible(part))
+            name = compared.pools.name("network", network)
+            text = ranges.shown(ranges.visible(part))
             words = f"remove address range {identity[0]} ({text}) of network {name!r}"
             step = Step(words, "one.vn.rm_ar", (network, int(identity[0])))
             users = tuple(_leases(compared.pools, part))
@@ -152,14 +155,16 @@ def limits(compared: Comparison) -> Iterator[Lost]:
         label = (
             "all-users" if whose == "default" else f"{whose}/{compared.pools.name(whose, number)}"
         )
-        steps, shown = [], []
+        steps = []
+        shown = []
         for (option, ident), metrics in sections.items():
             word, kind = quotas.SECTIONS[option]
             sent = quotas.present(compared.pools.every(whose)[number], word)[ident]
             sent.update(dict.fromkeys(metrics, quotas.unset(whose, word)))
             where = f" in {compared.pools.name(kind, int(ident))}" if kind else ""
             shown.append(", ".join(metrics) + where)
-            words, text = f"reset {shown[-1]} of {label}", quotas.entry(word, ident, sent)
+            words = f"reset {shown[-1]} of {label}"
+            text = quotas.entry(word, ident, sent)
             steps.append(
                 Step(words, "one.userquota.update", (text,))
                 if whose == "default"

@@ -46,7 +46,8 @@ def _same(requested: Any, present: Any, unordered: bool) -> bool:  # noqa: ANN40
     if present is None:
         # An empty list requests no value at all, and oned stores no empty vector.
         return requested in ([], {})
-    here, there = _listed(requested), _listed(present)
+    here = _listed(requested)
+    there = _listed(present)
     if unordered:
         return _sorted(_trimmed(here)) == _sorted(_trimmed(there))
     return len(here) == len(there) and all(map(is_stored_as, here, there))

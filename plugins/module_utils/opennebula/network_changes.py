@@ -123,7 +123,8 @@ class Change:
 
     def resets(self) -> dict[str, str]:
         """Return the defaults of the attributes that the new driver would misread."""
-        old, new = self.before.driver, self._template.get("VN_MAD")
+        old = self.before.driver
+        new = self._template.get("VN_MAD")
         if old in _TAGGING and new in _INTERCHANGEABLE:
             keys = ("PHYDEV", "MTU") if self.is_automatic else ("PHYDEV", "MTU", "VLAN_ID")
             return dict.fromkeys(keys, "")
@@ -182,14 +183,16 @@ class Change:
         used = [lease for lease in leases if text_of(lease, "VM") != "-1"]
         if not used:
             return
-        before, after = self.before, self.after
+        before = self.before
+        after = self.after
         if before.driver != after.driver and not {before.driver, after.driver} <= _INTERCHANGEABLE:
             yield self._in_use("vn_mad", before.driver, after.driver, used, _DETACH)
         elif before.bridge != after.bridge:
             yield self._in_use("bridge", before.bridge, after.bridge, used, _DETACH)
 
     def _automatic_id(self) -> Iterator[Refusal]:
-        old, new = self.before.vlan_id, self.after.vlan_id
+        old = self.before.vlan_id
+        new = self.after.vlan_id
         wants_automatic = str(self._template.get("AUTOMATIC_VLAN_ID")).upper() in ("YES", "TRUE")
         if wants_automatic and not self.is_automatic:
             fault = "cannot get AUTOMATIC_VLAN_ID: oned assigns an ID only to a new network"

@@ -36,10 +36,12 @@ def present(element: Element, word: str) -> dict[str, dict[str, str]]:
 
     Clusters that share their limits have their IDs with commas between them.
     """
-    limits, section = {}, "VM" if word == CLUSTER else word
+    limits = {}
+    section = "VM" if word == CLUSTER else word
     for part in element.findall(f"{section}_QUOTA/{section}"):
         values = attributes_of(part)
-        ident, clusters = values.pop("ID", ""), values.pop("CLUSTER_IDS", "")
+        ident = values.pop("ID", "")
+        clusters = values.pop("CLUSTER_IDS", "")
         if bool(clusters) == (word == CLUSTER):
             kept = {k: v for k, v in values.items() if not k.endswith("_USED")}
             limits[clusters if section == "VM" else ident] = kept

@@ -250,7 +250,8 @@ class Comparison:
         return tuple(subject) in self.pools.left_out
 
     def _exists(self, key: Sequence[Any]) -> bool:
-        kind, every = key[0], self.pools.every
+        kind = key[0]
+        every = self.pools.every
         if kind == "range":
             return key[1] in every("network") and self.range(*key[1:]) is not None
         if kind in ("member", "admin"):
@@ -263,7 +264,8 @@ class Comparison:
 
     def _own(self, wish: Sequence[Any]) -> list[tuple[Any, ...]]:
         """Return the keys of a wish, without what is OpenNebula's own or another user's."""
-        kind, keys = wish[0], self.keys(wish)
+        kind = wish[0]
+        keys = self.keys(wish)
         if kind in OWNED and keys:
             owner = text_of(self.pools.every(kind)[keys[0][1]], "UNAME")
             keys = keys if owner in (wish[2], self.pools.login) else []

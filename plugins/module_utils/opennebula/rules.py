@@ -9,7 +9,10 @@ from xml.etree.ElementTree import Element
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import OneError
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import text_of
 
-_ONE, _GROUP, _ALL, _CLUSTER = 0x100000000, 0x200000000, 0x400000000, 0x800000000
+_ONE = 0x100000000
+_GROUP = 0x200000000
+_ALL = 0x400000000
+_CLUSTER = 0x800000000
 _NO_ID = 0xFFFFFFFF
 #: In the order of oned's bits, from the 37th on; without ACL and HOOK, which have no rules.
 _BITS = (
@@ -66,7 +69,8 @@ def rights_of(rule: Element) -> int:
 
 
 def _who(users: str, ident: Callable[[str, str], int]) -> int:
-    sign, name = users[:1], users[1:]
+    sign = users[:1]
+    name = users[1:]
     if users == "*":
         return _ALL
     if sign in ("@", "#") and name:
@@ -78,7 +82,8 @@ def _what(rule: Mapping[str, Any], ident: Callable[[str, str], int]) -> int:
     resources = sorted(set(rule["resources"]))
     bits = sum(RESOURCES[name] for name in resources)
     which = rule.get("which", "*")
-    sign, name = which[:1], which[1:]
+    sign = which[:1]
+    name = which[1:]
     if which == "*":
         return bits | _ALL
     if sign == "@" and name:

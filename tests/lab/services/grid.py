@@ -32,7 +32,8 @@ _HERE = Path(__file__).parent
 _SESSION = Session(os.environ["B2CT_SESSION"])
 #: The URLs of the submitted jobs.
 _JOBS = FOLDER / "jobs"
-_ALL_USERS, _ACTIVE = -2, 3
+_ALL_USERS = -2
+_ACTIVE = 3
 
 
 def _play(playbook: Path, hosts: str, *options: str) -> None:

@@ -30,7 +30,9 @@ from tests.opennebula.first_site import FOLDER
 
 SITE = SITES / "ha2all"
 INVENTORY = FOLDER / "lab" / inventory.FOLDER
-FIRST, SECOND, HYPERVISOR = "control1", "control2", "node1"
+FIRST = "control1"
+SECOND = "control2"
+HYPERVISOR = "node1"
 #: The roles of OpenNebula do not declare these.
 _WITH_OPENNEBULA = frozenset({"gpg", "ipset", "iptables"})
 _HERE = Path(__file__).parent

@@ -27,7 +27,8 @@ VAULT = {
     "vault_se01_hostkey": uses.HOST_KEY,
     "vault_vpn_key": KEYS["torino"][0],
 }
-_ENABLED, _DISABLED = 0, 1
+_ENABLED = 0
+_DISABLED = 1
 
 
 @pytest.fixture(autouse=True)

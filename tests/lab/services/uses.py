@@ -13,7 +13,8 @@ from tests.lab.services.guests import Guest
 from tests.lab.services.machines import INVENTORY, on
 from tests.opennebula.first_site import FOLDER, attempt, run
 
-RELEASED, QUARANTINED = Guest(0), Guest(1)
+RELEASED = Guest(0)
+QUARANTINED = Guest(1)
 #: The EC2 client token of the quarantined VM.
 TOKEN = "before-the-failover"
 HOST_KEY = "not-a-real-host-key"

@@ -72,7 +72,8 @@ def secrets_reach_the_same_guest() -> None:
 
 def quarantine_remembers() -> None:
     """No scan passes any more, so only the stored result keeps the guest released."""
-    guest, suspect = vm_named("se01"), ec2_instance()
+    guest = vm_named("se01")
+    suspect = ec2_instance()
     assert guest.is_free()
     assert f"one-{guest.id}-0" in released_nics()
     assert not suspect.is_free()
@@ -137,14 +138,16 @@ def home_is_closed_to_grid_jobs() -> None:
 
 
 def costs_and_remote_hours_are_kept() -> None:
-    saved, current = json.loads(SAVED_USAGE.read_text()), usage()
+    saved = json.loads(SAVED_USAGE.read_text())
+    current = usage()
     assert Decimal(current["total"]["cost"]) >= Decimal(saved["total"]["cost"]) > 0
     assert current["abroad"][0]["wall_hours"] >= saved["abroad"][0]["wall_hours"] > 0
 
 
 def apel_gets_the_same_vm() -> None:
     """With another UUID, APEL would count its time twice."""
-    saved, current = json.loads(SAVED_APEL.read_text()), apel_record()
+    saved = json.loads(SAVED_APEL.read_text())
+    current = apel_record()
     assert current["VMUUID"] == saved["VMUUID"]
     assert int(current["WallDuration"]) > int(saved["WallDuration"])
 

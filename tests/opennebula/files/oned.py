@@ -45,7 +45,8 @@ def database():
 
 def main():
     """Run."""
-    address, port = said("LISTEN_ADDRESS", "0.0.0.0"), int(said("PORT", "2633"))
+    address = said("LISTEN_ADDRESS", "0.0.0.0")
+    port = int(said("PORT", "2633"))
     try:
         database()
     except OSError as error:

@@ -60,7 +60,8 @@ def own_hash():
 
 def acting_for(name, hashed=None):
     """Give the login with which a service acts for a user."""
-    hashed, claim = hashed or own_hash(), "serveradmin:%s:" % name
+    hashed = hashed or own_hash()
+    claim = "serveradmin:%s:" % name
     argv = ["openssl", "enc", "-aes-256-cbc", "-a", "-A", "-K", hashed[:32].encode().hex()]
     argv += ["-iv", hashed[:16].encode().hex()]
     return claim + subprocess.check_output(

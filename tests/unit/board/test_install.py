@@ -66,7 +66,8 @@ def edit_answers(room: Room, part: str, **values: object) -> None:
             response.set_data(json.dumps(response.json | values))
         return response
 
-    previous, room.boards.change = room.boards.change, change
+    previous = room.boards.change
+    room.boards.change = change
 
 
 # Refusals

@@ -46,7 +46,8 @@ def add_drive(room: Room, name: str, status: int, *, first: bool = True) -> None
             response.set_data(json.dumps(response.json | {"Members": members}))
         return response
 
-    previous, room.boards.change = room.boards.change, change
+    previous = room.boards.change
+    room.boards.change = change
 
 
 @pytest.mark.slow

@@ -142,7 +142,8 @@ def test_only_what_can_mend_a_check_runs(b2ct: Run, scratch: Path, site: Path, s
     (site / "checks/test_own.py").write_text(OF_WRITER.format(scratch=scratch))
     (scratch / "flag").touch()
 
-    writer, maker = ["Write the file", "Write the peers"], ["Make the folder"]
+    writer = ["Write the file", "Write the peers"]
+    maker = ["Make the folder"]
 
     def deploy(peers: str, more: str = "") -> list[str]:
         (site / "host_vars").mkdir(exist_ok=True)

@@ -242,7 +242,8 @@ def test_the_ansible_that_waits_for_another_stage_ends_and_leaves_nothing(
 ) -> None:
     temporary = tmp_path / "temporary"
     monkeypatch.setenv("ANSIBLE_LOCAL_TEMP", str(temporary))
-    signals, killpg = [], os.killpg
+    signals = []
+    killpg = os.killpg
     monkeypatch.setattr(os, "killpg", lambda *words: signals.append(words) or killpg(*words))
     assert b2ct("deploy", "--stage", "base").exit_code == 0
     assert not signals, "one that comes while Ansible ends leaves its folder behind"
@@ -256,7 +257,8 @@ def test_ansible_heeds_ctrl_c_when_a_script_starts_b2ct_in_the_background(
     """The shell makes such a command ignore SIGINT, and programs inherit that."""
     (scratch / "flag").touch()
     assert b2ct("deploy").exit_code == 0
-    signals, killpg = [], os.killpg
+    signals = []
+    killpg = os.killpg
     monkeypatch.setattr(os, "killpg", lambda pid, one: signals.append(one) or killpg(pid, one))
     former = signal.signal(signal.SIGINT, signal.SIG_IGN)
     try:

@@ -29,7 +29,8 @@ pytestmark = pytest.mark.integration
 UNITS = "/etc/systemd/system"
 KEYS = "/var/lib/one/.ssh/authorized_keys"
 BLOCK = "# BEGIN b2ct: {0}\nssh-rsa AAAA oneadmin@control1\n# END b2ct: {0}\n"
-GATEWAY, NETWORK = "b2ct-vm-gateway.service", "b2ct-vm-network.service"
+GATEWAY = "b2ct-vm-gateway.service"
+NETWORK = "b2ct-vm-network.service"
 
 
 class Pruned(Node):

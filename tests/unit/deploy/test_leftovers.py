@@ -22,7 +22,8 @@ from tests.unit.site_texts import BASE, SSH_KEY
 
 pytestmark = pytest.mark.integration
 
-OPEN, LOCKED = ("$6$s$h", ""), ("!$6$s$h", "1")
+OPEN = ("$6$s$h", "")
+LOCKED = ("!$6$s$h", "1")
 WITHDRAW = """\
 - name: Base
   hosts: node1
@@ -302,7 +303,8 @@ def test_a_former_admin_with_a_dot_loses_sudo(b2ct: Run, node: Node) -> None:
 def test_one_deployment_takes_nat_out_of_the_pair(
     b2ct: Run, node: Node, site: Path, stages: Path
 ) -> None:
-    gateway, network = "b2ct-vm-gateway.service", "b2ct-vm-network.service"
+    gateway = "b2ct-vm-gateway.service"
+    network = "b2ct-vm-network.service"
     (stages / "base.yml").write_text(WITHDRAW)
     with (site / "host_vars/node1.yml").open("a") as stream:
         stream.write("pair_heartbeat_units: [mariadb.service]\n")
@@ -355,7 +357,8 @@ def test_a_former_front_end_keeps_only_what_a_hypervisor_needs_of_the_jail(b2ct,
 
 
 def test_appliances_stay_while_oned_cannot_forget_them(b2ct: Run, node: Node, tmp_path) -> None:
-    front_end, data = Node(tmp_path / "control1"), "/var/lib/one/marketplace/disk"
+    front_end = Node(tmp_path / "control1")
+    data = "/var/lib/one/marketplace/disk"
     for host in (front_end, node):
         host.write("/var/lib/b2ct/former/marketplace")
         host.write(data)

@@ -135,7 +135,8 @@ def test_a_stage_without_playbooks_is_refused(b2ct: Run) -> None:
 
 
 def test_the_hash_covers_each_file_but_not_the_place(tmp_path: Path) -> None:
-    one, other = tmp_path / "one", tmp_path / "other"
+    one = tmp_path / "one"
+    other = tmp_path / "other"
     for folder in (one, other):
         write(folder, {"files/.hidden": "a", ".git/HEAD": folder.name, ".b2ct-lock": folder.name})
         write(folder, {".b2ct-lock-work": folder.name})

@@ -636,7 +636,8 @@ def test_one_call_ends_a_stage_and_begins_the_next(
     killed = Receipts(machines, example, b"key")
     killed.begin(killed.every(["network"]))
     receipts = Receipts(machines, example, b"key")
-    base, network = receipts.every(["base"]), receipts.every(["network"])
+    base = receipts.every(["base"])
+    network = receipts.every(["network"])
     receipts.begin(base)
     machines.calls.clear()
     machines.changed["node3"] = None

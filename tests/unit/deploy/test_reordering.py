@@ -142,7 +142,9 @@ def test_balanced_services_keep_their_marks_and_the_directors_their_network():
     data["networks"]["private"]["service_addresses"] = {"pair": "10.78.0.7"}
     data["nodes"]["lvs1"]["addresses"]["private"] = "10.78.0.11"
     data["nodes"]["lvs2"]["addresses"]["private"] = "10.78.0.12"
-    conf, wanted, written = "", set(), set()
+    conf = ""
+    wanted = set()
+    written = set()
     for described in reordered_inventories(data):
         variables = described.host_variables["lvs1"]
         variables = {name: value for name, value in variables.items() if name.startswith("lvs")}
@@ -163,7 +165,8 @@ def test_caches_keep_their_ports_on_the_controller_and_on_new_workers(tmp_path, 
     data["nodes"]["node1"]["roles"].append("cache")
     own = load(ROOT / "roles/workers_vpn/vars/main.yml")
     unit = "etc/systemd/system/b2ct-tunnel-cache"
-    wanted, written = set(), set()
+    wanted = set()
+    written = set()
     for seed in range(6):
         variables = abroad.variables(tmp_path, json.dumps(shuffled(data, random.Random(seed))))
         variables["__workers_vpn_deployed"] = {"relay_ports": state.relay_ports()}

@@ -104,7 +104,9 @@ class Nodes:
     """The nodes of the site, each an ssh server."""
 
     def __init__(self, sshd: Path, folder: Path, stack: contextlib.ExitStack) -> None:
-        self.folder, self._sshd, self._stack = folder, sshd, stack
+        self.folder = folder
+        self._sshd = sshd
+        self._stack = stack
         self._servers: dict[str, subprocess.Popen[bytes]] = {}
         self.ports = {}
         with contextlib.ExitStack() as trials:
@@ -121,7 +123,8 @@ class Nodes:
 
     def power_on(self, name: str) -> None:
         (self.folder / name).mkdir()
-        file, log = self.folder / f"{name}.conf", self.folder / f"{name}.log"
+        file = self.folder / f"{name}.conf"
+        log = self.folder / f"{name}.log"
         file.write_text(SERVER.format(port=self.ports[name], folder=self.folder, name=name))
         with log.open("w") as stream:
             argv = sshd_command(self._sshd, file)
@@ -288,7 +291,8 @@ def test_a_run_stops_if_nothing_renews_its_lock(nodes: Nodes) -> None:
 
 
 def test_the_lock_is_renewed_after_ctrl_z_because_ansible_goes_on(nodes: Nodes) -> None:
-    ada, file = nodes.holding("ada", lease_s=24), nodes.folder / "control1/lock"
+    ada = nodes.holding("ada", lease_s=24)
+    file = nodes.folder / "control1/lock"
     ada.process.send_signal(signal.SIGSTOP)
     until("the run has begun", lambda: nodes.keeps("control1"))
     ends = set()

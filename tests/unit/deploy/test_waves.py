@@ -58,7 +58,8 @@ def test_roles_that_need_all_their_hosts_are_not_divided(example, role):
 
 
 def test_a_host_whose_wave_never_came_still_owes_its_reloads():
-    role, task = real.StageRole("base", "base", 0, "all"), Task("Write", "base")
+    role = real.StageRole("base", "base", 0, "all")
+    task = Task("Write", "base")
     played = _Played("base", roles=frozenset({"base"}))
     for event in (
         *(PlayBegun("wave 1"), TaskBegun(task), Result("first", task, Status.CHANGED, 0)),

@@ -67,7 +67,8 @@ def run(
 ) -> Recording:
     receipts = Receipts(machines, site, b"key")
     runner = Recording(playbook.Call(EXAMPLE, mitogen=False), io.StringIO(), Redactor(()), View())
-    runner.receipts, runner.due = receipts, receipts.due(stages.STAGES, nothing_fails)
+    runner.receipts = receipts
+    runner.due = receipts.due(stages.STAGES, nothing_fails)
     runner.hosts = site.groups["all"]
     runner.optional = frozenset(runner.hosts) - CONTROL
     if dead:

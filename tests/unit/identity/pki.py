@@ -31,7 +31,8 @@ class Holder:
     def __init__(self, name, issuer=None, *extensions, key="user", days=400, ca=False):
         self.key = _key(key)
         self.name = x509.Name.from_rfc4514_string(f"CN={name},O=Lab")
-        signer, self.serial = issuer or self, next(_SERIALS)
+        signer = issuer or self
+        self.serial = next(_SERIALS)
         builder = x509.CertificateBuilder(
             signer.name, self.name, self.key.public_key(), self.serial, day(-400), day(days)
         ).add_extension(x509.BasicConstraints(ca or issuer is None, None), critical=True)
@@ -60,7 +61,8 @@ class Holder:
 
     def login(self, user: str, *shown: Holder, days: float = 1) -> str:
         """Return what OpenNebula's X509Auth#login_token does: RSA's private_encrypt, no hash."""
-        text, key = f"{user}:{day(days).timestamp():.0f}".encode(), self.key.private_numbers()
+        text = f"{user}:{day(days).timestamp():.0f}".encode()
+        key = self.key.private_numbers()
         padded = int.from_bytes(b"\x01" + (b"\0" + text).rjust(254, b"\xff"))
         signed = base64.b64encode(pow(padded, key.d, key.public_numbers.n).to_bytes(256))
         parts = [signed, *(one.pem.encode() for one in shown or [self])]

@@ -55,7 +55,9 @@ class Handler(BaseHTTPRequestHandler):
 
 class Front:
     def __init__(self, folder, server):
-        self.folder, self.server, self.program = folder, server, script("x509")
+        self.folder = folder
+        self.server = server
+        self.program = script("x509")
         self.url = f"http://127.0.0.1:{server.server_port}"
         self.lab = {"certificate": authority().pem, "revocation_list": self.url, "max_age_days": 30}
         self.settings = role_settings.settings(
@@ -114,7 +116,8 @@ def test_a_certificate_works_until_it_is_revoked(front, ada):
 
 @pytest.mark.slow
 def test_a_bad_download_does_not_replace_the_list(front, ada, monkeypatch):
-    lab, foreign = authority(), authority("foreign")
+    lab = authority()
+    foreign = authority("foreign")
     (front.folder / "system.pem").write_text(foreign.pem)
     monkeypatch.setenv("SSL_CERT_FILE", str(front.folder / "system.pem"))
     of_the_same_second = lab.revocations()
@@ -242,7 +245,8 @@ def test_only_a_whole_list_counts(tmp_path, ada, kind):
 
 @pytest.mark.slow
 def test_a_delta_list_is_neither_stored_nor_used(front, ada):
-    zoe, lab = Holder("Zoë", authority()), authority()
+    zoe = Holder("Zoë", authority())
+    lab = authority()
     whole = lab.revocations(ada)
     partial = lab.revocations(made=-0.5, form=Encoding.PEM, **PARTIAL["delta"])
     front.fetch(whole)
@@ -257,7 +261,8 @@ def test_a_delta_list_is_neither_stored_nor_used(front, ada):
 
 @pytest.mark.slow
 def test_a_list_may_name_its_address_but_not_narrow_the_stored_one(front):
-    lab, points = authority(), [x509.DistributionPoint(POINT, None, None, None)]
+    lab = authority()
+    points = [x509.DistributionPoint(POINT, None, None, None)]
     ada = Holder("Ada King", lab, x509.CRLDistributionPoints(points))
     assert not front.fetch(lab.revocations(**scope(POINT, users=True)))
     assert not front.fetch(lab.revocations(**scope(POINT), of_entry=[(UNKNOWN, False)]))

@@ -21,7 +21,8 @@ from tests.waiting import until
 
 pytestmark = pytest.mark.integration
 
-ROLE, FILES = ROOT / "roles/identity", ROOT / "extensions/molecule/opennebula_cloud/files"
+ROLE = ROOT / "roles/identity"
+FILES = ROOT / "extensions/molecule/opennebula_cloud/files"
 BASE = "dc=example,dc=org"
 PASSWORD = 'not: "a" real #one\\'
 ACCOUNTS = f"cn=accounts,{BASE}"

@@ -70,7 +70,8 @@ def test_only_check_refuses_a_scheme_that_its_port_does_not_speak(tmp_path, serv
 
 
 def test_wrong_certificates_are_refused(tmp_path):
-    root, leaf = authority().pem, Holder("Ada King", authority()).pem
+    root = authority().pem
+    leaf = Holder("Ada King", authority()).pem
     assert "has no root certificate" in problem(tmp_path, authority=leaf)
     assert "not a CA certificate" in problem(tmp_path, certificate=leaf)
     assert "has 2 certificates" in problem(tmp_path, certificate=root + leaf)

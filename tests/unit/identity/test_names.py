@@ -61,7 +61,8 @@ def test_the_driver_passes_plain_names_on_with_the_answer(tmp_path):
 
 def test_accounts_that_exist_get_a_server_only_with_a_plain_name():
     """Oned gives them to OpenNebula's own driver."""
-    role, server = ROOT / "roles/identity", {"host": "ldap", "port": 636, "method": "simple_tls"}
+    role = ROOT / "roles/identity"
+    server = {"host": "ldap", "port": 636, "method": "simple_tls"}
     ldap = {
         "servers": [server] * 2,
         "base": "o=x",
@@ -88,7 +89,8 @@ def test_verify_names_the_accounts_that_break_the_rule(tmp_path):
             Client(oned.endpoint, str(auth)).call("one.user.allocate", name, "word", driver, [])
         argv = [sys.executable, "-ISc", checks._ASK, oned.endpoint, auth, ""]
         found = json.loads(subprocess.check_output(argv))
-    refusal, warnings = SimpleNamespace(rc=1, stderr="plain ASCII"), []
+    refusal = SimpleNamespace(rc=1, stderr="plain ASCII")
+    warnings = []
     host = SimpleNamespace(run=lambda *_: refusal)
     with pytest.raises(AssertionError, match="DEFAULT_AUTH is not b2ct_ldap"):
         checks.test_a_person_has_one_account(host, found, warnings.append)

@@ -32,7 +32,8 @@ class Smtp(socketserver.BaseRequestHandler):
     """The part of RFC 5321, 3207 and 4954 that a sender needs."""
 
     def handle(self):
-        server, peer = self.server, self.request
+        server = self.server
+        peer = self.request
         with contextlib.suppress(OSError), contextlib.ExitStack() as stack:
             if server.tls_at_once:
                 peer = stack.enter_context(server.tls.wrap_socket(peer, server_side=True))
@@ -56,8 +57,12 @@ class Site:
     """It begins at midnight. Machines are idle after a day, and have a day of grace."""
 
     def __init__(self, oned, smtp, program, settings, store):
-        self.oned, self.smtp, self.program, self.settings = oned, smtp, program, settings
-        self.store, self.call = store, Direct("control1", oned).call
+        self.oned = oned
+        self.smtp = smtp
+        self.program = program
+        self.settings = settings
+        self.store = store
+        self.call = Direct("control1", oned).call
         self.now = int(time.mktime((2027, 1, 10, 0, 0, 0, 0, 0, -1)))
         self.disk = SimpleNamespace(total=100 * GIB, free=100 * GIB)
         self.call("one.host.allocate", "hyper1", "kvm", "kvm", -1)
@@ -131,7 +136,8 @@ def defaults():
 
 @pytest.fixture
 def site(tmp_path, monkeypatch, defaults):
-    login, path = tmp_path / "one_auth", tmp_path / "usage.db"
+    login = tmp_path / "one_auth"
+    path = tmp_path / "usage.db"
     login.write_text("oneadmin:correct-horse\n")
     login.with_name(NOTES_KEY).write_text("the-key-of-the-notes\n")
     with (
@@ -143,7 +149,10 @@ def site(tmp_path, monkeypatch, defaults):
             "PRAGMA synchronous = OFF; CREATE TABLE activity(vm INTEGER, hour INTEGER,"
             " measured_s REAL, cpu_s REAL, net_bytes INTEGER, PRIMARY KEY(vm, hour))"
         )
-        smtp.mails, smtp.commands, smtp.answers, smtp.tls_at_once = [], [], {}, False
+        smtp.mails = []
+        smtp.commands = []
+        smtp.answers = {}
+        smtp.tls_at_once = False
         mail = {"server": f"127.0.0.1:{smtp.server_address[1]}", "sender": "b2ct@example.org"}
         settings = defaults | {
             "endpoint": oned.endpoint,

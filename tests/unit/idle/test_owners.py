@@ -18,7 +18,9 @@ from tests.oned.lifecycle import Fate
 
 pytestmark = pytest.mark.integration
 
-ON, OFF, AWAY = ["RUNNING"], ["POWEROFF"], ["UNDEPLOYED"]
+ON = ["RUNNING"]
+OFF = ["POWEROFF"]
+AWAY = ["UNDEPLOYED"]
 ALWAYS = {"window": [0, 1440], "after_days": 2, "minutes": 90, "at_once": 1}
 
 

@@ -14,7 +14,8 @@ from tests.unit.idle.conftest import GIB, HOLDS
 
 pytestmark = pytest.mark.integration
 
-ON, AWAY = ["RUNNING"], ["UNDEPLOYED"]
+ON = ["RUNNING"]
+AWAY = ["UNDEPLOYED"]
 
 
 @pytest.fixture
@@ -153,7 +154,8 @@ def test_the_password_goes_only_to_a_trusted_server(site, tmp_path, monkeypatch)
     site.smtp.answers["EHLO"] = "250-test\r\n250 AUTH PLAIN"
     assert site.main("--check-mail") == 1
     site.smtp.answers["EHLO"] = "250-test\r\n250-STARTTLS\r\n250 AUTH PLAIN"
-    authority, site.smtp.tls = trustme.CA(), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    authority = trustme.CA()
+    site.smtp.tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     authority.issue_cert("127.0.0.1").configure_cert(site.smtp.tls)
     assert site.main("--check-mail") == 1
     assert "AUTH" not in str(site.smtp.commands)
@@ -168,8 +170,10 @@ def test_on_port_465_tls_begins_at_once(site, tmp_path, monkeypatch, tls):
     assert TLS_PORT == 465
     monkeypatch.setattr("b2ct.node.mail.TLS_PORT", site.smtp.server_address[1])
     site.settings["mail"] |= {"tls": tls, "user": "b2ct"}
-    site.smtp.answers["EHLO"], site.smtp.tls_at_once = "250-test\r\n250 AUTH PLAIN", True
-    authority, site.smtp.tls = trustme.CA(), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    site.smtp.answers["EHLO"] = "250-test\r\n250 AUTH PLAIN"
+    site.smtp.tls_at_once = True
+    authority = trustme.CA()
+    site.smtp.tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     authority.issue_cert("127.0.0.1").configure_cert(site.smtp.tls)
     assert site.main("--check-mail") == 1 and not site.smtp.commands
     authority.cert_pem.write_to_path(tmp_path / "ca.pem")

@@ -6,7 +6,9 @@ from tests.oned import Fault
 from tests.oned.things import HOST_CPU
 from tests.unit.idle.conftest import GIB, HOLDS
 
-ON, OFF, AWAY = ["RUNNING"], ["POWEROFF"], ["UNDEPLOYED"]
+ON = ["RUNNING"]
+OFF = ["POWEROFF"]
+AWAY = ["UNDEPLOYED"]
 
 
 @pytest.fixture(autouse=True)

@@ -39,7 +39,8 @@ def files(tmp_path_factory):
 
 def header(size=0, kind=tarfile.REGTYPE, name="a"):
     entry = tarfile.TarInfo(name)
-    entry.size, entry.type = size, kind
+    entry.size = size
+    entry.type = kind
     return entry.tobuf(tarfile.GNU_FORMAT)
 
 

@@ -110,7 +110,8 @@ def test_a_role_declares_the_packages_that_it_installs(role: str) -> None:
 def test_a_misspelt_name_is_refused(
     wrong: dict[str, bool | str], meant: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    real, own = declared.declaration, declared.Declaration(hosts="alone", packages=wrong)
+    real = declared.declaration
+    own = declared.Declaration(hosts="alone", packages=wrong)
     monkeypatch.setattr(declared, "declaration", lambda r: own if r == "monitoring" else real(r))
     with pytest.raises(B2ctError, match=r"monitoring/meta/b2ct\.yml: unknown variable") as caught:
         packages(tmp_path, "control")

@@ -189,7 +189,8 @@ def test_reading_damaged_media_long(memory_path, damage):
 @settings(PROPERTY, max_examples=120)
 @given(damage=damaged())
 def test_building_from_damaged_media_long(memory_path, damage):
-    iso, out = memory_path / "damaged.iso", memory_path / "out.iso"
+    iso = memory_path / "damaged.iso"
+    out = memory_path / "out.iso"
     iso.write_bytes(damage.content())
     out.unlink(missing_ok=True)
     judged(lambda: build_iso(iso, out, PLAN))
@@ -386,7 +387,8 @@ def test_the_disk_fills_up_on_the_way(tmp_path, monkeypatch, after, media_check)
     """Whatever write fails: the message names the target, and nothing stays behind."""
     out = tmp_path / "out.iso"
     out.write_bytes(b"the one before")
-    real, count = os.pwrite, 0
+    real = os.pwrite
+    count = 0
 
     def full(*arguments):
         nonlocal count
@@ -447,7 +449,8 @@ def test_a_limit_on_the_size_of_files(tmp_path):
 
 def kill_once(tmp_path, style, delay):
     """Build in a process of its own and kill it after ``delay`` seconds."""
-    base, out = cached_base(style), tmp_path / "out.iso"
+    base = cached_base(style)
+    out = tmp_path / "out.iso"
     program = script(base, out, delay_of_copy=0.01)
     with subprocess.Popen(
         [sys.executable, "-c", program], cwd=ROOT, stdout=subprocess.PIPE, start_new_session=True

@@ -128,7 +128,8 @@ def test_vendor_entries_stay_but_for_useless_checks(name):
     def vendor(text):
         return [e.title for e in bootconfig.read_entries(text, case.dialect) if not e.is_own]
 
-    before, after = vendor(text_of(name)), vendor(changed(name))
+    before = vendor(text_of(name))
+    after = vendor(changed(name))
     dropped = [title for title in before if title not in after]
     if case.media_check:
         assert before == after

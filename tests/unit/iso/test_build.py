@@ -79,7 +79,8 @@ def xorriso_report(iso):
 
 @pytest.mark.parametrize("style", LAYOUTS)
 def test_boot_structures_are_those_of_the_base(built, style):
-    before, after = xorriso_report(cached_base(style)), xorriso_report(built(style).out)
+    before = xorriso_report(cached_base(style))
+    after = xorriso_report(built(style).out)
 
     def shape(report):
         report = report.replace("cyl-align-off", "cyl-align-on")  # the file is padded, so it is
@@ -160,7 +161,8 @@ def test_files_are_added_and_the_vendors_are_kept(built, style, tmp_path):
         top = tmp_path / name
         return {str(p.relative_to(top)): p.read_bytes() for p in top.rglob("*") if p.is_file()}
 
-    old, new = tree("old"), tree("new")
+    old = tree("old")
+    new = tree("new")
     assert new["b2ct/ks/node1.cfg"] == KICKSTART
     assert set(new) - set(old) == {path[1:] for path in PLAN.files}
     changed = {path for path in old if new[path] != old[path]}

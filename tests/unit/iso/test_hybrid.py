@@ -36,7 +36,8 @@ def build(folder: Path) -> dict[str, Path]:
 
 def test_other_programs_read_all_of_it(tmp_path: Path) -> None:
     files = build(tmp_path)
-    iso, tree = tmp_path / "x.iso", tmp_path / "tree"
+    iso = tmp_path / "x.iso"
+    tree = tmp_path / "tree"
     extract = ["xorriso", "-osirrox", "on", "-indev", iso, "-extract", "/", tree]
     subprocess.run(extract, check=True, capture_output=True)
     for path, file in files.items():

@@ -192,7 +192,8 @@ def test_mbr_partitions_as_the_kernel_reads_them(built):
     iso = built("el7").out
     report = inspect_iso(iso)
     raw = iso.read_bytes()[446:510]
-    status, kind = raw[0], raw[4]
+    status = raw[0]
+    kind = raw[4]
     start, sectors = struct.unpack_from("<II", raw, 8)
     first = report.mbr.partitions[0]
     assert (first.active, first.kind) == (status == 0x80, kind)

@@ -34,8 +34,11 @@ from tests.unit.check.networks.test_check_real_networks import (
 from tests.unit.test_ipv6_only import without_ipv4
 from tests.waiting import FAR_S
 
-SERVER, NAME_SERVER = "2001:db8:20::21", "2001:db8:20::53"
-_CLONE_NEWNET, _TUNSETIFF, _TAP_WITHOUT_HEADER = 0x40000000, 0x400454CA, 0x1002
+SERVER = "2001:db8:20::21"
+NAME_SERVER = "2001:db8:20::53"
+_CLONE_NEWNET = 0x40000000
+_TUNSETIFF = 0x400454CA
+_TAP_WITHOUT_HEADER = 0x1002
 #: One card is the server's. The other one stands for QEMU's network, with its MAC address. As the
 #: IP versions differ, the kernel has no short cut.
 _CARDS = f"""
@@ -50,7 +53,8 @@ address add 10.0.2.2/24 dev qemu
 def translated(gateway: str) -> Iterator[None]:
     """Move this thread to a network of its own, in which the filter connects two cards."""
     assert ctypes.CDLL(None, use_errno=True).unshare(_CLONE_NEWNET) == 0, ctypes.get_errno()
-    translator, ended = Translator([gateway, NAME_SERVER, SERVER]), threading.Event()
+    translator = Translator([gateway, NAME_SERVER, SERVER])
+    ended = threading.Event()
     with ExitStack() as stack:
         server, qemu = (os.open("/dev/net/tun", os.O_RDWR) for _ in range(2))
         for card, name in ((server, b"server"), (qemu, b"qemu")):

@@ -245,7 +245,8 @@ def test_down_leaves_nothing(lab: Lab) -> None:
 
 def test_machines_die_with_a_killed_keeper(lab: Lab) -> None:
     lab.power("node1", "on")
-    machine, keeper = lab.process("node1"), lab.keeper
+    machine = lab.process("node1")
+    keeper = lab.keeper
     assert machine is not None
     assert keeper is not None
     keeper.kill()

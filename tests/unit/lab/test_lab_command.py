@@ -96,7 +96,8 @@ def test_another_recipe_is_another_image(tmp_path: Path, monkeypatch: pytest.Mon
 
 
 def test_the_image_is_a_file_system_with_the_owners_of_the_system(tmp_path: Path) -> None:
-    tree, result = tmp_path / "tree", tmp_path / "image"
+    tree = tmp_path / "tree"
+    result = tmp_path / "image"
     (tree / "boot").mkdir(parents=True)
     result.mkdir()
     for name in ("vmlinuz-6.1", "initrd.img-6.1"):

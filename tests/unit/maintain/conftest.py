@@ -89,7 +89,9 @@ class Bench:
     """The site, its nodes and its cloud."""
 
     def __init__(self, folder: Path, oned: Oned) -> None:
-        self.folder, self.nodes, self.oned = folder / "site", folder / "nodes", oned
+        self.folder = folder / "site"
+        self.nodes = folder / "nodes"
+        self.oned = oned
         self.stage = Stage(oned, *HYPERVISORS)
         self.data = yaml.safe_load(BASE)
         self.data["install"]["release"] = "debian-12"

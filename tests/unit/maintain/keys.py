@@ -73,9 +73,11 @@ def killed_again_and_again(
 
     It ends when the work is done. ``said`` gets all commands, and what the admin is shown.
     """
-    real, lock = RemoteHosts.run, threading.Lock()
+    real = RemoteHosts.run
+    lock = threading.Lock()
     for limit in count(first, stride):
-        work, begun = plan(), count(1)
+        work = plan()
+        begun = count(1)
         assert not work.obstacles
 
         def run(hosts, name, command, *, limit=limit, begun=begun, **options):

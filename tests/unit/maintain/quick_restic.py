@@ -15,7 +15,8 @@ from cryptography.hazmat.primitives.poly1305 import Poly1305
 def create(restic):
     """Create it, and replace its key file as restic's doc/design.rst describes."""
     restic.run("init")
-    salt, nonce = os.urandom(64), os.urandom(16)
+    salt = os.urandom(64)
+    nonce = os.urandom(16)
     key = hashlib.scrypt(restic.password.encode(), salt=salt, n=2, r=1, p=1, dklen=64)
     master = restic.run("cat", "masterkey", "--no-lock").encode()
     data = Cipher(algorithms.AES(key[:32]), modes.CTR(nonce)).encryptor().update(master)

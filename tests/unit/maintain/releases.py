@@ -131,7 +131,8 @@ def install(bench, version, *, sqlite=False):
         bench.program(bench.nodes / "bin" / name, f"#!/bin/sh\n{text}\n")
     for name, text in _DATABASE_PROGRAMS.items():
         bench.program(bench.nodes / f"sbin/b2ct-database-{name}", f"#!/bin/sh\n{text}\n")
-    line, pair = line_of(version).name, "control2" in bench.data["nodes"]
+    line = line_of(version).name
+    pair = "control2" in bench.data["nodes"]
     for other in LINES:
         publish(bench, version if other == line else f"{other}.0")
     for name in bench.data["nodes"]:

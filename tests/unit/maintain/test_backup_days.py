@@ -23,14 +23,17 @@ from tests.unit.maintain.test_restore import IMAGE, Day
 
 pytestmark = pytest.mark.slow
 STORES = "var/lib/one/datastores"
-KEY, VERSION = "var/lib/one/.one/one_key", "var/lib/one/remotes/VERSION"
+KEY = "var/lib/one/.one/one_key"
+VERSION = "var/lib/one/remotes/VERSION"
 
 
 class Nights:
     """A site with a repository."""
 
     def __init__(self, bench, repository, monkeypatch):
-        self.bench, self.restic, self.control = bench, repository, bench.nodes / "control1"
+        self.bench = bench
+        self.restic = repository
+        self.control = bench.nodes / "control1"
         bench.put("control1", KEY, "the first cloud\n")
         bench.put("control1", VERSION, "7.4.0\n")
         monkeypatch.setattr("b2ct.maintain.backups.restic.open_restic", lambda *_: repository)
@@ -149,7 +152,8 @@ def test_a_missing_file_is_named_and_comes_from_the_backup_before(nights, bench)
 
 
 def test_users_go_on_while_the_images_are_read(nights, bench, monkeypatch):
-    deleted, _ = nights.image("deleted"), nights.image("stays")
+    deleted = nights.image("deleted")
+    _ = nights.image("stays")
     woken = bench.stage.machine("node1", state="undeployed")
     bench.put("control1", f"{STORES}/0/{woken}/disk.0")
     nights.before_tar(f"rm -r /{STORES}/1/deleted /{STORES}/0/{woken}")
@@ -229,7 +233,8 @@ def test_database_and_keys_are_saved_without_oned(nights, bench):
 
 
 def test_without_a_new_database_the_backup_is_overdue(nights, bench):
-    note, dump = nights.control / "var/lib/b2ct/backup", bench.nodes / "bin/b2ct-database-backup"
+    note = nights.control / "var/lib/b2ct/backup"
+    dump = bench.nodes / "bin/b2ct-database-backup"
     works = dump.read_text()
     bench.program(dump, "#!/bin/sh\nexit 1\n")
     nights.backup(code=1)

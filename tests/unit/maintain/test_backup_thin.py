@@ -86,7 +86,8 @@ class ThinGroup(Group):
             for own, pooled in sorted(blocks.items()):
                 xml += f'<single_mapping origin_block="{own}" data_block="{pooled}" time="0"/>'
             xml += "</device>"
-        source, binary = self.folder / "metadata.xml", self.folder / "metadata"
+        source = self.folder / "metadata.xml"
+        binary = self.folder / "metadata"
         source.write_text(f"{xml}</superblock>")
         binary.write_bytes(bytes(2 * MIB))
         subprocess.run(["thin_restore", "-q", "-i", source, "-o", binary], check=True)
@@ -127,7 +128,9 @@ def overlaid(base, data, blocks):
 def test_a_volume_is_saved_as_the_vm_sees_it(group):
     image = group.create("img-one-1", (1, 2, b"i"), (0, 1, b"j")) + bytes(MIB)
     group.lvm("lvchange", "-pr", f"{GROUP}/img-one-1")
-    clone, reverted, volatile = {0: 31, 3: 15, 4: 16, 5: 17, 40: 2}, {0: 31, 47: 5}, {7: 0}
+    clone = {0: 31, 3: 15, 4: 16, 5: 17, 40: 2}
+    reverted = {0: 31, 47: 5}
+    volatile = {7: 0}
     data = group.add_pool(clone, reverted, volatile, {})
     group.add_thin("clone", 3, 1, external_origin="img-one-1")
     group.add_thin("reverted", 3, 2, external_origin="img-one-1", origin="clone")
@@ -166,7 +169,8 @@ def restorer(group, monkeypatch):
     """Restore one thin volume. The commands that need the device mapper are mocked."""
     device = group.folder / GROUP / extents.UNFINISHED
     device.parent.mkdir()
-    active, extensions = set(), []
+    active = set()
+    extensions = []
 
     def lvm(verb, *words):
         if verb == "lvcreate" and "-Zy" in words:

@@ -64,7 +64,8 @@ def machine(bench, owner="ada", **how):
 
 @pytest.mark.main_path
 def test_a_ban_works_on_a_locked_site_and_outlasts_deployments(bench, site):
-    reason, _running = 'sent "spam" <&> \\', machine(bench)
+    reason = 'sent "spam" <&> \\'
+    _running = machine(bench)
     before = site.cloud.one("user", "serveradmin")["password"]
     with lock.hold(bench.folder, state.state_folder(bench.folder / "site.yml", "site")):
         done = bench.b2ct("user ban", "ada", "--reason", reason)
@@ -215,7 +216,8 @@ def test_a_ban_goes_on_after_a_refused_mark(bench, site, running):
 @pytest.mark.parametrize("is_mendable", [True, False])
 def test_an_account_that_oned_does_not_store(site, running, monkeypatch, is_mendable):
     """UserAPI::enable ignores that the database refuses the account."""
-    ada, call = site.cloud.one("user", "ada"), Relay.call
+    ada = site.cloud.one("user", "ada")
+    call = Relay.call
     at.merge(ada["template"], [["HUGE", "x"], ["EMAIL", "ada@example.org"]])
 
     def not_storing(oned, method, *arguments):

@@ -170,7 +170,8 @@ def test_workers_make_room_only_with_consent_and_the_youngest_first(bench, plann
     stage = bench.stage
     stage.machine("node3", 16)
     old, young = (stage.machine("node2", 8, WORKER) for _ in range(2))
-    server, worker = stage.machine("node1", 8), stage.machine("node1", 8, WORKER)
+    server = stage.machine("node1", 8)
+    worker = stage.machine("node1", 8, WORKER)
     assert len(planned().obstacles) == 2 and planned().remedy.startswith("add --remove-workers")
     work = finish(planned(remove_workers=True))
     assert moves(work) == {server: ("node2", "live"), worker: (None, "removed")}
@@ -183,7 +184,8 @@ def test_opportunistic_workers_give_way_unasked_even_if_the_plan_lacks_them(
     stage = bench.stage
     monkeypatch.setattr(drain, "opportunistic_workers", lambda _: ["fill"])
     bench.oned.call("one.user.allocate", [LOGIN, "fill", "a-long-password", "core", [1]])
-    server, regular = stage.machine("node1", 8), stage.machine("node2", 16, WORKER)
+    server = stage.machine("node1", 8)
+    regular = stage.machine("node2", 16, WORKER)
     work = planned(remove_workers=True)
     # The dispatcher fills the room that the plan has counted on.
     for number in (stage.machine("node1", 8, WORKER), stage.machine("node3", 16, WORKER)):

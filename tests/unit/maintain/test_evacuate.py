@@ -36,7 +36,8 @@ def halls(bench, failing_checks):
 def test_important_machines_leave_first_and_come_back(halls):
     stage = halls.stage
     worker = stage.machine("node3", 8, "B2CT_EPHEMERAL=YES")
-    plain, important = stage.machine("node1", 12), stage.machine("node2", 10, "USER_PRIORITY=5")
+    plain = stage.machine("node1", 12)
+    important = stage.machine("node2", 10, "USER_PRIORITY=5")
     assert worker in stage.places()
     kept = halls.b2ct("evacuate", "hall-a", "--keep-workers", "--dry-run").stdout
     assert kept.count("it stays: VM") == 2
@@ -76,7 +77,8 @@ def test_bad_input_and_what_cannot_be_moved(halls):
 @pytest.fixture
 def lost(halls, monkeypatch):
     """Return a function that plans the restart after the loss of hall-a; ``fenced`` are calls."""
-    real, fenced = RemoteHosts.run, SimpleNamespace(code=0, calls=[])
+    real = RemoteHosts.run
+    fenced = SimpleNamespace(code=0, calls=[])
 
     def run(hosts, node, command, **options):
         if not command.startswith("/usr/local/sbin/b2ct-fence"):
@@ -128,7 +130,8 @@ def test_after_a_loss_machines_start_only_after_fencing_and_from_shared_disks(ha
 
 
 def test_the_pair_switches_only_if_it_is_in_the_building(monkeypatch):
-    switched, running = [], SimpleNamespace(seen_as=lambda _: None)
+    switched = []
+    running = SimpleNamespace(seen_as=lambda _: None)
     running.wait_for_transfers = lambda nodes, _: switched.extend(nodes)
     state = SimpleNamespace(active=SimpleNamespace(name="control1"))
     monkeypatch.setattr(evacuate.pair, "status", lambda _: state)
@@ -146,7 +149,8 @@ def test_a_busy_oned_delays_only_the_switch(halls, monkeypatch):
     halls.write(halls.folder / "group_vars/control.yml", "opennebula_frontend_transfer_timeout: 0")
     state = SimpleNamespace(active=SimpleNamespace(name="control1"))
     monkeypatch.setattr(evacuate.pair, "status", lambda _: state)
-    movable, too_big = halls.stage.machine("node1", 1), halls.stage.machine("node2", 12)
+    movable = halls.stage.machine("node1", 1)
+    too_big = halls.stage.machine("node2", 12)
     with halls.running() as running:
         monkeypatch.setattr(type(running.site), "ha_nodes", property(lambda _: ("control1",)))
         monkeypatch.setattr(evacuate, "lost_with", lambda *_: [])
@@ -178,7 +182,8 @@ def test_majorities(members, gone, galera, cluster, monkeypatch):
     site = SimpleNamespace(
         lvs=None, ha_nodes=(), mariadb=mariadb, cluster=True, cluster_nodes=tuple(members)
     )
-    site.cluster_arbitrator, site.cluster_links = None, ("lan",)
+    site.cluster_arbitrator = None
+    site.cluster_links = ("lan",)
     site.networks = {"lan": SimpleNamespace(ipv4=True)}
     site.nodes = site.resolved = {
         name: SimpleNamespace(name=name, link_on={}.get) for name in members

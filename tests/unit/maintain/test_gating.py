@@ -47,7 +47,8 @@ def test_only_the_sites_own_faults_stop_an_update(bench, monkeypatch, tmp_path):
     bench.put("node1", "pending", "openssl\n")
     bench.put("node3", "run/fan")
 
-    file, junit = tmp_path / "verify.json", tmp_path / "verify.xml"
+    file = tmp_path / "verify.json"
+    junit = tmp_path / "verify.xml"
     page = tmp_path / "verify.html"
     reports = "--json", str(file), "--junit", str(junit), "--html", str(page)
     said = bench.b2ct("verify", *reports, code=1).stdout
@@ -133,9 +134,13 @@ def test_a_much_later_rotation_is_neither_faked_nor_repeated(bench, keys, failin
 @pytest.mark.parametrize(("hours", "is_rerun"), [(11, True), (13, False), (-13, False)])
 @pytest.mark.parametrize("name", ["rotate:batch", "restore:", "node remove:node2"])
 def test_only_a_prompt_rerun_succeeds_without_the_work(name, hours, is_rerun):
-    running, record = Mock(), Record(Mock())
-    running.site.nodes, running.record, record.write = ["node1"], record, Mock()
-    record.write_step, running.check = Mock(), lambda *_: []
+    running = Mock()
+    record = Record(Mock())
+    running.site.nodes = ["node1"]
+    running.record = record
+    record.write = Mock()
+    record.write_step = Mock()
+    running.check = lambda *_: []
     job = Job(record, *name.split(":"))
     job.at("the work")
     job.end(final_check(running, job, "Check", ["node1"]).job, "Check")

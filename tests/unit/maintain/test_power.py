@@ -137,7 +137,8 @@ def test_the_same_machines_run_afterwards_wherever_it_is_killed(bench, cloud):
 
 
 def test_a_machine_that_is_started_at_the_last_moment_is_shut_down_too(bench, cloud, monkeypatch):
-    late, ended = bench.stage.machine("node1", state="off"), []
+    late = bench.stage.machine("node1", state="off")
+    ended = []
 
     def call(oned, method, *arguments):
         if (method, arguments) == ("one.zone.enable", (0, False)) and not ended:
@@ -261,7 +262,8 @@ def site(bench, failing_checks, monkeypatch):
     bench.put("node3", "on.garb")
     bench.put("control1", "on.opennebula")
     bench.put("control1", "address", "2: eno1 inet 10.20.0.5/24\n")
-    real, pressed = RemoteHosts.run, bench.put(".", "pressed")
+    real = RemoteHosts.run
+    pressed = bench.put(".", "pressed")
 
     def run(hosts, node, command, **options):
         answer = real(hosts, node, command, **options)
@@ -284,11 +286,14 @@ def lines(bench, *words):
 
 def with_a_kill_after_each_step(plan):
     """Plan anew after each step. A run repeats what was done; the last step stands for that."""
-    done, last, work = set(), [], plan()
+    done = set()
+    last = []
+    work = plan()
     while todo := [step for step in work.steps if step.title not in done]:
         for step in [*(one for one in work.steps if one.title in last), todo[0]]:
             assert not step.do(), step.title
-        last, work = [todo[0].title], plan()
+        last = [todo[0].title]
+        work = plan()
         done.update(last)
         assert not work.obstacles
 

@@ -79,7 +79,9 @@ class Node:
     """A node with the repositories ``system`` and ``opennebula``; /srv has their files."""
 
     def __init__(self, root: Path, debs: Path, url: str) -> None:
-        self.root, self.debs, self.url = root, debs, url
+        self.root = root
+        self.debs = debs
+        self.url = url
 
     def put(self, file: str, text: str) -> None:
         (self.root / file).parent.mkdir(parents=True, exist_ok=True)

@@ -115,7 +115,8 @@ def test_a_lock_of_the_owner_is_replaced(tmp_path, run):
 
 @pytest.mark.slow
 def test_descriptions_as_large_as_mariadb_stores_them(tmp_path, run, monkeypatch):
-    socket, own = tmp_path / "socket", ["--no-defaults", f"--datadir={tmp_path}"]
+    socket = tmp_path / "socket"
+    own = ["--no-defaults", f"--datadir={tmp_path}"]
     server = ["/usr/sbin/mariadbd", *own, "--user=root", "--skip-networking", f"--socket={socket}"]
     monkeypatch.setenv("MYSQL_UNIX_PORT", str(socket))
     (tmp_path / "mariadb").write_text('#!/bin/sh\nexec /usr/bin/mariadb --no-defaults "$@"\n')

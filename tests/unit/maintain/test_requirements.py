@@ -48,5 +48,6 @@ def test_a_pattern_matches_as_with_fnmatch() -> None:
     names = ["".join(one) for size in (1, 2, 3) for one in product("ab*", repeat=size)]
     for parts in product(("a", "b", "*", "?", "[*b]", "[!a]"), repeat=3):
         for name in names:
-            host[0].text, pattern = name, "".join(parts)
+            host[0].text = name
+            pattern = "".join(parts)
             assert requirement(f'NAME = "{pattern}"')(host, ()) == fnmatchcase(name, pattern)

@@ -52,7 +52,9 @@ class Shelf:
     def __init__(self, running):
         saving = backup.Saving(running, self, silent)
         self.parts = {one.name: b"".join(saving._archive(one)) for one in backup.parts(running, [])}
-        self.cut, self.sizes, self.name = "", {}, "1"
+        self.cut = ""
+        self.sizes = {}
+        self.name = "1"
 
     def snapshots(self, *_):
         same = {"tags": ["whole", f"run-{self.name}"], "time": "2026-12-01T01:30:00Z"}
@@ -73,9 +75,12 @@ class Day:
     """A cloud with SQLite. Deployments and systemd are played here, and say what they see."""
 
     def __init__(self, bench, monkeypatch):
-        self.bench, self.oned, self.stage = bench, bench.oned, bench.stage
+        self.bench = bench
+        self.oned = bench.oned
+        self.stage = bench.stage
         self.control = bench.nodes / "control1"
-        self.file, self.events = self.control / "var/lib/one/one.db", []
+        self.file = self.control / "var/lib/one/one.db"
+        self.events = []
         bench.data["opennebula"]["database"] = "sqlite"
         bench.data["backup"] = {"repository": str(bench.folder.parent / "repository")}
         bench.save()
@@ -186,10 +191,15 @@ def test_an_old_dump_alone_gives_out_id_and_address_again_and_starts_a_machine_t
 
 
 def test_nothing_is_given_out_or_started_twice(day):
-    stays, on_lost, ended = day.machine("node1"), day.machine("node3"), day.machine("node1")
-    moved, moved_off = day.machine("node1", "off"), day.machine("node1", "off")
-    stored, resumed = day.machine("node1", "undeployed"), day.machine("node1", "undeployed")
-    doomed, busy = day.machine("node1"), day.machine("node1", "backup")
+    stays = day.machine("node1")
+    on_lost = day.machine("node3")
+    ended = day.machine("node1")
+    moved = day.machine("node1", "off")
+    moved_off = day.machine("node1", "off")
+    stored = day.machine("node1", "undeployed")
+    resumed = day.machine("node1", "undeployed")
+    doomed = day.machine("node1")
+    busy = day.machine("node1", "backup")
     waiting = day.machine("node1", "off")
     day.oned.world.get("vm", waiting).update(state=1, history=[])
     day.place(waiting, "")
@@ -202,7 +212,9 @@ def test_nothing_is_given_out_or_started_twice(day):
     day.place(resumed, "node2", runs=False)
     day.place(ended, "")
     day.oned.world.get("vm", ended)["state"] = 6
-    heir, off, newer = day.machine("node2"), day.machine("node2", "off"), day.machine("node1")
+    heir = day.machine("node2")
+    off = day.machine("node2", "off")
+    newer = day.machine("node1")
     day.place(newer, "node1", disk=f"/{IMAGE}")
     taken = {day.mac(one) for one in (heir, off, newer)}
     assert day.mac(heir) == day.mac(ended)
@@ -333,12 +345,14 @@ def test_killed_after_each_step_it_goes_on_and_keeps_what_has_survived(
         def kill():
             raise Killed
 
-        shelf.cut, work = "images", plan()
+        shelf.cut = "images"
+        work = plan()
         work.perform()
         assert "the connection has broken" in work.problems[0] and "start" not in day.events
         assert not (day.control / IMAGE).exists()
         assert "restore is not finished" in day.bench.b2ct("backup", code=2).output
-        shelf.cut, used = "", None
+        shelf.cut = ""
+        used = None
         for title in [step.title for step in work.steps][work.done : -3]:
             work = plan()
             work.steps.insert([one.title for one in work.steps].index(title) + 1, Step("", kill))
@@ -364,7 +378,8 @@ def test_killed_after_each_step_it_goes_on_and_keeps_what_has_survived(
 
 @pytest.mark.parametrize("volume", ["one-3-{}-0", "one-sys-{}-1", "lv-one-{}-0", "vm-one-{}-0"])
 def test_a_machine_with_a_volume_is_not_taken_for_terminated(day, volume):
-    stored, off = day.machine("node1", "undeployed"), day.machine("node1", "off")
+    stored = day.machine("node1", "undeployed")
+    off = day.machine("node1", "off")
     day.save()
     for number in (stored, off):
         day.place(number, "")

@@ -81,7 +81,8 @@ def test_the_right_backup_after_the_wrong_one_and_nothing_is_destroyed(day, take
 
 
 def test_a_consent_ends_with_its_run_and_the_restore_can_be_given_up(day, take, monkeypatch):
-    shelf, living = take(), day.file.read_bytes()
+    shelf = take()
+    living = day.file.read_bytes()
     with monkeypatch.context() as patch:
         patch.setattr(RunningSite, "deploy", lambda *_, **__: ["control1: a mirror is down"])
         run(day, "--replace", code=1)

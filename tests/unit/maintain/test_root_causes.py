@@ -137,7 +137,8 @@ def accept(site, check, *nodes):
 def test_site_yml_accepts_a_check_only_on_the_named_nodes(site, tmp_path):
     accept(site, "system.test_file_systems_have_room", "node1")
     site.put("node1", "disks", "99% /scratch\n")
-    page, file = tmp_path / "report.html", tmp_path / "report.json"
+    page = tmp_path / "report.html"
+    file = tmp_path / "report.json"
     report = site.b2ct("verify", "node1", "-q", "--html", str(page), "--json", str(file)).stdout
     assert "site.yml accepts it: ticket 17 <b>" in report and "/scratch is 99 % full" in report
     assert "ticket 17 &lt;b&gt;" in page.read_text()

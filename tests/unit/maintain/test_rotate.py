@@ -107,7 +107,8 @@ def test_but_not_while_members_may_have_different_keys(bench):
 
 
 def change(running, role: str, digits: int = 40) -> Work:
-    work, key = Work(), rotate._Key(running, ["node1"], role, role, digits)
+    work = Work()
+    key = rotate._Key(running, ["node1"], role, role, digits)
     key.look(work)
     work.steps += key.around(key.step("Write it", "write"))
     return work

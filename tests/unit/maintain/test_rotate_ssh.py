@@ -66,7 +66,8 @@ class Site:
     """The bench as a deployment leaves it: a front-end, and a hypervisor that is its standby."""
 
     def __init__(self, bench, sshd, stack) -> None:
-        self.bench, self.stack = bench, stack
+        self.bench = bench
+        self.stack = stack
         (bench.folder.parent / "bin/ssh").unlink()
         shutil.rmtree(bench.nodes / "bin")
         bench.program(bench.nodes / "bin/systemctl", SYSTEMCTL)
@@ -80,7 +81,8 @@ class Site:
         with socket.socket() as trial:
             trial.bind((ADDRESSES["control1"], 0))
             self.port = trial.getsockname()[1]
-        self.known, self.settings = bench.folder / "known_hosts", bench.folder / "ssh_config"
+        self.known = bench.folder / "known_hosts"
+        self.settings = bench.folder / "ssh_config"
         self.admin = new_key(bench.folder / "admin")
         self.settings.write_text(
             f"User root\nPort {self.port}\nIdentityFile {bench.folder}/admin\n{FAST}"

@@ -49,7 +49,8 @@ def test_holes_links_owners_and_modes_come_back(homes):
     disk.chmod(0o640)
     os.link(disk, homes / "anna/same")
     (homes / "anna/link").symlink_to("disk")
-    data, archive = disk.read_bytes(), pack(homes)
+    data = disk.read_bytes()
+    archive = pack(homes)
     shutil.rmtree(homes)
     unpack(homes, archive)
     status = disk.stat()
@@ -71,7 +72,8 @@ def test_a_former_users_home_does_not_pass_to_the_next_owner_of_the_id(homes):
 
 
 def test_a_surviving_home_gets_the_new_id_of_its_owner(homes):
-    home, outside = homes / "anna", homes / "outside"
+    home = homes / "anna"
+    outside = homes / "outside"
     (home / "thesis").touch()
     owner = f"--owner=daemon:{USER}", f"--group=daemon:{USER}"
     archive = subprocess.check_output(["tar", *owner, "-cC/", str(home)[1:]])
@@ -133,7 +135,8 @@ def test_a_file_that_was_saved_with_its_holes_gets_them_back(homes):
     with (disk := homes / "disk").open("wb") as file:
         file.seek(1 << 23)
         file.write(b"data")
-    data, archive = disk.read_bytes(), subprocess.check_output(["tar", "-cC/", str(disk)[1:]])
+    data = disk.read_bytes()
+    archive = subprocess.check_output(["tar", "-cC/", str(disk)[1:]])
     disk.unlink()
     unpack(homes, archive)
     assert disk.read_bytes() == data and disk.stat().st_blocks * 512 < 1 << 20

@@ -54,7 +54,8 @@ def watch(bench, monkeypatch):
 def test_one_node_after_the_other_and_no_machine_stops(bench, failing_checks, monkeypatch):
     for host in ("node1", "node2", "node3"):
         bench.stage.machine(host, 8)
-    before, states = bench.stage.places(), set()
+    before = bench.stage.places()
+    states = set()
     bench.oned.entered = lambda one: states.add(one["lcm"])
     outdate(bench, "control1", "node1", "node3")
     shown = bench.b2ct("update", "--dry-run").stdout
@@ -205,7 +206,8 @@ def test_a_machine_that_is_off_may_stay(alone):
 def test_with_a_consent_the_others_are_shut_down_and_started_again(alone, planned, monkeypatch):
     alone.stage.machine("node1")
     assert "add --interrupt" in alone.b2ct("update", "node1", code=2).stderr
-    before, real = (alone.stage.places(), alone.stage.statuses()), RemoteHosts.run
+    before = (alone.stage.places(), alone.stage.statuses())
+    real = RemoteHosts.run
 
     def run(hosts, node, command, **options):
         if command == "systemctl reboot":

@@ -46,7 +46,8 @@ def site(bench, failing_checks, monkeypatch):
     """One hypervisor with a machine, and two hosts that are not nodes: disabled, and offline."""
     del bench.data["nodes"]["node2"], bench.data["nodes"]["node3"]
     bench.stage.machine("node1")
-    bench.stage.host("node2")["status"], bench.stage.host("node3")["status"] = 1, 2
+    bench.stage.host("node2")["status"] = 1
+    bench.stage.host("node3")["status"] = 2
     bench.oned.entered = lambda _: pytest.fail("a machine has changed its state")
 
     def play(one, tag, names):
@@ -365,7 +366,9 @@ def test_a_migration_outlives_the_connection_and_a_killed_one_begins_again(
     site, monkeypatch, killed
 ):
     install(site, "7.0.2")
-    slow, real, threads = site.write(site.nodes / "fail-slowly", ""), RemoteHosts.run, []
+    slow = site.write(site.nodes / "fail-slowly", "")
+    real = RemoteHosts.run
+    threads = []
 
     def lose(hosts, name, command, **options):
         if " migrate' " not in command[-200:] or threads:

@@ -202,7 +202,8 @@ def test_a_raid_needs_mdadm_and_no_other_site_gets_it(tmp_path: Path) -> None:
     assert "mdadm" not in recipe(plain, newest, services=False).packages
     assert "mdadm" in recipe(site, newest, services=False).packages, "its initrd starts cache1"
     build(ReleaseId.DEBIAN_12)
-    request, out = MediumRequest(("cache1",)), tmp_path / "key.img"
+    request = MediumRequest(("cache1",))
+    out = tmp_path / "key.img"
     with pytest.raises(B2ctError, match=r"has no mdadm, but site\.yml has raid: for cache1"):
         make_usb_from_image(site, NoHashes(), request, images(), out, keys={})
     assert not out.exists()

@@ -44,7 +44,8 @@ def tasks(variables: Mapping[str, Any], *, recorded: bool = True) -> list[tuple[
     """Return the modules that the role runs, with their options."""
     lists = {kind: variables[f"opennebula_objects_{kind}"] for kind in LISTS}
     passwords = variables["opennebula_objects_user_passwords"]
-    found, admins = [], []
+    found = []
+    admins = []
     for kind in KINDS:
         for one in lists[f"{kind}s"]:
             task = {_OPTIONS.get(key, key): value for key, value in one.items()}

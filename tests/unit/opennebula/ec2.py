@@ -16,7 +16,8 @@ from b2ct.node.programs.ec2.server import Server
 from tests import role_settings
 from tests.unit.opennebula.client import Client
 
-PASSWORD, USERS = "a-long-password", ("ada", "bob")
+PASSWORD = "a-long-password"
+USERS = ("ada", "bob")
 SECRETS = {name: f"the-secret-key-of-{name}" for name in USERS}
 ONE = {"ImageId": image_id("debian"), "InstanceType": "small", "MinCount": 1, "MaxCount": 1}
 _TEMPLATE = """NAME=small

@@ -105,7 +105,8 @@ def front(
         filter_port = stack.enter_context(filter_before(oned.endpoint))
         ports = {2633: oned.port, 262: filter_port, **free_ports(80, 443, *_TITLES)}
         for service in line_of(version).services:
-            port, indent = ports[service.port], "  " if service.section else ""
+            port = ports[service.port]
+            indent = "  " if service.section else ""
             (home / service.file).write_text(
                 f":one_xmlrpc: {oned.endpoint}\n:public_fireedge_endpoint: {consoles}\n"
                 f"{indent}{service.key}: 127.0.0.1\n{indent}:port: {port}\n"

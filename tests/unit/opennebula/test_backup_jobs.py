@@ -19,7 +19,8 @@ JOB = "backup_jobs: {night: {datastore: safe, machines: [1, 0], keep: 7%s}}"
 
 def test_a_job_runs_when_the_site_says_and_its_failures_are_noted(cloud, tmp_path):
     stage = Stage(cloud.oned, "other")
-    first, _ = stage.machine("other"), stage.machine("other")
+    first = stage.machine("other")
+    _ = stage.machine("other")
     file = write_site(tmp_path, STORE, JOB % ", time: '03:15', days: [Sat, Sun]")
     deploy(cloud, file)
     job = cloud.one("backupjob", "night")

@@ -17,7 +17,9 @@ from b2ct.node.programs.guard.values import check_text
 from tests import role_settings
 from tests.unit.opennebula.client import LOGIN, Client
 
-NOW, DAY, SUBJECT = 1_800_000_000, 86400, "/O=Lab/CN=Carl Gauss"
+NOW = 1_800_000_000
+DAY = 86400
+SUBJECT = "/O=Lab/CN=Carl Gauss"
 OTHERS = "other\nanother\n"
 
 
@@ -151,7 +153,8 @@ def test_only_a_whole_answer_of_a_trusted_server_counts(tmp_path, monkeypatch):
             self.end_headers()
             self.wfile.write(b"ada\n")
 
-    authority, context = trustme.CA(), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    authority = trustme.CA()
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     authority.issue_cert("127.0.0.1").configure_cert(context)
     with HTTPServer(("127.0.0.1", 0), Handler) as server:
         server.socket = context.wrap_socket(server.socket, server_side=True)

@@ -40,7 +40,9 @@ class Queue:
     """Slurm's nodes, the machines of their user, and the program between them."""
 
     def __init__(self, oned: Oned, folder: Path, program: Any) -> None:
-        self.oned, self.folder, self.program = oned, folder, program
+        self.oned = oned
+        self.folder = folder
+        self.program = program
         self.nodes: dict[str, str] = {}
         self.admin = Client(oned)
         for number in range(3):
@@ -52,7 +54,8 @@ class Queue:
         self.admin("one.template.chown", number, -1, group)
         self.admin("one.template.chmod", number, -1, -1, -1, 1, 0, 0, -1, -1, -1)
         # Who starts a machine with a context of his own needs the right to create templates.
-        who, what = f"{0x100000000 + self.user:x}", f"{0x20000000000 | 0x400000000:x}"
+        who = f"{0x100000000 + self.user:x}"
+        what = f"{0x20000000000 | 0x400000000:x}"
         self.admin("one.acl.addrule", who, what, "8")
 
     def image(self, name: str) -> int:

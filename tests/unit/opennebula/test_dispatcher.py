@@ -28,7 +28,8 @@ class Site(Client):
         super().__init__(oned)
         names = ("fill", "belle", "ada")
         self.users = {name: self("one.user.allocate", name, SECRET, "core", [1]) for name in names}
-        self.cloud, self.now = Cloud(), 0.0
+        self.cloud = Cloud()
+        self.now = 0.0
         self.cloud.oned = client.Client(oned.endpoint, login=LOGIN)
         self.backfill = Backfill(self.cloud, ["fill"])
         adjust = self.backfill.adjust
@@ -73,7 +74,8 @@ def site(make_oned, monkeypatch):
 
 def test_only_opportunistic_workers_that_are_not_locked_ever_go(site) -> None:
     site.hosts(1)
-    (locked,), _ = site.fill("fill", 2), site.fill("belle", 2)
+    (locked,) = site.fill("fill", 2)
+    _ = site.fill("belle", 2)
     # Neither a name nor an attribute makes a machine such a worker.
     lookalike = site.start("ada", 4, 'NAME="fill"\nB2CT_EPHEMERAL="YES"')
     site.until(lookalike, ACTIVE, 3)

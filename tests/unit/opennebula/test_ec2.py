@@ -64,7 +64,8 @@ def listed(ec2, **request) -> dict[str, str]:
 
 
 def test_an_instance_gets_its_image_key_and_user_data_and_nothing_is_logged(site, capfd):
-    ec2, data = site.boto(), '#!/bin/sh\necho "$USER[TOKEN_PASSWORD]" ]]> sesame'
+    ec2 = site.boto()
+    data = '#!/bin/sh\necho "$USER[TOKEN_PASSWORD]" ]]> sesame'
     pem = ec2.create_key_pair(KeyName="my key")["KeyMaterial"]
     name = run(ec2, KeyName="my key", UserData=data)
     machine = site.until(0, ACTIVE, 3)
@@ -114,11 +115,10 @@ def test_one_that_ends_when_it_is_off_cannot_be_stopped(site):
 
 
 def test_tags_and_filters(site):
-    ec2, tags = site.boto(), [{"Key": "Name", "Value": 'a "]]>" <é>'}]
-    first, second = (
-        run(ec2, TagSpecifications=[{"ResourceType": "instance", "Tags": tags}]),
-        run(ec2),
-    )
+    ec2 = site.boto()
+    tags = [{"Key": "Name", "Value": 'a "]]>" <é>'}]
+    first = run(ec2, TagSpecifications=[{"ResourceType": "instance", "Tags": tags}])
+    second = run(ec2)
     ec2.create_tags(Resources=[first, second], Tags=[{"Key": "k", "Value": "v"}])
     ec2.delete_tags(Resources=[first], Tags=[{"Key": "k"}])
     assert list(listed(ec2, Filters=[{"Name": "tag:k", "Values": ["v*"]}])) == [second]
@@ -129,7 +129,8 @@ def test_tags_and_filters(site):
 
 
 def test_key_pairs_are_each_users_own(site):
-    ada, bob = site.boto(), site.boto("bob")
+    ada = site.boto()
+    bob = site.boto("bob")
     ada.import_key_pair(KeyName="k", PublicKeyMaterial=f"{SSH_KEY} $USER[X]".encode())
     assert ada.describe_key_pairs()["KeyPairs"][0]["PublicKey"] == SSH_KEY.removesuffix(" ada")
     with refused("InvalidKeyPair.Duplicate"):
@@ -142,7 +143,8 @@ def test_key_pairs_are_each_users_own(site):
 
 
 def test_another_users_machine_does_not_exist_even_with_rights_on_it(site):
-    ada, name = site.boto(), run(site.boto("bob"))
+    ada = site.boto()
+    name = run(site.boto("bob"))
     site("one.vm.chmod", 0, *[1] * 9)
     assert listed(ada) == {}
     for action in (ada.describe_instances, ada.terminate_instances, ada.stop_instances):
@@ -189,7 +191,8 @@ def test_an_owner_in_site_yml_is_trusted_only_for_that_name(site, tmp_path):
 
 
 def test_an_image_id_outlives_a_rebuild_and_never_moves_to_another_owner(site):
-    ada, first = Client(site.oned, f"ada:{PASSWORD}"), image_id("mine")
+    ada = Client(site.oned, f"ada:{PASSWORD}")
+    first = image_id("mine")
     own = make_image(site, ada, "mine")
     assert image_owners(site, "mine") == {first: "ada"}
     sites = make_image(site, site, "mine")
@@ -208,7 +211,8 @@ def test_an_image_id_outlives_a_rebuild_and_never_moves_to_another_owner(site):
 
 def test_type_and_user_data_change_while_it_is_stopped(site):
     site.share("template", site("one.template.allocate", "NAME=large\nCPU=1\nVCPU=2\nMEMORY=128"))
-    ec2, data = site.boto(), b'#!/bin/sh\necho "$USER" ]]>'
+    ec2 = site.boto()
+    data = b'#!/bin/sh\necho "$USER" ]]>'
     name = run(ec2)
     site.until(0, ACTIVE, 3)
     with refused("IncorrectInstanceState"):
@@ -367,7 +371,8 @@ def test_a_token_waits_for_an_oned_that_is_too_slow(site, monkeypatch):
         late.append(arguments)
         raise LostError("no answer") from TimeoutError()
 
-    late, two = [], ONE | {"ClientToken": "t", "MinCount": 2, "MaxCount": 2}
+    late = []
+    two = ONE | {"ClientToken": "t", "MinCount": 2, "MaxCount": 2}
     monkeypatch.setattr(oned, "exchange", too_slow)
     for _ in range(2):
         with refused("Unavailable", 503):
@@ -397,7 +402,8 @@ def test_a_token_holds_side_by_side_after_a_restart_and_after_its_machine(site, 
 @pytest.mark.parametrize("version", ["2", "4"])
 def test_libcloud(site, version):
     class Driver(EucNodeDriver):
-        signature_version, region_name = version, "one"
+        signature_version = version
+        region_name = "one"
 
     driver = Driver("ada", SECRETS["ada"], False, "127.0.0.1", "/ec2/", site.port, "2016-11-15")
     image = next(one for one in driver.list_images() if one.name == "debian")

@@ -31,7 +31,8 @@ NUMBERS |= {name: (3, number) for number, name in enumerate(LCM_STATES.split())}
 del NUMBERS["-"]
 OFF = {"STOPPED", "SUSPENDED", "POWEROFF", "UNDEPLOYED"}
 FAILED = {name for name in NUMBERS if name.endswith("_FAILURE")}
-UP, WAITING = {"RUNNING", "UNKNOWN"}, {"INIT", "PENDING", "HOLD", "CLONING"}
+UP = {"RUNNING", "UNKNOWN"}
+WAITING = {"INIT", "PENDING", "HOLD", "CLONING"}
 #: Where oned accepts an action (src/dm/DispatchManagerActions.cc).
 ACCEPTED = {
     "resume": OFF | {"UNKNOWN"},
@@ -88,7 +89,8 @@ def test_state_and_actions(name):
             return word
         return wrong if name in FAILED | UP else "RequestLimitExceeded"
 
-    state, wrong = expected_state(name), "IncorrectInstanceState"
+    state = expected_state(name)
+    wrong = "IncorrectInstanceState"
     (instance,) = outcome(name, instances.describe_instances)["Reservations"][0]["Instances"]
     assert instance["State"]["Name"] == state
     assert ((instance["StateReason"] or {}).get("Code") == "Server.InternalError") == (

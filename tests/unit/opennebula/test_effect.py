@@ -178,7 +178,8 @@ def test_a_rule_that_somebody_else_has_made_is_not_replaced(site: Site) -> None:
     site.write(BELLE, acl % ("IMAGE", "USE, MANAGE")).deploy()  # its own
     site.write(BELLE, acl % ("HOST", "USE")).deploy()  # that of the default VDC
     site.cloud.done("acl", users="@belle", resources=["IMAGE"], rights=["ADMIN"])
-    rules, number = site.rules(), max(site.pools().every("rule"))
+    rules = site.rules()
+    number = max(site.pools().every("rule"))
     site.write(BELLE, acl % ("IMAGE", "USE"))
     assert f"run on the front-end: oneacl delete {number}" in site.refusal()
     assert rules[-1] in site.rules()

@@ -74,7 +74,9 @@ def expanded(context, known):
 
 def broken_cases(accepts):
     """Return how many generated cases were expanded, and those that changed the structure."""
-    rng, count, broken = random.Random(75), 0, []
+    rng = random.Random(75)
+    count = 0
+    broken = []
     for _ in range(15000):
         pieces, value = joined_values(rng)
         if not all(map(accepts, (*pieces.values(), value))):
@@ -104,7 +106,8 @@ def test_refusing_only_the_whole_marks_would_not_do():
 
 
 def test_oned_reads_a_template_that_was_written_anew_as_the_caller_meant_it():
-    rng, accepted = random.Random(75), 0
+    rng = random.Random(75)
+    accepted = 0
     for _ in range(2000):
         asked = {"A": odd_text(rng), "NIC": {"B": odd_text(rng), "C": rng.choice(ORDINARY)}}
         try:
@@ -308,7 +311,8 @@ def test_the_scan_names_what_looks_tampered_with(tmp_path, monkeypatch):
         template("site", {"RAW": {"DATA": "<a/>"}, "NOTE": "a]]"}, owner=0)
         template("copy", {"RAW": {"DATA": "<a/>"}, "NOTE": ORDINARY[0]})
         assert Scan(oned).suspects() == []
-        raw, piece = template("raw", {"RAW": {"DATA": "<b/>"}}), template("piece", {"A": "]"})
+        raw = template("raw", {"RAW": {"DATA": "<b/>"}})
+        piece = template("piece", {"A": "]"})
         signature, pool = METHODS["one.userpool.info"]
 
         def with_additions(*arguments):

@@ -31,7 +31,8 @@ class Oned:
     """Answers the filter's two questions: who is an admin, and what object 1 has now."""
 
     def __init__(self, stored: str = "<TEMPLATE/>", *, is_admin: bool = False) -> None:
-        self.stored, self.is_admin = stored, is_admin
+        self.stored = stored
+        self.is_admin = is_admin
 
     def call(self, method):
         assert method == "one.acl.info"
@@ -121,7 +122,8 @@ def test_a_template_that_the_user_cannot_read_grants_nothing(template):
 
 
 def test_admins_are_exempt_but_not_a_call_without_a_login():
-    arguments, admin = (1, "DISK=[DISK_TYPE=RBD]"), Oned(is_admin=True)
+    arguments = (1, "DISK=[DISK_TYPE=RBD]")
+    admin = Oned(is_admin=True)
     assert passed("vm.attach", *arguments, oned=admin) == arguments
     with pytest.raises(ObjectionError):
         passed("vm.attach", *arguments, oned=admin, login="")

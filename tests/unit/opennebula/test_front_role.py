@@ -160,7 +160,8 @@ def test_settings_and_addresses(tmp_path: Path) -> None:
 def test_uploads_and_buttons_of_the_web_interfaces(tmp_path: Path) -> None:
     (tmp_path / "site.yml").write_text(BASE + 'opennebula: {version: "6.10"}\n')
     fireedge = tmp_path / "one/fireedge/sunstone/sunstone-server.conf"
-    sunstone, view = tmp_path / "one/sunstone-server.conf", fireedge.parent / "cloud/vm-tab.yaml"
+    sunstone = tmp_path / "one/sunstone-server.conf"
+    view = fireedge.parent / "cloud/vm-tab.yaml"
     view.parent.mkdir(parents=True)
     fireedge.write_text("tmpdir: '/var/tmp/own'\n")
     sunstone.write_text(":tmpdir: /var/tmp\n")

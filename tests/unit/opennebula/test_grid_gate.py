@@ -18,7 +18,8 @@ def test_keys_follow_a_rotation_and_outlast_an_outage_for_a_day(monkeypatch):
     def fetch():
         world.fetches += 1
         if world.keys:
-            issuer._keys, issuer._fetched = world.keys, world.now
+            issuer._keys = world.keys
+            issuer._fetched = world.now
 
     monkeypatch.setattr(issuer, "fetch", fetch)
     assert issuer.key("old") == "first"

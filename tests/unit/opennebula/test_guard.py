@@ -51,7 +51,9 @@ class Front:
     """A double of oned with two users, and a guard that oned does not know yet."""
 
     def __init__(self, oned: Oned, folder: Path, listening: socket.socket) -> None:
-        self.oned, self.folder, self.admin = oned, folder, Client(oned)
+        self.oned = oned
+        self.folder = folder
+        self.admin = Client(oned)
         self.guard = f"http://127.0.0.1:{listening.getsockname()[1]}/RPC2"
         self.physics, self.second = (self.admin("one.group.allocate", name) for name in "ab")
         self.ada = self.admin("one.user.allocate", "ada", "ada-s-own", "core", [1, self.physics])
@@ -72,7 +74,9 @@ class Front:
     def deploy(self) -> None:
         """Do what the role does."""
         config = self.oned.world.logins
-        config.authn, config.session_s, config.drivers = ["server_b2ct"], 0, self.folder / "auth"
+        config.authn = ["server_b2ct"]
+        config.session_s = 0
+        config.drivers = self.folder / "auth"
         serveradmin.put_behind_guard(NodeClient(self.oned.endpoint, str(self.folder / "one_auth")))
         self.admin("one.zone.update", 0, f'ENDPOINT="{self.guard}"', 1)
 
@@ -123,7 +127,8 @@ def front(unguarded: Front) -> Front:
 
 def test_without_it_a_token_is_worth_everything(unguarded: Front) -> None:
     """The double has the faults of the real oned, so the other tests can fail."""
-    front, direct = unguarded, unguarded.oned.endpoint
+    front = unguarded
+    direct = unguarded.oned.endpoint
     assert front.who(f"serveradmin:oneadmin:{front.token('ada')}", direct) == "oneadmin"
     assert front.who("ada:ada-s-own", direct) == "ada"
     assert "AUTHN" in Client(front.oned, "serveradmin:ada:0:ada-s-own")("one.system.config")
@@ -261,7 +266,8 @@ def test_it_understands_the_services_libraries(front: Front, start: str) -> None
 
 
 def test_large_calls_and_answers_pass_whole(front: Front) -> None:
-    login, text = f"serveradmin:ada:{front.token('ada')}", os.urandom(1 << 19).hex()
+    login = f"serveradmin:ada:{front.token('ada')}"
+    text = os.urandom(1 << 19).hex()
     client = NodeClient(front.guard, login=login)
     client.call("one.user.update", front.ada, f'LARGE="{text}"', 1)
     assert client.info("one.user.info", -1).findtext("TEMPLATE/LARGE") == text
@@ -321,7 +327,8 @@ def test_its_check_finds_each_fault(unguarded: Front) -> None:
 
 
 def test_the_module_replaces_the_password_once_and_names_a_portal(unguarded: Front) -> None:
-    folder, cloud = unguarded.folder, Cloud(unguarded.oned, unguarded.folder / "one_auth")
+    folder = unguarded.folder
+    cloud = Cloud(unguarded.oned, unguarded.folder / "one_auth")
     unguarded.admin("one.user.allocate", "portal", "key", "server_cipher", [1])
     old = (folder / "oneflow_auth").read_text()
     planned = cloud.done("serveradmin", check=True)

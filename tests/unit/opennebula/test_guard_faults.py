@@ -32,7 +32,8 @@ from tests.unit.opennebula.test_guard import ROOT, front, unguarded  # noqa: F40
 # ruff: noqa: F811 - the fixtures
 pytestmark = pytest.mark.integration
 
-ADA, BOB = "ada:ada-s-own", "bob:bob-s-own"
+ADA = "ada:ada-s-own"
+BOB = "bob:bob-s-own"
 LARGE = f'A="{"x" * (LARGEST_CALL - 1000)}"'
 MOST_MB = 200
 INTERNAL = 0x2000

@@ -43,7 +43,8 @@ def played(
 
 def test_a_node_that_does_not_answer_keeps_its_known_keys(tmp_path: Path) -> None:
     (tmp_path / "ssh").mkdir()
-    file, key = tmp_path / "ssh/ssh_known_hosts", tmp_path / "ssh/ssh_host_ed25519_key.pub"
+    file = tmp_path / "ssh/ssh_known_hosts"
+    key = tmp_path / "ssh/ssh_host_ed25519_key.pub"
     inside = ("unshare", "-rm", "sh", "-c", 'mount --bind ssh /etc/ssh && exec "$@"', "sh")
     role = {"role": "b2ct.cloud.known_hosts", "known_hosts_peers": ["kvm1", "kvm10"]}
 

@@ -43,7 +43,8 @@ TOTAL = 1000
 
 class Cache:
     def __init__(self, top) -> None:
-        self.top, self.folder = top, top / "stores" / on_host.FOLDER
+        self.top = top
+        self.folder = top / "stores" / on_host.FOLDER
         for name, text in (("ssh", SSH), ("ruby", RUBY), ("clone", CLONE)):
             (top / name).write_text(text)
             (top / name).chmod(0o755)

@@ -34,10 +34,8 @@ class Site(Client):
     def __init__(self, oned, monkeypatch) -> None:
         super().__init__(oned)
         self("one.user.allocate", "ada", "a-long-password", "core", [1])
-        self.ada, self.own = (
-            Client(oned, "ada:a-long-password"),
-            client.Client(oned.endpoint, login=LOGIN),
-        )
+        self.ada = Client(oned, "ada:a-long-password")
+        self.own = client.Client(oned.endpoint, login=LOGIN)
         for number, name in enumerate(("jailed", "open")):
             self("one.host.allocate", f"node{number}", "kvm", "kvm", -1)
             self(
@@ -52,7 +50,9 @@ class Site(Client):
             jail_mirrors=[["192.0.2.8", 80]],
             jail_scanners=["10.0.0.1"],
         )
-        self.told, self.silent, self.now = {}, set(), int(time.time())
+        self.told = {}
+        self.silent = set()
+        self.now = int(time.time())
         monkeypatch.setattr(warden, "run_on", self.run_on)
         monkeypatch.setattr(checks, "PAUSES_S", (0,))
         monkeypatch.setattr(checks, "_AS_NOBODY", ())
@@ -98,7 +98,8 @@ def site(make_oned, monkeypatch):
 def test_a_new_machine_is_held_until_its_check_passes_and_an_old_one_is_free(site):
     site.start()
     site.rounds(1)
-    new, elsewhere = site.start(), site.start(1)
+    new = site.start()
+    elsewhere = site.start(1)
     site.settings["check"] = 'echo "port 23 of $ADDRESS ]]>"; exit 1'
     assert site.rounds() == []
     assert (site.free, site.told["node0"]["held"]) == (["one-0-0"], [["one-1-0", "10.0.0.3"]])
@@ -156,7 +157,8 @@ def test_a_check_that_does_not_run_leaves_it_shut_and_tells_the_owner(
 
 def test_no_check_runs_while_its_hypervisor_cannot_be_told(site):
     site.rounds(1)
-    site.settings["check"], site.silent = "true", {"node0"}
+    site.settings["check"] = "true"
+    site.silent = {"node0"}
     site.start()
     assert site.rounds(3) == ["node0: no answer"] and site.told["node1"]["free"] == []
     site.silent = set()

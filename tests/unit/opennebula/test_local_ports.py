@@ -52,7 +52,8 @@ FAMILIES = (socket.AF_INET, socket.AF_UNIX)
 
 def walked(reachable, rules_loaded=True):
     """Run the check on a node with SOCKETS; return where it has knocked, and its warnings."""
-    knocked, warnings = set(), []
+    knocked = set()
+    warnings = []
 
     def run(command, *targets):
         knocked.update(targets)

@@ -76,7 +76,8 @@ def deadly(monkeypatch: pytest.MonkeyPatch, point: int) -> None:
 @pytest.mark.parametrize("following", ["second", "third", PASSWORD])
 def test_every_killed_run_is_taken_up(cloud: Cloud, following: str) -> None:
     """Also where the vault has yet another password by then, or the first one again."""
-    point, killed = 0, True
+    point = 0
+    killed = True
     while killed:
         point += 1
         with pytest.MonkeyPatch.context() as patch:

@@ -47,9 +47,11 @@ class Site(Client):
             self("one.user.allocate", name, "a-long-password", "core", [1])
         self("one.host.allocate", "node1", "kvm", "kvm", -1)
         (folder / NOTES_KEY).write_text("key")
-        self.own, self.sent = client.Client(oned.endpoint, str(folder / "one_auth")), []
+        self.own = client.Client(oned.endpoint, str(folder / "one_auth"))
+        self.sent = []
         grants = role_settings.settings("machine-secrets", machine_secrets_grants={"se01": GRANT})
-        self.courier, self.error = Courier(grants), None
+        self.courier = Courier(grants)
+        self.error = None
         monkeypatch.setattr(machine_secrets, "run_on", self.run_on)
 
     def run_on(self, host: str, command: str, feed: str) -> str:
@@ -124,7 +126,12 @@ def test_a_vm_whose_console_others_may_open_gets_nothing(site, position):
 
 def test_only_an_acl_rule_that_lets_others_in_withholds_it(site):
     site.start("storage")
-    user, group, everything, vm, use, create = 1 << 32, 1 << 33, 1 << 34, 1 << 36, 1, 8
+    user = 1 << 32
+    group = 1 << 33
+    everything = 1 << 34
+    vm = 1 << 36
+    use = 1
+    create = 8
     storage, mallory = (site.oned.world.named("user", it)["id"] for it in ("storage", "mallory"))
 
     def is_withheld(*rule) -> bool:

@@ -35,7 +35,8 @@ from tests.unit.site_texts import BASE, told
 pytestmark = pytest.mark.integration
 
 MIB = 1 << 20
-FIRST, SECOND = "a" * 32, "b" * 32
+FIRST = "a" * 32
+SECOND = "b" * 32
 RULE = "{users: '@users', resources: [MARKETPLACEAPP], rights: [MANAGE]}"
 
 
@@ -153,7 +154,8 @@ def test_an_unfit_image_is_not_published(template, image, words):
 def publisher(tmp_path):
     """Start the driver's scripts. Its ``import`` writes so many bytes, and exits with a code."""
     program = installed("storage_step", tmp_path / "storage_step")
-    folder, script = tmp_path / "files", tmp_path / "market/http/import"
+    folder = tmp_path / "files"
+    script = tmp_path / "market/http/import"
     folder.mkdir()
     script.parent.mkdir(parents=True)
     shutil.copy(Path(__file__).with_name("storage_hosts") / "market-import", script)
@@ -231,7 +233,8 @@ def test_a_ban_withdraws_downloads_appliances_and_endorsed_images(tmp_path, monk
         for number, author in ((8, "ada"), (9, "mallory"))
     )
     disguised = app(2, "mallory", SECOND, more="<TEMPLATE><UNAME>ada</UNAME></TEMPLATE>")
-    disabled, elsewhere = app(3, file="c" * 32, state=4), app(4, file="d" * 32, market=0)
+    disabled = app(3, file="c" * 32, state=4)
+    elsewhere = app(4, file="d" * 32, market=0)
     oned = oned_with(app(), disguised, disabled, elsewhere, images=images)
     (problem,) = marketplace.run_round(oned, role_settings.settings("marketplace"))
     assert "appliance 1 has no file" in problem

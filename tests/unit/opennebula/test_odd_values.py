@@ -79,7 +79,8 @@ def oned_with(*machines: str | None) -> Oned:
 def test_one_odd_machine_keeps_no_other_from_moving(value: str, name: str, depth: int) -> None:
     text = machine(0, value, name, depth)
     cloud = read_cloud(oned_with(text, machine(1)))
-    odd, planned = cloud.machines[0], plan(cloud, {0: {1}, 1: {1}}, Consents())
+    odd = cloud.machines[0]
+    planned = plan(cloud, {0: {1}, 1: {1}}, Consents())
     moved = [move.machine.number for move in planned.moves]
     assert sorted([*moved, *planned.stuck]) == [0, 1] and 1 in moved
     assert math.isfinite(odd.priority) and min(odd.cpu, odd.memory, odd.disk) >= 0

@@ -39,7 +39,9 @@ from tests.waiting import until
 
 pytestmark = pytest.mark.integration
 
-OFF, WANTED, BUSY = "IDLE POWERED_DOWN", "ALLOCATED POWERING_UP", "ALLOCATED"
+OFF = "IDLE POWERED_DOWN"
+WANTED = "ALLOCATED POWERING_UP"
+BUSY = "ALLOCATED"
 MARK = "b2ct-torino-0123456789"
 
 
@@ -51,7 +53,8 @@ class Abroad:
     """The controller, its clock and Slurm's nodes, and the other cloud."""
 
     def __init__(self, other, kind):
-        self.other, self.is_ec2 = other, kind == "ec2"
+        self.other = other
+        self.is_ec2 = kind == "ec2"
         self.cloud = {
             "name": "padova", "nodes": "padova", "kind": kind, "mark": MARK, "user": "ada",
             "endpoint": other.url if self.is_ec2 else other.oned.endpoint, "authority": "",
@@ -198,7 +201,8 @@ def test_after_a_kill_at_any_step_each_machine_is_known_or_removed(abroad, monke
                 abroad.round(1)
             assert len(abroad.settled()) <= 1
         assert abroad.machines == [] and abroad.peers == {}
-        is_last, left[0] = left[0] > 0, 0
+        is_last = left[0] > 0
+        left[0] = 0
         abroad.round(keeper.SETTLE_S + 1)
         abroad.round(slurm.PAUSE_S + 1)
         assert abroad.report["machines"] == 0 and abroad.nodes["padova-1"] == OFF
@@ -444,7 +448,8 @@ def test_the_operators_disks_and_actions_stay_beside_the_end_of_the_lifetime(abr
 @pytest.mark.parametrize("busy", [(), (1,)])
 def test_a_missing_image_is_a_problem_before_any_job_needs_it(abroad, busy):
     abroad.working(*busy)
-    right, abroad.cloud["image"] = abroad.cloud["image"], image_id("gone")
+    right = abroad.cloud["image"]
+    abroad.cloud["image"] = image_id("gone")
     (problem,) = abroad.round(300)
     assert "no machine starts" in problem and image_id("gone") in problem
     assert abroad.round(3600) == [problem]
@@ -501,13 +506,16 @@ class Meter:
     """A cloud in memory that counts the seconds of its VMs, and a Slurm with endless jobs."""
 
     def __init__(self, abroad, monkeypatch, number):
-        self.abroad, self.running, self.woken = abroad, set(), {}
+        self.abroad = abroad
+        self.running = set()
+        self.woken = {}
         abroad.nodes = {f"padova-{it}": OFF for it in range(1, number + 1)}
         abroad.cloud |= {"number": number, "hours_per_month": 10**6}
         monkeypatch.setitem(keeper.KINDS, "opennebula", lambda _: self)
         monkeypatch.setattr(Tunnel, "new_peer", lambda *_: ("private", "public", "10.99.0.2"))
         monkeypatch.setattr(ledger, "replace_file", lambda path, text, _: path.write_text(text))
-        self.remove, self.check = self.running.remove, lambda: None
+        self.remove = self.running.remove
+        self.check = lambda: None
 
     def machines(self):
         return [Found(token, token, RUNS) for token in self.running]
@@ -517,7 +525,8 @@ class Meter:
 
     def live(self, hours, timeout_s, step_s=300):
         """Return the VM-hours. Each node that is offered is woken, and no worker joins."""
-        abroad, seconds = self.abroad, 0
+        abroad = self.abroad
+        seconds = 0
         for _ in range(hours * 3600 // step_s):
             for name, state in abroad.nodes.items():
                 if state == OFF:
@@ -577,7 +586,8 @@ def test_workers_are_not_charged_for_the_time_that_the_controller_was_off(abroad
 
 @pytest.mark.parametrize("abroad", ["ec2"], indirect=True)
 def test_throttled_calls_are_repeated_and_pause_nothing(abroad, monkeypatch):
-    calls, enter = itertools.count(), account.Account.__enter__
+    calls = itertools.count()
+    enter = account.Account.__enter__
 
     def throttle(self):
         if next(calls) % 2 == 0:
@@ -608,7 +618,8 @@ def test_no_volume_outlives_its_worker():
         "parameters": {"BlockDeviceMappings": given},
     })  # fmt: skip
     cloud._ec2 = cloud._client()
-    deleted, tags = {"DeleteOnTermination": True}, [{"Key": "b2ct-mark", "Value": MARK}]
+    deleted = {"DeleteOnTermination": True}
+    tags = [{"Key": "b2ct-mark", "Value": MARK}]
     expected = {
         "BlockDeviceMappings": [
             given[0],

@@ -49,7 +49,8 @@ class Site:
     """A site that changes, and its OpenNebula."""
 
     def __init__(self, cloud: Cloud, folder: Path) -> None:
-        self.cloud, self.folder = cloud, folder
+        self.cloud = cloud
+        self.folder = folder
         self.client = Client(cloud.oned.endpoint, str(cloud.auth_file))
         self.write()
 
@@ -202,12 +203,14 @@ def test_a_run_may_end_after_any_call(site: Site) -> None:
     """What the broken run made is withdrawn, although no later site.yml names it."""
     oned = site.cloud.oned
     site.deploy()
-    nobody, people = site.variables, site.write(*PEOPLE).variables
+    nobody = site.variables
+    people = site.write(*PEOPLE).variables
     for first, second in ((people, nobody), (nobody, people)):
         start = copy.deepcopy(oned.world.data)
         oned.calls.clear()
         deploy(site.cloud, first)
-        calls, end = oned.changes(), oned.world.data
+        calls = oned.changes()
+        end = oned.world.data
         for place, method in enumerate(calls):
             oned.world.data = copy.deepcopy(start)
             oned.faults[:] = [Fault(method, "drop-after", after=calls[:place].count(method))]

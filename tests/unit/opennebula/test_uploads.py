@@ -26,7 +26,8 @@ class Front(Client):
 
     def __init__(self, oned: Oned, folder: Path) -> None:
         super().__init__(oned)
-        self.link, self.datastores = folder / "tmpdir", folder / "datastores"
+        self.link = folder / "tmpdir"
+        self.datastores = folder / "datastores"
         self.uploads = folder / "volume/.b2ct-uploads"
         self.uploads.parent.mkdir()
         self.datastores.symlink_to("volume")

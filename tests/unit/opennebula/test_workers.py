@@ -110,7 +110,8 @@ def _fill(dirac: Dirac, oned: Oned, access: Access, model: Site, hooks: Path, fo
     def finish() -> None:
         """Let all workers switch themselves off, as after their last job."""
         for one in oned.world.machines():
-            one["fate"]["off"], one["due"] = 0.0, 0.0
+            one["fate"]["off"] = 0.0
+            one["due"] = 0.0
 
     assert dirac.free() == 3
     answer = dirac.submit(3)

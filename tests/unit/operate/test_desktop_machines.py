@@ -34,8 +34,11 @@ pytestmark = pytest.mark.slow
 
 class Cloud:
     def __init__(self, oned, folder):
-        self.oned, self.folder, self.world = oned, folder, oned.world
-        self.files, self.copies = folder / "datastore", folder / "copies"
+        self.oned = oned
+        self.folder = folder
+        self.world = oned.world
+        self.files = folder / "datastore"
+        self.copies = folder / "copies"
         self.files.mkdir()
         self.copies.mkdir()
         self.world.data["files"] = str(self.files)
@@ -137,7 +140,8 @@ def test_there_and_back_and_there_again(cloud, tmp_path):
 def test_options_and_an_older_release(cloud):
     cloud.oned.version = "6.10.5"
     cloud.load(owner="anna", persistent=True, virtio=True, cpu_model="EPYC")
-    template, image = cloud.world.get("template", 0), cloud.world.get("image", 1)
+    template = cloud.world.get("template", 0)
+    image = cloud.world.get("image", 1)
     assert (template["uid"], image["uid"], image["gid"], image["persistent"]) == (2, 2, 1, True)
     assert at.get(template["template"], "CPU_MODEL") == {"MODEL": "EPYC"}
     assert at.get(template["template"], "NIC")["MODEL"] == "virtio"

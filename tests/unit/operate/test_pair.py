@@ -71,7 +71,8 @@ def units(position: int, state: str, *, active: bool = True) -> str:
     return "\n".join(blocks)
 
 
-ACTIVE, STANDBY = answer(True), answer(False)
+ACTIVE = answer(True)
+STANDBY = answer(False)
 SILENT = CommandResult(-1, "", "Connection refused")
 ON = CommandResult(0, "on")
 

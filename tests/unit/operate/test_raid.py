@@ -31,7 +31,8 @@ from tests.unit.verify.test_clients import HOST
 
 pytestmark = pytest.mark.integration
 
-RAID, ESP = "A19D880F-05FC-4D3B-A006-743F0F84911E", "C12A7328-F81F-11D2-BA4B-00A0C93EC93B"
+RAID = "A19D880F-05FC-4D3B-A006-743F0F84911E"
+ESP = "C12A7328-F81F-11D2-BA4B-00A0C93EC93B"
 #: The arrays by the numbers of their partitions.
 ARRAYS = {2: "md125", 3: "md126", 4: "md127"}
 BY_PATH = {"members": [{"by_path": "slot0"}, {"by_path": "slot1"}]}
@@ -87,7 +88,8 @@ class Server(Machine):
         super().__post_init__()
         self.disk("sda", 100, serial="HEALTHY", by_path="slot0")
         sizes = {1: 1, 2: 512, 3: 1024, 4: 100000}
-        start, table = 2048, []
+        start = 2048
+        table = []
         for number, mib in sizes.items():
             kind = ESP if number == 2 else RAID
             table.append(
@@ -113,7 +115,8 @@ class Server(Machine):
         self.program("debconf-set-selections", CUT + "cat >debconf")
 
     def member(self, disk, number, state):
-        name, array = f"{disk}{number}", ARRAYS[number]
+        name = f"{disk}{number}"
+        array = ARRAYS[number]
         self.partition(disk, number, 10)
         (self.root / f"sys/block/{disk}/{name}/holders/{array}").mkdir(parents=True)
         for file, value in (("state", state), ("offset", 264192), ("block/size", 1)):

@@ -20,7 +20,8 @@ from tests.unit.operate.helpers import answered, failures
 EXAMPLE = Path(__file__).parents[3] / "inventories" / "example"
 SITE = load_site(EXAMPLE)
 assert SITE.san is not None and SITE.cluster is not None
-SECTION, CLUSTER = SITE.san, SITE.cluster
+SECTION = SITE.san
+CLUSTER = SITE.cluster
 
 MON = """\
 <pacemaker-result><summary><current_dc present="true" with_quorum="true"/></summary>

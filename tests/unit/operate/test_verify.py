@@ -147,7 +147,8 @@ def test_old_checks_of_the_pair_ask_nothing_and_can_be_left_out(
         return pair_reply(address, line)
 
     file = site(PAIR, reply)
-    hosts, areas = fleet(file, ["control1"], VaultOptions()), find_areas(file.parent, ["ha"])
+    hosts = fleet(file, ["control1"], VaultOptions())
+    areas = find_areas(file.parent, ["ha"])
     assert verify(load_site(file), hosts, areas).hosts[0].old_checks
     commands = len(asked.read_text())
     assert not verify(load_site(file), hosts, areas, Limits(old_checks=False)).hosts[0].old_checks

@@ -370,7 +370,8 @@ def test_an_index_that_is_missing_stops_the_deployment(tmp_path: Path) -> None:
 
 def test_the_example_site_says_what_its_nodes_need() -> None:
     hosts = inventory(load_site(ROOT / "inventories" / "example")).host_variables
-    control, cache = hosts["control1"], hosts["cache1"]
+    control = hosts["control1"]
+    cache = hosts["cache1"]
     assert control["precheck_devices"] == ["/dev/b2ct/database", "/dev/b2ct/images"]
     assert control["precheck_mounts"] == ["/", "/var"]
     assert control["precheck_names"][:2] == ["ntp1.example.org", "ntp2.example.org"]

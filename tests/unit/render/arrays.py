@@ -8,7 +8,8 @@ from collections.abc import Sequence
 from .machine import real_pv
 
 #: In sectors. The chunk is small, so that LVM's metadata lie on several members and stripes.
-CHUNK, DATA_OFFSET = 8, 64
+CHUNK = 8
+DATA_OFFSET = 64
 #: The roles that hold each of the first chunks, with the stripe, for four disks: md(4), and
 #: mdadm's default layouts.
 _PLACES = {
@@ -19,7 +20,8 @@ _PLACES = {
 }
 _LAYOUTS = {0: 0, 1: 0, 5: 2, 6: 2, 10: 0x102}
 #: Where the current text is in the physical volume that lvm2 made, and where it is moved to.
-_TEXT, _MOVED = 5632, 6 * CHUNK * 512 - 512
+_TEXT = 5632
+_MOVED = 6 * CHUNK * 512 - 512
 
 
 def volume(group: str, *tags: str, site: str = "example") -> bytes:
@@ -37,7 +39,8 @@ def members(
     name: str, level: int, content: bytes, *, events: Sequence[int] = (9,) * 4
 ) -> list[bytes]:
     """The beginning of each member: two of a mirror, else four. Parity is left empty."""
-    number, size = 2 if level == 1 else 4, CHUNK * 512
+    number = 2 if level == 1 else 4
+    size = CHUNK * 512
     made = []
     for role in range(number):
         data = bytearray(content if level == 1 else len(content))

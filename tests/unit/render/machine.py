@@ -205,10 +205,12 @@ class Machine:
         """
         unique = f"5000c500a1b2c3d{number}"
         if paths[0].startswith("nvme"):
-            wwid, said = f"eui.{unique}", {"wwid": f"eui.{unique}", "device/transport": "pcie"}
+            wwid = f"eui.{unique}"
+            said = {"wwid": f"eui.{unique}", "device/transport": "pcie"}
             link = (f"nvme-{wwid}", paths[-1])
         else:
-            wwid, said = f"3{unique}", {"device/wwid": f"naa.{unique}"}
+            wwid = f"3{unique}"
+            said = {"device/wwid": f"naa.{unique}"}
             link = (f"wwn-0x{unique}", f"dm-{number}")
         for path in paths:
             self.disk(path, gib, attributes=said, **how)

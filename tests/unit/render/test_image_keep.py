@@ -87,7 +87,10 @@ class Server:
     """node1 with an NVMe disk, whose third partition is a loop device."""
 
     def __init__(self, machine, device, other):
-        self.machine, self.root, self.device, self.other = machine, machine.root, device, other
+        self.machine = machine
+        self.root = machine.root
+        self.device = device
+        self.other = other
         machine.disk("nvme0n1", 894, model="KIOXIA", serial="K1")
         for folder in ("dev/b2ct", "dev/mapper", "lvm"):
             (self.root / folder).mkdir(parents=True)
@@ -101,7 +104,8 @@ class Server:
 
     def insert(self, rendered):
         """Put in the key with this preseed."""
-        machine, root = self.machine, self.root
+        machine = self.machine
+        root = self.root
         installer = Installer(machine, rendered, "bash")
         machine.write("b2ct/image", "IMAGE_SHA256=a IMAGE_BYTES=1000 EFI_MIB=512 BOOT_MIB=1024\n")
         for name in ("install.sh", "keep.sh", "raid.sh"):

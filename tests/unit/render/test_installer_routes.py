@@ -116,7 +116,8 @@ def test_debian_gets_the_routes_on_a_device_that_can_exist(machine, raw):
 
 def test_debian_sets_the_options_of_a_bond(machine, raw):
     node1(machine, Site.model_validate(raw), "eno1")
-    first, second = "eno1", "ens1f1"
+    first = "eno1"
+    second = "ens1f1"
     bond = {"members": [first, second], "options": BY_ARP | {"primary": second}}
     rendered = made(
         hardware__hypervisor__bonds={"bond7": bond},

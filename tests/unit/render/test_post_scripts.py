@@ -145,9 +145,11 @@ class TestPlace:
             assert not node.new.path(name).exists()
         assert node.new.read("etc/sysconfig/network-scripts/ifcfg-lo") == "DEVICE=lo\n"
         if node.facts.network_files is NetworkFiles.KEYFILE:
-            folder, wanted = "etc/NetworkManager/system-connections", 0o600
+            folder = "etc/NetworkManager/system-connections"
+            wanted = 0o600
         else:
-            folder, wanted = "etc/sysconfig/network-scripts", 0o644
+            folder = "etc/sysconfig/network-scripts"
+            wanted = 0o644
         ours = [path for _, path in listed if path.startswith(f"/{folder}/")]
         assert len(ours) >= 3
         assert {node.new.mode(path) for path in ours} == {wanted}
@@ -249,7 +251,8 @@ class TestSetup:
 
     @EVERY_RELEASE
     def test_what_is_written(self, done, release):
-        new, facts = done.new, done.facts
+        new = done.new
+        facts = done.facts
         self.repositories(new, facts)
         self.sudo_rights(new)
         self.sshd(new, facts)

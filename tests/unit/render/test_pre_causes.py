@@ -42,7 +42,8 @@ class Server:
     """node1 of the example site, with a kickstart or with a system image on its key."""
 
     def __init__(self, machine, image):
-        self.machine, self.image = machine, image
+        self.machine = machine
+        self.image = image
         self.console = machine.console("ttyS0")
         machine.cmdline("console=ttyS0,115200n8")
         machine.program("blkid", 'exec /usr/sbin/blkid -c /dev/null "$@"')

@@ -16,11 +16,14 @@ from .test_pre_known import control1, stopped
 
 pytestmark = pytest.mark.slow
 
-SSD, HDD = {"type": "ssd"}, {"type": "hdd"}
+SSD = {"type": "ssd"}
+HDD = {"type": "hdd"}
 MIRROR = {"raid": 1, "members": [{"serial": "SDA"}, {"serial": "SDB"}]}
 DATA = {"raid": 5, "rule": HDD, "count": 4}
-OWN, ANYTHING = {"erase": "b2ct"}, {"erase": "anything"}
-SYSTEM_DISKS, DATA_DISKS = ("sda", "sdb"), ("sdc", "sdd", "sde", "sdf")
+OWN = {"erase": "b2ct"}
+ANYTHING = {"erase": "anything"}
+SYSTEM_DISKS = ("sda", "sdb")
+DATA_DISKS = ("sdc", "sdd", "sde", "sdf")
 KEPT = volume("b2ct_data", "b2ct-keep-images")
 
 

@@ -17,7 +17,8 @@ from .test_preseed_acts import Installer
 pytestmark = pytest.mark.slow
 
 EVERY_SHELL = pytest.mark.parametrize("shell", SHELLS)
-EL, DEBIAN = ReleaseId.ALMALINUX_9, ReleaseId.DEBIAN_13
+EL = ReleaseId.ALMALINUX_9
+DEBIAN = ReleaseId.DEBIAN_13
 EVERY_FAMILY = pytest.mark.parametrize("release", [EL, DEBIAN])
 #: Of the example's san.luns.disk1, and more that the tests add.
 LUN = "600508b400105e210000900000490000"
@@ -45,7 +46,8 @@ class Begin:
     """Start what chooses the disk: %pre, or the second act of Debian's script."""
 
     def __init__(self, machine, raw):
-        self.machine, self.raw = machine, raw
+        self.machine = machine
+        self.raw = raw
 
     def __call__(self, release, disk=None, shell="bash"):
         site = site_with(self.raw, release, disk)
@@ -144,7 +146,8 @@ def test_the_internal_disk_is_dead(machine, console, begin, release, shell):
 def test_the_internal_disk_is_found_beside_them(machine, console, begin, release, shell):
     shared_disks(machine)
     # A disk with two ports reports a subsystem too, even if one port is connected.
-    bus, one = "virtual/nvme-subsys8", {"device/nvme8/transport": "pcie", "wwid": "eui.1"}
+    bus = "virtual/nvme-subsys8"
+    one = {"device/nvme8/transport": "pcie", "wwid": "eui.1"}
     machine.disk("nvme8n1", 894, bus=bus, attributes=one)
     begin(release, shell=shell)
     assert begin.chosen(release) == "nvme8n1"

@@ -63,7 +63,9 @@ class Installer:
     """What Debian's installer has, on a fake machine."""
 
     def __init__(self, machine, rendered, shell):
-        self.machine, self.shell, self.rendered = machine, shell, rendered
+        self.machine = machine
+        self.shell = shell
+        self.rendered = rendered
         machine.installer = "debian"
         self.script = script_of(rendered.text)
         machine.write("preseed.cfg", rendered.text)

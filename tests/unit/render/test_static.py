@@ -105,7 +105,8 @@ def test_the_node_gets_what_the_usual_kickstart_gives_it(raw, machine, tmp_path)
         name = str(path.relative_to(target))
         assert new.mode(name) == path.stat().st_mode & 0o777
         if path.name == "installed.json":
-            record, expected = json.loads(new.read(name)), json.loads(path.read_text())
+            record = json.loads(new.read(name))
+            expected = json.loads(path.read_text())
             assert record.pop("installed_at")[:2] == expected.pop("installed_at")[:2]
             assert record == expected
         else:

@@ -19,7 +19,8 @@ from tests.unit.site_texts import BASE
 
 class Store:
     def __init__(self, path):
-        self.path, self.program = path, program
+        self.path = path
+        self.program = program
         self.db = self.program.open_store(str(path))
         self.db.execute("PRAGMA synchronous = OFF")
 

@@ -46,7 +46,9 @@ def received(folder):
 
 
 def summary(folder, key="WallDuration"):
-    kept, before, sums = {}, Counter(), Counter()
+    kept = {}
+    before = Counter()
+    sums = Counter()
     for one in received(folder):
         at = one["EndTime" if one["Status"] == "completed" else "RecordCreateTime"]
         kept[one["VMUUID"], time.strftime("%Y-%m", time.gmtime(int(at)))] = one
@@ -57,7 +59,8 @@ def summary(folder, key="WallDuration"):
 
 
 def test_failures_lose_nothing_and_count_nothing_twice(store, send, tmp_path):
-    past, true = Past(year(80, 4), interval=DAY), Counter()
+    past = Past(year(80, 4), interval=DAY)
+    true = Counter()
     for number, fault in enumerate(["", "down", "no answer"] * 3, 1):
         store.count(past, START + number * 40 * DAY)
         assert bool(send(fault)) == bool(fault)

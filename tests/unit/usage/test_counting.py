@@ -28,7 +28,8 @@ def every(start, end):
 
 @pytest.mark.slow
 def test_a_year_equals_the_truth(store):
-    past, death = Past(year(60, 6), interval=1800), MONTHS[6] - HOUR
+    past = Past(year(60, 6), interval=1800)
+    death = MONTHS[6] - HOUR
     hit = [
         run
         for machine in past.machines
@@ -88,7 +89,8 @@ def test_activity_leaves_out_gaps_and_stale_repeats(store):
     gap = range(T + 601, T + 1200)
     past = one(Run(T, T + HOUR + 300), Run(T + DAY, END), silence=[gap])
     store.count(past, *every(T, T + 3 * HOUR))
-    hour, seconds = T // HOUR, HOUR - 600 - 30
+    hour = T // HOUR
+    seconds = HOUR - 600 - 30
     expected = [(7, hour, seconds, seconds, seconds * 10), (7, hour + 1, 300, 300, 3000)]
     assert store("SELECT * FROM activity") == expected
     assert store.totals == (3900, 3900), "the counter has the CPU time of the gap"
@@ -142,7 +144,8 @@ def test_a_wrong_clock_and_a_newer_store_are_refused(store):
 def test_both_processes_of_a_live_migration_count_once(store, tmp_path):
     (tmp_path / "auth").write_text(LOGIN)
     with Oned(tmp_path / "auth") as oned:
-        call, now = Client(oned), int(time.time())
+        call = Client(oned)
+        now = int(time.time())
         call("one.host.allocate", "hyper1", "kvm", "kvm", -1)
         call.until(call("one.vm.allocate", "CPU=1\nMEMORY=64"), 3, 3)
         machine = oned.world.get("vm", 0)

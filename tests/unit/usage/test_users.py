@@ -24,7 +24,9 @@ class Cloud:
     """Machine 0 is ada's, 1 and 2 are bob's. They have run for 100 seconds."""
 
     def __init__(self, oned, store):
-        self.oned, self.store, self.now = oned, store, int(time.time())
+        self.oned = oned
+        self.store = store
+        self.now = int(time.time())
         self.client = Client(oned.endpoint, login="oneadmin:correct-horse")
         self.call = Direct("control1", oned).call
         self.call("one.host.allocate", "hyper1", "kvm", "kvm", -1)

@@ -19,7 +19,8 @@ from b2ct.verify.needed_units import is_needed
 from b2ct.verify.worker import cause_of
 from tests.containers.places import ROOT
 
-DOWN, HOURS = "the tunnel to b is down", Problem("the hours are used up", Cause.LIMIT)
+DOWN = "the tunnel to b is down"
+HOURS = Problem("the hours are used up", Cause.LIMIT)
 
 
 @pytest.fixture(scope="module")
@@ -135,7 +136,8 @@ def test_the_alert_of_a_unit_that_the_site_does_not_need_is_a_warning(monkeypatc
 
 
 def test_a_bug_in_a_check_is_never_blamed_on_others(builtin):
-    area, name = builtin["identity"], "test_the_directory_answers"
+    area = builtin["identity"]
+    name = "test_the_directory_answers"
     assert cause_of(area, name, AssertionError()) is Cause.OUTSIDE
     assert cause_of(area, name, KeyError()) is Cause.SITE
     assert cause_of(area, "test_says_nothing", AssertionError()) is Cause.SITE

@@ -202,7 +202,8 @@ def test_a_user_cannot_fail_verify_by_raising_an_alert(
     def alert(name: str) -> dict[str, Any]:
         return {"state": "firing", "labels": {"alertname": name}, "annotations": {"summary": name}}
 
-    alerts, warnings = [alert(raised)], list[str]()
+    alerts = [alert(raised)]
+    warnings = list[str]()
     monkeypatch.setattr(test_monitoring, "_asked", lambda *_: {"alerts": alerts})
     test_monitoring.test_no_alert_is_raised(HOST, warnings.append)
     assert warnings == [raised]

@@ -26,7 +26,9 @@ def check(host: str, area: str, words: str, outcome: Outcome, at: float, **more:
 
 
 def report() -> Report:
-    passed, failed, skipped = Outcome.PASSED, Outcome.FAILED, Outcome.SKIPPED
+    passed = Outcome.PASSED
+    failed = Outcome.FAILED
+    skipped = Outcome.SKIPPED
     evil = "<script>alert('x')</script> & co"
     cache = (
         check("cache1", "connection", "The host answers", passed, 0.0),

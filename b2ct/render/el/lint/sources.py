@@ -45,7 +45,8 @@ def _address(parsed: ParsedKickstart, number: int, address: str) -> Findings:
 
 
 def _groups(parsed: ParsedKickstart) -> Findings:
-    groups, environments = GROUPS[parsed.major], ENVIRONMENTS[parsed.major]
+    groups = GROUPS[parsed.major]
+    environments = ENVIRONMENTS[parsed.major]
     for section in parsed.sections:
         if section.name != "%packages":
             continue

@@ -21,7 +21,8 @@ def problems(parsed: ParsedKickstart) -> Findings:
     """Yield the problems of SELinux, of the firewall, and of questions without an answer."""
     seen: set[str] = set()
     for command in parsed.commands:
-        name, words = command.words[0], command.words
+        name = command.words[0]
+        words = command.words
         seen.add(name)
         if name == "selinux" and {"--enforcing", "--permissive"}.isdisjoint(words):
             yield (command.number, "SELinux is switched off", "write selinux --enforcing")

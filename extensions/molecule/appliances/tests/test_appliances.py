@@ -27,10 +27,15 @@ VOLUMES = section("optional/share-images-and-volumes.md", "Keep data on a persis
 PUBLISH, ENDORSE, BOOT, TRY = (block(MARKET, "sh", number) for number in range(4))
 FILES = "/var/lib/one/marketplace"
 GROUPS = {"anna": ["physics", "users"], "bob": ["users"]}
-SOFTWARE, RESULTS = "installed by anna", "the results of a year"
+SOFTWARE = "installed by anna"
+RESULTS = "the results of a year"
 #: In MiB. The offset is beyond the small guest's system; two such disks fit into the marketplace.
-OFFSET, DISK_SIZE = 44, 45
-READY, LOCKED, ERROR, DISABLED = "1", "2", "3", "4"
+OFFSET = 44
+DISK_SIZE = 45
+READY = "1"
+LOCKED = "2"
+ERROR = "3"
+DISABLED = "4"
 
 
 def as_user(name: str, command: str) -> str:

@@ -44,7 +44,8 @@ def web(method: str, path: str, **options: Any) -> requests.Response:
 
     def is_answered() -> bool:
         with requests.Session() as session:
-            session.trust_env, session.verify = False, str(AUTHORITY)
+            session.trust_env = False
+            session.verify = str(AUTHORITY)
             answers.append(
                 session.request(method, f"https://{FRONT}{path}", timeout=120, **options)
             )

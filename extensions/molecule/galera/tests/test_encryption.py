@@ -139,15 +139,18 @@ def test_strangers_are_refused(name: str) -> None:
 
 def test_a_renewed_certificate_is_taken_without_a_restart() -> None:
     """What the daily timer does, step by step: only that the end of the old one is not near."""
-    host, authority = node("node1"), node("control1")
+    host = node("node1")
+    authority = node("control1")
 
     def shown() -> str:
         serial = "| openssl x509 -noout -serial"
         return str(ask(authority, "node1", *OWN, serial).stdout.strip())
 
-    before, process = shown(), host.check_output("systemctl show -p MainPID mariadb")
+    before = shown()
+    process = host.check_output("systemctl show -p MainPID mariadb")
     assert before.startswith("serial=")
-    tool, file = "/usr/local/sbin/b2ct-tls", "/etc/b2ct/tls/galera/service.json"
+    tool = "/usr/local/sbin/b2ct-tls"
+    file = "/etc/b2ct/tls/galera/service.json"
     host.check_output(f'sed -i \'s/"renew_days": 30/"renew_days": 399/\' {file}')
     request = json.loads(host.check_output(f"{tool} request galera"))["request"]
     names = " ".join(json.loads(host.check_output(f"cat {file}"))["names"])

@@ -15,7 +15,8 @@ from pathlib import Path
 from jwcrypto import jwk, jwt
 
 HOST = "iam.scenario.example.org"
-PUBLIC, PRIVATE = Path("/srv/iam"), Path("/root")
+PUBLIC = Path("/srv/iam")
+PRIVATE = Path("/root")
 
 
 def start() -> None:

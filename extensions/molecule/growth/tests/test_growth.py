@@ -22,7 +22,8 @@ from tests.opennebula.steps import in_order
 from tests.pages import section
 from tests.waiting import until
 
-OLD, NEW = "control1", "control2"
+OLD = "control1"
+NEW = "control2"
 NODES = {OLD: "10.89.0.11", NEW: "10.89.0.12", "node1": "10.89.0.21", "node2": "10.89.0.22"}
 GUEST = "10.89.0.200"
 DATA = "the only copy of a thesis"

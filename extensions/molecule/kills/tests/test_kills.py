@@ -11,7 +11,8 @@ from tests.containers.places import SCENARIOS
 
 SITE = SCENARIOS / "kills" / "inventory"
 HOSTS = ("control1", "node1")
-IN_A_CHANGE, IN_THE_FIRST = 5, 15
+IN_A_CHANGE = 5
+IN_THE_FIRST = 15
 #: Changes that only a reload or a restart puts into force.
 EDITS = {
     "time_servers: [10.89.0.5]": "time_servers: [10.89.0.5, 10.89.0.6]",

@@ -145,7 +145,8 @@ def as_before(play: Callable[..., list[str]]) -> Iterator[None]:
 def on_wrong_card(site: Site) -> None:
     """The service network on the card that leads nowhere."""
     attach = site["hardware"]["machine"]["attach"]
-    attach["service"]["device"], attach["private"]["device"] = "eth1", "eth0"
+    attach["service"]["device"] = "eth1"
+    attach["private"]["device"] = "eth0"
 
 
 def on_wrong_vlan(site: Site) -> None:

@@ -37,7 +37,8 @@ def bridge_of(host, tap):
 def assert_kept(device="eth0", *, has_vip=True):
     # The daemons go on working after their commands have returned.
     time.sleep(3)
-    actual, expected = {}, {}
+    actual = {}
+    expected = {}
     for host, number in NUMBERS.items():
         routes = json.loads(on(host, "ip -json route get 10.89.0.1"))
         actual[host] = addresses(host, device), routes[0]["prefsrc"], bridge_of(host, "one-1-0")

@@ -93,7 +93,8 @@ def test_without_the_arbitrator_a_single_member_needs_the_admin() -> None:
 def test_a_new_ca_needs_no_restart_of_the_cluster() -> None:
     certificate = "sha256sum /etc/corosync/qdevice/net/nssdb/member.crt"
     ring = "corosync-quorumtool -s | grep Ring"
-    old_certificate, old_ring = run("node1", certificate), run("node1", ring)
+    old_certificate = run("node1", certificate)
+    old_ring = run("node1", ring)
     run("control1", "rm -r /etc/corosync/qnetd/nssdb")
     done = play("--tags", "qdevice")
     assert done.returncode == 0, done.stdout

@@ -7,7 +7,8 @@ import trustme
 
 folder = Path(sys.argv[1])
 folder.mkdir(parents=True)
-server, clients = trustme.CA(), trustme.CA()
+server = trustme.CA()
+clients = trustme.CA()
 made = server.issue_cert("cloud.scenario.example.org")
 made.private_key_pem.write_to_path(str(folder / "key.pem"))
 made.cert_chain_pems[0].write_to_path(str(folder / "fullchain.pem"))

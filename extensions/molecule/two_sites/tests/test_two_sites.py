@@ -34,7 +34,8 @@ from tests.waiting import until
 
 HOW_TO = section("optional/connect-to-other-clouds.md", "Set up cloud bursting")
 PARTNER = "10.89.0.31"
-PASSWORD, SECRET = "not-a-real-password", "not-a-real-key-for-ec2"
+PASSWORD = "not-a-real-password"
+SECRET = "not-a-real-key-for-ec2"
 ORIGIN = "packages.scenario.example.org"
 JOB = f"""#!/bin/sh
 curl -sS --proxy {FRONT}:3128 http://{ORIGIN}/software

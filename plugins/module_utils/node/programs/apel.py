@@ -52,7 +52,10 @@ def monthly(
     store: sqlite3.Connection, life: List[sqlite3.Row], settings: Settings
 ) -> Iterator[Record]:
     """Iterate over the due records of the months in which a machine ran."""
-    first, wall, cpu, origin = life[0], 0, 0.0, settings["origin"]
+    first = life[0]
+    wall = 0
+    cpu = 0.0
+    origin = settings["origin"]
     name = "/".join([origin, *(str(first[key]) for key in ("number", "created", "gid", "cores"))])
     ident = str(uuid.uuid5(uuid.NAMESPACE_URL, name))
     sent = dict(store.execute("SELECT month, digest FROM sent WHERE uuid = ?", (ident,)))
@@ -138,7 +141,9 @@ def configure(file: Path, outgoing: Path, settings: Settings) -> None:
 def send(store: sqlite3.Connection, settings: Settings) -> int:
     """Send what is due, and return the number of records that were not delivered."""
     with tempfile.TemporaryDirectory() as folder:
-        config, outgoing, files = Path(folder, "sender.cfg"), Path(folder, "outgoing"), {}
+        config = Path(folder, "sender.cfg")
+        outgoing = Path(folder, "outgoing")
+        files = {}
         outgoing.mkdir()
         configure(config, outgoing, settings)
         for text, receipts in messages(store, settings):

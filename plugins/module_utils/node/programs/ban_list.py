@@ -24,7 +24,9 @@ from ..subjects import read_subject
 from ..user_text import number_of, text_of
 
 NAME = "ban-list"
-PAUSE_S, ANSWER_S, LARGEST = 300, 30, 8 << 20
+PAUSE_S = 300
+ANSWER_S = 30
+LARGEST = 8 << 20
 _MERGE = 1
 #: A line is read in at most so many ways.
 _READINGS = 5
@@ -32,9 +34,11 @@ _READINGS = 5
 SKEW_S = 3600
 LOGIN = re.compile(r"[\w.@+-]{1,128}")
 #: OpenSSL can print a subject with one indented line for each attribute.
-_HEADING, _INDENTED = re.compile(r"(?i)\s*subject\s*[=:]\s*"), re.compile(r"\s+[\w.]+\s*=")
+_HEADING = re.compile(r"(?i)\s*subject\s*[=:]\s*")
+_INDENTED = re.compile(r"\s+[\w.]+\s*=")
 #: Of a ban: whether the account was enabled before, and whether site.yml had it.
-_WAS_ENABLED, _WAS_NAMED = "WAS_ENABLED", "WAS_NAMED"
+_WAS_ENABLED = "WAS_ENABLED"
+_WAS_NAMED = "WAS_NAMED"
 
 
 class BanList(NamedTuple):
@@ -141,7 +145,9 @@ def _names_of(user: Element, subjects: "dict[str, str]") -> "Iterator[str]":
 
 def apply(oned: Client, settings: "dict[str, Any]", listed: BanList, now: float) -> "Iterator[str]":
     """Make the bans agree with a list, and yield the problems."""
-    keeper, bans, url = Keeper(oned, OneError, print), Bans.read(oned.info), settings["url"]
+    keeper = Keeper(oned, OneError, print)
+    bans = Bans.read(oned.info)
+    url = settings["url"]
     if listed.fault:
         yield f"the list {url} {listed.fault}; no ban is lifted"
     for name, subject in settings["subjects"].items():
@@ -181,7 +187,8 @@ def apply(oned: Client, settings: "dict[str, Any]", listed: BanList, now: float)
 def _ban(
     keeper: Keeper, bans: Bans, user: Element, settings: "dict[str, Any]", date: float
 ) -> "Iterator[str]":
-    name, note = text_of(user, "NAME"), bans.note(user) if bans.documents(user) else ""
+    name = text_of(user, "NAME")
+    note = bans.note(user) if bans.documents(user) else ""
     is_marked = GATE_PREFIX.match(text_of(user, "TEMPLATE/TOKEN_PASSWORD"))
     if note and is_marked and not is_enabled(user) and user.find("LOGIN_TOKEN") is None:
         return

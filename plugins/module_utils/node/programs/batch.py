@@ -31,7 +31,8 @@ from ..user_text import number_of, printable, text_of
 FOLDER = "/etc/b2ct/batch"
 ANSWER_S = 30
 #: Name and ID of the owner of the workers' templates.
-ADMIN, ADMIN_ID = "oneadmin", 0
+ADMIN = "oneadmin"
+ADMIN_ID = 0
 #: Has a file for each kind of workers with an overflow, written when the cloud was last full.
 FULL = "/var/lib/b2ct-batch"
 
@@ -105,7 +106,8 @@ class Pool:
 
     def remove(self, machine: Machine, reason: str) -> None:
         """Remove a machine. OpenNebula refuses that while it boots; then the next run does it."""
-        number, name = machine.number, machine.name
+        number = machine.number
+        name = machine.name
         try:
             self.oned.call("one.vm.action", "terminate-hard", number)
         except RefusedError as error:
@@ -127,10 +129,12 @@ class Pool:
         for name, own in machines.items():
             state = nodes.get(name, {"POWERED_DOWN"})
             if state & slurm.UNUSED:
-                kept, reason = 0, "Slurm does not need it"
+                kept = 0
+                reason = "Slurm does not need it"
             else:
                 # OpenNebula may have started one after a run had given up waiting for it.
-                kept, reason = 1, "the node has another one"
+                kept = 1
+                reason = "the node has another one"
             for machine in own[kept:]:
                 self.remove(machine, reason)
             if kept and not state & slurm.LEAVING:

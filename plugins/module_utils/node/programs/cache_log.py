@@ -31,7 +31,8 @@ _HOST = re.compile(r"[a-z0-9.:\[\]-]{1,253}")
 
 def _lines(since: float) -> "Iterator[str]":
     """Iterate over the lines after a time, also in the log that was rotated last."""
-    left, oldest = _MOST_BYTES, b"%.3f" % since
+    left = _MOST_BYTES
+    oldest = b"%.3f" % since
     rotated = [LOG.with_name(LOG.name + ending) for ending in (".0", ".1")]
     for path in (LOG, *(one for one in rotated if one.exists() and one.stat().st_mtime > since)):
         with path.open("rb") as file:
@@ -64,7 +65,8 @@ def summary(seconds: float, addresses: "Sequence[str]" = ()) -> "dict[str, Any]"
         if not found or (addresses and found.group(1) not in addresses):
             continue
         _, result, status, scheme, host, path = found.groups()
-        host, is_cvmfs = host.lower(), path.startswith("/cvmfs/")
+        host = host.lower()
+        is_cvmfs = path.startswith("/cvmfs/")
         # The questions of b2ct-metrics, and the refusal that b2ct verify asks for.
         if scheme == "cache_object" or "/squid-internal-" in path or host.endswith(".invalid"):
             continue

@@ -16,7 +16,8 @@ from urllib.parse import urlsplit
 
 from ..user_text import printable
 
-_COMMAND_S, _ANSWER_S = 120, 20
+_COMMAND_S = 120
+_ANSWER_S = 20
 #: Reads the beginning of a file near the top of a repository, if there is one.
 _READ = """
 find "$0/" -maxdepth 3 -type f -size +0 -exec head -c 4096 {} + -quit >/dev/null

@@ -31,7 +31,10 @@ STAMP = re.compile(r"(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)[.\d]*Z")
 def contents(file: Path) -> "dict[str, int] | None":
     """Count the objects in a dump; None if it is damaged or incomplete."""
     counts = dict.fromkeys(TABLES.values(), 0)
-    verb, table, columns, whole = b"", b"", [], False
+    verb = b""
+    table = b""
+    columns = []
+    whole = False
     try:
         with gzip.open(file) as stream:
             for line in stream:

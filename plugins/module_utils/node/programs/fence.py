@@ -31,7 +31,10 @@ LATER = """\
 systemd-run --quiet --collect --on-active="$0" --timer-property=AccuracySec=1 "$@" ||
 { sleep "$0"; exec "$@"; }
 """
-ON, FAILED, OFF, USAGE = 0, 1, 2, 64
+ON = 0
+FAILED = 1
+OFF = 2
+USAGE = 64
 
 
 def log(message: str, priority: int = syslog.LOG_NOTICE) -> None:

@@ -33,14 +33,18 @@ from .grid_bans import COPY
 with contextlib.suppress(ImportError):
     import jwt
 
-SETTINGS, KEY = Path("/etc/b2ct/grid/gate.json"), Path("/etc/b2ct/grid/gate.key")
+SETTINGS = Path("/etc/b2ct/grid/gate.json")
+KEY = Path("/etc/b2ct/grid/gate.key")
 SOCKET = "/run/b2ct-grid-gate/socket"
 #: The issuer and key ID of the gate's tokens, and where ARC looks for their key.
-GATE, TRUSTED = "grid", Path("/var/spool/arc/jobstatus/tokenissuers/b2ct")
+GATE = "grid"
+TRUSTED = Path("/var/spool/arc/jobstatus/tokenissuers/b2ct")
 #: Those of the WLCG token profile.
 ALGORITHMS = ["RS256", "ES256"]
 #: Seconds between attempts to fetch keys, until they are fetched again, and until they expire.
-RETRY_S, REFRESH_S, EXPIRY_S = 10, 3600, 86400
+RETRY_S = 10
+REFRESH_S = 3600
+EXPIRY_S = 86400
 _SUBJECT = re.compile(r"[A-Za-z0-9_.:/@+=~%|#-]{1,255}")
 _BAD_DATA = (ValueError, TypeError, LookupError, AttributeError)
 
@@ -117,7 +121,8 @@ class Gate:
     """Exchanges tokens."""
 
     def __init__(self, settings: "dict[str, Any]", key: Any) -> None:  # noqa: ANN401 - RSA
-        self._settings, self._key = settings, key
+        self._settings = settings
+        self._key = key
         urls = {account["issuer"] for account in settings["accounts"]}
         self.issuers = {url: Issuer(url, settings["proxies"].get(url, "")) for url in urls}
 

@@ -173,7 +173,8 @@ def reschedule(oned: Client, number: int, host_id: int) -> bool:
 
 def relaunch(oned: Client, numbers: "list[int]", host_id: int, patience_s: int) -> bool:
     """Reschedule the marked VMs, and return whether that has worked for all."""
-    waiting, complete = set(numbers), True
+    waiting = set(numbers)
+    complete = True
     for remaining_s in range(patience_s, -1, -5):
         for number in sorted(waiting):
             try:

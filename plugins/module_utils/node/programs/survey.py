@@ -47,7 +47,8 @@ def described(*texts: bytes) -> "list[Element]":
 
 def taken(roots: "list[Element]") -> "dict[str, list[str]]":
     """Return MAC addresses and disks from descriptions of a machine, libvirt's or oned's."""
-    macs, disks = [], []
+    macs = []
+    disks = []
     for root in roots:
         macs += [one.get("address", "") for one in root.iterfind("devices/interface/mac")]
         for card in ("NIC", "NIC_ALIAS", "PCI"):
@@ -70,7 +71,8 @@ def domains() -> "list[str]":
 
 def survey(user: str = "", *pools: str, folder: Path = DATASTORES) -> "dict[str, Any]":
     """Return guests and folders by their machine's ID, and the names of volumes and other files."""
-    guests, unreadable = {}, set()
+    guests = {}
+    unreadable = set()
     for name in domains():
         try:
             roots = described(output(*VIRSH, "dumpxml", name))
@@ -90,7 +92,8 @@ def survey(user: str = "", *pools: str, folder: Path = DATASTORES) -> "dict[str,
         account = pwd.getpwnam("oneadmin")
         os.setgid(account.pw_gid)
         os.setuid(account.pw_uid)
-    folders, files = {}, []
+    folders = {}
+    files = []
     stores = [one for one in folder.glob("[0-9]*") if one.name.isdigit() and one.is_dir()]
     for entry in (entry for store in stores for entry in store.iterdir()):
         if entry.name.isdigit() and entry.is_dir():
@@ -125,7 +128,8 @@ def survey(user: str = "", *pools: str, folder: Path = DATASTORES) -> "dict[str,
 
 def main() -> None:
     """Print the survey."""
-    words, folder = sys.argv[1:], DATASTORES
+    words = sys.argv[1:]
+    folder = DATASTORES
     if words[:1] == ["--datastores"]:
         words, folder = words[2:], Path(words[1])
     print(json.dumps(survey(*words, folder=folder)))

@@ -57,12 +57,16 @@ class Header(tarfile.TarInfo):
 
 def members(tar: tarfile.TarFile, damaged: "list[str]") -> "Iterator[tarfile.TarInfo]":
     """Yield all members, and add to ``damaged`` those that surplus blocks follow."""
-    last, end, invalid = "", 0, 0
+    last = ""
+    end = 0
+    invalid = 0
     for member in iter(tar.next, None):
         del tar.members[:]  # type: ignore[attr-defined]  # the homes may have millions
         if member.offset != end:
             damaged.append(f"/{last}")
-        last, end, invalid = member.name, tar.offset, Header.invalid
+        last = member.name
+        end = tar.offset
+        invalid = Header.invalid
         yield member
     if Header.invalid > invalid:
         damaged.append(f"/{last}")
@@ -73,7 +77,8 @@ def members(tar: tarfile.TarFile, damaged: "list[str]") -> "Iterator[tarfile.Tar
 @contextlib.contextmanager
 def folder(path: str) -> "Iterator[int]":
     """Open a folder, and make it if it is missing. Only the admin's links are followed."""
-    ours, current = {0, os.geteuid()}, os.open("/", os.O_RDONLY)
+    ours = {0, os.geteuid()}
+    current = os.open("/", os.O_RDONLY)
     try:
         for name in filter(None, path.split("/")):
             with contextlib.suppress(FileExistsError):
@@ -151,7 +156,9 @@ class Unpacker:
     def __init__(
         self, tar: tarfile.TarFile, survivors: "bytes | None", written: "IO[bytes]", aside: str
     ) -> None:
-        self.tar, self.written, self.aside = tar, written, aside
+        self.tar = tar
+        self.written = written
+        self.aside = aside
         self.all_survive = survivors is None
         survivors = survivors or b""
         # Earlier releases have listed them in lines.

@@ -14,7 +14,8 @@ from ..wireguard import wg
 NAME = "vpn"
 #: With keepalives, there is a handshake every two minutes; after three, the keys are void.
 _SILENT_S = 180
-_ROUND_S, _ANSWER_S = 30, 2
+_ROUND_S = 30
+_ANSWER_S = 2
 
 
 def _silent(settings: "dict[str, Any]") -> "list[dict[str, Any]]":

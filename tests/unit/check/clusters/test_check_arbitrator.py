@@ -15,7 +15,8 @@ from b2ct.remote.hosts import CommandResult
 from tests.lab.runs import SITES
 from tests.unit.deploy.deployed_site import pair_site
 
-QUORUM, CONFIRM = "corosync-quorumtool", "stonith_admin"
+QUORUM = "corosync-quorumtool"
+CONFIRM = "stonith_admin"
 
 
 def halls(members="ab", arbitrator="c", sbd=True):

@@ -12,7 +12,8 @@ from b2ct.load import read_site
 from tests.unit.test_sources import load, media, text
 
 SERVER = "https://m.example.org"
-EL, DEBIAN = "centos-stream-9", "debian-13"
+EL = "centos-stream-9"
+DEBIAN = "debian-13"
 
 
 def repository(path: str = "/own", more: str = "", name: str = "own") -> str:

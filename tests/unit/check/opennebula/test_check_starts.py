@@ -85,7 +85,8 @@ def test_a_limit_that_contradicts_the_others(tmp_path) -> None:
 )
 def test_the_cache_is_on_in_all_its_places_or_in_none(tmp_path, cloud, percent) -> None:
     site = site_with(tmp_path, cloud)
-    found, known = of_frontend(site), inventory(site)
+    found = of_frontend(site)
+    known = inventory(site)
     stores = known.site_variables.get("opennebula_objects_datastores", [])
     assert found.get("image_cache_percent", 0) == percent
     assert {

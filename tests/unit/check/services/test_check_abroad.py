@@ -91,7 +91,8 @@ def test_the_handover_is_what_the_other_site_needs(tmp_path, monkeypatch):
     monkeypatch.setenv("B2CT_VAULT_PASSWORD_FILE", str(tmp_path / "password"))
     done = handover(KEYS["torino"][0])
     assert done.exit_code == 0 and KEYS["torino"][0] not in done.output
-    given, other = yaml.safe_load(done.stdout), yaml.safe_load(PADOVA)
+    given = yaml.safe_load(done.stdout)
+    other = yaml.safe_load(PADOVA)
     assert given == json.loads(handover(KEYS["torino"][0], "--json").stdout)
     assert given["vpn"]["sites"] == {"unit": other["vpn"]["sites"]["padova"] | {"port": 51820}}
     wrong = handover("open-sesame")

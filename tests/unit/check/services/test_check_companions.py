@@ -93,7 +93,8 @@ def test_only_control_nodes_get_secrets_and_a_lab_fetches_no_list(tmp_path):
     )
     site = load_site(tmp_path)
     found = inventory(site)
-    front, node = found.host_variables["control1"], found.host_variables["node1"]
+    front = found.host_variables["control1"]
+    node = found.host_variables["node1"]
     assert front["machine_secrets_grants"]["se"]["files"] == {"a": Secret("vault_a", lines=True)}
     assert front["jail_mirrors"] == [["m.example.org", 443]]
     assert {name for name in node if name.startswith(("ec2", "machine_", "jail", "ban"))} == {

@@ -14,7 +14,8 @@ from .backfill import Backfill
 from .cloud import Cloud
 
 #: Seconds between two rounds: while workers are on their way, and otherwise.
-BUSY_S, QUIET_S = 1, 5
+BUSY_S = 1
+QUIET_S = 5
 #: The lifetime of a worker, and that of its jobs' credentials, count from its creation.
 LONGEST_HOLD_S = 6 * 3600
 
@@ -64,7 +65,8 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, allow_abbrev=False)
     parser.add_argument("users", nargs="+", metavar="USER")
     parser.add_argument("--opportunistic", action="append", default=[], metavar="USER")
-    options, cloud = parser.parse_args(), Cloud()
+    options = parser.parse_args()
+    cloud = Cloud()
     backfill = Backfill(cloud, options.opportunistic)
     while True:
         try:

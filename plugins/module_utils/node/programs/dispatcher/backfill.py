@@ -26,7 +26,9 @@ from .cloud import Cloud
 
 #: If a machine has had room for so many seconds and still waits, another host is tried: at most so
 #: many hosts in so many seconds.
-PATIENCE_S, MOST_HOSTS, MEMORY_S = 300, 3, 3600
+PATIENCE_S = 300
+MOST_HOSTS = 3
+MEMORY_S = 3600
 #: The scheduler places a machine that has room within so many seconds.
 PLACING_S = 60
 #: ``STATE`` of the hosts that the scheduler uses.
@@ -68,7 +70,8 @@ class Backfill:
     """Plans for the workers of some users."""
 
     def __init__(self, cloud: Cloud, users: "list[str]") -> None:
-        self._cloud, self._users = cloud, users
+        self._cloud = cloud
+        self._users = users
         self._ids: dict[str, int] = {}  # novermin
         self._attempts: dict[int, _Attempts] = {}  # novermin
         #: Since when each worker is to give way.
@@ -156,7 +159,8 @@ class Backfill:
         wait: bool,
     ) -> bool:
         """Plan a place for a unit, and remove workers there. Return whether any are to leave."""
-        machine, attempts = unit[0], self._attempts[unit[0].number]
+        machine = unit[0]
+        attempts = self._attempts[unit[0].number]
         if machine.state == PENDING and any(machine.number in it.machines for it in site.rooms):
             return False  # it was placed a moment ago
         try:
@@ -220,7 +224,8 @@ class _Site:
 
         :raises ValueError: its requirements cannot be read.
         """
-        machine, needs = unit[0], [*map(needs_of, unit)]
+        machine = unit[0]
+        needs = [*map(needs_of, unit)]
         stores = self._stores
         automatic = text_of(machine.element, "TEMPLATE/AUTOMATIC_DS_REQUIREMENTS")
         for text in (automatic, machine.attribute("SCHED_DS_REQUIREMENTS")):

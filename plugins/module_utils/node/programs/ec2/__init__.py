@@ -21,10 +21,12 @@ from .errors import Ec2Error
 from .gateway import Gateway
 from .server import Server
 
-NAME, PAUSE_S = "ec2", 60
+NAME = "ec2"
+PAUSE_S = 60
 #: Only root can listen on this port, so nobody can take the gateway's place while it is down.
 PORT = 264
-_USER, _ASKED = "daemon", "/run/b2ct-tokens"
+_USER = "daemon"
+_ASKED = "/run/b2ct-tokens"
 
 
 def main() -> int:
@@ -40,7 +42,8 @@ def main() -> int:
                 print(f"{user}: {error}")
         return 0
     gateway = Gateway({**settings, "asked": _ASKED})
-    server, account = Server(PORT, gateway), pwd.getpwnam(_USER)
+    server = Server(PORT, gateway)
+    account = pwd.getpwnam(_USER)
     Path(_ASKED).mkdir(0o700, exist_ok=True)
     for folder in (_ASKED, Path(rounds.STATE.format(NAME)).parent):
         os.chown(str(folder), account.pw_uid, account.pw_gid)

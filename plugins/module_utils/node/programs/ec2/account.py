@@ -18,9 +18,12 @@ from .errors import Ec2Error, denied
 #: The attribute of machines and key pairs: base64 of JSON, which oned stores whatever it says.
 ATTRIBUTE = "B2CT_EC2"
 #: Requests of one user: each second, at once after a pause, and at the same time.
-RATE, BURST, AT_ONCE = 20, 200, 8
+RATE = 20
+BURST = 200
+AT_ONCE = 8
 #: Seconds in which oned ends a call: one whose connection broke, and one that it was too slow for.
-SETTLE_S, OVERDUE_S = 5, 600
+SETTLE_S = 5
+OVERDUE_S = 600
 
 
 def packed(facts: "dict[str, Any]") -> str:
@@ -56,8 +59,11 @@ class Account:
     """
 
     def __init__(self, oned: Client, settings: "dict[str, Any]") -> None:
-        self.oned, self.number, self.asked = oned, -1, Path(settings["asked"])
-        self._owners, self._objects = settings["owners"], settings.get("objects", {})
+        self.oned = oned
+        self.number = -1
+        self.asked = Path(settings["asked"])
+        self._owners = settings["owners"]
+        self._objects = settings.get("objects", {})
         #: Held while something is looked up, and then made or changed.
         self.lock = threading.Lock()
         #: Held while image IDs are bound to owners, which a long start must not hold up.
@@ -67,7 +73,8 @@ class Account:
         #: Machines that a client may know of, and when they were last there.
         self.seen: dict[int, float] = {}  # novermin
         self._turns = threading.Semaphore(AT_ONCE)
-        self._busy_until, self._counting = 0.0, threading.Lock()
+        self._busy_until = 0.0
+        self._counting = threading.Lock()
 
     def __enter__(self) -> None:
         """Count a request, or refuse it."""

@@ -26,7 +26,8 @@ def _attributes(machine: Machine) -> Values:
 
 def describe_instance_attribute(account: Account, request: Values) -> Values:
     """Do DescribeInstanceAttribute."""
-    (machine,), name = find(account, [request["InstanceId"]]), request["Attribute"]
+    (machine,) = find(account, [request["InstanceId"]])
+    name = request["Attribute"]
     values = _attributes(machine)
     if name not in values:
         raise invalid("Attribute", f"must be one of {', '.join(values)}")

@@ -60,7 +60,8 @@ def images(account: Account) -> "dict[str, Element]":
             key = image_id(name)
             bound_number, _, bound_owner = bound.get(key, number).partition(" ")
             if key not in found and (number == bound_number or owner == bound_owner):
-                bound[key], found[key] = f"{number} {owner}", image
+                bound[key] = f"{number} {owner}"
+                found[key] = image
             else:
                 found[image_id(f"{owner}/{name}")] = image
         if bound != stored:

@@ -6,7 +6,8 @@ class Ec2Error(Exception):
 
     def __init__(self, code: str, message: str, status: int = 400) -> None:
         super().__init__(message)
-        self.code, self.status = code, status
+        self.code = code
+        self.status = status
 
 
 def invalid(name: str, why: str) -> Ec2Error:

@@ -9,7 +9,9 @@ from .wire import Values
 
 #: By filter: the path to its values in a description. These are for all that has tags.
 TAGS = {"tag-key": "Tags.Key", "tag-value": "Tags.Value"}
-_MOST_VALUES, _MOST_STARS, _MOST_TAGS = 200, 3, 50
+_MOST_VALUES = 200
+_MOST_STARS = 3
+_MOST_TAGS = 50
 
 
 def _leaves(value: Values, path: "list[str]") -> "Iterator[str]":

@@ -19,7 +19,8 @@ from .wire import Values
 
 #: For so long, the list of all instances has one that was terminated.
 _LISTED_S = 3600
-_MOST_IDS, _MERGE = 1000, 1
+_MOST_IDS = 1000
+_MERGE = 1
 _FILTERS = {
     "instance-id": "InstanceId", "instance-state-name": "State.Name", "image-id": "ImageId",
     "instance-state-code": "State.Code", "instance-type": "InstanceType", "key-name": "KeyName",
@@ -46,8 +47,10 @@ def _state(name: str) -> Values:
 
 def description(machine: Machine) -> Values:
     """Return what EC2 says of an instance."""
-    element, state = machine.element, state_of(machine)
-    address, reason = element.findtext("TEMPLATE/NIC/IP"), None
+    element = machine.element
+    state = state_of(machine)
+    address = element.findtext("TEMPLATE/NIC/IP")
+    reason = None
     try:
         facts = unpacked(element, "USER_TEMPLATE")
     except NewerFormatError:  # it must not hide this instance, or the others
@@ -109,7 +112,8 @@ def find(account: Account, ids: "list[str]") -> "list[Machine]":
 
 def _every(account: Account) -> "Iterator[Machine]":
     """Yield the instances, and those that have ended lately: oned keeps all of these for ever."""
-    now, gone = time.monotonic(), dict(account.seen)
+    now = time.monotonic()
+    gone = dict(account.seen)
     for one in vm.read_machines(account.oned, lambda *_: None, owner=vm.MINE):
         account.seen[one.number] = now
         gone.pop(one.number, None)
@@ -135,7 +139,8 @@ def describe_instances(account: Account, request: Values) -> Values:
 
 def describe_instance_status(account: Account, request: Values) -> Values:
     """Do DescribeInstanceStatus. Oned knows only whether the hypervisor reports a guest."""
-    ids, found = request.get("InstanceIds"), []
+    ids = request.get("InstanceIds")
+    found = []
     for machine in find(account, ids) if ids else _every(account):
         state = state_of(machine)
         status: Values = {"Status": "not-applicable"}
@@ -208,7 +213,8 @@ def terminate(account: Account, machine: Machine) -> None:
 
 def terminate_instances(account: Account, request: Values) -> Values:
     """Do TerminateInstances."""
-    machines, goal = find(account, request["InstanceIds"]), ("shutting-down", "terminated")
+    machines = find(account, request["InstanceIds"])
+    goal = ("shutting-down", "terminated")
     for machine in machines:
         _refuse_data_loss(machine)
     for machine in machines:
@@ -230,7 +236,8 @@ def start_instances(account: Account, request: Values) -> Values:
 
 def stop_instances(account: Account, request: Values) -> Values:
     """Do StopInstances. With Force, it also ends a shutdown that the guest ignores."""
-    goal, is_forced = ("stopping", "stopped"), request.get("Force")
+    goal = ("stopping", "stopped")
+    is_forced = request.get("Force")
     machines = _find_in(account, request, "running", *goal)
     for machine in machines:
         if state_of(machine) == "running" and machine.flag(vm.EPHEMERAL):

@@ -36,7 +36,8 @@ def read_key_pairs(account: Account) -> "list[Values]":
 
 
 def _store(account: Account, request: Values, public: str, digest: bytes) -> Values:
-    name, fingerprint = request["KeyName"], ":".join(f"{byte:02x}" for byte in digest)
+    name = request["KeyName"]
+    fingerprint = ":".join(f"{byte:02x}" for byte in digest)
     if not re.fullmatch("[ -~]{1,255}", name):
         raise invalid("KeyName", "must have 1 to 255 ASCII characters")
     tags = first_tags(request, "key-pair")

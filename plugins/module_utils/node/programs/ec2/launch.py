@@ -23,7 +23,8 @@ from .wire import Values
 
 #: A token counts while its machine exists, and for at least so long after it was made.
 TOKEN_S = 86400
-LARGEST_USER_DATA, _PAGE = 16384, 500
+LARGEST_USER_DATA = 16384
+_PAGE = 500
 _SHUTDOWN = "InstanceInitiatedShutdownBehavior"
 #: Parameters that are obeyed, and those that change nothing for the machine. Others must be off.
 _KNOWN = frozenset((

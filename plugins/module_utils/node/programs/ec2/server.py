@@ -13,7 +13,8 @@ LARGEST = 128 << 10
 class Server(socketserver.ThreadingMixIn, HTTPServer):
     """Listens on the loopback address."""
 
-    daemon_threads, request_queue_size = True, 128
+    daemon_threads = True
+    request_queue_size = 128
 
     def __init__(self, port: int, gateway: Gateway) -> None:
         super().__init__(("127.0.0.1", port), _Handler)
@@ -36,7 +37,8 @@ class _Handler(BaseHTTPRequestHandler):
     def do_POST(self) -> None:
         length = self.headers.get("Content-Length", "0")
         if len(length) > 9 or not length.isdecimal() or int(length) > LARGEST:
-            status, body = 400, write_error(Ec2Error("InvalidRequest", "The request is too large"))
+            status = 400
+            body = write_error(Ec2Error("InvalidRequest", "The request is too large"))
         else:
             status, body = self.server.gateway.answer(
                 self.command, self.path, self.headers, self.rfile.read(int(length))

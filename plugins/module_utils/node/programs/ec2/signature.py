@@ -30,7 +30,9 @@ class Request:
     """A request, whose parameters are in its address or its body."""
 
     def __init__(self, method: str, target: str, headers: Message, body: bytes) -> None:
-        self.method, self.headers, self.body = method, headers, body
+        self.method = method
+        self.headers = headers
+        self.body = body
         self.path, _, query = target.partition("?")
         try:
             self.query = parse_qsl(query, keep_blank_values=True, errors="strict")
@@ -75,14 +77,16 @@ def _version_4(secret: str, request: Request, scope: str, names: str) -> str:
 
 def signer(request: Request, secrets: "dict[str, str]", now: float) -> str:
     """Return the access key that has signed a request within the last minutes."""
-    values, host = request.parameters, str(request.headers.get("Host", ""))
+    values = request.parameters
+    host = str(request.headers.get("Host", ""))
     four = _VERSION_4.fullmatch(str(request.headers.get("Authorization", "")))
     if four and "host" in four.group(3).split(";"):
         key, scope, names, given = four.groups()
         right = _version_4(secrets.get(key, ""), request, scope, names)
         stamp = str(request.headers.get("X-Amz-Date", ""))
     elif values.get("SignatureVersion") == "2" and values.get("SignatureMethod") in _DIGESTS:
-        key, given = values.get("AWSAccessKeyId", ""), values.get("Signature", "")
+        key = values.get("AWSAccessKeyId", "")
+        given = values.get("Signature", "")
         right = version_2(secrets.get(key, ""), request.method, host, request.path, values)
         stamp = values.get("Timestamp") or values.get("Expires", "")
     else:

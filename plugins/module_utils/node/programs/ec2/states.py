@@ -7,7 +7,8 @@ CODES = {
     "pending": 0, "running": 16, "shutting-down": 32, "terminated": 48, "stopping": 64,
     "stopped": 80,
 }  # fmt: skip
-CLONING_FAILURE, SHUTDOWN_POWEROFF = 11, 18
+CLONING_FAILURE = 11
+SHUTDOWN_POWEROFF = 18
 _STOPPED = (vm.STOPPED, vm.SUSPENDED, vm.POWEROFF, vm.UNDEPLOYED)
 #: Values of ``LCM_STATE``; in any other that is no failure or end, the guest runs.
 _STARTING = frozenset((0, 1, 2, 9, 15, 19, 20, 21, 22, 31, 32, 60))

@@ -80,7 +80,8 @@ def _read_members(shape: Any, tree: "dict[str, Any]", path: str) -> Values:  # n
 
 def write_answer(operation: Any, values: Values) -> bytes:  # noqa: ANN401
     """Return the answer that boto3 reads as these values."""
-    root, shape = f"{operation.name}Response", operation.output_shape
+    root = f"{operation.name}Response"
+    shape = operation.output_shape
     body = "<return>true</return>" if shape is None else _written(shape, values)
     text = f'<{root} xmlns="{_NAMESPACE}"><requestId>{uuid.uuid4()}</requestId>{body}</{root}>'
     return _DECLARATION + _NOT_XML.sub("\ufffd", text).encode()

@@ -31,7 +31,8 @@ class Call(NamedTuple):
 
 def read_call(body: bytes) -> Call:
     """Return the call in a request, or refuse it."""
-    reader, parser = xmlrpc.client.Unmarshaller(), hardened_parser()
+    reader = xmlrpc.client.Unmarshaller()
+    parser = hardened_parser()
     reader.xml("", False)  # expat decodes the text
     tags = []
 

@@ -18,7 +18,8 @@ PIECE = 1 << 16
 #: /tmp may be memory.
 _FOLDER = "/var/tmp"  # noqa: S108 - the files have no name
 #: After each turn, the others have the interpreter for so many times as long, up to a limit.
-_REST, _LONGEST_REST_S = 3, 5.0
+_REST = 3
+_LONGEST_REST_S = 5.0
 _BETWEEN_REFUSALS_S = 0.05
 _REFUSING = threading.Lock()
 #: Held while the login of a large call is checked: oned serves only 15 connections by default.

@@ -4,7 +4,10 @@ The source is each getString in src/rm: the signatures that oned publishes are p
 """
 
 #: A template; a text that oned stores in CDATA, or not at all; one that it may store without.
-TEMPLATE, TEXT, NAME, PASSWORD = "template", "text", "name", "password"
+TEMPLATE = "template"
+TEXT = "text"
+NAME = "name"
+PASSWORD = "password"  # noqa: S105 (a kind of parameter)
 
 #: They take SQL or finished XML, or make oned store what a guest answers.
 FOR_ADMINS = frozenset(

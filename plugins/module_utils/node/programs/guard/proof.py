@@ -35,7 +35,8 @@ def _accepts(endpoint: str, login: str) -> bool:
 
 
 def _attempts(oned: Client, guard: str) -> "Iterator[str]":
-    tokens, end = Tokens(oned.auth_file), int(time.time()) + 120
+    tokens = Tokens(oned.auth_file)
+    end = int(time.time()) + 120
     own = f"{serveradmin.NAME}:{serveradmin.NAME}"
     token, other = (
         tokens.seal(f"{serveradmin.NAME}:{who}:{end}") for who in (serveradmin.NAME, oned.user)

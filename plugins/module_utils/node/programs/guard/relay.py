@@ -40,7 +40,8 @@ SIGNATURE = "Refused by b2ct-guard"
 _WRONG_PARAMETER = 0x1000
 #: The description of an account is the only answer that is read whole.
 _LARGEST_ACCOUNT = 1 << 22
-_MOST_HEADERS, _LONGEST_HEADER = 100, 1 << 16
+_MOST_HEADERS = 100
+_LONGEST_HEADER = 1 << 16
 _PIECE = 1 << 18
 _MOST_DISCARDED = 256 << 20
 _ANSWER_S = 900
@@ -65,7 +66,8 @@ class Relay(Workers):
     def __init__(self, listening: socket.socket, oned: str, voucher: "Voucher | None") -> None:
         super().__init__(listening, _Request)
         parts = urlsplit(oned)
-        self.endpoint, self.voucher = oned, voucher
+        self.endpoint = oned
+        self.voucher = voucher
         self.oned = parts.hostname, parts.port or 0
 
     def vouched(self, body: bytes) -> "bytes | None":
@@ -145,7 +147,9 @@ class _Request(BaseHTTPRequestHandler):
     def parse_request(self) -> bool:
         """Read only the method and the length: the parent's mail parser is slow beside oned."""
         self.command = self.raw_requestline.partition(b" ")[0][:20].decode("latin-1")
-        self.requestline, self.request_version, self._length = "", "HTTP/1.0", b""
+        self.requestline = ""
+        self.request_version = "HTTP/1.0"
+        self._length = b""
         for _ in range(_MOST_HEADERS):
             name, colon, value = self.rfile.readline(_LONGEST_HEADER).partition(b":")
             if not colon:

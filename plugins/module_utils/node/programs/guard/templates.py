@@ -23,7 +23,9 @@ _SKIPPED = re.compile(r"(?:#[^\n]*|[^\w=,\]#]+){1,1000}", re.ASCII)
 _NAME = re.compile(r"\w+", re.ASCII)
 _EQUAL_EMPTY = re.compile(r"=[ \t]*(?:\n|\Z)")
 _EQUAL = re.compile(r"=(?![ \t]*\n)[=#,\] \t\n]*")
-_OPEN, _COMMA, _CLOSE = re.compile(r"\["), re.compile(","), re.compile(r"\]")
+_OPEN = re.compile(r"\[")
+_COMMA = re.compile(",")
+_CLOSE = re.compile(r"\]")
 _END = re.compile(r"\Z")
 _QUOTED = re.compile(r'".*?(?<!\\)"|".*"', re.DOTALL)
 _UNQUOTED = re.compile(r"[^=#,\[\] \t\n]+")
@@ -73,7 +75,9 @@ class _TextReader:
     """The grammar of template_syntax.y."""
 
     def __init__(self, text: str) -> None:
-        self._text, self._at, self._names = text, 0, 0
+        self._text = text
+        self._at = 0
+        self._names = 0
 
     def template(self) -> Template:
         template: Template = []
@@ -103,7 +107,8 @@ class _TextReader:
         return self._expect(_NAME, "the name of an attribute")
 
     def _value(self) -> str:
-        quoted, unquoted = self._ahead(_QUOTED) or "", self._ahead(_UNQUOTED) or ""
+        quoted = self._ahead(_QUOTED) or ""
+        unquoted = self._ahead(_UNQUOTED) or ""
         if not quoted and not unquoted:
             raise self._syntax_error("a value")
         # The scanner takes the longer reading.
@@ -148,7 +153,8 @@ def _read_xml(text: str) -> Template:
 
 
 def _root(text: str) -> Element:
-    builder, parser = TreeBuilder(), hardened_parser()
+    builder = TreeBuilder()
+    parser = hardened_parser()
     tags = []
 
     def start(tag: str, _attributes: object) -> None:

@@ -14,21 +14,25 @@ class Tokens:
         from cryptography.hazmat.primitives import ciphers, padding
 
         self._file = Path(auth_file).with_name("sunstone_auth")
-        self._ciphers, self._padding = ciphers, padding.PKCS7(128)
+        self._ciphers = ciphers
+        self._padding = padding.PKCS7(128)
 
     def _cipher(self) -> Any:  # noqa: ANN401 - the library is imported late
-        key, ciphers = password_hash(self._file).encode(), self._ciphers
+        key = password_hash(self._file).encode()
+        ciphers = self._ciphers
         return ciphers.Cipher(ciphers.algorithms.AES(key[:32]), ciphers.modes.CBC(key[:16]))
 
     def seal(self, text: str) -> str:
         """Return the token for a text."""
-        padder, encryptor = self._padding.padder(), self._cipher().encryptor()
+        padder = self._padding.padder()
+        encryptor = self._cipher().encryptor()
         padded = padder.update(text.encode()) + padder.finalize()
         return base64.b64encode(encryptor.update(padded) + encryptor.finalize()).decode()
 
     def open(self, token: bytes) -> bytes:
         """Return the text of a token; nothing if it is damaged."""
-        unpadder, decryptor = self._padding.unpadder(), self._cipher().decryptor()
+        unpadder = self._padding.unpadder()
+        decryptor = self._cipher().decryptor()
         try:
             padded = decryptor.update(base64.b64decode(token, validate=True)) + decryptor.finalize()
             return bytes(unpadder.update(padded) + unpadder.finalize())

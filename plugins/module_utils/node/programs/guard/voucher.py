@@ -36,7 +36,9 @@ class Voucher:
     """Replaces a token by the secret if the token was made for just this user and group."""
 
     def __init__(self, oned: str, tokens: Tokens, secret: str) -> None:
-        self._oned, self._tokens, self._secret = oned, tokens, secret
+        self._oned = oned
+        self._tokens = tokens
+        self._secret = secret
         self._known: dict[str, tuple[float, frozenset[str]]] = {}  # novermin
         self._asking: dict[str, threading.Lock] = {}  # novermin
 

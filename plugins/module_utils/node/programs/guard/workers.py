@@ -18,7 +18,9 @@ class Workers(socketserver.TCPServer):
     ) -> None:
         socketserver.BaseServer.__init__(self, listening.getsockname(), handler)
         listening.setblocking(True)
-        self.socket, self._waiting, self._lock = listening, 0, threading.Lock()
+        self.socket = listening
+        self._waiting = 0
+        self._lock = threading.Lock()
 
     def start(self) -> None:
         """Add a thread that waits for a connection."""

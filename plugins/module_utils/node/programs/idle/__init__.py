@@ -33,7 +33,8 @@ def run(arguments: "list[str]", now: int) -> int:
     parser = argparse.ArgumentParser(description=__doc__, allow_abbrev=False)
     parser.add_argument("--act", action="store_true")
     parser.add_argument("--check-mail", action="store_true")
-    options, failures = parser.parse_args(arguments), []
+    options = parser.parse_args(arguments)
+    failures = []
     try:
         with contextlib.ExitStack() as stack:
             settings = json.loads(Path(SETTINGS).read_text(encoding="utf-8"))

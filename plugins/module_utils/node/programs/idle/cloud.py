@@ -13,14 +13,17 @@ from .machine import Machine
 from .notes import NOTE, Note, Notebook
 
 #: ``LCM_STATE`` while a machine is stopped or undeployed, and after that has failed.
-LEAVING, STUCK = (5, 10, 29, 30), (41, 42)
+LEAVING = (5, 10, 29, 30)
+STUCK = (41, 42)
 
 
 class Cloud:
     """What oned knows: its machines, and what keeps them from being stopped or started."""
 
     def __init__(self, oned: Client, notebook: Notebook, now: int) -> None:
-        self.oned, self.notebook, self.now = oned, notebook, now
+        self.oned = oned
+        self.notebook = notebook
+        self.now = now
         #: A sentence for each machine that cannot be judged, and for each step that has failed.
         self.left_out: dict[int, str] = {}  # novermin
         self.failures: list[str] = []  # novermin
@@ -61,7 +64,8 @@ class Cloud:
 
     def write(self, number: int, note: Note) -> None:
         """Replace the note of a machine, and keep its other attributes. One place is enough."""
-        machine, kept = self.machines[number], True
+        machine = self.machines[number]
+        kept = True
         machine.note = self.notebook.following(machine.note, note)
         text = self.notebook.signed(number, machine.place, machine.note)
         try:
@@ -122,7 +126,8 @@ class Cloud:
         """Return why the front-end cannot take a machine's files, beside those that will come."""
         if not self._folder(machine):
             return ""
-        path, copies = Path(self._folder(machine)), self.copies() | {machine.number}
+        path = Path(self._folder(machine))
+        copies = self.copies() | {machine.number}
         disk = shutil.disk_usage(str(next(one for one in (path, *path.parents) if one.exists())))
         # An owner can claim any size; what could never arrive takes no room from others.
         needed = sum(

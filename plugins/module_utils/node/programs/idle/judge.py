@@ -13,7 +13,8 @@ from .cloud import STUCK, Cloud
 from .machine import OFF, Machine
 from .notes import FORMAT
 
-HOUR, DAY = 3600, 86400
+HOUR = 3600
+DAY = 86400
 #: If more of an hour than this is not measured, the idle time begins anew.
 GAP_S = 1200
 #: How many machines may be on their way to the front-end.
@@ -42,7 +43,9 @@ class Judge:
     """Decides what is to be done with each machine, and changes nothing."""
 
     def __init__(self, settings: "dict[str, Any]", cloud: Cloud, now: int) -> None:
-        self.settings, self.cloud, self.now = settings, cloud, now
+        self.settings = settings
+        self.cloud = cloud
+        self.now = now
         self.problems: set[str] = set()  # novermin
 
     def _hours(self, machine: Machine) -> "dict[int, list[float]]":
@@ -63,8 +66,11 @@ class Judge:
 
     def quiet(self, machine: Machine) -> "tuple[float, int, bool]":
         """Return the measured seconds of its idle time, its start, and whether it is calm now."""
-        hours, this = self._hours(machine), self.now // HOUR
-        hour, seconds, calm = this, 0.0, this in hours
+        hours = self._hours(machine)
+        this = self.now // HOUR
+        hour = this
+        seconds = 0.0
+        calm = this in hours
         while True:
             measured, cpu, network = hours.get(hour, (0, 0, 0))
             # The seconds in which an idle machine may use that much.
@@ -126,7 +132,8 @@ class Judge:
         if seconds < self.settings["days"] * DAY:
             return Verdict()
         idle = f"idle for {seconds / DAY:.1f} days"
-        exemption, hold = machine.exemption, self.cloud.hold(machine)
+        exemption = machine.exemption
+        hold = self.cloud.hold(machine)
         if exemption or hold or self.settings["action"] == "report":
             # When that ends, the owner gets a new mail and a new grace period.
             task = "forget" if note.step == "told" else ""
@@ -165,7 +172,8 @@ class Judge:
         return Verdict("undeploying", f"since {when(machine.note.time)}")
 
     def _off(self, machine: Machine) -> Verdict:
-        wake, since = self.settings["wake"], self.off_since(machine)
+        wake = self.settings["wake"]
+        since = self.off_since(machine)
         noted = machine.note.step == "off"
         if not wake or machine.exemption or self.now - since < wake["after_days"] * DAY:
             if noted:
@@ -214,7 +222,8 @@ class Judge:
         return self._put_back(machine)
 
     def _put_back(self, machine: Machine) -> Verdict:
-        running, lack = machine.state == "running", ""
+        running = machine.state == "running"
+        lack = ""
         if machine.note.state == UNDEPLOYED and machine.state != "undeployed":
             lack = self.cloud.lack_of_disk(machine, self.settings["keep_free_percent"])
             if not lack:

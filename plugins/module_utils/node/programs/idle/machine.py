@@ -23,15 +23,24 @@ class Machine:
     """The values that decide on a machine. Its description is not kept: it can have any size."""
 
     def __init__(self, read: machines.Machine, notebook: Notebook, now: int) -> None:
-        self.number, self.name, self.label = read.number, read.name, str(read)
-        self.owner, self.owner_name, self.locked = read.owner, read.owner_name, read.locked
-        self.code, self.lcm = read.state, read.lcm
+        self.number = read.number
+        self.name = read.name
+        self.label = str(read)
+        self.owner = read.owner
+        self.owner_name = read.owner_name
+        self.locked = read.locked
+        self.code = read.state
+        self.lcm = read.lcm
         self.state = STATES.get((read.state, read.lcm), "")
-        self.records, self.last = read.records, read.last
-        self.cpu, self.memory, self.size = read.cpu, read.memory, _size(read)
+        self.records = read.records
+        self.last = read.last
+        self.cpu = read.cpu
+        self.memory = read.memory
+        self.size = _size(read)
         self.has_local_disks = bool(disks_left_behind(read))
         self.exemption = _exemption(read, now)
-        self.place, self.note = notebook.place(read), notebook.latest(read)
+        self.place = notebook.place(read)
+        self.note = notebook.latest(read)
 
     def __str__(self) -> str:
         return self.label

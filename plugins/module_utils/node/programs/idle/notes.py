@@ -16,7 +16,8 @@ from ...machines import POWEROFF, UNDEPLOYED, Machine
 from ...ours import Notes
 from ...user_text import number_of
 
-NOTE, FORMAT = "B2CT_IDLE", 1
+NOTE = "B2CT_IDLE"
+FORMAT = 1
 WOKEN = ("waking", "woken")
 _FORM = re.compile(rf"{FORMAT} ([0-9]{{1,10}}) ([a-z]*)((?: -?[0-9]{{1,10}}){{5,6}})")
 
@@ -51,7 +52,8 @@ def _unsigned(machine: Machine) -> Note:
 
     Such a note only lets its machine be put back, which the owner could do as well.
     """
-    note, last = _parsed(machine.number, machine.attribute(NOTE)), machine.last
+    note = _parsed(machine.number, machine.attribute(NOTE))
+    last = machine.last
     started = 0 <= note.record < number_of(last, "SEQ") and note.time <= number_of(last, "STIME")
     fits = note.step in WOKEN and note.state in (POWEROFF, UNDEPLOYED) and not note.serial
     return note if fits and started else Note()
@@ -61,7 +63,8 @@ class Notebook:
     """Signs and verifies the notes, and keeps their copies in a folder, one file for each."""
 
     def __init__(self, auth_file: str, folder: Path) -> None:
-        self._notes, self._folder = Notes(auth_file), folder
+        self._notes = Notes(auth_file)
+        self._folder = folder
 
     @staticmethod
     def place(machine: Machine) -> str:
@@ -80,7 +83,8 @@ class Notebook:
 
     def latest(self, machine: Machine) -> Note:
         """Return the note that counts."""
-        number, place = machine.number, self.place(machine)
+        number = machine.number
+        place = self.place(machine)
         notes = self._copy(number, place), self._verified(number, place, machine.attribute(NOTE))
         note = max(notes, key=lambda one: one.serial)
         return note if note.serial else _unsigned(machine)

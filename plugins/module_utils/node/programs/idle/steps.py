@@ -38,7 +38,8 @@ addresses are kept. To get one back, resume it in the web interface, or run:
 
 def send(judge: Judge, task: str, machines: "list[tuple[Machine, str]]") -> None:
     """Send one mail about some machines of an owner, and note that the server has taken it."""
-    settings, first = judge.settings, machines[0][0]
+    settings = judge.settings
+    first = machines[0][0]
     subject, text = LETTERS[task]
     note = Note("told" if task == "tell" else "off", judge.now, first.owner)
     if task == "tell" and settings["action"] == "undeploy":
@@ -59,8 +60,11 @@ def send(judge: Judge, task: str, machines: "list[tuple[Machine, str]]") -> None
 
 def perform(judge: Judge, machine: Machine, task: str) -> None:
     """Do a task that needs no mail."""
-    cloud, now = judge.cloud, judge.now
-    before, state, record = machine.note, machine.code, number_of(machine.last, "SEQ")
+    cloud = judge.cloud
+    now = judge.now
+    before = machine.note
+    state = machine.code
+    record = number_of(machine.last, "SEQ")
     note, action = {
         # Otherwise each change of an exemption would cause a mail.
         "forget": (Note("on", due=before.time + DAY), ""),
@@ -92,7 +96,8 @@ def perform(judge: Judge, machine: Machine, task: str) -> None:
 
 def act(judge: Judge) -> "list[str]":
     """Do the next step for each machine, and return what has failed."""
-    cloud, letters = judge.cloud, defaultdict(list)
+    cloud = judge.cloud
+    letters = defaultdict(list)
     # Those first that free a turn, then those that have been off for the longest time.
     for listed in sorted(
         cloud.machines.values(), key=lambda it: (not it.is_woken, judge.off_since(it), it.number)

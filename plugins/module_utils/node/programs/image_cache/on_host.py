@@ -67,8 +67,10 @@ def _is_whole(copy: Path, image: "dict[str, Any]") -> bool:
 
 def _make_room(folder: Path, size: int, percent: int) -> None:
     """Remove images until a new one fits into the cache, and a machine's copy beside it."""
-    images, disk = _images(folder), shutil.disk_usage(str(folder))
-    limit, used = disk.total * percent // 100, sum(one.stat().st_size for one in images)
+    images = _images(folder)
+    disk = shutil.disk_usage(str(folder))
+    limit = disk.total * percent // 100
+    used = sum(one.stat().st_size for one in images)
     if size > limit:
         sys.exit(f"the image has {size >> 20} MiB, and the cache may have {limit >> 20} MiB")
     if 2 * size > disk.free + used:

@@ -15,7 +15,8 @@ from ...client import Client
 from . import gate
 from .warden import Warden
 
-NAME, PAUSE_S = "jail", 5
+NAME = "jail"
+PAUSE_S = 5
 
 
 def main() -> int:

@@ -10,7 +10,8 @@ from .script import run_script
 #: It reads what a guest answers, so it gets no rights.
 _AS_NOBODY = ("setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", "--no-new-privs")
 #: Checks at a time: of all machines, and of those of one owner.
-AT_ONCE, OF_ONE_OWNER = 8, 4
+AT_ONCE = 8
+OF_ONE_OWNER = 4
 #: Seconds before the next attempt; a new guest is often still booting.
 PAUSES_S = (20, 40, 60, 120, 300, 900)
 
@@ -29,7 +30,8 @@ class Checks:
     """Runs checks in the background, and repeats failed ones."""
 
     def __init__(self, settings: "dict[str, Any]") -> None:
-        self._settings, self._pool = settings, ThreadPoolExecutor(AT_ONCE)
+        self._settings = settings
+        self._pool = ThreadPoolExecutor(AT_ONCE)
         self._running: dict[int, tuple[object, Future[str]]] = {}  # novermin
         self._owners: dict[Future[str], int] = {}  # novermin
         #: By machine: how often its check has failed, when it is repeated, and why it has failed.

@@ -18,8 +18,10 @@ _SHELL_ERROR = re.compile(
     "not found|No such file|Permission denied|[Ss]yntax error|[Bb]ad substitution|Illegal number"
     "|(operator|argument|expression|integer) expected|unexpected operator|too many arguments"
 )
-_TIMED_OUT, _NOT_STARTED = (124, 137), (126, 127)
-_LONGEST_LINE, _SHOWN = 4096, 400
+_TIMED_OUT = (124, 137)
+_NOT_STARTED = (126, 127)
+_LONGEST_LINE = 4096
+_SHOWN = 400
 
 
 def has_commands(script: str) -> bool:

@@ -31,12 +31,15 @@ _GATE = "sudo -n /usr/local/sbin/b2ct-jail update"
 GATEWAY = "/sys/class/net/b2ct-gateway"
 _DOWN = 0
 #: Seconds after which hypervisors are told again, names are looked up, and running is noted.
-REFRESH_S, _LOOKUP_S, _SEEN_S = 120, 60, 3600
+REFRESH_S = 120
+_LOOKUP_S = 60
+_SEEN_S = 3600
 #: The owner gets a mail when the check has failed so often.
 _MAIL_AT = 4
 #: It is a problem if no machine on a bridge has passed for so long, although some have tried.
 _STUCK_S = 3600
-_OFFLINE, _MERGE = 8, 1
+_OFFLINE = 8
+_MERGE = 1
 #: A note quotes a guest, and oneadmin's calls are not filtered: see guard/values.py.
 _WITHIN_MARK = re.compile(r"(?<=\])(?=\])|(?<=\^)(?=_)")
 _FREE = "free: it has passed the check"
@@ -72,7 +75,8 @@ class Warden:
     """Does the rounds."""
 
     def __init__(self, settings: "dict[str, Any]") -> None:
-        self._settings, self._checks = settings, Checks(settings)
+        self._settings = settings
+        self._checks = Checks(settings)
         #: By host: what it has last accepted, when it is told again, and its problems.
         self._told: dict[str, tuple[object, float, str]] = {}  # novermin
         self._notes: dict[int, str] = {}  # novermin
@@ -87,7 +91,8 @@ class Warden:
         bridges = {number_of(one, "ID"): text_of(one, "BRIDGE") for one in networks}
         machines = list(read_machines(oned, lambda *_: None, extended=False))
         cards = [card for one in machines for card in _cards(one, bridges)]
-        record, jailed = Record(oned), self._jailed(networks)
+        record = Record(oned)
+        jailed = self._jailed(networks)
         self._bring_up_to_date(oned, record, jailed, cards, now)
         record.networks = sorted({*record.networks, *(n for n in bridges if bridges[n] in jailed)})
         runs: dict[int, Run] = {}  # novermin
@@ -144,7 +149,8 @@ class Warden:
 
         A network that has left the jail keeps its passes: a standby may only lack the setting.
         """
-        passed, longest_off_s = {}, self._settings["off_days"] * 86400 + _SEEN_S
+        passed = {}
+        longest_off_s = self._settings["off_days"] * 86400 + _SEEN_S
         for card in cards:
             is_known = card.bridge in record.bridges or card.network in record.networks
             seen = now if card.bridge in jailed and not is_known else record.passed.get(card.key)
@@ -155,11 +161,13 @@ class Warden:
             if now - seen < longest_off_s:
                 passed[card.key] = now - now % _SEEN_S if card.machine.lcm == RUNNING else seen
         record.former = sorted({*record.former, *record.bridges} - {*jailed})
-        record.bridges, record.passed = jailed, passed
+        record.bridges = jailed
+        record.passed = passed
 
     def _stuck_bridges(self, cards: "list[Card]", record: Record, now: int) -> "Iterator[str]":
         """Yield the bridges on which the check seems to fail whatever a guest does."""
-        before, self._failing_since = self._failing_since, {}
+        before = self._failing_since
+        self._failing_since = {}
         for bridge in record.bridges:
             there = [card for card in cards if card.bridge == bridge]
             shut = [card.machine for card in there if card.key not in record.passed]
@@ -205,7 +213,9 @@ class Warden:
                 yield Problem(why, Cause.OUTSIDE)
 
     def _wish(self, cards: "list[Card]", record: Record) -> str:
-        settings, tcp, udp = self._settings, socket.IPPROTO_TCP, socket.IPPROTO_UDP
+        settings = self._settings
+        tcp = socket.IPPROTO_TCP
+        udp = socket.IPPROTO_UDP
         mirrors = {
             (address, tcp, port)
             for host, port in settings["mirrors"]
@@ -251,7 +261,8 @@ class Warden:
     def _tell_owners(
         self, oned: Client, running: "list[Machine]", runs: "dict[int, Run]", unfit: "set[int]"
     ) -> "Iterator[str]":
-        before, self._notes = self._notes, {}
+        before = self._notes
+        self._notes = {}
         self._mailed &= set(self._checks.failed)
         for machine in running:
             number = machine.number
@@ -278,7 +289,8 @@ class Warden:
                     print(f"the owner of {machine} has got no mail: {error}")
 
     def _mail(self, oned: Client, machine: Machine, why: str) -> None:
-        mail, owner = self._settings["mail"], oned.info("one.user.info", machine.owner)
+        mail = self._settings["mail"]
+        owner = oned.info("one.user.info", machine.owner)
         usual = f"{machine.owner_name}@{mail['domain']}" if mail.get("domain") else ""
         Mailer(mail, self._settings["mail_password"]).send(
             text_of(owner, "TEMPLATE/EMAIL").strip() or usual,
@@ -299,7 +311,8 @@ def _gateway_index() -> int:
 def _cards(machine: Machine, bridges: "dict[int, str]") -> "Iterator[Card]":
     """Yield the cards of a machine. The address is empty where one has none."""
     for nic in machine.element.findall("TEMPLATE/NIC"):
-        address, number = "", number_of(nic, "NIC_ID")
+        address = ""
+        number = number_of(nic, "NIC_ID")
         with contextlib.suppress(ValueError):
             address = str(IPv4Address(text_of(nic, "IP")))
         name = card_name(machine.number, number)

@@ -50,7 +50,8 @@ def archive(grant: "dict[str, Any]") -> bytes:
     with tarfile.open(fileobj=stream, mode="w") as tar:
         for name in sorted(files):
             entry = tarfile.TarInfo(name)
-            entry.size, entry.mode = len(files[name]), 0o600
+            entry.size = len(files[name])
+            entry.mode = 0o600
             tar.addfile(entry, io.BytesIO(files[name]))
     return stream.getvalue()
 

@@ -12,7 +12,11 @@ from ...user_text import number_of, printable, text_of
 _TOO_MUCH = ("OWNER_A", "GROUP_U", "GROUP_M", "GROUP_A", "OTHER_U", "OTHER_M", "OTHER_A")
 _SAVING = ("suspend", "stop", "snapshot-create")
 #: The bits of an ACL rule (src/acl/AclRule.cc), and its rights USE, MANAGE and ADMIN.
-_INDIVIDUAL, _GROUP, _ALL, _VM, _ACCESS = 1 << 32, 1 << 33, 1 << 34, 1 << 36, 0b111
+_INDIVIDUAL = 1 << 32
+_GROUP = 1 << 33
+_ALL = 1 << 34
+_VM = 1 << 36
+_ACCESS = 0b111
 _ID = _INDIVIDUAL - 1
 _ADMIN_GROUP = 0
 

@@ -7,7 +7,9 @@ from ...client import OneError
 
 ANSWER_S = 30
 #: States of a machine: it has no host yet; it starts or runs; it is off, or has failed.
-WAITS, RUNS, IS_OFF = "waits", "runs", "is off"
+WAITS = "waits"
+RUNS = "runs"
+IS_OFF = "is off"
 
 
 class Found(NamedTuple):

@@ -27,7 +27,8 @@ KINDS = {"opennebula": OpenNebula, "ec2": Ec2}
 #: For so long, a listing may lack a machine that was asked for.
 SETTLE_S = 300
 #: A cloud without machines is listed so often; a round removes, and starts, for so long.
-_IDLE_S, _WORKING_S = 300, 60
+_IDLE_S = 300
+_WORKING_S = 60
 _NOT_NEEDED = "Slurm does not need it"
 #: OpenNebula cannot remove a machine while it copies or boots it.
 _REMOVING_S = 900
@@ -48,7 +49,10 @@ class Keeper:
         *,
         is_former: bool,
     ) -> None:
-        self.book, self.ledger, self.tunnel, self.is_former = book, ledger, tunnel, is_former
+        self.book = book
+        self.ledger = ledger
+        self.tunnel = tunnel
+        self.is_former = is_former
         self.name: str = book.cloud["name"]  # novermin
         self.cloud = KINDS[book.cloud["kind"]](book.cloud)
         self.lifetime_s: int = book.cloud["lifetime_hours"] * 3600  # novermin
@@ -140,9 +144,11 @@ class Keeper:
             else:
                 self.next_listing = now
             return None
-        self.unlisted, listed = "", {}
+        self.unlisted = ""
+        listed = {}
         for one in machines:
-            token, start = one.token, self.book.starts.get(one.token)
+            token = one.token
+            start = self.book.starts.get(one.token)
             if start is None or start.ident not in ("", one.ident):
                 if self.is_former and start is None and one.ident not in self.book.starts:
                     continue  # today's settings may lead to the same cloud
@@ -150,7 +156,8 @@ class Keeper:
                 start = self.book.starts.setdefault(token, Start(now))
             if not start.ident:
                 self.ledger.count_start(self.name, now)
-            start.ident, listed[token] = one.ident, one
+            start.ident = one.ident
+            listed[token] = one
         if not self.is_former and (self.lack or now >= self.next_look):
             self._look_ahead(now)
         return listed
@@ -161,7 +168,8 @@ class Keeper:
         try:
             self.cloud.check()
         except OneError as error:
-            self.lack, self.next_listing = f"no machine starts: {error.reason}", now + _WORKING_S
+            self.lack = f"no machine starts: {error.reason}"
+            self.next_listing = now + _WORKING_S
         else:
             if self.lack == self.book.pause[1]:
                 self.book.pause = (0, "", False)
@@ -197,7 +205,8 @@ class Keeper:
         self, start: Start, found: "Found | None", nodes: "Nodes | None", now: float, wait_s: int
     ) -> str:
         """Return why a machine must go; empty if it stays."""
-        reason, state = "", found.state if found else ""
+        reason = ""
+        state = found.state if found else ""
         if self._hours_left(now) <= 0:
             return "the hours of this month are used up"
         if state == WAITS and now > start.begun + wait_s:
@@ -303,7 +312,8 @@ class Keeper:
             self.ledger.save()
             self.cloud.start(token, text.encode())
         except OneError as error:
-            reason, is_full = f"no machine starts: {error.reason}", isinstance(error, FullError)
+            reason = f"no machine starts: {error.reason}"
+            is_full = isinstance(error, FullError)
             if isinstance(error, NotStartedError) and not is_full:
                 self._fail(time.time(), reason)
             else:

@@ -71,7 +71,8 @@ class Ledger:
         place = [*map(cloud.__getitem__, _PLACE), "" if cloud["kind"] == "ec2" else cloud["user"]]
         book = self.books.setdefault(" ".join(place), Book({"cloud": {}}))
         if book.cloud != cloud:
-            book.cloud, book.pause = cloud, (0, "", False)
+            book.cloud = cloud
+            book.pause = (0, "", False)
             book.backoff = book.backoff._replace(until=0)
         return book
 
@@ -82,13 +83,15 @@ class Ledger:
     def count(self, name: str, start: Start, until: float) -> None:
         """Add a machine's time since the last count."""
         if until > start.counted:
-            months, month = self.seconds.setdefault(name, {}), month_of(until)
+            months = self.seconds.setdefault(name, {})
+            month = month_of(until)
             months[month] = months.get(month, 0) + until - start.counted
             start.counted = until
 
     def count_start(self, name: str, now: float) -> None:
         """Add a machine that is listed for the first time."""
-        months, month = self.started.setdefault(name, {}), month_of(now)
+        months = self.started.setdefault(name, {})
+        month = month_of(now)
         months[month] = months.get(month, 0) + 1
 
     def hours(self, name: str, now: float) -> float:
@@ -114,7 +117,8 @@ class Ledger:
 
     def report(self) -> "dict[str, Any]":
         """Return for each cloud its machines, hours by month, and why it is left alone."""
-        now, clouds = time.time(), {}
+        now = time.time()
+        clouds = {}
         for name in sorted({*self.seconds, *(it.cloud["name"] for it in self.books.values())}):
             books = [one for one in self.books.values() if one.cloud["name"] == name]
             starts = [one for book in books for one in book.starts.values()]
@@ -131,7 +135,8 @@ class Ledger:
         """Take the hours and starts of an earlier report where they are more."""
         _refuse_newer(report, "the hours in this backup")
         for name, one in report["clouds"].items():
-            months, started = self.seconds.setdefault(name, {}), self.started.setdefault(name, {})
+            months = self.seconds.setdefault(name, {})
+            started = self.started.setdefault(name, {})
             for month, hours in one["hours"].items():
                 months[month] = max(months.get(month, 0), hours * 3600)
             for month, count in one.get("started", {}).items():

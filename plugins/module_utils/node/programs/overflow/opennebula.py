@@ -89,7 +89,8 @@ class OpenNebula(Cloud):
 
     def start(self, token: str, user_data: bytes) -> None:
         """Start a machine from the operator's template, with the site's image."""
-        template, image = self._find("template", self.settings["type"]), self._image()
+        template = self._find("template", self.settings["type"])
+        image = self._image()
         context = {
             "NETWORK": "YES",
             "USERDATA_ENCODING": "base64",
@@ -103,7 +104,8 @@ class OpenNebula(Cloud):
             *template.findall("TEMPLATE/SCHED_ACTION"),
             merged_vector("SCHED_ACTION", None, end),
         ]
-        text, name = write_template({vm.EPHEMERAL: "YES"}, *vectors), f"{self.mark}-{token}"
+        text = write_template({vm.EPHEMERAL: "YES"}, *vectors)
+        name = f"{self.mark}-{token}"
         number = number_of(template, "ID")
         try:
             self.oned.call("one.template.instantiate", number, name, False, text, False)

@@ -19,7 +19,8 @@ class Tunnel:
     """A device of WireGuard, which takes from each peer only packets with its own address."""
 
     def __init__(self, device: str, subnet: str) -> None:
-        self.device, self.subnet = device, IPv4Network(subnet)
+        self.device = device
+        self.subnet = IPv4Network(subnet)
 
     def public_key(self) -> str:
         """Return that of the controller."""

@@ -36,7 +36,8 @@ COUNTERS = {
     "user_pool": (100, ""),
     "group_pool": (100, ""),
 }
-PLACED, STORED = {ACTIVE, SUSPENDED, POWEROFF}, {STOPPED, UNDEPLOYED}
+PLACED = {ACTIVE, SUSPENDED, POWEROFF}
+STORED = {STOPPED, UNDEPLOYED}
 
 
 def listed(things: "Iterable[Any]") -> str:
@@ -55,7 +56,8 @@ class Reconciler:
     def __init__(self, database: Database, nodes: "dict[str, Any]") -> None:
         self.unasked = [name for name, node in nodes.items() if node is None]
         nodes = {name: node for name, node in nodes.items() if node is not None}
-        self.database, self.nodes = database, nodes
+        self.database = database
+        self.nodes = nodes
         self.unmounted = {name for name, node in nodes.items() if node.get("is_unmounted")}
         places = (node["location"] for node in nodes.values() if "location" in node)
         self.location = next(places, "/var/lib/one/datastores")
@@ -161,7 +163,8 @@ class Reconciler:
             for one in self._objects("scheduled action", "schedaction_pool", due).values()
             if re.search("terminate|revert", one.findtext("ACTION", ""))
         }
-        gone, with_volumes = [], self._in_volumes("vm_pool")
+        gone = []
+        with_volumes = self._in_volumes("vm_pool")
         for number, machine in sorted(self.machines.items()):
             if text_of(machine.last, "VM_MAD") == "dummy":
                 continue
@@ -205,7 +208,8 @@ class Reconciler:
 
     def _doubt(self, number: int, machine: Machine) -> str:
         """Return why a machine must be locked, and what to do first; nothing if it need not be."""
-        state, store_id = machine.state, number_of(machine.last, "DS_ID")
+        state = machine.state
+        store_id = number_of(machine.last, "DS_ID")
         host = printable(text_of(machine.last, "HOSTNAME"), 255) if state in PLACED else ""
         folders = self.folders.get(number, set())
         store = self.stores.get(store_id, Element("DATASTORE"))
@@ -259,7 +263,8 @@ class Reconciler:
         takers = {}  # type: dict[str, set[int]]
         for disk, numbers in self._takers("disks").items():
             takers.setdefault(short(disk), set()).update(numbers)
-        images, lost = self._objects("image", "image_pool"), []
+        images = self._objects("image", "image_pool")
+        lost = []
         sources = set()
         for number, image in sorted(images.items()):
             source = image.findtext("SOURCE", "").replace("//", "/")

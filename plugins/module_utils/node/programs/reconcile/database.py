@@ -14,10 +14,12 @@ from xml.parsers.expat import ExpatError
 from ...user_text import UnreadableError, hardened_parser, read_xml
 
 #: Levels of locks (include/PoolObjectSQL.h).
-USE, MANAGE = 1, 2
+USE = 1
+MANAGE = 2
 #: What fits into MariaDB's MEDIUMTEXT. By default, no statement or value may be longer either, so
 #: a text is read in pieces, and changed in place.
-_LARGEST, _PIECE = (16 << 20) - 1, 4 << 20
+_LARGEST = (16 << 20) - 1
+_PIECE = 4 << 20
 
 
 def parsed(text: bytes) -> Element:
@@ -33,7 +35,10 @@ def spans(text: bytes, *path: str) -> "list[tuple[int, int]]":
 
     A search for their tags would also find those in users' attributes.
     """
-    parser, tags, starts, found = hardened_parser(), [], [], []
+    parser = hardened_parser()
+    tags = []
+    starts = []
+    found = []
 
     def enter(tag: str, _: object) -> None:
         tags.append(tag)
@@ -48,7 +53,8 @@ def spans(text: bytes, *path: str) -> "list[tuple[int, int]]":
             found.append((start, end))
         tags.pop()
 
-    parser.StartElementHandler, parser.EndElementHandler = enter, leave
+    parser.StartElementHandler = enter
+    parser.EndElementHandler = leave
     # Oned stores letters that expat refuses; their stand-ins must have the same length.
     parser.Parse(re.sub(rb"[^\t\n\r -~]", b"_", text), True)
     return found
@@ -58,7 +64,8 @@ class Database:
     """Reads at once, and keeps the changes for :meth:`commit`."""
 
     def __init__(self, name: str) -> None:
-        self.name, self.changes = name, ["BEGIN"]
+        self.name = name
+        self.changes = ["BEGIN"]
         self._is_file = name.startswith("/")
 
     def query(self, text: str) -> "list[list[str]]":
@@ -91,7 +98,8 @@ class Database:
 
     def objects(self, table: str, where: str = "1 = 1") -> "tuple[dict[int, Element], list[int]]":
         """Return objects by ID, and the IDs of those that cannot be read."""
-        objects, unreadable = {}, []
+        objects = {}
+        unreadable = []
         for number, text in self.texts(table, where).items():
             try:
                 objects[number] = parsed(text)

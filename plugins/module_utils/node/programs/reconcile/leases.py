@@ -31,8 +31,10 @@ class Holds:
             self._hold(text[start:end], start, takers)
 
     def _hold(self, text: bytes, offset: int, takers: "dict[str, set[int]]") -> None:
-        part, before = parsed(text), len(self.held)
-        first, size = _number(text_of(part, "MAC", "0")), number_of(part, "SIZE", 0)
+        part = parsed(text)
+        before = len(self.held)
+        first = _number(text_of(part, "MAC", "0"))
+        size = number_of(part, "SIZE", 0)
         words = [int(word) for word in text_of(part, "ALLOCATED").split()]
         leases = dict(zip(words[::2], words[1::2]))
         for mac, numbers in takers.items():

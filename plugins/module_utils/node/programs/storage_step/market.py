@@ -17,7 +17,8 @@ from .step import Step
 
 _SETTINGS = "MARKETPLACE/TEMPLATE"
 _SMALLEST_ROOM = 1 << 20
-_INCOMING, _LOCK = ".incoming", ".lock"
+_INCOMING = ".incoming"
+_LOCK = ".lock"
 
 
 def run(step: Step) -> int:

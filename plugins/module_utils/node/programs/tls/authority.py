@@ -14,7 +14,8 @@ from .store import AUTHORITY, FORMAT, locked, write
 
 def make_authority(options: argparse.Namespace) -> "dict[str, Any]":
     """Create the authority's key and certificate, or a new certificate if its limits change."""
-    certificate, key = AUTHORITY / "ca.pem", AUTHORITY / "key.pem"
+    certificate = AUTHORITY / "ca.pem"
+    key = AUTHORITY / "key.pem"
     if not options.subject or "/" in options.subject:
         raise TlsError("the CA's name must not be empty or contain a slash")
     if options.check and not AUTHORITY.is_dir():
@@ -71,7 +72,8 @@ def own_certificate(key: Path, options: argparse.Namespace) -> str:
 
 def limits(permitted: "list[str]") -> str:
     """Return openssl's setting for an authority of these domains, addresses and networks only."""
-    domains, networks = [], []
+    domains = []
+    networks = []
     for one in permitted:
         try:
             networks.append(ipaddress.ip_network(one, strict=False).with_netmask)

@@ -28,10 +28,12 @@ from .store import SERVICES, checked_name, settings_of, write
 def why_due(name: str, settings: "dict[str, Any]") -> str:  # noqa: PLR0911 - one reason each
     """Return why a certificate of the site's authority must be renewed; "" if it is not due."""
     folder = SERVICES / name
-    key, certificate = folder / "key.pem", folder / "cert.pem"
+    key = folder / "key.pem"
+    certificate = folder / "cert.pem"
     if not key.exists() or not certificate.exists():
         return "there is none"
-    secret, text = key.read_text(), certificate.read_text()
+    secret = key.read_text()
+    text = certificate.read_text()
     if kind_of(secret) != settings["key_type"]:
         return "another type of key is wanted"
     if public_key("pkey", secret) != public_key("x509", text):
@@ -78,12 +80,14 @@ def install(options: argparse.Namespace) -> "dict[str, Any]":
 def put(name: str, settings: "dict[str, Any]", text: str) -> str:
     """Check and install a certificate, and return its expiry."""
     folder = SERVICES / name
-    pending, key = folder / ".key-new.pem", folder / "key.pem"
+    pending = folder / ".key-new.pem"
+    key = folder / "key.pem"
     secret = (pending if pending.exists() else key).read_text()
     chain = certificates(text)
     if not chain:
         raise TlsError(f"the CA returned no certificate for {name}")
-    leaf, issuers = chain[0], chain[1:]
+    leaf = chain[0]
+    issuers = chain[1:]
     root = (SERVICES / "ca.pem").read_text()
     if public_key("x509", leaf) != public_key("pkey", secret):
         raise TlsError(f"the new certificate for {name} does not match its key")
@@ -105,7 +109,8 @@ def place(
     between: "list[str]",
 ) -> None:
     """Write the four files of a certificate."""
-    owner, group = settings["owner"], settings["group"]
+    owner = settings["owner"]
+    group = settings["group"]
     write(folder / "key.pem", secret, 0o640 if group != "root" else 0o600, owner, group)
     write(folder / "cert.pem", leaf, 0o644, owner, group)
     write(folder / "chain.pem", "".join(issuers), 0o644, owner, group)

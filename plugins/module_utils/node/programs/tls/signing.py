@@ -45,7 +45,8 @@ def publish(host: str, name: str, text: str) -> None:
 
 def approve(options: argparse.Namespace) -> "dict[str, Any]":
     """Sign a machine's request (standard input) for its names, and record it."""
-    host, name = checked_name(options.host), checked_name(options.name)
+    host = checked_name(options.host)
+    name = checked_name(options.name)
     names = [same_name(one) for one in options.names]
     if not names:
         raise TlsError("a certificate needs at least one name")
@@ -79,7 +80,8 @@ def sign_due() -> "list[str]":
     """Renew all recorded certificates that will expire soon."""
     done = []
     for record in sorted((AUTHORITY / "requests").glob("*/*.json")):
-        host, name = record.parent.name, record.stem
+        host = record.parent.name
+        name = record.stem
         published = PUBLISHED / host / (name + ".pem")
         approved = json.loads(record.read_text())
         due = time.time() + approved["renew_days"] * DAY

@@ -27,7 +27,9 @@ from .store import STORE, noted, open_store, sums
 
 def status(store: sqlite3.Connection, oned: Client, now: int) -> "dict[str, Any]":
     """Return the seconds since the last count and report, the silent hosts, and the losses."""
-    counted, sent, silent = noted(store, "counted"), noted(store, "sent"), set()
+    counted = noted(store, "counted")
+    sent = noted(store, "sent")
+    silent = set()
     for one in Answers(oned).listed():
         if one.lcm == RUNNING and text_of(one.last, "VM_MAD") in ("kvm", "qemu"):
             began, stop, seen = store.execute(

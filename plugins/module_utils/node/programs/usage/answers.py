@@ -49,7 +49,8 @@ class Answers:
 
     def paged(self, state: int) -> "Iterator[Machine]":
         """Do the same with little memory. A machine may come twice."""
-        offset, full = 0, True
+        offset = 0
+        full = True
         try:
             while full:
                 page = self.oned.info("one.vmpool.info", ALL, offset, -PAGE, state)
@@ -112,7 +113,8 @@ class Answers:
 
     def _history_of(self, number: int, start: int, end: int) -> Element:
         """Return a machine's records. They get its present size, for lack of the earlier ones."""
-        records, facts = Element("HISTORY_RECORDS"), Element("VM")
+        records = Element("HISTORY_RECORDS")
+        facts = Element("VM")
         try:
             machine = read_machine(self.oned, number)
         except BadAnswerError as error:

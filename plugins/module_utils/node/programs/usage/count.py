@@ -16,20 +16,25 @@ from ...user_text import number_of, text_of
 from .answers import Answers
 from .store import noted
 
-HOUR, DAY = 3600, 86400
+HOUR = 3600
+DAY = 86400
 #: The LCM_STATE of a machine that is not active, and one for a machine that is left out.
-INACTIVE, UNREAD = 0, -1
+INACTIVE = 0
+UNREAD = -1
 #: Samples come every 30 s (MONITOR_VM of monitord.conf); a longer silence than GAP_S is a gap.
-INTERVAL_S, GAP_S = 30, 300
+INTERVAL_S = 30
+GAP_S = 300
 #: Within this time, oned notices that a host is dead.
 NOTICED_S = 900
 #: How much is read again, for what oned wrote late.
 OVERLAP_S = 120
 ACTIVITY_DAYS = 101
 #: History and monitoring data have no paging; these numbers keep an answer small.
-ELEMENTS, SAMPLES = 300000, 30000
+ELEMENTS = 300000
+SAMPLES = 30000
 PROBE = re.compile(r"1 ([!-~]{1,80})" + r" ([0-9]{1,12}\.[0-9]{1,9})" * 2)
-SIZE, TRAFFIC = ("VCPU", "MEMORY"), ("NETRX", "NETTX")
+SIZE = ("VCPU", "MEMORY")
+TRAFFIC = ("NETRX", "NETTX")
 
 
 class Sample(NamedTuple):
@@ -54,7 +59,9 @@ class Count:
     """One run, which brings the store up to a time that has just passed."""
 
     def __init__(self, store: sqlite3.Connection, oned: Client, now: int) -> None:
-        self.store, self.sql, self.now = store, store.execute, now
+        self.store = store
+        self.sql = store.execute
+        self.now = now
         self.answers = Answers(oned)
         self.previous = noted(store, "counted")
         if now < self.previous:
@@ -102,7 +109,8 @@ class Count:
 
         A record is known by its RSTIME, as onedb purge-history changes SEQ.
         """
-        vm, start = number_of(record, "OID"), number_of(record, "RSTIME")
+        vm = number_of(record, "OID")
+        start = number_of(record, "RSTIME")
         machine = record.find("VM")
         template = None if machine is None else machine.find("TEMPLATE")
         if machine is None or template is None:
@@ -125,10 +133,12 @@ class Count:
             *(number_of(machine, "GID"), text_of(machine, "GNAME")),
             *(min(max(number_of(template, key), 1), 1 << 31) for key in SIZE),
         )
-        at, stop = last_stop if start == last_record else start, min(stop, end)
+        at = last_stop if start == last_record else start
+        stop = min(stop, end)
         while at < stop:
             month, month_end = month_of(at // DAY)
-            until, kind = min(stop, month_end), (start, month, *facts)
+            until = min(stop, month_end)
+            kind = (start, month, *facts)
             if last and last[3:-2] == kind:
                 self.sql(
                     "UPDATE span SET stop = ? WHERE vm = ? AND start = ?", (until, vm, last_start)
@@ -157,12 +167,14 @@ class Count:
         On a dead host the record goes on until somebody acts; the machine ran until its last
         sample. If it comes back, only the network had failed.
         """
-        key, state = (vm, start), self.states.get(vm, INACTIVE)
+        key = (vm, start)
+        state = self.states.get(vm, INACTIVE)
         stop = number_of(record, "RETIME") or number_of(record, "ETIME")
         if not stop and state != INACTIVE:
             stop = self.now
             if state == UNKNOWN:
-                seen, looked = self.seen.get(vm, 0), self.previous or self.now
+                seen = self.seen.get(vm, 0)
+                looked = self.previous or self.now
                 alive = seen if seen > looked - NOTICED_S else looked
                 self.lost[key] = max(self.lost.get(key, alive), seen, start)
                 self.sql("REPLACE INTO lost VALUES(?, ?, ?)", (*key, self.lost[key]))
@@ -178,7 +190,8 @@ class Count:
             machines = sum(1 for _ in self.answers.samples(0, self.now))  # ended ones, too
             seconds = min(seconds, max(SAMPLES * INTERVAL_S // (machines + 1), GAP_S))
         for one in self.answers.samples(seconds, self.now):
-            vm, at = number_of(one, "ID"), number_of(one, "TIMESTAMP")
+            vm = number_of(one, "ID")
+            at = number_of(one, "TIMESTAMP")
             found = PROBE.fullmatch(text_of(one, "B2CT_CPU"))
             if not found or at > self.now:
                 continue
@@ -189,11 +202,13 @@ class Count:
             before = latest.get((vm, process))
             if before is None or sample.age > before.age:
                 yield before, sample, self.seen.get(vm, 0)
-                latest[vm, process], self.seen[vm] = sample, at
+                latest[vm, process] = sample
+                self.seen[vm] = at
 
     def _add_sample(self, before: "Sample | None", sample: Sample, floor: int) -> None:
         """Spread the increase of CPU time over the spans in which it arose."""
-        vm, end = sample.vm, sample.time
+        vm = sample.vm
+        end = sample.time
         begin = before.time if before else end - sample.age
         cpu_s = max(sample.cpu_s - (before.cpu_s if before else 0), 0)
         shares = {}

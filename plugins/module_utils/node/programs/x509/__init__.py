@@ -29,7 +29,8 @@ def run(action: str, file: Path, scratch: Path) -> "list[str]":
         return []
     if action == "fetch" and Path(settings["lists"]).stat().st_uid != os.geteuid():
         return ["the lists belong to another user; run: systemctl start b2ct-x509"]
-    proxy, direct = settings["proxy"], ",".join(settings["direct"])
+    proxy = settings["proxy"]
+    direct = ",".join(settings["direct"])
     os.environ.update(http_proxy=proxy, https_proxy=proxy, no_proxy=direct)
     # All at once, so that a slow server holds up no other authority.
     downloads = {one: begin_download(one.url) for one in authorities if action == "fetch"}

@@ -21,7 +21,8 @@ class Authority:
 
     def __init__(self, name: str, settings: "dict[str, Any]", scratch: Path) -> None:
         own = settings["authorities"][name]
-        self.name, self.url = name, own["revocation_list"]
+        self.name = name
+        self.url = own["revocation_list"]
         self.max_age_s = own["max_age_days"] * 86400
         # A new certificate under the old name must not inherit the list.
         digest = hashlib.sha256(own["certificate"].encode()).hexdigest()[:16]
@@ -62,7 +63,8 @@ class Authority:
                 before = self.stored.read_bytes()
                 worse = issue.worse_than(self._issue(before))
             except (FileNotFoundError, RefusedError):
-                before, worse = b"", ""
+                before = b""
+                worse = ""
             if worse:
                 raise RefusedError(f"{self.url} has {worse} than before; the stored one stays")
             if pem != before:

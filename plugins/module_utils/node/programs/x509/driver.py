@@ -22,7 +22,8 @@ def login(subjects: "dict[str, str]", authorities: "list[Authority]", scratch: P
         raise RefusedError("this is neither a login with a certificate nor a valid token") from None
     if chain:
         raise RefusedError("proxies and chains are not accepted; send only the user's certificate")
-    user, certificate = request.findtext("USERNAME", ""), scratch / "user.pem"
+    user = request.findtext("USERNAME", "")
+    certificate = scratch / "user.pem"
     damaged = "the certificate cannot be read"
     # Written anew, so that all steps see the same single certificate.
     der = openssl(damaged, "x509", "-outform", "DER", given=pem)
