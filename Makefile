@@ -35,23 +35,24 @@ CHOSEN_REFUSALS := test_an_edit_is_refused_while_the_cluster_runs test_plan_show
 	test_an_empty_cloud_is_refused_while_a_node_outside_the_run_has_vms test_the_module_registers_no_server_twice
 # The slow tests of CI. Choose them with `make coverage`: those that cover the most lines of their own per CPU second.
 # The contract, the guards against data loss and the tests of secrets stay regardless of it.
-CHOSEN_SLOW := tests/contract/test_targets.py tests/unit/test_galera_guard.py \
-	$(patsubst %,tests/unit/test_%.py,secrets variable_files load_vault vault_command vm_network_reach network_judges) \
+CHOSEN_SLOW := tests/contract/test_targets.py tests/unit/roles/test_galera_guard.py \
+	$(patsubst %,tests/unit/%.py,commands/test_secrets load/test_variable_files load/test_load_vault) \
+	$(patsubst %,tests/unit/%.py,commands/test_vault_command roles/test_vm_network_reach roles/test_network_backends) \
 	tests/unit/lab/test_ipv6.py tests/unit/maintain/test_backup_thin.py tests/unit/verify/test_vms_at_risk.py \
-	tests/unit/board/test_makes.py tests/unit/maintain/test_move_front_end.py \
+	tests/unit/bmc/test_makes.py tests/unit/maintain/test_move_front_end.py \
 	tests/unit/maintain/test_remove.py tests/unit/maintain/test_upgrade.py \
 	tests/unit/maintain/test_unfinished.py::test_an_update_of_the_last_release_is_finished \
 	tests/unit/maintain/test_released_state.py \
 	tests/unit/maintain/test_backup_homes.py::test_a_sparse_file_that_shrinks_costs_no_other_file \
-	tests/unit/deploy/test_commands_lock.py tests/unit/test_san_multipath.py \
+	tests/unit/deploy/test_commands_lock.py tests/unit/roles/test_san_multipath.py \
 	$(addprefix tests/unit/deploy/test_changed_settings.py::,$(CHOSEN_REFUSALS)) \
 	tests/unit/deploy/test_role_guards.py::test_a_disk_that_one_member_refuses_stops_all_members \
 	tests/unit/maintain/test_backup_san.py::test_a_stored_vm_is_saved_with_its_backing_and_persistent_images \
-	tests/unit/operate/test_desktop_machines.py::test_there_and_back_and_there_again \
+	tests/unit/opennebula/test_desktop_vms.py::test_there_and_back_and_there_again \
 	tests/unit/verify/test_virtual_networks.py::test_from_a_network_that_does_not_filter_to_one_that_does \
-	tests/unit/test_selinux.py::test_the_policy_allows_what_the_roles_set_up \
+	tests/unit/plugins/test_selinux.py::test_the_policy_allows_what_the_roles_set_up \
 	tests/unit/verify/test_vm.py::test_the_reports_show_the_steps \
-	tests/unit/precheck/test_precheck.py::test_all_problems_of_all_hosts_are_told_at_once \
+	tests/unit/plugins/test_precheck.py::test_all_problems_of_all_hosts_are_told_at_once \
 	tests/unit/verify/test_plain_inventory.py::test_checks_run_against_a_plain_inventory
 
 # The tests of the failover pair that are in `make lab-quick-test`.
@@ -319,7 +320,7 @@ plain-molecule-test: setup-test ## Run plain molecule as an ordinary user, with 
 	$(PYTEST) tests/containers/plain_molecule.py
 
 fuzz: setup-test ## Run the property tests and the simulated lives with new random input
-	B2CT_HYPOTHESIS=fuzz $(PYTEST) -n $(WORKERS) -m "not boot and not install and not lab" $$(grep -rl "^from hypothesis" tests/unit) tests/life
+	B2CT_HYPOTHESIS=fuzz $(PYTEST) -n $(WORKERS) -m "not boot and not install and not lab" $$(grep -rl "^from hypothesis" tests/unit) tests/simulation
 
 bench: setup-test ## Measure the speed of loading, the inventory, rendering and making media
 	$(BIN)/python benchmarks/load.py

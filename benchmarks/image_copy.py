@@ -24,7 +24,7 @@ ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT))
 
 from b2ct.image.store import MANIFEST, MANIFESTS, Image  # noqa: E402
-from tests.waiting import until  # noqa: E402
+from tests.support.waiting import until  # noqa: E402
 
 #: The speeds of key and disk in MB/s; 0 is as fast as the host can.
 _DEVICES = {

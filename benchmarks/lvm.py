@@ -30,9 +30,9 @@ sys.path.insert(0, str(ROOT))
 
 from b2ct.lab.inventory import write_inventory  # noqa: E402
 from b2ct.lab.lab import Lab  # noqa: E402
-from tests.boot_sector import GREETING, SECTOR, domain  # noqa: E402
 from tests.lab import packages  # noqa: E402
 from tests.lab.runs import lab_of, played, until  # noqa: E402
+from tests.support.media.boot_sector import GREETING, SECTOR, domain  # noqa: E402
 
 NODES = ("control1", "node1")
 STORES = "/var/lib/one/datastores"

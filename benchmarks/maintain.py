@@ -39,8 +39,8 @@ from b2ct.remote.connection import Connection  # noqa: E402 - needs the path
 from b2ct.remote.fleet import Fleet  # noqa: E402 - needs the path
 from b2ct.remote.hosts import RemoteHosts  # noqa: E402 - needs the path
 from iso_builder.progress import silent  # noqa: E402 - needs the path
-from tests.oned import Oned  # noqa: E402 - needs the path
-from tests.oned.stage import Stage  # noqa: E402 - needs the path
+from tests.support.doubles.oned import Oned  # noqa: E402 - needs the path
+from tests.support.doubles.oned.stage import Stage  # noqa: E402 - needs the path
 
 HERE = Connection("localhost", local=True, become=False)
 POOLS = (("one.hostpool.info",), ("one.vmpool.infoextended", -2, -1, -1, -1))

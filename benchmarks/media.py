@@ -142,7 +142,7 @@ def main() -> None:
         # Made in a separate process, so that its memory does not count for the measured ones.
         make = python(
             "import sys; sys.path.insert(0, sys.argv[1]); from pathlib import Path\n"
-            "from tests.media.bases import make_base\n"
+            "from tests.support.media.bases import make_base\n"
             "make_base('el9', Path(sys.argv[2]), payload_mib=int(sys.argv[3]))",
             ROOT, base, str(options.mib),
         )  # fmt: skip

@@ -22,7 +22,7 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 from b2ct.load import load_site
 from b2ct.node.machines import ACTIVE, PENDING, RUNNING
 from tests.opennebula.alone import RealCloud, isolate, settings_of
-from tests.waiting import until
+from tests.support.waiting import until
 
 EXAMPLE = Path(__file__).resolve().parents[1] / "inventories/example"
 SMALL = {"NAME": "small", "CPU": 0.01, "MEMORY": 16}

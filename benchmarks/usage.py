@@ -25,7 +25,7 @@ sys.path.insert(0, str(ROOT))
 
 from b2ct.node.programs import usage  # noqa: E402
 from benchmarks.measure import Case, measure, table  # noqa: E402
-from tests.oned.year import END, Past, year  # noqa: E402
+from tests.support.doubles.oned.year import END, Past, year  # noqa: E402
 
 #: With this, a record has 2 kB, like the smallest real ones.
 PADDING = "".join(f"<KEY_{n}><![CDATA[value {n}]]></KEY_{n}>" for n in range(44))

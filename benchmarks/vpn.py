@@ -10,9 +10,9 @@ import sys
 import tempfile
 from pathlib import Path
 
-from tests.abroad import KEYS, SITE, variables
-from tests.tunnels import Machines
-from tests.unit.test_tunnels import PADOVA
+from tests.support.doubles.remote_clouds import KEYS, SITE, variables
+from tests.support.network.tunnels import Machines
+from tests.unit.roles.test_tunnels import PADOVA
 
 READ = """
 import socket, sys, time

@@ -15,7 +15,7 @@ from ansible.plugins.loader import init_plugin_loader
 from hypothesis import settings
 
 from tests.boot import qemu
-from tests.checkout import Guard, alias_python
+from tests.support.checkout import Guard, alias_python
 
 # Tests import modules of the collection and run Ansible in the same process. The first import
 # must go through Ansible's loader, else Ansible does not find the collection later.

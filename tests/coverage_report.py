@@ -23,7 +23,7 @@ from pathlib import Path
 import pytest
 
 from iso_builder.atomic import write_atomically
-from tests.markers import QUICK, SLOW
+from tests.support.markers import QUICK, SLOW
 
 ROOT = Path(__file__).resolve().parents[1]
 RESULTS = ROOT / "build/coverage"

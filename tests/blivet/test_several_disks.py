@@ -13,8 +13,8 @@ from b2ct.render.el.storage import needed_mib
 from b2ct.render.parts import LEAST_REST, MIB, disk_rows, size_mib
 from tests.blivet.environment import ENVIRONMENTS
 from tests.blivet.layouts import Disk, layout
-from tests.unit.render.cases import example_values
-from tests.unit.render.machine import Machine, script
+from tests.support.doubles.fake_server import Machine, script
+from tests.support.installers.cases import example_values
 
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore:.*mountpoint biosboot")]
 

@@ -20,8 +20,8 @@ from b2ct.render.fragments import fragment_sets, kept_lines
 from b2ct.render.parts import LEAST_REST, MIB, size_mib
 from tests.blivet.environment import ENVIRONMENTS
 from tests.blivet.layouts import Disk, layout
-from tests.unit.render.cases import example_values
-from tests.unit.render.machine import GIB, Machine, script
+from tests.support.doubles.fake_server import GIB, Machine, script
+from tests.support.installers.cases import example_values
 
 pytestmark = pytest.mark.slow
 

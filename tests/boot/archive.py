@@ -27,7 +27,7 @@ from urllib.parse import urlsplit
 
 from iso_builder.cpio import newc
 from tests.boot.installer_parts import read_index
-from tests.keys import KeyMaker
+from tests.support.keys import KeyMaker
 
 #: The host's loopback as guests of QEMU's user-mode network see it.
 GATEWAY = "10.0.2.2"

@@ -24,7 +24,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from iso_builder.cpio import newc
-from tests.media.bases import CACHE, make_once
+from tests.support.media.bases import CACHE, make_once
 
 #: Component -> the packages that hold its programs and libraries.
 _PACKAGES: Mapping[str, tuple[str, ...]] = {

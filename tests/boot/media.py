@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from iso_builder.plan import BootEntry, MediaPlan
 from tests.boot.probe import Found
 from tests.boot.qemu import Firmware
-from tests.media.bases import Style
+from tests.support.media.bases import Style
 
 LABEL = "B2CT-TEST"
 #: Names as the renderer gives them: long, with a dot inside, in a folder.

@@ -1,4 +1,4 @@
-"""What a guest with the probing initrd (tests/media/probe-init.sh) said on its console."""
+"""What a guest with the probing initrd (tests/support/media/probe-init.sh) said on its console."""
 
 from __future__ import annotations
 
@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from tests.boot.qemu import Bus, Drive, Firmware, Machine, MachineSpec
-from tests.media.bases import Style, cached_base
-from tests.media.initrd import kernel_image, probe_initrd
+from tests.support.media.bases import Style, cached_base
+from tests.support.media.initrd import kernel_image, probe_initrd
 
 #: Seconds that firmware, menu, kernel and probe may take on a loaded machine.
 LIMIT_S = 300

@@ -18,13 +18,13 @@ from b2ct.board import isos
 from b2ct.cli import main
 from b2ct.lab.qemu import FASTER
 from b2ct.load import Secrets
-from tests.boards import PASSWORD, USER, emulated_boards
 from tests.boot.installer import blank_disk, digest
 from tests.boot.qemu import Drive, Machine, free_port
 from tests.boot.ssh import Ssh
 from tests.boot.test_image_install import STORE, site_text, ssh_key
 from tests.boot.test_install import FIRST_MAC, TARGET, machine_spec, public
-from tests.waiting import until
+from tests.support.doubles.fake_bmc import PASSWORD, USER, emulated_boards
+from tests.support.waiting import until
 
 __all__ = ["ssh_key"]
 pytestmark = [pytest.mark.boot, pytest.mark.install]

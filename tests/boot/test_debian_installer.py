@@ -31,7 +31,7 @@ from tests.boot.installer import (
     wait_for_log,
 )
 from tests.boot.qemu import Drive, Firmware, Machine, MachineSpec, Network
-from tests.unit.site_texts import SSH_KEY
+from tests.support.sites.site_texts import SSH_KEY
 
 pytestmark = [pytest.mark.boot, pytest.mark.install]
 

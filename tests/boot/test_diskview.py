@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.boot import diskview
-from tests.media.bases import STYLES, Style, cached_base, make_base
+from tests.support.media.bases import STYLES, Style, cached_base, make_base
 
 
 @pytest.mark.parametrize("style", STYLES)

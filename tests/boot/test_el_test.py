@@ -22,10 +22,10 @@ from b2ct.model import ReleaseId
 from tests.boot.probe import bootable_base, read_console
 from tests.boot.qemu import Machine, MachineError, MachineSpec
 from tests.el import __main__ as el_test
-from tests.el import machines
-from tests.el.machines import Server, Status, follow_installer
+from tests.el import vms as machines
 from tests.el.site import NODES, write_site
-from tests.unit.vendor.server import serve
+from tests.el.vms import Server, Status, follow_installer
+from tests.support.doubles.web_server import serve
 
 pytestmark = pytest.mark.boot
 

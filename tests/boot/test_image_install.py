@@ -39,8 +39,8 @@ from tests.boot.test_install import (
     machine_spec,
     public,
 )
-from tests.media.starters import STARTERS
-from tests.unit.site_texts import SSH_KEY
+from tests.support.media.starters import STARTERS
+from tests.support.sites.site_texts import SSH_KEY
 
 pytestmark = pytest.mark.boot
 

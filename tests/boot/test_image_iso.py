@@ -17,7 +17,7 @@ from iso_builder.progress import silent
 from tests.boot.qemu import Drive, Machine
 from tests.boot.test_image_install import STORE, site_text
 from tests.boot.test_install import RootHash, machine_spec
-from tests.unit.site_texts import SSH_KEY
+from tests.support.sites.site_texts import SSH_KEY
 
 pytestmark = [pytest.mark.boot, pytest.mark.install]
 

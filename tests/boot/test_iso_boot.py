@@ -11,7 +11,7 @@ from iso_builder.build import build_iso
 from tests.boot.media import DEFAULT_KICKSTART, LABEL, check_found, two_node_plan
 from tests.boot.probe import boot, bootable_base
 from tests.boot.qemu import Bus, Firmware
-from tests.media.bases import LAYOUTS, Style
+from tests.support.media.bases import LAYOUTS, Style
 
 pytestmark = pytest.mark.boot
 

@@ -14,8 +14,8 @@ from iso_builder.usb import build_usb_image
 from tests.boot.media import KICKSTARTS, LABEL, two_node_plan
 from tests.boot.probe import bootable_base, read_console
 from tests.boot.qemu import Bus, Drive, Firmware, Machine, MachineSpec
-from tests.media.bases import Style
-from tests.media.localdisk import MESSAGE, local_disk
+from tests.support.media.bases import Style
+from tests.support.media.localdisk import MESSAGE, local_disk
 
 pytestmark = [pytest.mark.boot, pytest.mark.install]
 

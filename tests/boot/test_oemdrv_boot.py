@@ -10,7 +10,7 @@ import pytest
 from iso_builder.oemdrv import build_oemdrv
 from tests.boot.probe import boot, bootable_base
 from tests.boot.qemu import Bus, Drive, Firmware
-from tests.media.bases import Style
+from tests.support.media.bases import Style
 
 pytestmark = [pytest.mark.boot, pytest.mark.install]
 

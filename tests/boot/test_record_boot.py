@@ -14,9 +14,9 @@ import pytest
 from b2ct.discover import read_records
 from iso_builder.oemdrv import build_oemdrv
 from tests.boot.qemu import Drive, Machine, MachineSpec, Network
-from tests.media.initrd import cpio_newc, kernel_image, probe_initrd
-from tests.unit.render.cases import rendered
-from tests.unit.render.machine import script
+from tests.support.doubles.fake_server import script
+from tests.support.installers.cases import rendered
+from tests.support.media.initrd import cpio_newc, kernel_image, probe_initrd
 
 pytestmark = pytest.mark.boot
 

@@ -22,7 +22,6 @@ from b2ct.lab.inventory import KEY_FILE
 from b2ct.lab.lab import Lab
 from b2ct.lab.rehearse import equip
 from b2ct.load import Secrets
-from tests import ordinary, small_worker
 from tests.boot.installer import (
     GATEWAY,
     NAME_SERVER,
@@ -36,11 +35,14 @@ from tests.boot.ssh import Ssh
 from tests.boot.test_image_install import STORE, has_boot_entry, site_text
 from tests.boot.test_install import check_installed
 from tests.lab.runs import with_vault
-from tests.opennebula import patience, which
+from tests.opennebula import driver_timeout as patience
+from tests.opennebula import which
 from tests.opennebula.build import SERVER, VENDOR, build
 from tests.opennebula.worker import Cloud, lives_and_goes
-from tests.unit.site_texts import SSH_KEY
-from tests.waiting import until
+from tests.support import ordinary
+from tests.support.media import small_worker
+from tests.support.sites.site_texts import SSH_KEY
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.boot
 

@@ -17,7 +17,7 @@ import pytest
 from iso_builder.build import build_iso
 from tests.boot import diskview
 from tests.boot.media import KICKSTARTS, LABEL, two_node_plan
-from tests.media.bases import INFO, STYLES, Style, cached_base
+from tests.support.media.bases import INFO, STYLES, Style, cached_base
 
 pytestmark = pytest.mark.integration
 

@@ -15,7 +15,7 @@ import pytest
 
 from tests.changed.graph import Graph
 from tests.changed.selection import Selection, Selector
-from tests.markers import QUICK, SLOW
+from tests.support.markers import QUICK, SLOW
 
 ROOT = Path(__file__).resolve().parents[2]
 

@@ -16,6 +16,7 @@ from tests.changed.mentions import IN_CHECKOUT, strings
 
 CONTRACTS = "tests/contract/"
 SCENARIOS = "extensions/molecule/"
+_UNIT_TEST_CODE = ("tests/unit/", "tests/support/", CONTRACTS)
 _NODE = "plugins/module_utils/node"
 PROGRAMS = f"{_NODE}/programs/"
 #: Links and aliases, and the folders that they stand for.
@@ -210,7 +211,7 @@ class Graph:
             for name in names:
                 self._link(file, self.below.get(f"b2ct/commands/{name}.py", ()))
             # Unit tests deploy playbooks of their own.
-            if names & {"deploy", "rehearse"} and not file.startswith(("tests/unit", CONTRACTS)):
+            if names & {"deploy", "rehearse"} and not file.startswith(_UNIT_TEST_CODE):
                 self._link(file, ["playbooks/site.yml"])
         self._link("b2ct/cli.py", self.below["b2ct/commands"], reads=True)
 

@@ -1,6 +1,6 @@
 """A cloud whose virtual machines are containers: the double of oned starts them with podman.
 
-Usage, inside a session: python -m tests.containers.machines
+Usage, inside a session: python -m tests.containers.container_vms
 
 A container has its machine's name and address, and its context where cloud-init looks for the disk
 that OpenNebula makes of it. The process ends with the session.
@@ -19,7 +19,7 @@ import xmlrpc.client
 from pathlib import Path
 from typing import Any
 
-from tests.oned import Oned
+from tests.support.doubles.oned import Oned
 
 IMAGE = "localhost/worker"
 

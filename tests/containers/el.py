@@ -22,7 +22,7 @@ from typing import Any
 import yaml
 
 from tests.containers.places import CACHE, EL_REPOSITORIES, RECIPES, ROOT
-from tests.keys import agent
+from tests.support.keys import agent
 
 _GPG = CACHE / "gpg"
 _POOL = CACHE / "el-pool"

@@ -10,7 +10,7 @@ from xml.etree import ElementTree
 
 import pytest
 
-from tests.waiting import until
+from tests.support.waiting import until
 
 IAM = "https://iam.scenario.example.org"
 CE = "https://ce.scenario.example.org:9443"

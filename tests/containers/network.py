@@ -10,7 +10,7 @@ from typing import Any
 import yaml
 
 from tests.containers.places import SCENARIOS
-from tests.waiting import until
+from tests.support.waiting import until
 
 SCENARIO = SCENARIOS / "network_ha"
 #: The Debian nodes, with the last number of their addresses.

@@ -1,4 +1,4 @@
-"""Runs b2ct against a scenario's containers from an ordinary workstation (tests/ordinary.py).
+"""Runs b2ct against a scenario's containers from an ordinary workstation (tests/support/ordinary.py).
 
 Usage, in a scenario: python -m tests.containers.ordinary_admin COMMAND [OPTION ...]
 """
@@ -11,9 +11,9 @@ import subprocess
 import sys
 from pathlib import Path
 
-from tests import ordinary
 from tests.containers.engine import in_session
 from tests.containers.session import ADMIN
+from tests.support import ordinary
 
 _SSH_CONFIG = """\
 Host 10.89.0.22

@@ -13,7 +13,7 @@ import pytest
 
 from tests.containers.session import Session
 from tests.containers.workstation import Workstation
-from tests.pages import section
+from tests.support.pages import section
 
 ENGINES = ("podman", "docker")
 SQUID = "molecule test -s squid"

@@ -23,8 +23,8 @@ import yaml
 from tests.containers import el, images
 from tests.containers.places import CACHE, ROOT, SCENARIOS
 from tests.containers.session import Session, SessionError, admin_public_key, remove_dead
-from tests.fast_ansible import FAST
 from tests.opennebula import which
+from tests.support.ansible.fast_ansible import FAST
 
 _EL = re.compile(r"^(?:almalinux|rocky|rhel|centos-stream)-(\d+)")
 _LOGS = ROOT / "build" / "molecule"

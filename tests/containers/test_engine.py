@@ -15,7 +15,7 @@ from tests.containers.engine import (
     chosen_engine,
 )
 from tests.containers.places import SCENARIOS
-from tests.pages import section
+from tests.support.pages import section
 
 PAGE = section("guides/test-with-molecule.md", "Test b2ct's roles")
 

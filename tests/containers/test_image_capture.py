@@ -23,7 +23,7 @@ from b2ct.image.capture import BOOT_LOADERS
 from tests.containers import el, images
 from tests.containers.places import ROOT
 from tests.containers.session import Session
-from tests.waiting import until
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.slow
 SECRET = "planted-secret-4711"

@@ -10,7 +10,7 @@ import pytest
 
 from tests.containers import el
 from tests.containers.vendor import Package, Vendor
-from tests.keys import KeyMaker
+from tests.support.keys import KeyMaker
 
 
 @pytest.fixture

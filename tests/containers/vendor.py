@@ -20,7 +20,7 @@ from functools import partial
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
-from tests.keys import agent
+from tests.support.keys import agent
 
 
 @dataclass(frozen=True)

@@ -14,7 +14,7 @@ from pathlib import Path
 from tests.containers import apt, images
 from tests.containers.places import CACHE, ROOT
 from tests.containers.session import Session, admin_public_key, locked
-from tests.waiting import until
+from tests.support.waiting import until
 
 _HERE = Path(__file__).parent
 _ADDRESS = "10.77.0.2"

@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from tests.unit.site_texts import BASE
+from tests.support.sites.site_texts import BASE
 
 pytestmark = pytest.mark.integration
 

@@ -10,7 +10,7 @@ import pytest
 from tests.changed import __main__ as changed
 from tests.changed.mentions import strings
 from tests.changed.selection import Selection, Selector
-from tests.markers import QUICK, SLOW
+from tests.support.markers import QUICK, SLOW
 
 pytestmark = pytest.mark.integration
 
@@ -28,13 +28,13 @@ def selector() -> Selector:
 def test_a_file_selects_the_test_that_finds_a_fault_in_it_and_few_others(selector) -> None:
     for file, test in {
         RULE: "tests/unit/check/clusters/test_check_sbd.py",
-        TEMPLATE: "tests/unit/test_wpad.py",
-        PROGRAM: "tests/unit/opennebula/test_ban_list.py",
-        SCRIPT: "tests/unit/render/test_pre_consoles.py",
-        "b2ct/commands/kickstart.py": "tests/unit/test_kickstart_command.py",
+        TEMPLATE: "tests/unit/roles/test_wpad.py",
+        PROGRAM: "tests/unit/node/test_ban_list.py",
+        SCRIPT: "tests/unit/kickstart_templates/test_pre_consoles.py",
+        "b2ct/commands/kickstart.py": "tests/unit/commands/test_kickstart_command.py",
         "plugins/callback/events.py": "tests/unit/deploy/test_deploy.py",
-        "plugins/modules/opennebula_datastore.py": "tests/unit/opennebula/test_derived_driver.py",
-        "roles/network/files/network-runtime": "tests/unit/test_network_transaction.py",
+        "plugins/modules/opennebula_datastore.py": "tests/unit/plugins/test_derived_driver.py",
+        "roles/network/files/network-runtime": "tests/unit/roles/test_network_transaction.py",
         "tests/golden/preseed/debian-13-site.diff": "tests/unit/render/test_preseed.py",
         "docs/guides/test-with-molecule.md": "tests/contract/test_workflows.py",
     }.items():
@@ -65,20 +65,20 @@ def test_the_selection_of_scenarios_long_runs_and_distant_tests(selector) -> Non
     near = selector.select([RULE])
     thorough = selector.select([RULE], thorough=True)
     assert (near.central, thorough.central) == ([RULE], [])
-    assert "tests/unit/test_proxy.py" in thorough.tests - near.tests
+    assert "tests/unit/model/test_proxy.py" in thorough.tests - near.tests
     unplaced = [".editorconfig", "b2ct/deleted.py", "pyproject.toml"]
     assert selector.select([*unplaced, RULE, "tests/unit/test_deleted.py"]).unplaced == unplaced
 
 
 def test_a_file_that_cannot_be_placed_is_reported_and_runs_all_quick_tests() -> None:
-    selection = Selection({"tests/unit/test_cib.py"}, {"squid"}, unplaced=["notes.dat"])
+    selection = Selection({"tests/unit/plugins/test_cib.py"}, {"squid"}, unplaced=["notes.dat"])
     assert list(changed.report(selection))[-2:] == [
         "Cannot place these files, so all quick tests run (1):",
         "  notes.dat",
     ]
     assert [argv[-2:] for argv in changed.commands(selection, 0)] == [
         [QUICK, "tests"],
-        [SLOW, "tests/unit/test_cib.py"],
+        [SLOW, "tests/unit/plugins/test_cib.py"],
         ["test", "squid"],
     ]
 
@@ -88,7 +88,7 @@ def test_a_failure_fails_the_run_but_a_file_without_slow_tests_does_not(
     monkeypatch, exit_code, result
 ) -> None:
     monkeypatch.setattr(subprocess, "call", lambda *_, **__: exit_code)
-    assert changed.run(Selection({"tests/unit/test_cib.py"}), 0) == result
+    assert changed.run(Selection({"tests/unit/plugins/test_cib.py"}), 0) == result
 
 
 def test_committed_renamed_edited_and_untracked_files_count(tmp_path: Path) -> None:

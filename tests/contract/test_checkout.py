@@ -9,12 +9,12 @@ from pathlib import Path
 
 import pytest
 
-from tests import checkout
-from tests.checkout import Guard
+from tests.support import checkout
+from tests.support.checkout import Guard
 
 ROOT = Path(__file__).resolve().parents[2]
 CONFTEST = """\
-from tests.checkout import Guard
+from tests.support.checkout import Guard
 def pytest_configure(config):
     config.pluginmanager.register(Guard(config.rootpath))
 """

@@ -13,7 +13,7 @@ from b2ct.load import read_site
 from tests.lab import real
 from tests.lab.cloud import datastore_stages
 from tests.lab.cloud.datastore_variants import VARIANTS
-from tests.unit.cloud_sites import checked
+from tests.support.sites.cloud_sites import checked
 
 
 @pytest.mark.parametrize("name", VARIANTS)

@@ -18,8 +18,8 @@ from b2ct.check.networks import vpn
 from b2ct.check.rules import RULES
 from b2ct.check.services import monitoring
 from b2ct.model import AGENTS_WITHOUT_POWER_OFF, FENCE_AGENTS, Kind
-from tests.templates import evaluate
-from tests.unit.render.cases import rendered
+from tests.support.ansible.templates import evaluate
+from tests.support.installers.cases import rendered
 
 ROOT = Path(__file__).parents[2]
 #: Roles that nodes of EL never have: `b2ct check` refuses Heartbeat and Slurm's controller there.

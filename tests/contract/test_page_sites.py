@@ -21,9 +21,9 @@ from b2ct.cli import main
 from b2ct.errors import Fault, ProblemsError
 from b2ct.load import read_site
 from b2ct.model import Site
-from tests.pages import DOCS, section, sections
-from tests.unit.identity.pki import authority
-from tests.unit.site_texts import HEAD, SSH_KEY
+from tests.support.pages import DOCS, section, sections
+from tests.support.pki import authority
+from tests.support.sites.site_texts import HEAD, SSH_KEY
 
 pytestmark = pytest.mark.integration
 

@@ -28,35 +28,35 @@ CALLERS = {
 #: For each program: the tests, by the start of their names, and the options that it gets there.
 RECEIVED = {
     "ansible": {
-        "unit/workstation/test_options.py::test_ansible_playbook_gets_its_options": """
+        "unit/remote/test_options.py::test_ansible_playbook_gets_its_options": """
             -i --limit --check --diff --user --vault-id --extra-vars --tags --skip-tags
             ANSIBLE_FORKS
             ANSIBLE_ASK_VAULT_PASS ANSIBLE_BECOME_ASK_PASS ANSIBLE_FORCE_COLOR ANSIBLE_NOCOLOR
             ANSIBLE_GATHERING ANSIBLE_PIPELINING ANSIBLE_INJECT_FACT_VARS
             ANSIBLE_VAULT_IDENTITY_LIST ANSIBLE_INVENTORY_ANY_UNPARSED_IS_FAILED""",
-        "unit/workstation/test_options.py::test_ansible_vault_gets_its_options": """
+        "unit/remote/test_options.py::test_ansible_vault_gets_its_options": """
             --vault-password-file --new-vault-password-file --ask-vault-pass""",
-        "unit/test_vault_command.py::test_the_life_of_a_vault": """
+        "unit/commands/test_vault_command.py::test_the_life_of_a_vault": """
             --skip-tty-check ANSIBLE_VAULT_PASSWORD_FILE""",
-        "unit/test_vault_first_text.py::test_the_editor_gets_a_vault": "ANSIBLE_EDITOR",
-        "unit/workstation/test_logins.py::test_ansible_offers_only": "ANSIBLE_SSH_EXTRA_ARGS",
-        "unit/workstation/test_logins.py::test_ansible_gets_the_sudo_password": """
+        "unit/new/test_vault_first_text.py::test_the_editor_gets_a_vault": "ANSIBLE_EDITOR",
+        "unit/remote/test_logins.py::test_ansible_offers_only": "ANSIBLE_SSH_EXTRA_ARGS",
+        "unit/remote/test_logins.py::test_ansible_gets_the_sudo_password": """
             --become-password-file ANSIBLE_CALLBACKS_ENABLED""",
         "unit/deploy/test_mitogen.py::test_a_plan_is_the_same_with_and_without_it": """
             ANSIBLE_STRATEGY ANSIBLE_STRATEGY_PLUGINS ANSIBLE_INJECT_INVOCATION""",
         "unit/deploy/test_mitogen.py::test_its_log_has_no_secret": "MITOGEN_LOG_LEVEL",
     },
     "ssh": {
-        "unit/workstation/test_options.py::test_ssh_gets_ansible_s_settings": """
+        "unit/remote/test_options.py::test_ssh_gets_ansible_s_settings": """
             -o -p -l -i -O ControlPath BatchMode IdentitiesOnly ConnectTimeout
             StrictHostKeyChecking""",
-        "unit/workstation/test_options.py::test_ssh_takes_any_key_of_a_new_system": """
+        "unit/remote/test_options.py::test_ssh_takes_any_key_of_a_new_system": """
             UserKnownHostsFile GlobalKnownHostsFile ForwardAgent ClearAllForwardings""",
         "unit/deploy/test_site_lock.py::test_a_run_that_was_killed_releases_the_lock": """
             ControlMaster ControlPersist""",
         "unit/maintain/test_rotate_ssh.py::test_the_old_keys_stay_known": """
             HostKeyAlias UpdateHostKeys""",
-        "unit/operate/test_machine.py::test_a_script_runs_on_the_machine": """
+        "unit/opennebula/test_vm_try.py::test_a_script_runs_on_the_machine": """
             -F -T IdentityAgent LogLevel PreferredAuthentications""",
         "boot/test_rehearse.py::test_one_server_becomes_a_cloud": "ProxyJump",
         "lab/test_ha.py::test_drills_in_a_row_lose_nothing": """

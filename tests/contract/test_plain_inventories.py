@@ -13,7 +13,7 @@ from b2ct.inventory import Secret, inventory
 from b2ct.load import VaultOptions, load_site
 from b2ct.remote.fleet import Login, plain_fleet
 from tests.contract.test_roles import tasks
-from tests.plain import ROLES, ROOT, example, specification
+from tests.support.ansible.plain import ROLES, ROOT, example, specification
 
 DECLARED = frozenset().union(*arguments().values())
 

@@ -13,7 +13,7 @@ import pytest
 
 from b2ct.inventory import inventory
 from b2ct.load import load_site
-from tests.templates import evaluate, load
+from tests.support.ansible.templates import evaluate, load
 
 pytestmark = pytest.mark.integration
 

@@ -11,10 +11,10 @@ from click.testing import CliRunner
 from b2ct.cli import main
 from b2ct.model import ReleaseId
 from iso_builder.keyinspect import read_key_folder
-from tests import plain
 from tests.containers import plain_molecule
+from tests.support.ansible import plain
+from tests.support.sites.site_texts import SSH_KEY
 from tests.unit.media.test_image_key import build, store  # noqa: F401 - a fixture
-from tests.unit.site_texts import SSH_KEY
 
 
 def commands(purpose: str) -> list[str]:

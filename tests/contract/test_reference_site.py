@@ -12,7 +12,7 @@ from b2ct.cli import main
 from b2ct.load import read_site
 from tests.lab.cloud import stages
 from tests.lab.cloud.variants import REFERENCE, VARIANTS
-from tests.pages import DOCS
+from tests.support.pages import DOCS
 
 PAGE = (DOCS / "tutorial/the-reference-site.md").read_text()
 

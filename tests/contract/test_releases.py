@@ -21,8 +21,8 @@ from packaging.version import Version
 from b2ct.cli import main
 from b2ct.load import VaultOptions
 from b2ct.remote.fleet import fleet
-from tests.node_programs import installed
 from tests.releases.interface import HERE, RELEASES, interface, stored
+from tests.support.node.node_programs import installed
 
 pytestmark = pytest.mark.integration
 

@@ -1,7 +1,7 @@
 """Today's code reads the files that each release has written.
 
 tests/unit/maintain/test_released_state.py has the backups and the unfinished operations, and
-tests/unit/opennebula/test_released_objects.py has bans, quarantine and EC2.
+tests/unit/node/test_released_objects.py has bans, quarantine and EC2.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ from b2ct.node.programs.overflow import ledger
 from b2ct.node.user_text import read_xml
 from b2ct.vendor.store import Store
 from tests.releases.stored import since, stored  # noqa: F401 - a fixture
-from tests.unit.opennebula import test_grid_bans
+from tests.unit.node import test_grid_bans
 
 pytestmark = pytest.mark.integration
 

@@ -13,7 +13,7 @@ from packaging.requirements import Requirement
 
 from b2ct.vendor.catalogue import load_catalogue
 from tests.containers import runner
-from tests.pages import section
+from tests.support.pages import section
 
 ROOT = Path(__file__).resolve().parents[2]
 TEXTS = {file.name: file.read_text() for file in sorted(ROOT.glob(".github/workflows/*"))}

@@ -26,9 +26,9 @@ from tests.containers.vendor import run
 from tests.contract.test_page_sites import blocks, merged
 from tests.cvmfs import real
 from tests.cvmfs.world import CACHE, NAME_SERVER, World, cache_log
-from tests.pages import section
-from tests.unit.site_texts import SSH_KEY
-from tests.waiting import until
+from tests.support.pages import section
+from tests.support.sites.site_texts import SSH_KEY
+from tests.support.waiting import until
 
 HOW_TO = section(
     "optional/run-workers-and-batch-jobs.md", "Provide DIRAC workers to a virtual organisation (VO)"

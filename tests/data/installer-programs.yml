@@ -1,4 +1,4 @@
-# What the scripts of b2ct find in the system of an installer. tests/unit/render/installers.py makes
+# What the scripts of b2ct find in the system of an installer. tests/support/installers/programs.py makes
 # the PATH of each test from it: `programs` without those that its installer `lacks`. A program that
 # is not listed is in no PATH: look it up in each source before you add it and use it. Where one
 # installer lacks a program, the scripts use another one, or ask `command -v` first.

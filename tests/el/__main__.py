@@ -34,9 +34,9 @@ from tests.boot.ssh import Ssh
 from tests.el import medium
 from tests.el.cases import CASES, Case, Run
 from tests.el.installed import check_installed
-from tests.el.machines import Server, Status
 from tests.el.medium import Product
 from tests.el.site import MEMORY_MIB, NODES, password_file, write_site
+from tests.el.vms import Server, Status
 
 RUNS = Path(__file__).parents[2] / "build/el-test"
 #: What the installed disks take, besides the key.

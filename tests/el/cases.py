@@ -20,7 +20,8 @@ from iso_builder.oemdrv import build_oemdrv
 from iso_builder.programs import run_program
 from tests.boot.qemu import Drive, Firmware, Machine, MachineError, MachineSpec
 from tests.el import medium
-from tests.el.machines import (
+from tests.el.site import NAME_SERVER
+from tests.el.vms import (
     FIRMWARE,
     Server,
     Status,
@@ -28,7 +29,6 @@ from tests.el.machines import (
     wait_for_failure_report,
     wait_for_installer,
 )
-from tests.el.site import NAME_SERVER
 
 #: The address that is typed on the server that site.yml does not know.
 STRANGER = "10.20.0.99"

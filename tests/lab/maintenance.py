@@ -18,9 +18,9 @@ from b2ct.lab.inventory import FOLDER
 from b2ct.lab.lab import Lab
 from b2ct.maintain.site import RunningSite
 from tests.lab.runs import BOOT_ID, told, until
-from tests.oned import Oned
-from tests.oned.direct import Direct
-from tests.oned.stage import Stage
+from tests.support.doubles.oned import Oned
+from tests.support.doubles.oned.direct import Direct
+from tests.support.doubles.oned.stage import Stage
 
 #: Installs a package, and offers a newer one.
 _OFFER = r"""

@@ -23,9 +23,9 @@ from b2ct.lab.open import create, lab_folder
 from b2ct.load import read_site
 from b2ct.system.workstation import ansible_locale
 from iso_builder.progress import silent
-from tests import waiting
-from tests.fast_ansible import FAST
 from tests.lab.marker import fill_disks
+from tests.support import waiting
+from tests.support.ansible.fast_ansible import FAST
 
 ROOT = Path(__file__).resolve().parents[2]
 SITES = Path(__file__).with_name("sites")

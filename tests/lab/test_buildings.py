@@ -24,8 +24,8 @@ from tests.contract.test_page_sites import blocks, merged
 from tests.lab.marker import fill_disks
 from tests.lab.runs import BOOT_ID, FIREWALL, b2ct, played, told, unplugged
 from tests.lab.sans import MOUNT, San, Writer, lost, until, writers
-from tests.pages import section
-from tests.unit.site_texts import SSH_KEY
+from tests.support.pages import section
+from tests.support.sites.site_texts import SSH_KEY
 
 pytestmark = [pytest.mark.lab, pytest.mark.xdist_group("lab-buildings")]
 

@@ -13,7 +13,7 @@ import pytest
 
 from b2ct.lab.qemu import FASTER, PROGRAM
 from tests.containers.places import ROOT
-from tests.media.initrd import cpio_newc, kernel_image
+from tests.support.media.initrd import cpio_newc, kernel_image
 
 pytestmark = pytest.mark.lab
 

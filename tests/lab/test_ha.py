@@ -27,7 +27,7 @@ from b2ct.derived.pair import address_query
 from b2ct.errors import B2ctError
 from b2ct.model import HaEngine
 from tests.lab import nightly
-from tests.lab.life import life_of
+from tests.lab.maintenance import life_of
 from tests.lab.pairs import (
     MOUNT,
     PATIENCE_S,

@@ -29,8 +29,8 @@ from b2ct.clusters.switch import GROUP
 from b2ct.lab.inventory import FOLDER
 from b2ct.lab.lab import Lab
 from tests.lab import real
-from tests.lab.cloud import machines
-from tests.lab.life import offer_update
+from tests.lab.cloud import nodes as machines
+from tests.lab.maintenance import offer_update
 from tests.lab.pairs import PATIENCE_S
 from tests.lab.runs import ANSIBLE, BOOT_ID, SITES, b2ct, told, until, with_vault
 from tests.opennebula import which

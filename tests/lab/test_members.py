@@ -20,15 +20,9 @@ from b2ct.maintain.access import rotate
 from b2ct.maintain.evacuation.remove import remove
 from b2ct.maintain.site import RunningSite
 from b2ct.maintain.work import Work
-from tests.debs import unpack_with_needs
-from tests.unit.maintain.conftest import (  # noqa: F401 - fixtures
-    HYPERVISORS,
-    MOVING,
-    bench,
-    failing_checks,
-    finish,
-)
-from tests.unit.maintain.keys import REAL_SSH, killed_again_and_again, with_cluster
+from tests.support.debs import unpack_with_needs
+from tests.support.maintain.fixtures import HYPERVISORS, MOVING, bench, failing_checks, finish  # noqa: F401 - fixtures
+from tests.support.maintain.keys import REAL_SSH, killed_again_and_again, with_cluster
 
 pytestmark = pytest.mark.lab
 

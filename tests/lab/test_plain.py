@@ -11,7 +11,7 @@ from b2ct.lab.inventory import write_inventory
 from b2ct.lab.lab import Lab
 from tests.lab import pairs, sans
 from tests.lab.runs import SITES, lab_of, played
-from tests.waiting import until
+from tests.support.waiting import until
 
 pytestmark = [pytest.mark.lab, pytest.mark.xdist_group("lab-plain")]
 

@@ -16,7 +16,7 @@ import pytest
 
 from tests.lab import nightly, runs
 from tests.lab.conftest import MakeLab
-from tests.lab.life import life_of
+from tests.lab.maintenance import life_of
 from tests.lab.runs import b2ct, changed
 from tests.lab.sans import MOUNT, San, lost, until, writers
 

@@ -11,11 +11,11 @@ import yaml
 from b2ct.derived.pair import units
 from b2ct.load import load_site
 from b2ct.verify.tunnels import TRIAL
-from tests.abroad import KEYS, SITE, rendered, variables, worker_files
 from tests.lab.packages import install
 from tests.lab.pairs import PATIENCE_S, open_lab_pair
 from tests.lab.runs import SITES, b2ct, lab_of, played, until, with_vault
-from tests.tunnels import ECHO
+from tests.support.doubles.remote_clouds import KEYS, SITE, rendered, variables, worker_files
+from tests.support.network.tunnels import ECHO
 
 pytestmark = [pytest.mark.lab, pytest.mark.xdist_group("lab-tunnels")]
 

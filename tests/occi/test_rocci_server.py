@@ -23,9 +23,9 @@ from jinja2 import Template
 from b2ct.image import rocci
 from b2ct.node.programs.guard.relay import SIGNATURE
 from b2ct.verify import clients
-from tests.filter_calls import filter_before
 from tests.occi.cloud import Cloud, request_of_the_how_to
-from tests.oned import Oned
+from tests.support.doubles.oned import Oned
+from tests.support.node.filter_calls import filter_before
 
 ROOT = Path(__file__).parents[2]
 SOURCES = Path(os.environ["B2CT_TEST_ROCCI_SOURCES"])

@@ -26,9 +26,9 @@ from b2ct.inventory.restricted import with_restrictions
 from b2ct.model import Site
 from b2ct.node.client import DEFAULT_ENDPOINT, Client, OneError
 from b2ct.node.machines import ALL, NOT_DONE, RUNNING, Machine
-from tests.node_programs import at_oned, installed
-from tests.ssh_machines import ssh_server, sshd_command, users_with_sshd
-from tests.waiting import until
+from tests.support.doubles.ssh_vms import ssh_server, sshd_command, users_with_sshd
+from tests.support.node.node_programs import at_oned, installed
+from tests.support.waiting import until
 
 #: The ssh server, which is fetched while there is a network. It is set only in the namespaces.
 _SSHD = "B2CT_TEST_ISOLATED_SSHD"

@@ -6,7 +6,7 @@ import yaml
 
 from tests.opennebula import first_site
 from tests.opennebula.first_site import block, on
-from tests.pages import section
+from tests.support.pages import section
 
 SMALL = {
     "size": {"cpu": 1, "memory": "768MiB", "disk": "4GiB"},

@@ -9,7 +9,7 @@ from xml.etree import ElementTree
 import boto3
 
 from tests.opennebula.first_site import FOLDER, FRONT, attempt, oneadmin, run
-from tests.waiting import until
+from tests.support.waiting import until
 
 URL = f"https://{FRONT}/ec2/"
 EC2_SECRET = "not-a-real-key-for-ec2"

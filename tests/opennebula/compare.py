@@ -21,7 +21,7 @@ from pathlib import Path
 from typing import Any
 from xml.etree import ElementTree
 
-from tests.oned import Oned
+from tests.support.doubles.oned import Oned
 
 NAME = "compared"
 PASSWORD = "compared-3f8a"

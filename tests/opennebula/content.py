@@ -1,6 +1,6 @@
 """What the tests' own OpenNebula packages hold: names, paths, units and users of the real ones.
 
-Nothing of OpenNebula is in them. ``oned`` is the double in ``tests/oned``; the web services are
+Nothing of OpenNebula is in them. ``oned`` is the double in ``tests/support/doubles/oned``; the web services are
 stand-ins that listen where the real ones do and say who they are.
 """
 
@@ -12,7 +12,7 @@ from tests.containers.places import ROOT
 from tests.containers.vendor import File, Package
 from tests.opennebula.node import node
 
-DOUBLE = ROOT / "tests" / "oned"
+DOUBLE = ROOT / "tests/support/doubles/oned"
 _HERE = Path(__file__).parent / "files"
 _LIB = "/usr/lib/one/double"
 

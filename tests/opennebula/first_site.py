@@ -16,7 +16,7 @@ from tests.containers import ordinary_admin
 from tests.containers.session import ADMIN, admin_public_key
 from tests.opennebula import which
 
-#: The tutorial runs on the workstation of tests/ordinary.py.
+#: The tutorial runs on the workstation of tests/support/ordinary.py.
 _IS_ORDINARY = os.environ.get("MOLECULE_SCENARIO_NAME") == "first_cloud"
 _COMMANDS_THAT_LOG_IN = ("deploy", "node", "plan", "rotate", "status", "support-bundle", "verify")
 FOLDER = Path(os.environ["B2CT_SESSION_FOLDER"], "my files" if _IS_ORDINARY else "workstation")

@@ -11,7 +11,7 @@ from pathlib import Path
 from tests.containers.places import ROOT, SCENARIOS
 from tests.containers.session import ADMIN
 from tests.opennebula.first_site import FOLDER, FRONT, SETTINGS, attempt, run
-from tests.waiting import until
+from tests.support.waiting import until
 
 #: What the reader has seen; it outlives the session.
 TERMINAL = ROOT / "build/molecule/terminal.log"

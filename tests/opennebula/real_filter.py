@@ -17,7 +17,8 @@ from b2ct.node.client import DEFAULT_ENDPOINT, Client, RefusedError
 from b2ct.node.programs.guard import templates
 from b2ct.node.programs.guard.relay import SIGNATURE
 from b2ct.node.programs.guard.tampering import Scan
-from tests.filter_calls import (
+from tests.opennebula.alone import RealCloud, isolate
+from tests.support.node.filter_calls import (
     ORDINARY,
     as_text,
     as_xml,
@@ -27,8 +28,7 @@ from tests.filter_calls import (
     joined_values,
     odd_text,
 )
-from tests.opennebula.alone import RealCloud, isolate
-from tests.waiting import until
+from tests.support.waiting import until
 
 SEED = int(os.environ.get("B2CT_TEST_SEED", "75"))
 PASSWORD = "a-long-password"

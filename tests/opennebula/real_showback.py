@@ -24,9 +24,9 @@ from b2ct.node.programs.usage import Count, open_store, sums
 from b2ct.remote.hosts import CommandResult
 from tests.contract.test_page_sites import blocks
 from tests.opennebula.alone import RealCloud, isolate
-from tests.pages import section
-from tests.unit.site_texts import SSH_KEY
-from tests.waiting import until
+from tests.support.pages import section
+from tests.support.sites.site_texts import SSH_KEY
+from tests.support.waiting import until
 
 CORE_HOUR = Decimal("0.0235")
 GIB_HOUR = Decimal("0.00512")

@@ -14,7 +14,7 @@ from b2ct.derived.workers_resolved import with_workers
 from b2ct.load import load_site
 from b2ct.node.machines import ACTIVE, FAILURES, HOLD, PENDING, RUNNING
 from tests.opennebula.alone import RealCloud, isolate, settings_of, sh
-from tests.waiting import until
+from tests.support.waiting import until
 
 SITE = load_site(Path(__file__).parents[2] / "inventories/example")
 

@@ -21,12 +21,12 @@ from b2ct.node.programs.guard.tampering import Scan
 from b2ct.node.programs.uploads import LINK
 from plugins.module_utils.oned_conf import parse
 from tests.containers.places import ROOT
-from tests.node_programs import at_oned, installed
 from tests.opennebula.alone import isolate
 from tests.opennebula.user_cloud import CEPH, FILES, NETWORK_OF_B2CT, ON_DISK, UserCloud
 from tests.opennebula.user_work import WORK, new_image, started
-from tests.unit.opennebula.test_front_role import played
-from tests.unit.site_texts import BASE
+from tests.support.node.node_programs import at_oned, installed
+from tests.support.sites.site_texts import BASE
+from tests.unit.roles.test_front_role import played
 
 #: The rows of the page, each with the actions that b2ct refuses, and those that work instead.
 DIFFERENCES = {

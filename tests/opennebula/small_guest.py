@@ -15,7 +15,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from tests.debs import unpack
+from tests.support.debs import unpack
 
 _PACKAGES = ("qemu-guest-agent", "dropbear-bin", "liburing2", "libtomcrypt1", "libtommath1")
 _MODULES = "virtio_pci virtio_blk virtio_net virtio_console virtio_scsi ahci ata_piix sr_mod isofs"

@@ -26,10 +26,10 @@ from b2ct.node.programs.guard.relay import SECRET_FILE, Relay
 from b2ct.node.programs.guard.tokens import Tokens
 from b2ct.node.programs.guard.voucher import Voucher
 from tests.containers.places import ROOT
-from tests.filter_calls import as_xml
 from tests.opennebula.alone import RealCloud
-from tests.unit.site_texts import BASE
-from tests.waiting import until
+from tests.support.node.filter_calls import as_xml
+from tests.support.sites.site_texts import BASE
+from tests.support.waiting import until
 
 PASSWORD = "a-long-password"
 #: The IDs of datastores. ``FILES`` and ``ON_DISK`` have the real driver fs.

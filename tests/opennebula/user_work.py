@@ -16,7 +16,7 @@ from typing import Any
 
 from b2ct.node.client import RefusedError
 from tests.opennebula.user_cloud import BACKUPS, FILES, IMAGES, ON_DISK, PASSWORD, SYSTEM, UserCloud
-from tests.waiting import until
+from tests.support.waiting import until
 
 REPLACE = 0
 APPEND = 1

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from xml.etree import ElementTree
 
-from tests.waiting import until
+from tests.support.waiting import until
 
 #: Run a command on a node as root, and return its output; an error if it fails.
 Run = Callable[[str, str], str]

@@ -21,13 +21,13 @@ from b2ct.errors import B2ctError
 from b2ct.lab.inventory import FOLDER, write_inventory
 from b2ct.lab.lab import Lab
 from b2ct.verify.denials import SUMMARISE, read_denials
-from tests.fast_ansible import FAST
 from tests.lab.real import served
 from tests.lab.runs import ANSIBLE, BOOT_ID, ROOT, b2ct, told
 from tests.selinux import guests, outside
 from tests.selinux.noise import is_noise
 from tests.selinux.sites import FOLDER as SITES_FOLDER
 from tests.selinux.sites import SITES, Site, output
+from tests.support.ansible.fast_ansible import FAST
 
 _FOLDER = ROOT / "build/selinux"
 _LOG = "cat /var/log/audit/audit.log*"

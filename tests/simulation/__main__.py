@@ -7,13 +7,13 @@ import sys
 import time
 from collections import Counter
 
-from tests.life.guards import GUARDS
-from tests.life.life import BrokenError, Life
-from tests.life.wiring import wired
+from tests.simulation.guards import GUARDS
+from tests.simulation.run import BrokenError, Life
+from tests.simulation.wiring import wired
 
 
 def main():
-    parser = argparse.ArgumentParser("python -m tests.life", description=__doc__)
+    parser = argparse.ArgumentParser("python -m tests.simulation", description=__doc__)
     parser.add_argument("first", type=int, help="the first seed")
     parser.add_argument("last", type=int, nargs="?", help="the last; without it, all output shows")
     parser.add_argument("--without", choices=GUARDS, help="take a guard out; stop at a failure")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from tests.life.world import KEY
+from tests.simulation.world import KEY
 
 _WORK = "update|upgrade|restore|startup|node|drain|resume|remove|evacuate|check"
 #: verify only looks, and its checks need real services.

@@ -11,9 +11,9 @@ from xml.etree.ElementTree import fromstring
 
 from b2ct.node.programs.reconcile import compare
 from b2ct.node.programs.reconcile.database import Database
-from tests.oned import attributes as at
-from tests.oned import database, images, lifecycle, networks, things
-from tests.oned.stage import Stage
+from tests.support.doubles.oned import attributes as at
+from tests.support.doubles.oned import database, images, lifecycle, networks, things
+from tests.support.doubles.oned.stage import Stage
 
 _NETWORK = "NAME=lan\nVN_MAD=bridge\nAR=[TYPE=IP4,IP=10.30.0.1,SIZE=50]"
 _SOURCE = f"/var/lib/one/datastores/1/{'a' * 32}"

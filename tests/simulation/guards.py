@@ -11,7 +11,7 @@ from b2ct.node.programs.reconcile.compare import Reconciler
 from b2ct.opennebula.machines.placement import Consents
 from b2ct.remote import life
 from b2ct.verify import gate
-from tests.life.wiring import everywhere
+from tests.simulation.wiring import everywhere
 
 
 def _blind(owner, *names):

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import json
 
-from tests.life.world import HOLD, MASKS, ONE, VERSION
+from tests.simulation.world import HOLD, MASKS, ONE, VERSION
 
 MARKS = "/var/lib/b2ct/upgrade"
 KEPT = "/var/backups/b2ct/upgrade"

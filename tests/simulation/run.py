@@ -12,13 +12,13 @@ from click.testing import CliRunner
 
 from b2ct.cli import main
 from b2ct.maintain.backups.backup import whole_backups
-from tests.life.admin import advised, heal
-from tests.life.programs import DUMP
-from tests.life.repository import unpacked
-from tests.life.services import Services
-from tests.life.sites import HYPERVISORS, NEW, OLD, Shape, site_text
-from tests.life.world import KEY, World
-from tests.unit.maintain.conftest import Killed
+from tests.simulation.admin import advised, heal
+from tests.simulation.programs import DUMP
+from tests.simulation.repository import unpacked
+from tests.simulation.services import Services
+from tests.simulation.sites import HYPERVISORS, NEW, OLD, Shape, site_text
+from tests.simulation.world import KEY, World
+from tests.support.maintain.fixtures import Killed
 
 #: With the chance that a day has them. The admin's word that a host is off may be mistaken.
 COMMANDS = {

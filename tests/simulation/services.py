@@ -12,8 +12,8 @@ from b2ct.node.client import Client, RefusedError
 from b2ct.node.programs import dispatcher
 from b2ct.verify import Check, Outcome, companions
 from b2ct.verify.worker import cause_of
-from tests.life.sites import WORKERS
-from tests.oned import machines
+from tests.simulation.sites import WORKERS
+from tests.support.doubles.oned import vms as machines
 
 _LAST_ROUND = "test_last_round_has_no_problems"
 #: By program: the area and the name of the check that reads its last round.

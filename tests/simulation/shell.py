@@ -16,9 +16,9 @@ from posixpath import join, normpath
 from xml.etree.ElementTree import fromstring
 
 from b2ct.node.programs.transfers import busy_objects
-from tests.life import programs
-from tests.life.programs import FailedError, need
-from tests.life.repository import unpacked
+from tests.simulation import programs
+from tests.simulation.programs import FailedError, need
+from tests.simulation.repository import unpacked
 
 _SECTION = re.compile(r"^echo '?(@@.*?)'?\n", re.MULTILINE)
 #: The text of a role's program is replaced by +ROLE.
@@ -26,7 +26,7 @@ _PROGRAM = re.compile(r"sh -c \S*\+(\w+) ([\w-]+)\.sh([^&|;'>\n]*)")
 
 
 class UnknownCommandError(Exception):
-    """b2ct has sent something new; teach it to tests/life/shell.py or programs.py."""
+    """b2ct has sent something new; teach it to tests/simulation/shell.py or programs.py."""
 
 
 def answer(world, node, script, feed=""):

@@ -8,7 +8,7 @@ from functools import cache
 
 import yaml
 
-from tests.unit.site_texts import BASE
+from tests.support.sites.site_texts import BASE
 
 HYPERVISORS = ("node1", "node2", "node3")
 #: The user of the opportunistic workers.

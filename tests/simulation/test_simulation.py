@@ -37,7 +37,7 @@ RARE_WITH_SERVICES = [89, 348, 468, 73]
 
 
 def live(*words):
-    argv = [sys.executable, "-m", "tests.life", *map(str, words)]
+    argv = [sys.executable, "-m", "tests.simulation", *map(str, words)]
     root = Path(__file__).parents[2]
     done = subprocess.run(argv, cwd=root, capture_output=True, text=True, check=False)
     return done.stdout + done.stderr

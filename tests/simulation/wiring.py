@@ -34,11 +34,11 @@ from b2ct.opennebula import oned as relay
 from b2ct.remote import connection
 from b2ct.remote.hosts import RemoteHosts
 from b2ct.text.console import say
-from tests.life import shell
-from tests.life.cloud import empty_database
-from tests.life.repository import packed
-from tests.life.sites import NEW, Shape, site_text
-from tests.oned import Oned
+from tests.simulation import shell
+from tests.simulation.cloud import empty_database
+from tests.simulation.repository import packed
+from tests.simulation.sites import NEW, Shape, site_text
+from tests.support.doubles.oned import Oned
 
 #: Waits pass so many times as fast, so that a time limit is reached after a few looks.
 _HASTE = 12

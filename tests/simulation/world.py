@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from tests.life.cloud import Cloud
-from tests.life.repository import Repository
-from tests.life.sites import HYPERVISORS
+from tests.simulation.cloud import Cloud
+from tests.simulation.repository import Repository
+from tests.simulation.sites import HYPERVISORS
 
 HOLD = "/etc/systemd/system/{}.service.d/b2ct-hold.conf"
 MASKS = "/var/lib/b2ct/opennebula-stopped"

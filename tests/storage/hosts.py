@@ -54,7 +54,7 @@ def _install_programs(opennebula):
     GUARD.chmod(0o755)
     shutil.copy(lvm_double.__file__, GUARD.parent)
     shutil.copy(ROOT / "tests/lab/cloud/ruby_cache.rb", GUARD.with_name("rubygems.rb"))
-    shutil.copy(ROOT / "tests/unit/opennebula/storage_hosts/driver.rb", RIG / "one_tm.rb")
+    shutil.copy(ROOT / "tests/support/doubles/storage_hosts/driver.rb", RIG / "one_tm.rb")
     # Debian's gems serve in the place of OpenNebula's own.
     GUARD.with_name("load_opennebula_paths.rb").touch()
     # No driver uses OneFlow, which needs gems that Debian lacks.

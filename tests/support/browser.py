@@ -13,7 +13,7 @@ from typing import Any
 
 import requests
 
-from tests.waiting import FAR_S
+from tests.support.waiting import FAR_S
 
 _FLAGS = ("--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-sync",
           "--disable-background-networking", "--disable-component-update",

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-ROOT = Path(__file__).resolve().parents[1]
+ROOT = Path(__file__).resolve().parents[2]
 #: What tools and `make` may write, as patterns of .gitignore.
 CACHES = (
     *("__pycache__/", ".*_cache/", ".hypothesis/", "/.ansible/"),

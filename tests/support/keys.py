@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.waiting import until
+from tests.support.waiting import until
 
 EXPIRED_AT = "20200102T000000"
 

@@ -14,7 +14,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
 from b2ct.system.ssh_keys import new_key
-from tests.waiting import until
+from tests.support.waiting import until
 
 SUDO_PASSWORD = "it's a pa$$word"
 #: sshd ends a login after six keys.

@@ -11,7 +11,7 @@
   tasks:
     - name: Start the cloud
       ansible.builtin.command:
-        argv: [setsid, --fork, python, -m, tests.containers.machines]
+        argv: [setsid, --fork, python, -m, tests.containers.container_vms]
         chdir: "{{ lookup('ansible.builtin.env', 'MOLECULE_PROJECT_DIRECTORY') }}"
       changed_when: true
 

@@ -23,7 +23,7 @@
 
     - name: Pack the mock of oned
       ansible.builtin.command:
-        argv: [python, -m, zipfile, --create, "{{ test_folder }}/oned.zip", "{{ playbook_dir }}/../../../tests/oned"]
+        argv: [python, -m, zipfile, --create, "{{ test_folder }}/oned.zip", "{{ playbook_dir }}/../../../tests/support/doubles/oned"]
         creates: "{{ test_folder }}/oned.zip"
 
 - name: Put the stand-in in the place of rOCCI-server

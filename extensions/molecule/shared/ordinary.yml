@@ -1,5 +1,5 @@
 ---
-# The nodes' part of tests/ordinary.py. Import it last: afterwards, sudo asks for a password.
+# The nodes' part of tests/support/ordinary.py. Import it last: afterwards, sudo asks for a password.
 - name: Make the nodes ordinary servers
   hosts: all:!outside
   become: true

@@ -10,7 +10,8 @@ from pathlib import Path
 
 from tests.containers.places import ROOT
 from tests.containers.session import Session
-from tests.lab.cloud import datastore_variants, machines, variants
+from tests.lab.cloud import datastore_variants, variants
+from tests.lab.cloud import nodes as machines
 from tests.opennebula import which
 
 VARIANTS = variants.VARIANTS | datastore_variants.VARIANTS

@@ -7,11 +7,11 @@ import subprocess
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.debs import unpack_with_needs
 from tests.lab.cloud.cloud import PATIENCE_S
 from tests.lab.cloud.datastore_variants import FSID
 from tests.lab.cloud.variants import GATEWAY
 from tests.lab.marker import MARKER
+from tests.support.debs import unpack_with_needs
 
 _PACKAGES = ("ceph-base", "ceph-common", "ceph-mgr", "ceph-mon", "ceph-osd", "librados2", "librbd1")
 _SCRIPT = Path(__file__).with_name("ceph-cluster.sh")

@@ -17,7 +17,7 @@ from b2ct.lab.inventory import FOLDER
 from b2ct.load import read_site
 from b2ct.model import Role, Site
 from tests.lab import runs
-from tests.lab.cloud.machines import PASSWORDS
+from tests.lab.cloud.nodes import PASSWORDS
 from tests.lab.cloud.variants import HOSTS, Variant
 from tests.lab.runs import StorageLab, told
 

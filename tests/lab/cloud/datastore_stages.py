@@ -13,7 +13,8 @@ import yaml
 from b2ct.lab.lab import Lab
 from b2ct.model.paths import DATASTORES
 from tests.lab import real
-from tests.lab.cloud import lifecycle, machines, nfs_server, stages
+from tests.lab.cloud import lifecycle, nfs_server, stages
+from tests.lab.cloud import nodes as machines
 from tests.lab.cloud.ceph_server import CephServer
 from tests.lab.cloud.cloud import Cloud
 from tests.lab.cloud.datastore_variants import (
@@ -26,7 +27,7 @@ from tests.lab.cloud.datastore_variants import (
 )
 from tests.lab.cloud.variants import TEMPLATE
 from tests.lab.cloud.vm import DONE, POWEROFF
-from tests.pages import section
+from tests.support.pages import section
 
 HOW_TO = section("optional/use-nfs-or-ceph.md", "NFS")
 _BEFORE_THE_MOVE = "written-on-a-local-disk"

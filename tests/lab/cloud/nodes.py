@@ -23,7 +23,8 @@ from tests.lab import real
 from tests.lab.cloud import container, network
 from tests.lab.cloud.variants import HOSTS, REFERENCE, USER, Variant
 from tests.lab.runs import b2ct, until
-from tests.opennebula import patience, small_guest, which
+from tests.opennebula import driver_timeout as patience
+from tests.opennebula import small_guest, which
 
 PASSWORDS = {"oneadmin": "of-the-admin-123", USER: "of-the-user-1234"}
 _VAULT = {

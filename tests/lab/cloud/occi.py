@@ -9,7 +9,7 @@ from urllib.error import HTTPError
 
 from tests.containers.session import admin_public_key
 from tests.lab.cloud.cloud import PATIENCE_S, Cloud
-from tests.lab.cloud.machines import PASSWORDS
+from tests.lab.cloud.nodes import PASSWORDS
 from tests.lab.cloud.variants import TEMPLATE, USER
 
 _COMPUTE = """\

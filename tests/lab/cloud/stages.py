@@ -13,7 +13,8 @@ import pytest
 
 from b2ct.lab.lab import Lab
 from tests.lab import real
-from tests.lab.cloud import interruptions, lost_volumes, machines, occi, old_data, vm_networks
+from tests.lab.cloud import interruptions, lost_volumes, occi, old_data, vm_networks
+from tests.lab.cloud import nodes as machines
 from tests.lab.cloud.cloud import Cloud, until
 from tests.lab.cloud.variants import GATEWAY, HOSTS, TEMPLATE, USER, VARIANTS
 from tests.lab.cloud.vm import DONE, POWEROFF, RUNNING, UNDEPLOYED, Beacons, Vm

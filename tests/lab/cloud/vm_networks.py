@@ -9,13 +9,13 @@ import subprocess
 from contextlib import ExitStack
 from pathlib import Path
 
-from tests import frames
 from tests.lab.cloud.bonded_site import GUEST_VLAN, NETWORKS
 from tests.lab.cloud.cloud import Cloud, until
 from tests.lab.cloud.network import SERVICE_BRIDGE
 from tests.lab.cloud.variants import HOSTS
 from tests.lab.cloud.vm import DONE, POWEROFF, RUNNING, Vm
 from tests.lab.runs import told
+from tests.support.network import frames
 
 _NICS = Path(__file__).with_name("nics.sh")
 _DEVICES = {network: f"eth{number}" for number, network in enumerate(NETWORKS)}

@@ -15,7 +15,7 @@ from xml.etree import ElementTree
 import yaml
 from ansible.utils.vars import merge_hash
 
-from tests.containers import machines as containers
+from tests.containers import container_vms as containers
 from tests.containers.grid import Submitter, on, trust
 from tests.containers.places import SCENARIOS
 from tests.containers.runner import environment_of
@@ -23,8 +23,9 @@ from tests.containers.session import Session
 from tests.lab.cloud import network
 from tests.lab.cloud.variants import GATEWAY
 from tests.lab.runs import ROOT, played, until
-from tests.lab.services import clients, machines
-from tests.lab.services.machines import FIRST, INVENTORY, SECOND
+from tests.lab.services import clients
+from tests.lab.services import nodes as machines
+from tests.lab.services.nodes import FIRST, INVENTORY, SECOND
 from tests.opennebula.first_site import FOLDER
 
 CONTROLLER = "control3"

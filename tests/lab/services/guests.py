@@ -13,7 +13,7 @@ from typing import Any
 from b2ct.node.programs.jail.gate import HOOK
 from tests.lab.runs import until
 from tests.lab.services.clients import call, read
-from tests.lab.services.machines import HYPERVISOR, lab, on
+from tests.lab.services.nodes import HYPERVISOR, lab, on
 from tests.opennebula import small_guest
 from tests.opennebula.first_site import FOLDER, run
 

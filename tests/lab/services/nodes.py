@@ -19,14 +19,15 @@ from b2ct.lab.lab import Lab
 from b2ct.lab.plan import Plan, plan
 from b2ct.lab.settings import read_settings
 from b2ct.load import read_site
-from tests.abroad import KEYS
 from tests.containers import apt
 from tests.containers.vendor import Vendor
 from tests.lab import real
-from tests.lab.cloud import container, machines, network
+from tests.lab.cloud import container, network
+from tests.lab.cloud import nodes as machines
 from tests.lab.runs import ROOT, SITES, StorageLab, told
 from tests.opennebula import content
 from tests.opennebula.first_site import FOLDER
+from tests.support.doubles.remote_clouds import KEYS
 
 SITE = SITES / "ha2all"
 INVENTORY = FOLDER / "lab" / inventory.FOLDER

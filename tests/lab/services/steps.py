@@ -8,17 +8,18 @@ import pytest
 import yaml
 
 from b2ct.node import appliances
-from tests.abroad import KEYS
 from tests.lab.pairs import PATIENCE_S
 from tests.lab.runs import ANSIBLE, BOOT_ID, ROOT, played, told, until
-from tests.lab.services import clients, grid, machines, uses
+from tests.lab.services import clients, grid, uses
+from tests.lab.services import nodes as machines
 from tests.lab.services.clients import USER, call, read
 from tests.lab.services.guests import Guest, build_guest
-from tests.lab.services.machines import FIRST, INVENTORY, SECOND, lab, on
+from tests.lab.services.nodes import FIRST, INVENTORY, SECOND, lab, on
 from tests.lab.services.uses import QUARANTINED, RELEASED
 from tests.opennebula.cloud_user import EC2_SECRET
 from tests.opennebula.first_site import FOLDER, SETTINGS, attempt, run
 from tests.opennebula.steps import in_order, named
+from tests.support.doubles.remote_clouds import KEYS
 
 VAULT = {
     "vault_oneadmin_password": clients.PASSWORDS["oneadmin"],

@@ -10,7 +10,7 @@ from b2ct.node.programs.guard.relay import SIGNATURE
 from tests.lab.runs import until
 from tests.lab.services import clients
 from tests.lab.services.guests import Guest
-from tests.lab.services.machines import INVENTORY, on
+from tests.lab.services.nodes import INVENTORY, on
 from tests.opennebula.first_site import FOLDER, attempt, run
 
 RELEASED = Guest(0)

@@ -12,7 +12,7 @@ from tests.opennebula import apel
 from tests.opennebula.all_features.settings import HOST_KEY
 from tests.opennebula.cloud_user import Guest, as_user, ec2
 from tests.opennebula.first_site import FOLDER, FRONT, attempt, on, oneadmin, run
-from tests.waiting import until
+from tests.support.waiting import until
 
 #: The report of `b2ct usage` before the backup.
 SAVED_USAGE = FOLDER / "usage.json"

@@ -8,9 +8,9 @@ from string import Template
 import yaml
 from ansible.utils.vars import merge_hash
 
-from tests.abroad import KEYS
 from tests.containers.places import SCENARIOS
 from tests.containers.session import admin_public_key
+from tests.support.doubles.remote_clouds import KEYS
 
 FILES = SCENARIOS / "all_features/files"
 SITE_KEY, SITE_PUBLIC_KEY = KEYS["torino"]

@@ -16,9 +16,9 @@ import yaml
 from packaging.requirements import Requirement
 
 from b2ct.compat.old_names import Kind, renamed
-from tests.pages import section
+from tests.support.pages import section
 
-ROOT = Path(__file__).resolve().parents[1]
+ROOT = Path(__file__).resolve().parents[3]
 ROLES = sorted({path.name for path in (ROOT / "roles").iterdir()} - set(renamed(Kind.ROLE)))
 HOW_TO = section("guides/use-plain-ansible.md", "Use a plain inventory")
 _BLOCKS = re.findall(r"(?s)```sh\n(.*?)```", HOW_TO)

@@ -10,9 +10,9 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
-from tests.templates import evaluate, load
+from tests.support.ansible.templates import evaluate, load
 
-ROLES = Path(__file__).parents[1] / "roles"
+ROLES = Path(__file__).parents[3] / "roles"
 #: For each file in /etc/b2ct, the role and the file of tasks that write it.
 WRITERS = {
     "apel": ("usage", "apel"),

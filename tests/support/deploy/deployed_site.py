@@ -13,8 +13,8 @@ from jinja2 import ChainableUndefined, Environment
 
 from b2ct.inventory import inventory
 from b2ct.load import load_site
-from tests.unit.deploy.conftest import ROOT
-from tests.unit.deploy.folder_node import Node
+from tests.support.deploy.fixtures import ROOT
+from tests.support.deploy.folder_node import Node
 
 REFERENCE = yaml.safe_load((ROOT / "inventories/reference/site.yml").read_text())
 STORES = "/var/lib/one/datastores"

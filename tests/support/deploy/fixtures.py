@@ -17,7 +17,7 @@ from b2ct.data import collection_folder
 from b2ct.deploy import receipts
 from b2ct.image.workers import cvmfs  # noqa: F401 - it reads a real role, before stages hides them
 from b2ct.remote.hosts import ANSWER_S, CommandResult, RemoteHosts
-from tests.unit.site_texts import BASE
+from tests.support.sites.site_texts import BASE
 
 ROOT = Path(__file__).resolve().parents[3]
 EXAMPLE = ROOT / "inventories" / "example"

@@ -13,10 +13,10 @@ from pathlib import Path
 import pytest
 from passlib.hash import sha512_crypt
 
-from tests.ssh_machines import ssh_server
-from tests.unit.deploy.conftest import EXAMPLE, b2ct, scratch, stages  # noqa: F401 - fixtures
-from tests.unit.site_texts import HEAD
-from tests.waiting import until
+from tests.support.deploy.fixtures import EXAMPLE, b2ct, scratch, stages  # noqa: F401 - fixtures
+from tests.support.doubles.ssh_vms import ssh_server
+from tests.support.sites.site_texts import HEAD
+from tests.support.waiting import until
 
 #: Blanks at its ends, quotes and a template must all arrive.
 SUDO_PASSWORD = " it's {{ pä$$ }} "

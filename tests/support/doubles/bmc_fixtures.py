@@ -20,9 +20,9 @@ from b2ct.image.store import SYSTEM, Image, Manifest
 from b2ct.vendor.checksums import sha256_of
 from iso_builder.image import Image as IsoFile
 from iso_builder.volume import read_volume
-from tests.boards import PASSWORD, USER, Boards, emulated_boards
-from tests.media.starters import STARTERS
-from tests.unit.site_texts import HEAD
+from tests.support.doubles.fake_bmc import PASSWORD, USER, Boards, emulated_boards
+from tests.support.media.starters import STARTERS
+from tests.support.sites.site_texts import HEAD
 
 MACS = {"node1": "52:54:00:20:01:1a", "node2": "52:54:00:20:02:1a"}
 SITE = f"""\

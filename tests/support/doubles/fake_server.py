@@ -24,9 +24,8 @@ from pexpect import fdpexpect
 
 from b2ct.render.el.parse import parse
 from b2ct.render.rendered import Rendered
-from tests.waiting import FAR_S
-
-from .installers import make_programs
+from tests.support.installers.programs import make_programs
+from tests.support.waiting import FAR_S
 
 DATA = Path(__file__).parents[2] / "data"
 GIB = 1 << 30

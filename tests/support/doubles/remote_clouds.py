@@ -8,10 +8,10 @@ import yaml
 
 from b2ct.inventory import inventory
 from b2ct.load import load_site
-from tests.templates import evaluate, load
-from tests.unit.site_texts import HEAD
+from tests.support.ansible.templates import evaluate, load
+from tests.support.sites.site_texts import HEAD
 
-ROLES = Path(__file__).parents[1] / "roles"
+ROLES = Path(__file__).parents[3] / "roles"
 #: Alice's and Bob's private and public keys in RFC 7748, section 6.1.
 KEYS = {
     "torino": ("dwdtCnMYpX08FsFyUbJmRd9ML4frwJkqsXf7pR25LCo=",

@@ -18,9 +18,9 @@ from b2ct.load import load_site
 from b2ct.opennebula.frontend import Frontend
 from b2ct.remote.connection import Connection, socket_folder
 from b2ct.remote.hosts import RemoteHosts
-from tests.debs import unpack
-from tests.oned import Oned
-from tests.oned import attributes as at
+from tests.support.debs import unpack
+from tests.support.doubles.oned import Oned
+from tests.support.doubles.oned import attributes as at
 
 USER = getpass.getuser()
 _CONFIGURATION = """
@@ -117,7 +117,7 @@ class SshMachines:
             self._stop(number)
 
 
-EXAMPLE = Path(__file__).parents[1] / "inventories/example"
+EXAMPLE = Path(__file__).parents[3] / "inventories/example"
 NETWORK = """NAME="vms"
 VN_MAD="bridge"
 BRIDGE="br0"

@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from b2ct.vendor.catalogue import Catalogue, load_catalogue
-from tests.keys import Key, KeyMaker
-from tests.unit.vendor.server import WebServer
+from tests.support.doubles.web_server import WebServer
+from tests.support.keys import Key, KeyMaker
 
 ISO = bytes(range(256)) * 1200 + b"the end"
 ISO_NAME = "Vendor-9-boot.iso"

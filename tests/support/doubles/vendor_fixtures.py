@@ -9,9 +9,9 @@ import trustme
 
 from b2ct.vendor.download import Client, Retries
 from b2ct.vendor.store import Store
-from tests.keys import Key, KeyMaker
-from tests.unit.vendor.server import WebServer, serve
-from tests.unit.vendor.vendor import SIGNED_ENTRY, Site
+from tests.support.doubles.vendor import SIGNED_ENTRY, Site
+from tests.support.doubles.web_server import WebServer, serve
+from tests.support.keys import Key, KeyMaker
 
 
 @pytest.fixture(autouse=True)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import struct
 from collections.abc import Sequence
 
-from .machine import real_pv
+from tests.support.doubles.fake_server import real_pv
 
 #: In sectors. The chunk is small, so that LVM's metadata lie on several members and stripes.
 CHUNK = 8

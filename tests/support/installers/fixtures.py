@@ -10,8 +10,7 @@ import yaml
 
 from b2ct.model import Site
 from b2ct.render import NoHashes, render_node, render_site
-
-from .machine import Machine
+from tests.support.doubles.fake_server import Machine
 
 EXAMPLE = Path(__file__).parents[3] / "inventories/example/site.yml"
 _RAW = yaml.safe_load(EXAMPLE.read_text())

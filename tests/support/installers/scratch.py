@@ -15,7 +15,7 @@ import subprocess
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.waiting import FAR_S
+from tests.support.waiting import FAR_S
 
 PROGRAMS = ("bash", "cat", "chmod", "chown", "cp", "cut", "date", "find", "getent", "grep", "ln",
             "mkdir", "mv", "rm", "sed", "sort")  # fmt: skip

@@ -28,9 +28,9 @@ from b2ct.opennebula.machines.placement import Consents
 from b2ct.opennebula.oned import Oned as Relay
 from b2ct.remote.fleet import Login
 from b2ct.remote.hosts import RemoteHosts
-from tests.oned import Oned
-from tests.oned.stage import Stage
-from tests.unit.site_texts import BASE
+from tests.support.doubles.oned import Oned
+from tests.support.doubles.oned.stage import Stage
+from tests.support.sites.site_texts import BASE
 
 HYPERVISORS = ("node1", "node2", "node3")
 MOVING = Moving(Consents(), 2, 60)

@@ -15,7 +15,7 @@ import pytest
 
 from b2ct.maintain.work import Work
 from b2ct.remote.hosts import RemoteHosts
-from tests.unit.maintain.conftest import SSH, Bench, Killed
+from tests.support.maintain.fixtures import SSH, Bench, Killed
 
 REAL_SSH = shutil.which("ssh")
 FENCE = [{"agent": "fence_ipmilan", "options": {"ip": "{node}-board.example.org"}}]

@@ -12,8 +12,8 @@ import sqlite3
 from pathlib import Path
 
 from b2ct.model.opennebula.lines import LINES, line_of
-from tests.unit.maintain.conftest import SSH
-from tests.unit.maintain.control import give_units
+from tests.support.maintain.control import give_units
+from tests.support.maintain.fixtures import SSH
 
 PASSWORD = "pass'word-of-the-database"
 SOURCE = "etc/apt/sources.list.d/opennebula.sources"

@@ -1,1 +1,1 @@
-"""Stand-ins for the vendors' install media, made from Debian's packages."""
+"""Install media, images and disks for tests. The vendors' media are stand-ins."""

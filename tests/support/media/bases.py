@@ -23,15 +23,15 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Literal
 
-from tests.media import boot_texts, efi_boot
-from tests.media.boot_texts import MenuFacts
+from tests.support.media import boot_texts, efi_boot
+from tests.support.media.boot_texts import MenuFacts
 
 Style = Literal["el6", "el7", "el8", "el9", "el10"]
 #: The four layouts; "el8" shares that of "el7" but has the modern file names and arguments.
 LAYOUTS: tuple[Style, ...] = ("el6", "el7", "el9", "el10")
 STYLES: tuple[Style, ...] = ("el6", "el7", "el8", "el9", "el10")
 
-CACHE = Path(__file__).parents[2] / "build" / "test-bases"
+CACHE = Path(__file__).parents[3] / "build" / "test-bases"
 SYSLINUX = Path("/usr/lib/syslinux/modules/bios")
 ISOLINUX = Path("/usr/lib/ISOLINUX")
 GRUB_PC = Path("/usr/lib/grub/i386-pc")

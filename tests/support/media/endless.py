@@ -6,7 +6,7 @@ from pathlib import Path
 
 from iso_builder.image import BLOCK, Image
 from iso_builder.volume import read_volume
-from tests.media.bases import cached_base
+from tests.support.media.bases import cached_base
 
 
 def endless_iso(folder: Path) -> Path:

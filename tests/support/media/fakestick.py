@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from iso_builder.devices import Host
-from tests.media.fakehost import FakeHost
+from tests.support.media.fakehost import FakeHost
 
 STICK = 24 << 20
 

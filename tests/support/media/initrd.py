@@ -12,7 +12,7 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
-from tests.media.bases import make_once
+from tests.support.media.bases import make_once
 
 INIT = Path(__file__).with_name("probe-init.sh")
 #: CD-ROM on AHCI and virtio-scsi, USB and virtio disks, a network card, and the file systems of

@@ -10,7 +10,7 @@ import pytest
 
 from iso_builder.build import BuildResult, build_iso
 from iso_builder.plan import BootEntry, MediaPlan
-from tests.media.bases import Style, cached_base
+from tests.support.media.bases import Style, cached_base
 
 KICKSTART = b"# node1\ninstall\n" * 300
 PLAN = MediaPlan(

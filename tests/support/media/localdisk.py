@@ -7,7 +7,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from tests.media.efi_boot import grub_efi
+from tests.support.media.efi_boot import grub_efi
 
 #: What the disk prints on the first serial port, followed by "bios" or "uefi".
 MESSAGE = "B2CT-LOCAL-DISK"

@@ -3,7 +3,7 @@
 It has Debian's kernel, busybox and sshd. It takes its address and ssh key from OpenNebula's
 context, and boots from its disk with GRUB, like the image of `b2ct image build --worker`.
 
-Usage: python -m tests.small_worker     (it prints the path of the disk, which it builds once)
+Usage: python -m tests.support.media.small_worker     (it prints the path of the disk, which it builds once)
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from pathlib import Path
 from b2ct.image.workers.disk import LABEL, write_disk
 from iso_builder.cpio import newc
 from tests.containers.places import CACHE
-from tests.debs import unpack
+from tests.support.debs import unpack
 
 #: Drivers of the disks and cards that OpenNebula gives a machine; others come with them.
 _DRIVERS = ("virtio_pci", "virtio_net", "virtio_blk", "virtio_scsi", "ata_piix", "ahci", "sr_mod",

@@ -11,8 +11,8 @@ import sys
 from pathlib import Path
 
 from b2ct.verify.tunnels import TRIAL
-from tests.abroad import rendered, worker_files
-from tests.unit.test_vm_network import Namespaces, unit_commands
+from tests.support.doubles.remote_clouds import rendered, worker_files
+from tests.unit.roles.test_vm_network import Namespaces, unit_commands
 
 _START = """
 mount -t tmpfs none /run; mkdir /run/upper /run/work
@@ -132,4 +132,4 @@ class Machines(Namespaces):
         return files
 
 
-ECHO = (Path(__file__).parents[1] / "roles/vpn/files/echo.sh").read_text()
+ECHO = (Path(__file__).parents[3] / "roles/vpn/files/echo.sh").read_text()

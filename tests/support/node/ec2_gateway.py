@@ -13,8 +13,8 @@ from botocore.config import Config
 from b2ct.node.programs.ec2.catalogue import image_id
 from b2ct.node.programs.ec2.gateway import Gateway
 from b2ct.node.programs.ec2.server import Server
-from tests import role_settings
-from tests.unit.opennebula.client import Client
+from tests.support.ansible import role_settings
+from tests.support.opennebula.client import Client
 
 PASSWORD = "a-long-password"
 USERS = ("ada", "bob")

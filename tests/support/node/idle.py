@@ -20,10 +20,10 @@ from b2ct.maintain.switching.power_machines import NOTE
 from b2ct.node.ours import NOTES_KEY
 from b2ct.node.programs import idle
 from b2ct.opennebula.machines.state import DRAINED
-from tests import role_settings
-from tests.oned import Oned
-from tests.oned.direct import Direct
-from tests.oned.lifecycle import state_name
+from tests.support.ansible import role_settings
+from tests.support.doubles.oned import Oned
+from tests.support.doubles.oned.direct import Direct
+from tests.support.doubles.oned.lifecycle import state_name
 
 GIB = 1 << 30
 
@@ -169,8 +169,8 @@ def site(tmp_path, monkeypatch, defaults):
         monkeypatch.setattr(idle, "SETTINGS", str(tmp_path / "idle.json"))
         monkeypatch.setattr("shutil.disk_usage", lambda _: one.disk)
         monkeypatch.setattr("socket.getfqdn", lambda: "control1.example.org")
-        for module in ("lifecycle", "machines"):
-            monkeypatch.setattr(f"tests.oned.{module}.now", lambda: one.now)
+        for module in ("lifecycle", "vms"):
+            monkeypatch.setattr(f"tests.support.doubles.oned.{module}.now", lambda: one.now)
         threading.Thread(target=smtp.serve_forever, args=(0.01,)).start()
         yield one
         smtp.shutdown()

@@ -4,8 +4,8 @@ import pytest
 from hypothesis import HealthCheck, Phase, settings
 from hypothesis import strategies as st
 
-from tests.oned.attributes import cdata
-from tests.oned.methods import METHODS
+from tests.support.doubles.oned.attributes import cdata
+from tests.support.doubles.oned.methods import METHODS
 
 SAMPLES = [
     "", " ", "YES", "10G", "-5", "1e999", "nan", "inf", "0x10", "٣", "²", "9" * 19, "9" * 5000,

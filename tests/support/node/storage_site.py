@@ -8,11 +8,11 @@ import sys
 from pathlib import Path
 
 from b2ct.node.client import Client
-from tests.node_programs import installed
-from tests.oned.stage import Stage
 from tests.storage import lvm_double
+from tests.support.doubles.oned.stage import Stage
+from tests.support.node.node_programs import installed
 
-DOUBLES = Path(__file__).with_name("storage_hosts")
+DOUBLES = Path(__file__).parents[1] / "doubles/storage_hosts"
 FILES = Path(__file__).parents[3] / "roles/opennebula_frontend/files"
 
 

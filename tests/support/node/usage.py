@@ -13,8 +13,8 @@ from click.testing import CliRunner
 from b2ct.cli import main
 from b2ct.node.programs import usage as program
 from b2ct.remote.hosts import CommandResult
-from tests.oned.year import HOUR, MONTHS, Machine, Past, Run
-from tests.unit.site_texts import BASE
+from tests.support.doubles.oned.year import HOUR, MONTHS, Machine, Past, Run
+from tests.support.sites.site_texts import BASE
 
 
 class Store:

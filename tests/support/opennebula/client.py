@@ -9,8 +9,8 @@ from xml.etree import ElementTree
 
 import pytest
 
-from tests.oned import Oned
-from tests.unit.opennebula.conftest import PASSWORD
+from tests.support.doubles.oned import Oned
+from tests.support.opennebula.fixtures import PASSWORD
 
 LOGIN = f"oneadmin:{PASSWORD}"
 

@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Any
 
 from b2ct.opennebula.workers.handover import Handover
-from tests.waiting import FAR_S
+from tests.support.waiting import FAR_S
 
 ROOT = Path(__file__).parents[3]
 LOCKED = ROOT / "tools" / "pip-dirac.txt"

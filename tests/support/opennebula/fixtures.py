@@ -15,7 +15,7 @@ from unittest import mock
 import pytest
 from ansible.module_utils import basic
 
-from tests.oned import Oned
+from tests.support.doubles.oned import Oned
 
 PASSWORD = "correct-horse-battery"
 

@@ -15,9 +15,9 @@ import yaml
 from jinja2 import Environment
 
 from b2ct.model.opennebula.lines import line_of
-from tests.filter_calls import filter_before
-from tests.oned import Oned
-from tests.waiting import FAR_S, until
+from tests.support.doubles.oned import Oned
+from tests.support.node.filter_calls import filter_before
+from tests.support.waiting import FAR_S, until
 
 ROOT = Path(__file__).parents[3]
 ROLE = ROOT / "roles" / "opennebula_frontend"

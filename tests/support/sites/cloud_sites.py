@@ -10,7 +10,7 @@ import yaml
 from click.testing import CliRunner
 
 from b2ct.commands.check import command
-from tests.unit.site_texts import BASE
+from tests.support.sites.site_texts import BASE
 
 #: A template with an image and a network; ``IMAGE`` is the image, in the datastore ``default``.
 SMALL = "templates: {small: {attributes: {CPU: 1, MEMORY: 64, DISK: {IMAGE: os}, NIC: {NETWORK: private}}}}"  # noqa: E501

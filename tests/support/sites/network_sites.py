@@ -11,7 +11,7 @@ import yaml
 
 from b2ct.model import Site
 
-EXAMPLE = yaml.safe_load((Path(__file__).parents[2] / "inventories/example/site.yml").read_text())
+EXAMPLE = yaml.safe_load((Path(__file__).parents[3] / "inventories/example/site.yml").read_text())
 
 
 def shape(**changes: Any) -> dict[str, Any]:

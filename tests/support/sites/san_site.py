@@ -1,6 +1,6 @@
 """A small SAN site whose BMCs have addresses, not names."""
 
-from tests.unit.site_texts import SSH_KEY
+from tests.support.sites.site_texts import SSH_KEY
 
 WWID = "3600508b400105e210000900000490000"
 IPMI = "{agent: fence_ipmilan, options: {ip: 10.30.0.2N, username: b2ct, lanplus: true}}"

@@ -8,7 +8,7 @@ import pytest
 
 from b2ct.load import check_text
 from b2ct.model.machines.board import ResolvedBoard
-from tests.unit.site_texts import BASE, altered, told
+from tests.support.sites.site_texts import BASE, altered, told
 
 PRINT = "ab" * 32
 IPMI = '{agent: fence_ipmilan, options: {ip: "bmc-{node}.example.org", username: fence}}'

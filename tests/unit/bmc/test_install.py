@@ -18,10 +18,10 @@ from b2ct.board import run
 from b2ct.cli import main
 from b2ct.remote import record
 from b2ct.vendor.checksums import sha256_of
-from tests.boards import PASSWORD, USER
-from tests.media.bases import make_base
-from tests.unit.board.conftest import MACS, Room
-from tests.waiting import FAR_S
+from tests.support.doubles.bmc_fixtures import MACS, Room
+from tests.support.doubles.fake_bmc import PASSWORD, USER
+from tests.support.media.bases import make_base
+from tests.support.waiting import FAR_S
 
 pytestmark = pytest.mark.integration
 

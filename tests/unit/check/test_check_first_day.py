@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.unit.site_texts import BASE, altered, notes, told
+from tests.support.sites.site_texts import BASE, altered, notes, told
 
 CLOUD = """\
 opennebula:

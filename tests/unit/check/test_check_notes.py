@@ -9,7 +9,7 @@ import pytest
 from b2ct.check.machines.volumes import reserved
 from b2ct.model import RELEASES, Family, ReleaseId, Role
 from b2ct.render.el.facts import FACTS
-from tests.unit.site_texts import BASE, Apple, altered, notes, told
+from tests.support.sites.site_texts import BASE, Apple, altered, notes, told
 
 NOTES = [
     Apple(

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.site_texts import BASE, SSH_KEY, Apple, altered, told
+from tests.support.sites.site_texts import BASE, SSH_KEY, Apple, altered, told
 
 RSA_1024 = (
     "ssh-rsa AAAAB3NzaC1yc2EAAAADAQABAAAAgQDZ0sMg0qcdZ5gqJmjgFTeiFxFWkjBh0K9hM1v2mZ3gAbmKkvLxk2"

@@ -21,9 +21,9 @@ from b2ct.model import HaEngine, Site
 from b2ct.remote.connection import Connection
 from b2ct.remote.hosts import CommandResult
 from b2ct.verify.checks import test_ha as checks
+from tests.support.doubles.node_commands import answered, failures
+from tests.support.waiting import FAR_S
 from tests.unit.check.clusters.test_check_ha import SITE
-from tests.unit.operate.helpers import answered, failures
-from tests.waiting import FAR_S
 
 UNITS = ["mariadb", "opennebula", "opennebula-flow", "opennebula-gate", "opennebula-fireedge"]
 HEARTBEAT = {"group": "all", "peer": "active", "link eno2": "up", "link eno1": "up"}

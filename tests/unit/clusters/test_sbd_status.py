@@ -15,9 +15,9 @@ from b2ct.clusters import cluster, fencing, sbd
 from b2ct.load import load_site
 from b2ct.remote.hosts import CommandResult
 from b2ct.verify.checks import test_sbd
+from tests.support.doubles.node_commands import answered, failures
 from tests.unit.check.clusters.test_check_sbd import GOOD
-from tests.unit.operate.helpers import answered, failures
-from tests.unit.operate.test_storage import SILENT, WHOLE, Reply, Scripted, quiet
+from tests.unit.clusters.test_storage import SILENT, WHOLE, Reply, Scripted, quiet
 
 #: Makes members of a site.
 Ask = Callable[..., Scripted]

@@ -15,7 +15,7 @@ from b2ct.load import load_site
 from b2ct.model import SanDriver
 from b2ct.remote.hosts import CommandResult
 from b2ct.verify.checks import test_cluster, test_san
-from tests.unit.operate.helpers import answered, failures
+from tests.support.doubles.node_commands import answered, failures
 
 EXAMPLE = Path(__file__).parents[3] / "inventories" / "example"
 SITE = load_site(EXAMPLE)

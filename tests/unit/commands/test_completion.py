@@ -14,9 +14,9 @@ from b2ct.collection.stages import STAGES
 from b2ct.vendor.catalogue import BaseKind
 from b2ct.vendor.store import Store
 from iso_builder.devices import Host
-from tests.media.fakehost import FakeHost
+from tests.support.media.fakehost import FakeHost
 
-EXAMPLE = Path(__file__).resolve().parents[2] / "inventories" / "example" / "site.yml"
+EXAMPLE = Path(__file__).resolve().parents[3] / "inventories" / "example" / "site.yml"
 
 
 @pytest.fixture(autouse=True)

@@ -11,8 +11,8 @@ import pytest
 from click.testing import CliRunner
 
 from b2ct.cli import main
-from tests.media.bases import cached_base
-from tests.vaults import vault_texts
+from tests.support.media.bases import cached_base
+from tests.support.sites.vaults import vault_texts
 
 ROOT = Path(__file__).resolve().parents[3]
 SITE = ROOT / "inventories/example"

@@ -11,7 +11,7 @@ from click.testing import CliRunner, Result
 
 from b2ct.cli import main
 
-EXAMPLE = Path(__file__).resolve().parents[2] / "inventories/example"
+EXAMPLE = Path(__file__).resolve().parents[3] / "inventories/example"
 
 
 @pytest.fixture

@@ -12,10 +12,10 @@ import pytest
 from click.testing import CliRunner
 
 from b2ct.cli import main
-from tests.media.bases import make_base
-from tests.vaults import vault_texts
+from tests.support.media.bases import make_base
+from tests.support.sites.vaults import vault_texts
 
-EXAMPLE = Path(__file__).resolve().parents[2] / "inventories/example"
+EXAMPLE = Path(__file__).resolve().parents[3] / "inventories/example"
 CRYPT = rb"\$6\$[./0-9A-Za-z$=]+"
 
 

@@ -15,9 +15,9 @@ from click.testing import CliRunner, Result
 from b2ct.cli import main
 from b2ct.load import load_site
 from b2ct.schema import schema_text
-from tests.unit.site_texts import BASE
+from tests.support.sites.site_texts import BASE
 
-ROOT = Path(__file__).parents[2]
+ROOT = Path(__file__).parents[3]
 EXAMPLE = ROOT / "inventories" / "example"
 
 

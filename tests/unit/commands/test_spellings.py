@@ -12,7 +12,7 @@ from click.testing import CliRunner
 
 from b2ct.cli import main
 
-EXAMPLE = str(Path(__file__).resolve().parents[2] / "inventories/example")
+EXAMPLE = str(Path(__file__).resolve().parents[3] / "inventories/example")
 
 
 def test_json_is_asked_for_with_one_word() -> None:

@@ -13,9 +13,9 @@ from click.testing import CliRunner
 
 from b2ct.cli import main
 from iso_builder.oemdrv import build_oemdrv
-from tests.media.fakehost import FakeHost
-from tests.media.fakestick import STICK, plugged_in
-from tests.waiting import FAR_S
+from tests.support.media.fakehost import FakeHost
+from tests.support.media.fakestick import STICK, plugged_in
+from tests.support.waiting import FAR_S
 
 needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="loop devices need root")
 

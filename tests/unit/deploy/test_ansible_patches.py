@@ -9,7 +9,7 @@ from ansible import release
 from packaging.version import Version
 
 from b2ct.deploy import ansible_patches
-from tests.unit.deploy.conftest import ROOT
+from tests.support.deploy.fixtures import ROOT
 
 LOADER = "ansible.parsing.dataloader:DataLoader"
 TARGETS = {

@@ -14,7 +14,7 @@ from b2ct.text.redact import Redactor
 
 pytestmark = [pytest.mark.slow, pytest.mark.ansible_release]
 
-HERE = Path(__file__).parent
+HERE = Path(__file__).parents[2] / "support/deploy"
 RELOADS = """\
 - hosts: all
   gather_facts: false

@@ -15,7 +15,7 @@ from ansible.plugins.loader import callback_loader
 from b2ct.collection.stages import stage_roles
 from b2ct.deploy import receipts
 from b2ct.deploy.catch_up import WRITING
-from tests.unit.deploy.conftest import EMPTY, ROOT, Run
+from tests.support.deploy.fixtures import EMPTY, ROOT, Run
 
 PLAYS = """\
 - {name: Early, hosts: node1, gather_facts: false, roles: [early]}

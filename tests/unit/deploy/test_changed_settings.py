@@ -15,10 +15,7 @@ from b2ct.cli import main
 from b2ct.deploy.run import Outcome, Runner
 from b2ct.node.network_drivers import NAT_BRIDGE
 from b2ct.remote.hosts import CommandResult, RemoteHosts
-from tests.oned import Oned
-from tests.oned.stage import Stage
-from tests.unit.deploy.conftest import PASSWORD
-from tests.unit.deploy.deployed_site import (
+from tests.support.deploy.deployed_site import (
     CEPH,
     STORES,
     DeployedSite,
@@ -29,7 +26,10 @@ from tests.unit.deploy.deployed_site import (
     render,
     small_site,
 )
-from tests.unit.opennebula.conftest import Cloud
+from tests.support.deploy.fixtures import PASSWORD
+from tests.support.doubles.oned import Oned
+from tests.support.doubles.oned.stage import Stage
+from tests.support.opennebula.fixtures import Cloud
 
 pytestmark = pytest.mark.slow
 WWID, OTHER_WWID, SBD_WWID = (f"3600508b400105e2100009000004{digit}0000" for digit in "9ab")

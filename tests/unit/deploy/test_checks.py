@@ -11,7 +11,7 @@ from b2ct.load import VaultOptions, read_site
 from b2ct.maintain.site import open_site
 from b2ct.remote.fleet import Login
 from b2ct.verify.areas import BUILTIN_CHECKS, areas
-from tests.unit.deploy.conftest import PASSWORD, Run
+from tests.support.deploy.fixtures import PASSWORD, Run
 
 CHECKS = '''\
 from pathlib import Path

@@ -15,8 +15,8 @@ from b2ct.deploy import site_lock, unfinished
 from b2ct.load import VaultOptions, load_site
 from b2ct.remote.connection import Connection
 from b2ct.remote.fleet import Login, connections
+from tests.support.deploy.fixtures import EXAMPLE, PASSWORD
 from tests.unit.check.clusters.test_check_ha import SITE as PAIR
-from tests.unit.deploy.conftest import EXAMPLE, PASSWORD
 
 #: The commands that take the lock, with what they need after SITE.
 LOCKING = {

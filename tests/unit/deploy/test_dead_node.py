@@ -12,8 +12,8 @@ from pathlib import Path
 import pytest
 import yaml
 
-from tests.unit.deploy.conftest import PASSWORD, ROOT, Run
-from tests.unit.site_texts import BASE
+from tests.support.deploy.fixtures import PASSWORD, ROOT, Run
+from tests.support.sites.site_texts import BASE
 
 pytestmark = pytest.mark.slow
 

@@ -18,9 +18,9 @@ import pytest
 from b2ct.collection.stages import PRECHECK, STAGES, playbook
 from b2ct.errors import B2ctError
 from b2ct.system.process import process
-from tests.unit.deploy.conftest import PASSWORD, SECRET, Run
-from tests.unit.site_texts import BASE
-from tests.waiting import FAR_S, until
+from tests.support.deploy.fixtures import PASSWORD, SECRET, Run
+from tests.support.sites.site_texts import BASE
+from tests.support.waiting import FAR_S, until
 
 pytestmark = pytest.mark.slow
 

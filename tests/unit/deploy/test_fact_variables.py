@@ -6,7 +6,7 @@ import pytest
 
 from b2ct.load import VaultOptions
 from b2ct.remote.fleet import fleet
-from tests.unit.deploy.conftest import PASSWORD
+from tests.support.deploy.fixtures import PASSWORD
 
 PLAY = "- {name: Base, hosts: node1, become: false, gather_subset: [min], roles: [writer]}\n"
 TASKS = """\

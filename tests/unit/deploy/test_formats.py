@@ -30,7 +30,7 @@ from b2ct.vendor.store import Method, Record, Store
 from iso_builder import keyinspect
 from iso_builder.errors import MediaError
 
-ROOT = Path(__file__).resolve().parents[2]
+ROOT = Path(__file__).resolve().parents[3]
 NEWER = "written by a newer b2ct: it has format '?2"
 #: A file that today's b2ct has written, and what reads it.
 Stored = tuple[Path, Callable[[], object]]

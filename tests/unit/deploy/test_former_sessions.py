@@ -6,8 +6,8 @@ import contextlib
 import signal
 import subprocess
 
-from tests.unit.deploy.conftest import Run
-from tests.unit.deploy.folder_node import Node
+from tests.support.deploy.fixtures import Run
+from tests.support.deploy.folder_node import Node
 from tests.unit.deploy.test_leftovers import node, prune  # noqa: F401 - a fixture
 
 

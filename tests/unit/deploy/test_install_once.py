@@ -10,7 +10,7 @@ import sys
 import pytest
 
 from b2ct.collection.stages import plays_for
-from tests.unit.deploy.conftest import ROOT
+from tests.support.deploy.fixtures import ROOT
 
 PACKAGES = """\
 - ansible.builtin.shell: echo {{ inventory_hostname }} >>{{ log }}

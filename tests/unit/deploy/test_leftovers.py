@@ -15,10 +15,10 @@ from b2ct.leftovers import nodes as source
 from b2ct.leftovers import sources
 from b2ct.remote.connection import Connection
 from b2ct.remote.fleet import Fleet, Target
-from tests import abroad
-from tests.unit.deploy.conftest import ROOT, Run
-from tests.unit.deploy.folder_node import KEY, Node
-from tests.unit.site_texts import BASE, SSH_KEY
+from tests.support.deploy.fixtures import ROOT, Run
+from tests.support.deploy.folder_node import KEY, Node
+from tests.support.doubles import remote_clouds as abroad
+from tests.support.sites.site_texts import BASE, SSH_KEY
 
 pytestmark = pytest.mark.integration
 

@@ -11,7 +11,7 @@ import pytest
 
 from b2ct.deploy import lock
 from b2ct.errors import B2ctError
-from tests.waiting import FAR_S
+from tests.support.waiting import FAR_S
 
 #: Takes the lock again and again, and fails if anybody else is inside at the same time.
 _TAKER = """\

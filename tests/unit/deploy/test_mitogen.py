@@ -9,7 +9,7 @@ import sys
 import pytest
 import yaml
 
-from tests.unit.deploy.conftest import SECRET
+from tests.support.deploy.fixtures import SECRET
 
 pytestmark = pytest.mark.slow
 

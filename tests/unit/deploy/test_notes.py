@@ -13,7 +13,7 @@ from b2ct.commands._work import planned
 from b2ct.deploy.run import Runner
 from b2ct.maintain.site import RunningSite
 from b2ct.maintain.work import Step, Work
-from tests.unit.deploy.conftest import PASSWORD, SECRET, Run
+from tests.support.deploy.fixtures import PASSWORD, SECRET, Run
 
 pytestmark = pytest.mark.slow
 

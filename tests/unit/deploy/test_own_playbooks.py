@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from b2ct.deploy.own_playbooks import folder_digest
-from tests.unit.deploy.conftest import SECRET, Run
-from tests.unit.site_texts import BASE
+from tests.support.deploy.fixtures import SECRET, Run
+from tests.support.sites.site_texts import BASE
 
 BEFORE = """\
 - hosts: all

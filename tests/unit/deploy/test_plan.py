@@ -12,7 +12,7 @@ import yaml
 from b2ct.deploy.description import describe
 from b2ct.deploy.events import Diff, Item, Task
 from b2ct.deploy.plan import Risk, risk_of
-from tests.unit.deploy.conftest import ROOT, SECRET, Run
+from tests.support.deploy.fixtures import ROOT, SECRET, Run
 
 pytestmark = pytest.mark.slow
 

@@ -24,7 +24,7 @@ from b2ct.inventory.shared import SHORT, shared_list
 from b2ct.load import VaultOptions
 from b2ct.remote.fleet import Fleet, fleet
 from b2ct.remote.hosts import ANSWER_S, CommandResult, RemoteHosts
-from tests.unit.deploy.conftest import forget_roles
+from tests.support.deploy.fixtures import forget_roles
 
 pytestmark = pytest.mark.integration
 

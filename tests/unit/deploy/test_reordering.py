@@ -21,11 +21,11 @@ from b2ct.node.programs.deployed import numbers, state
 from b2ct.remote.fleet import select_hosts
 from plugins.filter.keep_order import keep_order
 from plugins.filter.keep_turns import keep_turns
-from tests import abroad
-from tests.templates import evaluate, load
-from tests.unit.deploy.conftest import ROOT
-from tests.unit.deploy.deployed_site import DeployedSite, pair_site, small_site
-from tests.unit.deploy.folder_node import Node
+from tests.support.ansible.templates import evaluate, load
+from tests.support.deploy.deployed_site import DeployedSite, pair_site, small_site
+from tests.support.deploy.fixtures import ROOT
+from tests.support.deploy.folder_node import Node
+from tests.support.doubles import remote_clouds as abroad
 
 pytestmark = pytest.mark.integration
 

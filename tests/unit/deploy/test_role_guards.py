@@ -15,8 +15,7 @@ import yaml
 
 from b2ct.collection import stages
 from b2ct.deploy import mitogen
-from tests.unit.deploy.conftest import PASSWORD, ROOT
-from tests.unit.deploy.deployed_site import (
+from tests.support.deploy.deployed_site import (
     CEPH,
     DeployedSite,
     add_old_ceph,
@@ -24,6 +23,7 @@ from tests.unit.deploy.deployed_site import (
     pair_site,
     small_site,
 )
+from tests.support.deploy.fixtures import PASSWORD, ROOT
 
 pytestmark = pytest.mark.slow
 AFTERWARDS = {"hosts": "all", "tasks": [{"debug": {"msg": "WENT ON"}}]}

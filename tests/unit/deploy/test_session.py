@@ -14,7 +14,7 @@ from b2ct.deploy.view import Lines
 from b2ct.errors import Interrupted
 from b2ct.load import VaultOptions, read_site
 from b2ct.remote.fleet import Login
-from tests.unit.deploy.conftest import PASSWORD, SECRET, Run
+from tests.support.deploy.fixtures import PASSWORD, SECRET, Run
 
 VAULT = VaultOptions(password_files=(PASSWORD,))
 NOTE = """\

@@ -27,10 +27,10 @@ from b2ct.load import load_site
 from b2ct.model import Site
 from b2ct.remote.connection import Connection, socket_folder
 from b2ct.system.process import _below, _children
-from tests.ssh_machines import USER, ssh_server, sshd_command, users_with_sshd
-from tests.unit.deploy.conftest import PASSWORD
-from tests.unit.site_texts import BASE
-from tests.waiting import FAR_S, until
+from tests.support.deploy.fixtures import PASSWORD
+from tests.support.doubles.ssh_vms import USER, ssh_server, sshd_command, users_with_sshd
+from tests.support.sites.site_texts import BASE
+from tests.support.waiting import FAR_S, until
 
 pytestmark = pytest.mark.slow
 

@@ -24,7 +24,7 @@ from b2ct.load import read_site
 from b2ct.remote.fleet import Fleet
 from b2ct.text.redact import Redactor
 from b2ct.verify.model import Check, Outcome
-from tests.unit.deploy.conftest import Run
+from tests.support.deploy.fixtures import Run
 from tests.unit.deploy.test_receipts import EXAMPLE, Machines, deploy, nothing_fails, read
 
 pytestmark = pytest.mark.integration

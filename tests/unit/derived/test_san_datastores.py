@@ -5,7 +5,7 @@ import pytest
 from b2ct.derived.storage import placements
 from b2ct.inventory.roles.opennebula_objects import site_variables
 from b2ct.load import load_site
-from tests.unit.cloud_sites import checked, write_site
+from tests.support.sites.cloud_sites import checked, write_site
 
 LUNS = "transport: fc, luns: {a: {wwid: '350000b2c70000001'}}"
 GFS2 = ""

@@ -21,13 +21,13 @@ from b2ct.text.redact import Redactor
 from iso_builder.progress import silent
 from tests.opennebula.build import PUBLISHED
 from tests.opennebula.content import CONFIGURATIONS, packages
-from tests.unit.cloud_sites import checked, write_site
-from tests.unit.site_texts import BASE, notes
+from tests.support.sites.cloud_sites import checked, write_site
+from tests.support.sites.site_texts import BASE, notes
 
 pytestmark = pytest.mark.integration
 
 CURRENT = [release for release in RELEASES.values() if not release.legacy]
-EXAMPLE = Path(__file__).parents[2] / "inventories/example/site.yml"
+EXAMPLE = Path(__file__).parents[3] / "inventories/example/site.yml"
 TOKEN = "not-a-real-token"
 CACHE = """\
   cache1:

@@ -12,7 +12,7 @@ from b2ct.inventory import inventory, needed_secrets
 from b2ct.inventory.secrets import check_secret
 from b2ct.lab.site import lab_site
 from b2ct.load import check_text, load_site, read_site
-from tests.unit.cloud_sites import checked, write_site
+from tests.support.sites.cloud_sites import checked, write_site
 
 SHARED = "datastores: {system: {tm_mad: qcow2}, default: {tm_mad: qcow2}}"
 IN_CEPH = "datastores: {system: {tm_mad: ceph}, default: {ds_mad: ceph}}"
@@ -78,7 +78,7 @@ def test_a_mount_hides_no_volume(tmp_path: Path) -> None:
 
 
 def test_a_mount_is_not_inside_a_volume_of_the_pair(tmp_path: Path) -> None:
-    text = (Path(__file__).parents[1] / "lab/sites/ha2/site.yml").read_text()
+    text = (Path(__file__).parents[2] / "lab/sites/ha2/site.yml").read_text()
     mount = next(iter(check_text(text, tmp_path).ha.volumes.values())).mount
     (tmp_path / "site.yml").write_text(f"{text}nfs: {{{nfs(f'mount: {mount}/nfs')}}}\n")
     (problem,) = checked(tmp_path / "site.yml")[0]

@@ -17,13 +17,13 @@ from b2ct.cli import main
 from b2ct.discover import plan_nodes
 from b2ct.load import load_site
 from iso_builder.oemdrv import build_oemdrv
+from tests.support.sites.site_texts import BASE
+from tests.support.waiting import FAR_S
 from tests.unit.check.networks.test_check_real_networks import TWO_HALLS, text_of
-from tests.unit.site_texts import BASE
-from tests.waiting import FAR_S
 
 pytestmark = pytest.mark.integration
 
-EXAMPLE = Path(__file__).parents[2] / "inventories/example"
+EXAMPLE = Path(__file__).parents[3] / "inventories/example"
 DISK = {
     "name": "nvme0n1",
     "type": "nvme",

@@ -11,7 +11,7 @@ from click.testing import CliRunner, Result
 from b2ct.cli import main
 from b2ct.discover.fencing import bmc_host
 from b2ct.load import load_site
-from tests.unit.san_site import IPMI, san_site
+from tests.support.sites.san_site import IPMI, san_site
 
 WITH_BMC = "Hostname,eno1,iDRAC IP\nnode3,52:54:00:20:00:23,10.30.0.23\n"
 WITHOUT_BMC = "Hostname,eno1\nnode3,52:54:00:20:00:23\n"

@@ -13,9 +13,9 @@ from b2ct.commands import discover as command
 from b2ct.load import load_site
 from b2ct.load.edit import remove_entry
 from b2ct.render import NoHashes, render_site
-from tests.unit.render.machine import Machine, script
-from tests.unit.site_texts import SSH_KEY
-from tests.unit.test_discover import discover
+from tests.support.doubles.fake_server import Machine, script
+from tests.support.sites.site_texts import SSH_KEY
+from tests.unit.discover.test_discover import discover
 
 pytestmark = pytest.mark.integration
 

@@ -15,7 +15,16 @@ from b2ct.image.desktop.machine import read_machine
 from b2ct.image.desktop.ovf import DiskFile, Hardware, read_ovf, write_ovf
 from b2ct.image.desktop.scratch import scratch_files
 from iso_builder.progress import silent
-from tests.desktops import MIB, OVF, content_of, data, make_disk, ova_files, pack, qemu_img
+from tests.support.media.desktops import (
+    MIB,
+    OVF,
+    content_of,
+    data,
+    make_disk,
+    ova_files,
+    pack,
+    qemu_img,
+)
 
 pytestmark = pytest.mark.integration
 

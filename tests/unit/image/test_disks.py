@@ -27,10 +27,10 @@ from b2ct.model import Site
 from b2ct.opennebula.images import fetch_image, missing_images
 from b2ct.verify.checks.test_revoked_images import test_no_image_is_revoked as check
 from iso_builder.progress import silent
+from tests.support.doubles.web_server import WebServer
+from tests.support.opennebula.fixtures import Cloud, cloud
+from tests.support.sites.site_texts import BASE
 from tests.unit.image.test_published import b2ct, make_key, public
-from tests.unit.opennebula.conftest import Cloud, cloud
-from tests.unit.site_texts import BASE
-from tests.unit.vendor.server import WebServer
 
 pytestmark = pytest.mark.integration
 

@@ -14,8 +14,8 @@ from b2ct.cli import main
 from b2ct.image.workers import cvmfs
 from b2ct.load import load_site
 from b2ct.model import RELEASES, ReleaseId
-from tests.keys import Key
-from tests.media import fattools
+from tests.support.keys import Key
+from tests.support.media import fattools
 from tests.unit.image.test_worker import EXAMPLE, site
 
 

@@ -28,7 +28,7 @@ from b2ct.image.vulnerabilities import REPORT, summary, write_report
 from b2ct.load import load_site
 from b2ct.model import RELEASES, Release, ReleaseId, Role
 from iso_builder.progress import silent
-from tests.unit.vendor.server import serve
+from tests.support.doubles.web_server import serve
 
 pytestmark = pytest.mark.integration
 

@@ -27,9 +27,9 @@ from b2ct.image.store import SYSTEM, Image, Manifest, images_folder, store
 from b2ct.load import load_site
 from b2ct.model import ReleaseId
 from b2ct.vendor import download
-from tests.media.starters import STARTERS
-from tests.unit.vendor.server import WebServer
-from tests.waiting import until
+from tests.support.doubles.web_server import WebServer
+from tests.support.media.starters import STARTERS
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.integration
 

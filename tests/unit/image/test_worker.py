@@ -24,7 +24,7 @@ from b2ct.model import Release, Site
 from b2ct.opennebula.workers.software import DIRAC_SETTINGS
 from iso_builder.image import Image
 from iso_builder.partitions import read_mbr
-from tests.keys import Key
+from tests.support.keys import Key
 from tests.unit.image.test_image import TODAY, TOMORROW, stand_in
 
 pytestmark = pytest.mark.integration

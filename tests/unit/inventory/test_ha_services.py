@@ -13,10 +13,11 @@ import yaml
 from b2ct.derived.pair import units
 from b2ct.inventory import inventory
 from b2ct.load import LoadedSite, load_site, read_site
-from tests import abroad, role_settings
-from tests.templates import evaluate, load
+from tests.support.ansible import role_settings
+from tests.support.ansible.templates import evaluate, load
+from tests.support.doubles import remote_clouds as abroad
 
-SITE = Path(__file__).parents[1] / "lab/sites/ha2all/site.yml"
+SITE = Path(__file__).parents[2] / "lab/sites/ha2all/site.yml"
 VIP = "10.20.0.5"
 
 

@@ -10,12 +10,12 @@ from b2ct.errors import Fault
 from b2ct.inventory import inventory
 from b2ct.load import load_site, read_site
 from plugins.module_utils.oned_conf import only
-from tests.oned import Oned
-from tests.unit.cloud_sites import checked, write_site
-from tests.unit.identity.pki import Holder, authority
-from tests.unit.opennebula.conftest import Cloud
-from tests.unit.opennebula.front import ROOT
-from tests.unit.opennebula.test_record import Site
+from tests.support.doubles.oned import Oned
+from tests.support.opennebula.fixtures import Cloud
+from tests.support.opennebula.front import ROOT
+from tests.support.pki import Holder, authority
+from tests.support.sites.cloud_sites import checked, write_site
+from tests.unit.plugins.test_record import Site
 
 LDAP = {"servers": ["ldaps://ldap.example.org"], "base": "o=lab", "groups": {"cn=a,o=lab": "users"}}
 ADA = "users: {ada: {subject: /O=Lab/CN=Ada King}}"

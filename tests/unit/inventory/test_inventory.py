@@ -18,11 +18,11 @@ from b2ct.inventory import Group, Secret, inventory
 from b2ct.inventory.facts import host_facts, site_facts
 from b2ct.inventory.groups import OPTIONAL_GROUPS
 from b2ct.load import load_site
-from tests.unit.site_texts import BASE
+from tests.support.sites.site_texts import BASE
 
 pytestmark = pytest.mark.integration
 
-ROOT = Path(__file__).parents[2]
+ROOT = Path(__file__).parents[3]
 EXAMPLE = ROOT / "inventories" / "example"
 
 

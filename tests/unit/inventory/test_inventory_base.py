@@ -12,12 +12,12 @@ from b2ct.inventory.roles import base
 from b2ct.load import load_site
 from b2ct.model import Site
 from b2ct.model.service import Ports
-from tests.templates import evaluate, load
+from tests.support.ansible.templates import evaluate, load
 
 
 @pytest.fixture(scope="module")
 def site() -> Site:
-    return load_site(Path(__file__).parents[2] / "inventories" / "example")
+    return load_site(Path(__file__).parents[3] / "inventories" / "example")
 
 
 def test_host_names_are_those_of_the_installers(site: Site) -> None:
@@ -47,7 +47,7 @@ def test_nodes_that_stand_in_for_each_other_do_not_update_at_once(site: Site) ->
     ],
 )
 def test_each_turn_has_a_window_of_its_own(given: dict[str, object], begin: str) -> None:
-    role = Path(__file__).parents[2] / "roles" / "base"
+    role = Path(__file__).parents[3] / "roles" / "base"
     variables = load(role / "vars/main.yml") | load(role / "defaults/main.yml") | given
     assert evaluate("{{ __base_updates_begin }}", variables) == begin
 

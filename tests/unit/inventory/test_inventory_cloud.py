@@ -8,9 +8,9 @@ import pytest
 
 from b2ct.inventory import Secret, inventory
 from b2ct.load import load_site
-from tests.unit.site_texts import BASE
+from tests.support.sites.site_texts import BASE
 
-EXAMPLE = Path(__file__).parents[2] / "inventories" / "example"
+EXAMPLE = Path(__file__).parents[3] / "inventories" / "example"
 PEM = '"-----BEGIN CERTIFICATE-----\\nQUJD\\n-----END CERTIFICATE-----"'
 
 

@@ -7,11 +7,11 @@ from b2ct.load import load_site
 from b2ct.node.client import Client
 from b2ct.node.machines import read_machines
 from b2ct.opennebula.vms_at_risk import vms_at_risk
-from tests.oned.stage import Stage
-from tests.unit.cloud_sites import checked, write_site
-from tests.unit.opennebula.conftest import cloud  # noqa: F401 - a fixture
-from tests.unit.test_san_datastores import GFS2, deployed, san_site
-from tests.unit.test_storage_clients import CEPH, PLACE, SHARED, nfs
+from tests.support.doubles.oned.stage import Stage
+from tests.support.opennebula.fixtures import cloud  # noqa: F401 - a fixture
+from tests.support.sites.cloud_sites import checked, write_site
+from tests.unit.derived.test_san_datastores import GFS2, deployed, san_site
+from tests.unit.derived.test_storage_clients import CEPH, PLACE, SHARED, nfs
 
 pytestmark = pytest.mark.integration
 

@@ -11,9 +11,9 @@ from b2ct.errors import ProblemsError
 from b2ct.inventory.groups import OPTIONAL_GROUPS
 from b2ct.load import VaultOptions, load_site
 from b2ct.remote.fleet import fleet as read_fleet
-from tests.unit.site_texts import BASE
+from tests.support.sites.site_texts import BASE
 
-ROOT = Path(__file__).parents[2]
+ROOT = Path(__file__).parents[3]
 PATTERNS = {
     play["hosts"]
     for playbook in (ROOT / "playbooks").glob("*.yml")

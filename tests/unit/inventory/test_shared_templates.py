@@ -4,7 +4,7 @@ from pathlib import Path
 
 from b2ct.inventory.roles.opennebula_objects import site_variables
 from b2ct.load import load_site
-from tests.unit.cloud_sites import IMAGE, SMALL, write_site
+from tests.support.sites.cloud_sites import IMAGE, SMALL, write_site
 
 
 def attributes(folder: Path, *cloud: str) -> dict:

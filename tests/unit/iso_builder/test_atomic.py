@@ -20,7 +20,7 @@ from iso_builder.atomic import atomic_output
 from iso_builder.errors import MediaError
 from iso_builder.oemdrv import build_oemdrv
 
-EXAMPLE = Path(__file__).parents[2] / "inventories/example"
+EXAMPLE = Path(__file__).parents[3] / "inventories/example"
 #: Numbers of a driver that is not there (see Documentation/admin-guide/devices.txt, "local use").
 DISK = os.makedev(240, 7)
 NULL = os.makedev(1, 3)

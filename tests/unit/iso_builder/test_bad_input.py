@@ -28,10 +28,10 @@ from iso_builder.inspection import inspect_iso
 from iso_builder.layouts import read_medium
 from iso_builder.verification import verify_against_base
 from iso_builder.volume import read_volume
-from tests.media.bases import LAYOUTS, cached_base
-from tests.media.places import scratch
-from tests.unit.iso.conftest import PLAN
-from tests.unit.iso.endless import endless_iso
+from tests.support.media.bases import LAYOUTS, cached_base
+from tests.support.media.endless import endless_iso
+from tests.support.media.iso_fixtures import PLAN
+from tests.support.media.places import scratch
 
 pytestmark = pytest.mark.integration
 
@@ -415,7 +415,7 @@ from pathlib import Path
 from iso_builder import sparse
 from iso_builder.build import build_iso
 from iso_builder.errors import MediaError
-from tests.unit.iso.conftest import PLAN
+from tests.support.media.iso_fixtures import PLAN
 copy = sparse.copy_range
 def slow(*arguments):
     time.sleep({delay_of_copy})

@@ -14,8 +14,8 @@ from iso_builder.errors import MediaError
 from iso_builder.image import Image
 from iso_builder.layouts import Layout, read_medium
 from iso_builder.volume import read_volume
-from tests.media.bases import LAYOUTS, STYLES, cached_base, make_base
-from tests.unit.iso.conftest import KICKSTART, PLAN
+from tests.support.media.bases import LAYOUTS, STYLES, cached_base, make_base
+from tests.support.media.iso_fixtures import KICKSTART, PLAN
 
 pytestmark = pytest.mark.integration
 

@@ -7,7 +7,7 @@ import pytest
 from iso_builder.devices import list_devices
 from iso_builder.errors import MediaError
 from iso_builder.writer import choose_target, describe, refusals
-from tests.media.fakehost import FakeHost
+from tests.support.media.fakehost import FakeHost
 
 GIB = 1 << 30
 

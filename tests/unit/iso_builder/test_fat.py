@@ -15,7 +15,7 @@ from iso_builder.fat import FatTree, choose_geometry, label_problem, write_volum
 from iso_builder.fat.folders import dos_time
 from iso_builder.fat.names import fold, name_problem, short_names
 from iso_builder.sources import Data, FileRange, Source, whole_file
-from tests.media import fattools
+from tests.support.media import fattools
 
 
 def write(path: Path, files: dict[str, Source], folders: list[str] | None = None, **how):

@@ -15,8 +15,8 @@ from iso_builder.image import Image
 from iso_builder.inspection import inspect_iso
 from iso_builder.layouts import Layout, read_medium
 from iso_builder.mediacheck import CheckState
-from tests.media.bases import INFO, LAYOUTS, STYLES, cached_base, make_base
-from tests.unit.iso.conftest import KICKSTART, PLAN
+from tests.support.media.bases import INFO, LAYOUTS, STYLES, cached_base, make_base
+from tests.support.media.iso_fixtures import KICKSTART, PLAN
 
 pytestmark = pytest.mark.integration
 

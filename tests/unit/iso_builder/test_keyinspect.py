@@ -16,7 +16,7 @@ from iso_builder.oemdrv import build_oemdrv
 from iso_builder.plan import BootEntry, MediaPlan
 from iso_builder.programs import run_program
 from iso_builder.usb import build_usb_image
-from tests.media.bases import make_base
+from tests.support.media.bases import make_base
 
 KICKSTART = b"# kickstart\n"
 

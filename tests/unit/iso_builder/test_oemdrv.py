@@ -11,7 +11,7 @@ import pytest
 
 from iso_builder.errors import MediaError
 from iso_builder.oemdrv import build_oemdrv
-from tests.media import fattools
+from tests.support.media import fattools
 
 FILES = {
     "/ks.cfg": b"text\nreboot\n",

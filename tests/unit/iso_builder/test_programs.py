@@ -13,10 +13,10 @@ from b2ct.system.process import process
 from iso_builder import programs
 from iso_builder.errors import MediaError
 from iso_builder.programs import run_limited, run_program
-from tests.unit.iso.endless import endless_iso
-from tests.waiting import until
+from tests.support.media.endless import endless_iso
+from tests.support.waiting import until
 
-ROOT = Path(__file__).parents[2]
+ROOT = Path(__file__).parents[3]
 
 
 def test_input_output_and_errors() -> None:

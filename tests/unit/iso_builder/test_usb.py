@@ -19,8 +19,8 @@ from iso_builder.layouts import Layout
 from iso_builder.plan import BootEntry, MediaPlan
 from iso_builder.sources import Data, whole_file
 from iso_builder.usb import build_usb_from_files, build_usb_image
-from tests.media import fattools
-from tests.media.bases import INFO, STYLES, cached_base, make_base
+from tests.support.media import fattools
+from tests.support.media.bases import INFO, STYLES, cached_base, make_base
 
 pytestmark = pytest.mark.integration
 
@@ -364,7 +364,7 @@ def test_a_size_that_is_too_small(tmp_path):
 _LIMITED = """
 import resource, sys
 from pathlib import Path
-from tests.unit.test_usb import PLAN
+from tests.unit.iso_builder.test_usb import PLAN
 from iso_builder.errors import MediaError
 from iso_builder.usb import build_usb_image
 resource.setrlimit(resource.RLIMIT_FSIZE, (int(sys.argv[3]),) * 2)
@@ -415,7 +415,7 @@ def test_a_target_that_cannot_be_a_file(tmp_path, kind):
 _LOOPED = """
 import sys
 from pathlib import Path
-from tests.unit.test_usb import PLAN
+from tests.unit.iso_builder.test_usb import PLAN
 from iso_builder.usb import build_usb_image
 print("ready", flush=True)
 while True:

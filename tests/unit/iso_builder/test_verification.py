@@ -8,8 +8,8 @@ from iso_builder.errors import MediaError
 from iso_builder.image import Image
 from iso_builder.layouts import read_medium
 from iso_builder.verification import Change, verify_against_base
-from tests.media.bases import STYLES, cached_base
-from tests.unit.iso.conftest import PLAN
+from tests.support.media.bases import STYLES, cached_base
+from tests.support.media.iso_fixtures import PLAN
 
 pytestmark = pytest.mark.integration
 

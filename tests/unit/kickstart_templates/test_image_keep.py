@@ -15,8 +15,8 @@ from pathlib import Path
 import pytest
 
 from b2ct.render.environment import raw
-from tests.unit.render.test_image_step import STUBS
-from tests.unit.render.test_preseed_acts import Installer, made, node1
+from tests.unit.kickstart_templates.test_image_step import STUBS
+from tests.unit.kickstart_templates.test_preseed_acts import Installer, made, node1
 
 pytestmark = [
     pytest.mark.slow,

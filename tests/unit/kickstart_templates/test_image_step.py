@@ -9,9 +9,15 @@ import pytest
 from b2ct.model import RELEASES, ReleaseId
 from b2ct.render import NoHashes, render_site
 from b2ct.render.environment import raw
-from tests.unit.render.arrays import members, volume
+from tests.support.installers.arrays import members, volume
+from tests.unit.kickstart_templates.test_preseed_acts import (
+    REPOSITORIES,
+    Installer,
+    digest,
+    made,
+    node1,
+)
 from tests.unit.render.test_preseed import debian_site
-from tests.unit.render.test_preseed_acts import REPOSITORIES, Installer, digest, made, node1
 
 pytestmark = pytest.mark.integration
 

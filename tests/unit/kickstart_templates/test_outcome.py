@@ -14,13 +14,12 @@ from b2ct.cli import main
 from b2ct.model import Kind
 from b2ct.render.environment import raw
 from iso_builder.oemdrv import build_oemdrv
-from tests.unit.vendor.server import serve
-
-from .arrays import volume
-from .cases import SomeHashes, rendered
-from .machine import script
-from .scratch import Scratch, make_programs
-from .test_pre_known import control1, stopped
+from tests.support.doubles.fake_server import script
+from tests.support.doubles.web_server import serve
+from tests.support.installers.arrays import volume
+from tests.support.installers.cases import SomeHashes, rendered
+from tests.support.installers.scratch import Scratch, make_programs
+from tests.unit.kickstart_templates.test_pre_known import control1, stopped
 
 pytestmark = pytest.mark.integration
 

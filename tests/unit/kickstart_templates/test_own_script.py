@@ -11,12 +11,11 @@ from click.testing import CliRunner
 from b2ct.cli import main
 from b2ct.load import load_site
 from b2ct.render import NoHashes, render_all
-from tests.unit.deploy.conftest import EXAMPLE, PASSWORD, SECRET
-from tests.unit.site_texts import BASE
-
-from . import scratch
-from .machine import script
-from .test_preseed_acts import Installer, node1
+from tests.support.deploy.fixtures import EXAMPLE, PASSWORD, SECRET
+from tests.support.doubles.fake_server import script
+from tests.support.installers import scratch
+from tests.support.sites.site_texts import BASE
+from tests.unit.kickstart_templates.test_preseed_acts import Installer, node1
 
 pytestmark = pytest.mark.integration
 

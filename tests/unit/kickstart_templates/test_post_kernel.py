@@ -6,9 +6,8 @@ import pytest
 
 from b2ct.model import Site
 from b2ct.render import NoHashes, kernel, render_node
-
-from .machine import script
-from .scratch import Scratch, make_programs
+from tests.support.doubles.fake_server import script
+from tests.support.installers.scratch import Scratch, make_programs
 
 #: Follows update_args of grubby-bls: it removes arguments by name, and appends the new ones.
 GRUBBY = """\

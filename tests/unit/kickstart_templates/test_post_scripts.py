@@ -17,10 +17,9 @@ import pytest
 from b2ct.model import Kind, Site
 from b2ct.render import NoHashes, Rendered, render_node
 from b2ct.render.el.facts import FACTS, NetworkFiles
-
-from .cases import NODES, SomeHashes, rendered, with_image
-from .machine import Machine, script
-from .scratch import ADA, Scratch, make_programs
+from tests.support.doubles.fake_server import Machine, script
+from tests.support.installers.cases import NODES, SomeHashes, rendered, with_image
+from tests.support.installers.scratch import ADA, Scratch, make_programs
 
 pytestmark = pytest.mark.integration
 

@@ -9,10 +9,9 @@ import subprocess
 
 import pytest
 
-from tests.waiting import until
-
-from .machine import SHELLS, script
-from .test_pre_dialog import brisk
+from tests.support.doubles.fake_server import SHELLS, script
+from tests.support.waiting import until
+from tests.unit.kickstart_templates.test_pre_dialog import brisk
 
 pytestmark = pytest.mark.integration
 

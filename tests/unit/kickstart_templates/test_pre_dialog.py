@@ -7,10 +7,9 @@ import pytest
 from b2ct.model import Site
 from b2ct.render import NoHashes, render_site
 from tests.el.cases import ANSWERS, STRANGER
-
-from .cases import rendered
-from .machine import SHELLS, script
-from .network_manager import anacondas_keyfiles, refused
+from tests.support.doubles.fake_server import SHELLS, script
+from tests.support.installers.cases import rendered
+from tests.support.installers.network_manager import anacondas_keyfiles, refused
 
 pytestmark = pytest.mark.integration
 

@@ -9,10 +9,9 @@ import pytest
 from b2ct.data import data_folder
 from b2ct.model import Site
 from b2ct.render import NoHashes, el, render_node
-
-from .arrays import members, volume
-from .machine import SHELLS, script
-from .test_pre_known import control1, stopped
+from tests.support.doubles.fake_server import SHELLS, script
+from tests.support.installers.arrays import members, volume
+from tests.unit.kickstart_templates.test_pre_known import control1, stopped
 
 pytestmark = pytest.mark.slow
 

@@ -10,14 +10,13 @@ import pytest
 from b2ct.load import load_site
 from b2ct.model import Kind, Site
 from b2ct.render import NoHashes, render_node, render_site
-from tests.waiting import until
-
-from .cases import rendered
-from .conftest import EXAMPLE
-from .machine import SHELLS, Machine, script
-from .test_image_step import installer, preseed  # noqa: F401 - fixtures
-from .test_pre_known import control1, stopped
-from .test_preseed_acts import Installer, node1
+from tests.support.doubles.fake_server import SHELLS, Machine, script
+from tests.support.installers.cases import rendered
+from tests.support.installers.fixtures import EXAMPLE
+from tests.support.waiting import until
+from tests.unit.kickstart_templates.test_image_step import installer, preseed  # noqa: F401 - fixtures
+from tests.unit.kickstart_templates.test_pre_known import control1, stopped
+from tests.unit.kickstart_templates.test_preseed_acts import Installer, node1
 
 FOUR_K = {"queue/logical_block_size": "4096"}
 NO_VIRTUALIZATION = "fpu svm_lock sse2"

@@ -5,11 +5,10 @@ from __future__ import annotations
 import pytest
 
 from b2ct.model import RELEASES, Kind, ReleaseId
-
-from .cases import EL_RELEASES, rendered
-from .machine import real_pv, script
-from .test_pre_dialog import Talk
-from .test_pre_known import control1, stopped
+from tests.support.doubles.fake_server import real_pv, script
+from tests.support.installers.cases import EL_RELEASES, rendered
+from tests.unit.kickstart_templates.test_pre_dialog import Talk
+from tests.unit.kickstart_templates.test_pre_known import control1, stopped
 
 pytestmark = pytest.mark.integration
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from .machine import real_pv, script
-from .test_pre_dialog import Talk
-from .test_pre_known import control1, stopped
-from .test_pre_shared import EVERY_FAMILY, Begin
+from tests.support.doubles.fake_server import real_pv, script
+from tests.unit.kickstart_templates.test_pre_dialog import Talk
+from tests.unit.kickstart_templates.test_pre_known import control1, stopped
+from tests.unit.kickstart_templates.test_pre_shared import EVERY_FAMILY, Begin
 
 pytestmark = pytest.mark.integration
 

@@ -5,9 +5,8 @@ from __future__ import annotations
 import pytest
 
 from b2ct.model import Kind
-
-from .cases import rendered
-from .machine import SHELLS, real_pv, script
+from tests.support.doubles.fake_server import SHELLS, real_pv, script
+from tests.support.installers.cases import rendered
 
 pytestmark = pytest.mark.integration
 

@@ -6,10 +6,10 @@ import re
 
 import pytest
 
-from .machine import real_pv, script
-from .test_pre_dialog import Talk
-from .test_pre_known import control1, stopped, with_disk
-from .test_pre_shared import LUN
+from tests.support.doubles.fake_server import real_pv, script
+from tests.unit.kickstart_templates.test_pre_dialog import Talk
+from tests.unit.kickstart_templates.test_pre_known import control1, stopped, with_disk
+from tests.unit.kickstart_templates.test_pre_shared import LUN
 
 pytestmark = pytest.mark.integration
 

@@ -9,8 +9,7 @@ import pytest
 from b2ct.model import Kind, Site
 from b2ct.render import NoHashes, render_site
 from b2ct.render.el.parse import parse
-
-from .cases import EL_RELEASES, rendered
+from tests.support.installers.cases import EL_RELEASES, rendered
 
 pytestmark = pytest.mark.integration
 

@@ -8,11 +8,10 @@ import pytest
 
 from b2ct.model import RELEASES, ReleaseId, Site
 from b2ct.render import NoHashes, render_node, render_site
-
-from .machine import SHELLS, script
-from .test_pre_dialog import EVERY_SHELL_WAITING, Talk, brisk
-from .test_pre_known import control1, stopped
-from .test_preseed_acts import Installer
+from tests.support.doubles.fake_server import SHELLS, script
+from tests.unit.kickstart_templates.test_pre_dialog import EVERY_SHELL_WAITING, Talk, brisk
+from tests.unit.kickstart_templates.test_pre_known import control1, stopped
+from tests.unit.kickstart_templates.test_preseed_acts import Installer
 
 pytestmark = pytest.mark.slow
 

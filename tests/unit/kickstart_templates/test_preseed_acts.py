@@ -10,7 +10,7 @@ import pytest
 
 from b2ct.model import RELEASES, ReleaseId
 from b2ct.render import NoHashes, render_site
-from tests.unit.render.machine import GIB, real_pv
+from tests.support.doubles.fake_server import GIB, real_pv
 from tests.unit.render.test_preseed import OneHash, debian_site, script_of
 
 pytestmark = pytest.mark.integration

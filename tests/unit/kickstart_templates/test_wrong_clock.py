@@ -12,12 +12,17 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from tests.unit.vendor.server import serve
-
-from .machine import script
-from .test_outcome import KICKSTART, MIRROR, NO_SOURCE, consoles, failed  # noqa: F401 - a fixture
-from .test_pre_known import stopped
-from .test_preseed_acts import Installer, made, node1
+from tests.support.doubles.fake_server import script
+from tests.support.doubles.web_server import serve
+from tests.unit.kickstart_templates.test_outcome import (  # noqa: F401 - a fixture
+    KICKSTART,
+    MIRROR,
+    NO_SOURCE,
+    consoles,
+    failed,
+)
+from tests.unit.kickstart_templates.test_pre_known import stopped
+from tests.unit.kickstart_templates.test_preseed_acts import Installer, made, node1
 
 CLOCK = "This server's clock shows"
 #: What GNU wget prints with OpenSSL (src/openssl.c) and with GnuTLS (src/gnutls.c).

@@ -24,6 +24,7 @@ from b2ct.lab.site import lab_site
 from b2ct.lab.translate import Translator
 from b2ct.load import check_text, read_site
 from b2ct.model import Site
+from tests.support.waiting import FAR_S
 from tests.unit.check.networks.test_check_real_networks import (
     INFINIBAND,
     ROUTES,
@@ -31,8 +32,7 @@ from tests.unit.check.networks.test_check_real_networks import (
     loaded,
     route,
 )
-from tests.unit.test_ipv6_only import without_ipv4
-from tests.waiting import FAR_S
+from tests.unit.model.test_ipv6_only import without_ipv4
 
 SERVER = "2001:db8:20::21"
 NAME_SERVER = "2001:db8:20::53"

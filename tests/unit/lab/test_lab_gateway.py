@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from b2ct.lab.qemu import Cable, gateway_argv
-from tests.waiting import FAR_S, until
+from tests.support.waiting import FAR_S, until
 
 MACS = [bytes.fromhex("525400000001"), bytes.fromhex("525400000002")]
 SERVER = socket.inet_aton("10.0.2.21")

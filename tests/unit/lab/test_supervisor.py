@@ -22,7 +22,7 @@ from b2ct.lab.lab import Lab
 from b2ct.lab.make import free_ports
 from b2ct.lab.running import Running, RunningGuest
 from b2ct.system.process import process
-from tests.waiting import until
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.integration
 

@@ -6,7 +6,7 @@ from b2ct.inventory import inventory
 from b2ct.load import load_site
 from b2ct.render import NoHashes, render_node
 
-FOLDER = Path(__file__).parents[2] / "inventories" / "example-institute"
+FOLDER = Path(__file__).parents[3] / "inventories" / "example-institute"
 
 
 def test_the_kickstart_has_disks_proxy_route_and_card():

@@ -10,7 +10,7 @@ import yaml
 
 from b2ct.load.edit import add_entries, replace_value
 
-EXAMPLE = Path(__file__).parents[2] / "inventories/example/site.yml"
+EXAMPLE = Path(__file__).parents[3] / "inventories/example/site.yml"
 NODE = {"roles": ["hypervisor"], "macs": {"eno1": "52:54:00:00:00:01"}}
 
 #: What a section looks like before and after an entry c: {d: 1} has been added to it.

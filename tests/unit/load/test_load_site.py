@@ -8,7 +8,7 @@ import pytest
 
 from b2ct.errors import B2ctError, ProblemsError
 from b2ct.load import load_site
-from tests.unit.site_texts import BASE, SSH_KEY, Apple, altered, told
+from tests.support.sites.site_texts import BASE, SSH_KEY, Apple, altered, told
 
 APPLES = [
     Apple(
@@ -386,7 +386,7 @@ def test_the_base_of_the_table_is_sound(tmp_path: Path) -> None:
 
 
 def test_the_example_is_sound() -> None:
-    assert load_site(Path(__file__).parents[2] / "inventories" / "example").site.name == "example"
+    assert load_site(Path(__file__).parents[3] / "inventories" / "example").site.name == "example"
 
 
 def test_all_faults_are_told_in_one_run(tmp_path: Path) -> None:

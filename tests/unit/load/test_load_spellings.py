@@ -18,8 +18,8 @@ from b2ct.load import read_site, shape
 from b2ct.load.typed import read_document
 from b2ct.model import Site
 from b2ct.model.marks import Unit
-from tests.unit.site_texts import BASE, SSH_KEY, notes, told
-from tests.unit.test_load_typed import changed, checked, cloud, problems, value
+from tests.support.sites.site_texts import BASE, SSH_KEY, notes, told
+from tests.unit.load.test_load_typed import changed, checked, cloud, problems, value
 
 # -- the whole schema
 
@@ -101,7 +101,7 @@ def test_every_key_takes_the_spellings_of_its_type() -> None:
 
 
 def test_hints_name_only_keys_that_exist() -> None:
-    package = Path(__file__).parents[2] / "b2ct"
+    package = Path(__file__).parents[3] / "b2ct"
     dotted = re.compile(rf"(?<![\w./-])(?:{'|'.join(Site.model_fields)})(?:\.[a-zA-Z_<>]+)+\b")
     known = {name for name, _ in KEYS} | {
         "it",

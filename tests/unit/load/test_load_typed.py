@@ -22,7 +22,7 @@ from b2ct.load.document import MAX_VALUES
 from b2ct.load.site import MAX_BYTES
 from b2ct.load.text import MAX_DEPTH
 from b2ct.schema import schema_text
-from tests.unit.site_texts import BASE, SSH_KEY
+from tests.support.sites.site_texts import BASE, SSH_KEY
 
 RANGE = "{first: 10.30.1.0, last: 10.30.250.255}"
 ENDS = {"first": "10.30.1.0", "last": "10.30.250.255"}
@@ -354,6 +354,6 @@ def test_openssh_agrees_about_options_and_blocks(tmp_path: Path) -> None:
 
 
 def test_the_reference_has_the_limits() -> None:
-    page = (Path(__file__).parents[2] / "docs/reference/the-site-file.md").read_text()
+    page = (Path(__file__).parents[3] / "docs/reference/the-site-file.md").read_text()
     for limit in (f"{MAX_BYTES >> 20} MiB", f"{MAX_DEPTH} levels", f"{MAX_VALUES:,}"):
         assert re.search(rf"\| {limit} \|", page)

@@ -16,9 +16,9 @@ from b2ct.inventory import needed_secrets
 from b2ct.inventory.secrets import check_needed, check_secret
 from b2ct.load import Secrets, VaultOptions, check_vault, load_secrets, load_site
 from b2ct.load.hashing import grub_pbkdf2
-from tests.unit.site_texts import BASE
-from tests.unit.test_inventory import ansible
-from tests.vaults import vault_texts
+from tests.support.sites.site_texts import BASE
+from tests.support.sites.vaults import vault_texts
+from tests.unit.inventory.test_inventory import ansible
 
 pytestmark = pytest.mark.integration
 
@@ -30,7 +30,7 @@ vault_admin_passwords:
 vault_bootloader_password: the-boot-password
 vault_oneadmin_password: the-cloud-password
 """
-EXAMPLE = Path(__file__).parents[2] / "inventories" / "example"
+EXAMPLE = Path(__file__).parents[3] / "inventories" / "example"
 
 
 def encrypted(text: str, password: str = PASSWORD, vault_id: str | None = None) -> bytes:
@@ -160,7 +160,7 @@ def test_ansible_cfg_names_the_password_file(site: Path) -> None:
         "from b2ct.load import load_secrets, load_site;"
         "p = Path(sys.argv[1]); print(len(load_secrets(p, load_site(p)).admin_passwords))"
     )
-    root = str(Path(__file__).parents[2])
+    root = str(Path(__file__).parents[3])
     done = subprocess.run(
         [sys.executable, "-c", code, str(site), root],
         cwd=site,

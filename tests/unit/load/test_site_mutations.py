@@ -21,11 +21,11 @@ from b2ct.load.document import parse
 from b2ct.load.site import check_document
 from b2ct.load.text import decode
 from b2ct.model import Site
-from tests.unit.site_texts import BASE
+from tests.support.sites.site_texts import BASE
 
 pytestmark = pytest.mark.integration
 
-EXAMPLE = (Path(__file__).parents[2] / "inventories" / "example" / "site.yml").read_text()
+EXAMPLE = (Path(__file__).parents[3] / "inventories" / "example" / "site.yml").read_text()
 FILE = Path("site.yml")
 
 fast = settings(max_examples=80, deadline=None, suppress_health_check=list(HealthCheck))

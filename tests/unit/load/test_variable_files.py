@@ -16,8 +16,8 @@ from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, load_site
 from b2ct.load.variable_files import variable_notes
 from b2ct.remote.fleet import fleet, select_hosts
-from tests.unit.test_inventory import EXAMPLE, ansible
-from tests.unit.test_load_vault import encrypted
+from tests.unit.inventory.test_inventory import EXAMPLE, ansible
+from tests.unit.load.test_load_vault import encrypted
 
 pytestmark = pytest.mark.integration
 

@@ -12,9 +12,9 @@ from b2ct.cli import main
 from b2ct.commands import _mistyped
 from b2ct.errors import ProblemsError
 from b2ct.load import check_text
-from tests.unit.san_site import IPMI, WWID, san_site
+from tests.support.sites.san_site import IPMI, WWID, san_site
 
-PLAIN = Path(__file__).resolve().parents[2] / "inventories/plain"
+PLAIN = Path(__file__).resolve().parents[3] / "inventories/plain"
 MACS = '{eno1: "52:54:00:20:00:11"}'
 DISK = "{rule: {type: nvme, min_size: 900GB}}"
 ROOT = "root: {size: 40GiB, mount: /}"

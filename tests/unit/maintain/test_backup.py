@@ -16,10 +16,10 @@ from b2ct.maintain.backups.restic import Restic
 from b2ct.maintain.site import step_of
 from iso_builder.progress import silent
 from tests.lab.runs import with_vault
-from tests.oned import images
-from tests.unit.maintain import quick_restic
-from tests.unit.maintain.conftest import Killed, finish
-from tests.unit.site_texts import BASE, told
+from tests.support.doubles.oned import images
+from tests.support.maintain import quick_restic
+from tests.support.maintain.fixtures import Killed, finish
+from tests.support.sites.site_texts import BASE, told
 
 PASSWORD = "a password with blanks, ünd so"
 FILES = {

@@ -14,10 +14,10 @@ import pytest
 
 from b2ct.maintain.backups import backup
 from b2ct.maintain.backups.restic import Restic
-from tests.oned import attributes as at
-from tests.oned import images
-from tests.unit.maintain import quick_restic
-from tests.unit.maintain.control import make_pair
+from tests.support.doubles.oned import attributes as at
+from tests.support.doubles.oned import images
+from tests.support.maintain import quick_restic
+from tests.support.maintain.control import make_pair
 from tests.unit.maintain.test_backup import FILES, PASSWORD, restic  # noqa: F401 - a fixture
 from tests.unit.maintain.test_restore import IMAGE, Day
 

@@ -10,7 +10,7 @@ import pytest
 
 from b2ct.maintain.backups import backup, saved
 from b2ct.maintain.site import RunningSite
-from tests.unit.maintain.releases import writable_etc
+from tests.support.maintain.releases import writable_etc
 from tests.unit.maintain.test_backup import restic  # noqa: F401 - a fixture
 from tests.unit.maintain.test_backup_days import STORES, Nights
 

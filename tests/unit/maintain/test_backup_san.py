@@ -7,8 +7,8 @@ import shutil
 import pytest
 
 from b2ct.maintain.backups import backup
-from tests.oned import attributes as at
-from tests.oned import images
+from tests.support.doubles.oned import attributes as at
+from tests.support.doubles.oned import images
 from tests.unit.maintain.test_backup import restic  # noqa: F401 - a fixture
 from tests.unit.maintain.test_backup_days import STORES, nights  # noqa: F401 - a fixture
 from tests.unit.maintain.test_restore import day  # noqa: F401 - a fixture

@@ -14,13 +14,13 @@ from b2ct.node.pools import BAN_TYPE
 from b2ct.opennebula.accounts import read_accounts
 from b2ct.opennebula.oned import Oned as Relay
 from b2ct.verify.checks import test_opennebula_objects as checks
-from tests.odd_values import garble
-from tests.oned import Fault
-from tests.oned import attributes as at
-from tests.unit.maintain.conftest import finish, killed_after, with_kills
-from tests.unit.opennebula.conftest import Cloud
-from tests.unit.opennebula.deployed import password_of, tasks
-from tests.unit.opennebula.test_record import Site
+from tests.support.doubles.oned import Fault
+from tests.support.doubles.oned import attributes as at
+from tests.support.maintain.fixtures import finish, killed_after, with_kills
+from tests.support.node.odd_values import garble
+from tests.support.opennebula.deployed import password_of, tasks
+from tests.support.opennebula.fixtures import Cloud
+from tests.unit.plugins.test_record import Site
 
 pytestmark = pytest.mark.integration
 

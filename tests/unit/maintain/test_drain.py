@@ -10,10 +10,10 @@ import pytest
 from b2ct.maintain.evacuation import drain
 from b2ct.opennebula.machines import placement
 from b2ct.opennebula.machines.placement import Consents
-from tests.oned import Fault
-from tests.oned import attributes as at
-from tests.unit.maintain.conftest import MOVING, finish, with_kills
-from tests.unit.opennebula.conftest import Cloud
+from tests.support.doubles.oned import Fault
+from tests.support.doubles.oned import attributes as at
+from tests.support.maintain.fixtures import MOVING, finish, with_kills
+from tests.support.opennebula.fixtures import Cloud
 
 pytestmark = pytest.mark.integration
 

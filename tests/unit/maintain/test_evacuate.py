@@ -14,10 +14,10 @@ from b2ct.maintain.site import step_of
 from b2ct.model import DatabaseMode, SanDriver
 from b2ct.opennebula.machines.placement import Consents
 from b2ct.remote.hosts import CommandResult, RemoteHosts
+from tests.support.maintain.control import give_units
+from tests.support.maintain.fixtures import MOVING, finish, with_kills
+from tests.support.sites.site_texts import notes
 from tests.unit.check.clusters.test_check_ha import SITE as PAIR
-from tests.unit.maintain.conftest import MOVING, finish, with_kills
-from tests.unit.maintain.control import give_units
-from tests.unit.site_texts import notes
 
 pytestmark = pytest.mark.integration
 

@@ -13,8 +13,8 @@ from b2ct.maintain.final_check import final_check, only_the_check
 from b2ct.remote.record import FILE, Job, Record
 from b2ct.verify import engine
 from b2ct.verify.areas import BUILTIN_CHECKS
-from tests.unit.maintain.conftest import HYPERVISORS
-from tests.unit.maintain.keys import with_cluster, with_own_folders
+from tests.support.maintain.fixtures import HYPERVISORS
+from tests.support.maintain.keys import with_cluster, with_own_folders
 
 pytestmark = pytest.mark.integration
 

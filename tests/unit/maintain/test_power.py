@@ -23,10 +23,10 @@ from b2ct.maintain.updates.update import update
 from b2ct.maintain.work import Step, Work
 from b2ct.opennebula.oned import Oned, RefusedError
 from b2ct.remote.hosts import RemoteHosts
-from tests.boards import PASSWORD, USER, emulated_boards
-from tests.oned import things
-from tests.oned.direct import Direct
-from tests.unit.maintain.conftest import HYPERVISORS, MOVING, SSH, finish, with_kills
+from tests.support.doubles.fake_bmc import PASSWORD, USER, emulated_boards
+from tests.support.doubles.oned import things
+from tests.support.doubles.oned.direct import Direct
+from tests.support.maintain.fixtures import HYPERVISORS, MOVING, SSH, finish, with_kills
 
 pytestmark = pytest.mark.integration
 

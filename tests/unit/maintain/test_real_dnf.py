@@ -22,7 +22,7 @@ from ansible_collections.b2ct.cloud.plugins.modules import package_source
 from b2ct.check.el import MAJORS, repository
 from b2ct.data import role_program
 from b2ct.maintain.site import step_of
-from tests.debs import unpack_with_needs
+from tests.support.debs import unpack_with_needs
 
 pytestmark = pytest.mark.lab
 

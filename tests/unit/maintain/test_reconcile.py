@@ -13,7 +13,7 @@ import pytest
 
 from b2ct.node.programs import reconcile, survey
 from b2ct.node.user_text import read_xml
-from tests.waiting import until
+from tests.support.waiting import until
 
 MAC = "02:00:0a:1e:00:01"
 HELD = str((1 << 36) | 0xFFFFFFFF)

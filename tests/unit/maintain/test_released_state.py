@@ -16,7 +16,7 @@ import pytest
 from b2ct.maintain.backups.restic import Restic
 from b2ct.maintain.site import RunningSite
 from tests.releases.stored import since, stored  # noqa: F401 - a fixture
-from tests.unit.maintain.releases import writable_etc
+from tests.support.maintain.releases import writable_etc
 from tests.unit.maintain.test_backup import FILES, PASSWORD, restic  # noqa: F401 - a fixture
 from tests.unit.maintain.test_backup_homes import FILES as HOME_FILES
 from tests.unit.maintain.test_backup_homes import HOMES, add_queue, overdue

@@ -14,10 +14,10 @@ from b2ct.load.without import without_node
 from b2ct.maintain.evacuation.remove import remove
 from b2ct.maintain.site import RunningSite
 from b2ct.maintain.work import Step
+from tests.support.maintain.fixtures import MOVING, Killed
+from tests.support.maintain.keys import new_key, with_cluster, with_own_folders
+from tests.support.sites.site_texts import BASE
 from tests.unit.check.clusters.test_check_ha import SITE as PAIR
-from tests.unit.maintain.conftest import MOVING, Killed
-from tests.unit.maintain.keys import new_key, with_cluster, with_own_folders
-from tests.unit.site_texts import BASE
 
 pytestmark = pytest.mark.integration
 

@@ -19,11 +19,12 @@ from b2ct.maintain.site import RunningSite
 from b2ct.maintain.work import Step
 from b2ct.node.packing import script
 from iso_builder.progress import silent
-from tests.oned import attributes as at
-from tests.oned import database, images, lifecycle, machines, networks
-from tests.oned.core import RefusalError
-from tests.unit.maintain.conftest import Killed
-from tests.unit.maintain.releases import writable_etc
+from tests.support.doubles.oned import attributes as at
+from tests.support.doubles.oned import database, images, lifecycle, networks
+from tests.support.doubles.oned import vms as machines
+from tests.support.doubles.oned.core import RefusalError
+from tests.support.maintain.fixtures import Killed
+from tests.support.maintain.releases import writable_etc
 
 pytestmark = pytest.mark.integration
 

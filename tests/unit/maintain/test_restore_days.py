@@ -16,7 +16,7 @@ from b2ct.maintain.backups.restore_dump import recorded
 from b2ct.maintain.site import RunningSite
 from b2ct.maintain.work import Work
 from tests.lab.runs import with_vault
-from tests.unit.maintain.control import active, give_units, make_pair
+from tests.support.maintain.control import active, give_units, make_pair
 from tests.unit.maintain.test_backup import DUMP
 from tests.unit.maintain.test_backup_homes import HOMES, add_queue
 from tests.unit.maintain.test_restore import FILES, IMAGE, STORES, Shelf, day  # noqa: F401 - a fixture

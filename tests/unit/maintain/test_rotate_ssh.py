@@ -15,10 +15,10 @@ import pytest
 
 from b2ct.maintain.access import rotate_ssh
 from b2ct.verify.clients import TRANSFER
-from tests.oned import attributes as at
-from tests.ssh_machines import ssh_server
-from tests.unit.maintain.conftest import finish
-from tests.unit.maintain.keys import killed_again_and_again, new_key, public
+from tests.support.doubles.oned import attributes as at
+from tests.support.doubles.ssh_vms import ssh_server
+from tests.support.maintain.fixtures import finish
+from tests.support.maintain.keys import killed_again_and_again, new_key, public
 
 pytestmark = pytest.mark.integration
 

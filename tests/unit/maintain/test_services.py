@@ -6,7 +6,7 @@ import pytest
 
 from b2ct.errors import B2ctError
 from b2ct.maintain.services import start_opennebula, stop_opennebula
-from tests.unit.maintain.control import active, give_units, make_pair, masked
+from tests.support.maintain.control import active, give_units, make_pair, masked
 
 pytestmark = pytest.mark.integration
 

@@ -11,8 +11,8 @@ from unittest import mock
 import pytest
 import yaml
 
-from tests import abroad
-from tests.unit.test_cache_use import DESY, log_line
+from tests.support.doubles import remote_clouds as abroad
+from tests.unit.node.test_cache_use import DESY, log_line
 
 pytestmark = pytest.mark.integration
 

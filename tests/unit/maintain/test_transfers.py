@@ -24,8 +24,8 @@ from b2ct.errors import B2ctError
 from b2ct.maintain.services import stop_opennebula
 from b2ct.maintain.switching.power import Power
 from b2ct.node.programs import transfers
-from tests.unit.deploy.folder_node import Node
-from tests.unit.maintain.control import active, give_units, make_pair
+from tests.support.deploy.folder_node import Node
+from tests.support.maintain.control import active, give_units, make_pair
 
 pytestmark = pytest.mark.integration
 

@@ -16,8 +16,8 @@ from b2ct.deploy.unfinished import in_the_way
 from b2ct.errors import B2ctError
 from b2ct.maintain.work import Step, Work
 from b2ct.remote.record import FILE
-from tests.unit.maintain.conftest import Killed, killed_after
-from tests.unit.maintain.keys import with_own_folders
+from tests.support.maintain.fixtures import Killed, killed_after
+from tests.support.maintain.keys import with_own_folders
 
 pytestmark = pytest.mark.integration
 

@@ -6,8 +6,8 @@ import json
 
 import pytest
 
-from tests.oned import attributes as at
-from tests.unit.maintain.keys import with_own_folders
+from tests.support.doubles.oned import attributes as at
+from tests.support.maintain.keys import with_own_folders
 
 pytestmark = pytest.mark.integration
 

@@ -15,7 +15,7 @@ from b2ct.maintain.switching.power import Power
 from b2ct.maintain.updates.update import update
 from b2ct.opennebula.machines.placement import Consents
 from b2ct.remote.hosts import RemoteHosts
-from tests.unit.maintain.conftest import MOVING, finish, with_kills
+from tests.support.maintain.fixtures import MOVING, finish, with_kills
 from tests.unit.maintain.test_power import press
 
 pytestmark = pytest.mark.integration

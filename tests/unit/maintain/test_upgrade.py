@@ -29,11 +29,11 @@ from b2ct.opennebula.oned import Oned as Relay
 from b2ct.remote.hosts import CommandResult, RemoteHosts
 from b2ct.remote.record import FILE
 from tests.lab.runs import with_vault
-from tests.unit.maintain import releases
-from tests.unit.maintain.conftest import Killed, finish
-from tests.unit.maintain.control import active, make_pair, masked
-from tests.unit.maintain.keys import FENCE
-from tests.unit.maintain.releases import PASSWORD, SOURCE, install, publish
+from tests.support.maintain import releases
+from tests.support.maintain.control import active, make_pair, masked
+from tests.support.maintain.fixtures import Killed, finish
+from tests.support.maintain.keys import FENCE
+from tests.support.maintain.releases import PASSWORD, SOURCE, install, publish
 
 pytestmark = pytest.mark.integration
 

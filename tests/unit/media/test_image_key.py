@@ -27,7 +27,7 @@ from b2ct.render import NoHashes
 from b2ct.vendor.checksums import sha256_of
 from iso_builder.inspection import inspect_iso
 from iso_builder.keyinspect import inspect_key, read_key_folder
-from tests.media.starters import STARTERS
+from tests.support.media.starters import STARTERS
 
 pytestmark = pytest.mark.integration
 

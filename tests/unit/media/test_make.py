@@ -20,8 +20,8 @@ from b2ct.media.request import MediumRequest
 from b2ct.model import ReleaseId
 from b2ct.vendor.catalogue import BaseKind
 from b2ct.vendor.store import Method, Record, Store, now, stamp
-from tests.media import fattools
-from tests.media.bases import cached_base
+from tests.support.media import fattools
+from tests.support.media.bases import cached_base
 
 pytestmark = pytest.mark.integration
 

@@ -18,8 +18,8 @@ from b2ct.inventory.roles.cache import stratum_ones
 from b2ct.load import read_site
 from b2ct.model import Site
 from b2ct.render import NoHashes, render_node
-from tests.unit.network_sites import EXAMPLE
-from tests.unit.site_texts import notes, told
+from tests.support.sites.network_sites import EXAMPLE
+from tests.support.sites.site_texts import notes, told
 
 IPV4 = re.compile(r"\b\d+\.\d+\.\d+\.\d+\b")
 
@@ -85,7 +85,7 @@ def test_a_server_of_cvmfs_can_have_an_ipv6_address() -> None:
 
 def test_monitord_listens_on_the_version_of_the_front_end() -> None:
     """The file of OpenNebula 6.10 has ADDRESS = "0.0.0.0"."""
-    tasks = Path(__file__).parents[2] / "roles/opennebula_frontend/tasks/oned.yml"
+    tasks = Path(__file__).parents[3] / "roles/opennebula_frontend/tasks/oned.yml"
     (task,) = [one for one in yaml.safe_load(tasks.read_text()) if "monitoring data" in one["name"]]
     environment = NativeEnvironment()
     environment.filters["combine"] = combine

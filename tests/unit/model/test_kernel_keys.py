@@ -18,10 +18,10 @@ from b2ct.model import RELEASES, ReleaseId, Site
 from b2ct.render import NoHashes, render_all
 from iso_builder.bootconfig.model import BootChange
 from iso_builder.plan import MediaPlan
-from tests.unit.cloud_sites import write_site
-from tests.unit.site_texts import BASE, notes, told
+from tests.support.sites.cloud_sites import write_site
+from tests.support.sites.site_texts import BASE, notes, told
 
-ROOT = Path(__file__).parents[2]
+ROOT = Path(__file__).parents[3]
 GPU = 'passthrough: ["10DE:20b5"]'
 NODE2 = """\
   node2:

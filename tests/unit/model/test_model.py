@@ -7,7 +7,7 @@ from itertools import pairwise
 from pathlib import Path
 
 from b2ct.load import load_site
-from tests.unit.site_texts import BASE
+from tests.support.sites.site_texts import BASE
 
 
 def spelt(ranges: tuple[tuple[int, int], ...]) -> list[str]:

@@ -21,7 +21,7 @@ from b2ct.media.debian import _refuse_proxy_and_trust
 from b2ct.model import RELEASES, ReleaseId, Site
 from b2ct.model.machines.proxy import is_among
 from b2ct.render import NoHashes, render_node
-from tests.unit.site_texts import BASE, notes, told
+from tests.support.sites.site_texts import BASE, notes, told
 
 PROXY = "http://squid.example.net:3128"
 CA = trustme.CA()

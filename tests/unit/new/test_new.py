@@ -25,9 +25,9 @@ from b2ct.model import Disk
 from b2ct.model.paths import DATASTORES
 from b2ct.new import read_defaults
 from b2ct.schema import schema_text
-from tests.unit.site_texts import SSH_KEY
-from tests.vaults import vault_texts
-from tests.waiting import FAR_S
+from tests.support.sites.site_texts import SSH_KEY
+from tests.support.sites.vaults import vault_texts
+from tests.support.waiting import FAR_S
 
 pytestmark = pytest.mark.integration
 

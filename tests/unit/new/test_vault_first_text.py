@@ -14,7 +14,7 @@ from b2ct.inventory import NeededSecret
 from b2ct.inventory.secrets import SECRET_RULES, check_needed
 from b2ct.new.vault_editor import first_text
 
-REFERENCE = Path(__file__).resolve().parents[2] / "inventories/reference/site.yml"
+REFERENCE = Path(__file__).resolve().parents[3] / "inventories/reference/site.yml"
 
 
 @pytest.fixture

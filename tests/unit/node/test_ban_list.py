@@ -14,8 +14,8 @@ from b2ct.node import client
 from b2ct.node.bans import Bans, Keeper
 from b2ct.node.programs.ban_list import BanList, apply, download, parse
 from b2ct.node.programs.guard.values import check_text
-from tests import role_settings
-from tests.unit.opennebula.client import LOGIN, Client
+from tests.support.ansible import role_settings
+from tests.support.opennebula.client import LOGIN, Client
 
 NOW = 1_800_000_000
 DAY = 86400

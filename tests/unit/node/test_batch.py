@@ -16,11 +16,11 @@ from typing import Any
 import pytest
 
 from b2ct.node.programs import batch
-from tests import role_settings
-from tests.node_programs import installed
-from tests.oned import Fault, Oned
-from tests.unit.opennebula.client import Client
-from tests.waiting import until
+from tests.support.ansible import role_settings
+from tests.support.doubles.oned import Fault, Oned
+from tests.support.node.node_programs import installed
+from tests.support.opennebula.client import Client
+from tests.support.waiting import until
 
 PASSWORD = "the-password-of-belle"
 KEY = "the-key-of-the-queue"

@@ -21,9 +21,9 @@ from b2ct.load import load_site
 from b2ct.node.programs import cache_log, metrics
 from b2ct.opennebula import frontend
 from b2ct.opennebula.workers import software
-from tests.unit.test_monitoring import _wishes
+from tests.unit.node.test_monitoring import _wishes
 
-EXAMPLE = Path(__file__).parents[2] / "inventories/example"
+EXAMPLE = Path(__file__).parents[3] / "inventories/example"
 DESY = "http://grid-cvmfs-one.desy.de:8000/cvmfs/belle.kek.jp/.cvmfspublished"
 CERN = "http://cvmfs-stratum-one.cern.ch:8000/cvmfs/belle.cern.ch/data/1f/22"
 GOOD = '{"problems": [], "failovers": {}}\n'

@@ -17,9 +17,9 @@ from cryptography.hazmat.primitives.serialization import Encoding
 from b2ct.node.packing import script
 from b2ct.node.programs.x509.revocations import Revocations
 from b2ct.node.programs.x509.tool import RefusedError
-from tests import role_settings
-from tests.unit.identity.pki import Holder, authority
-from tests.waiting import FAR_S
+from tests.support.ansible import role_settings
+from tests.support.pki import Holder, authority
+from tests.support.waiting import FAR_S
 
 pytestmark = pytest.mark.integration
 

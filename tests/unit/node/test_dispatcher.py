@@ -12,9 +12,9 @@ from b2ct.node.programs.dispatcher.backfill import MOST_HOSTS, PATIENCE_S, Backf
 from b2ct.node.programs.dispatcher.cloud import Cloud
 from b2ct.node.room import needs_of
 from b2ct.node.user_text import read_xml
-from tests.oned import Fate
-from tests.unit.opennebula.client import LOGIN, Client
-from tests.waiting import until
+from tests.support.doubles.oned import Fate
+from tests.support.opennebula.client import LOGIN, Client
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.integration
 

@@ -28,12 +28,12 @@ from b2ct.node.machines import ACTIVE, DONE, MOST_PENDING, POWEROFF
 from b2ct.node.programs.ec2 import account, gateway, launch, signature, wire
 from b2ct.node.programs.ec2.catalogue import image_id
 from b2ct.node.programs.ec2.client import signed_query
-from tests import role_settings
-from tests.oned import Fate, Fault
-from tests.oned import attributes as at
-from tests.unit.opennebula.client import Client
-from tests.unit.opennebula.ec2 import ONE, PASSWORD, SECRETS, Site
-from tests.unit.site_texts import BASE, SSH_KEY
+from tests.support.ansible import role_settings
+from tests.support.doubles.oned import Fate, Fault
+from tests.support.doubles.oned import attributes as at
+from tests.support.node.ec2_gateway import ONE, PASSWORD, SECRETS, Site
+from tests.support.opennebula.client import Client
+from tests.support.sites.site_texts import BASE, SSH_KEY
 
 pytestmark = pytest.mark.integration
 

@@ -12,12 +12,12 @@ from pathlib import Path
 import pytest
 
 from b2ct.node.packing import inline
-from tests import role_settings
-from tests.templates import evaluate, load
-from tests.waiting import until
+from tests.support.ansible import role_settings
+from tests.support.ansible.templates import evaluate, load
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.slow
-ROLE = Path(__file__).parents[2] / "roles/batch"
+ROLE = Path(__file__).parents[3] / "roles/batch"
 SHARES = (
     f"{inline('programs.batch_shares')}\nfrom b2ct_node.programs.batch_shares import main\nmain()"
 )

@@ -21,11 +21,18 @@ from b2ct.node.programs.guard.filtering import filtered
 from b2ct.node.programs.guard.relay import LARGEST_CALL
 from b2ct.node.programs.guard.tampering import Scan
 from b2ct.node.programs.guard.values import ObjectionError, check_text
-from tests.filter_calls import ORDINARY, as_text, as_xml, in_any_syntax, joined_values, odd_text
-from tests.oned import attributes as of_oned
-from tests.oned.methods import METHODS
-from tests.unit.opennebula.client import LOGIN
-from tests.unit.opennebula.test_guard import started
+from tests.support.doubles.oned import attributes as of_oned
+from tests.support.doubles.oned.methods import METHODS
+from tests.support.node.filter_calls import (
+    ORDINARY,
+    as_text,
+    as_xml,
+    in_any_syntax,
+    joined_values,
+    odd_text,
+)
+from tests.support.opennebula.client import LOGIN
+from tests.unit.node.test_guard import started
 
 pytestmark = pytest.mark.integration
 

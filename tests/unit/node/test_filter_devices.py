@@ -11,7 +11,7 @@ from b2ct.node.programs.guard import templates
 from b2ct.node.programs.guard.calls import Call
 from b2ct.node.programs.guard.devices import with_safe_devices
 from b2ct.node.programs.guard.values import ObjectionError
-from tests.filter_calls import as_text, as_xml
+from tests.support.node.filter_calls import as_text, as_xml
 
 #: Each call that takes a VM's disks, with ``None`` in the place of the template.
 WITH_DISKS = {

@@ -9,11 +9,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.node_programs import at_oned, installed
-from tests.odd_values import garble
-from tests.oned import Fate, Fault, Oned
-from tests.unit.opennebula.client import Client
-from tests.waiting import until
+from tests.support.doubles.oned import Fate, Fault, Oned
+from tests.support.node.node_programs import at_oned, installed
+from tests.support.node.odd_values import garble
+from tests.support.opennebula.client import Client
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.integration
 

@@ -6,7 +6,7 @@ import pytest
 
 from b2ct.node.programs import grid_bans, grid_gate
 from b2ct.node.programs.ban_list import BanList, parse
-from tests import role_settings
+from tests.support.ansible import role_settings
 
 NOW = 1_800_000_000
 FIRST = NOW - 30 * 86400

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from b2ct.node.programs import grid_gate
-from tests import role_settings
+from tests.support.ansible import role_settings
 
 
 def test_keys_follow_a_rotation_and_outlast_an_outage_for_a_day(monkeypatch):

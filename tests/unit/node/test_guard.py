@@ -29,12 +29,12 @@ from b2ct.node.programs.guard import proof, voucher
 from b2ct.node.programs.guard.tokens import Tokens
 from b2ct.verify.checks import test_opennebula_frontend as checks
 from plugins.module_utils.oned_conf import only
-from tests.node_programs import at_oned, installed
-from tests.oned import Oned, logins
-from tests.oned.methods import METHODS
-from tests.unit.cloud_sites import write_site
-from tests.unit.opennebula.client import Client
-from tests.unit.opennebula.conftest import PASSWORD, Cloud
+from tests.support.doubles.oned import Oned, logins
+from tests.support.doubles.oned.methods import METHODS
+from tests.support.node.node_programs import at_oned, installed
+from tests.support.opennebula.client import Client
+from tests.support.opennebula.fixtures import PASSWORD, Cloud
+from tests.support.sites.cloud_sites import write_site
 
 pytestmark = pytest.mark.integration
 

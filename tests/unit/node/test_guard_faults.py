@@ -23,11 +23,11 @@ from b2ct.node.programs.guard.calls import Call, write_call
 from b2ct.node.programs.guard.filtering import filtered
 from b2ct.node.programs.guard.relay import LARGEST_CALL
 from plugins.module_utils.opennebula.template import compose
-from tests.filter_calls import filter_before
-from tests.oned import Fault
-from tests.oned import attributes as of_oned
-from tests.unit.opennebula.client import LOGIN
-from tests.unit.opennebula.test_guard import ROOT, front, unguarded  # noqa: F401 - fixtures
+from tests.support.doubles.oned import Fault
+from tests.support.doubles.oned import attributes as of_oned
+from tests.support.node.filter_calls import filter_before
+from tests.support.opennebula.client import LOGIN
+from tests.unit.node.test_guard import ROOT, front, unguarded  # noqa: F401 - fixtures
 
 # ruff: noqa: F811 - the fixtures
 pytestmark = pytest.mark.integration

@@ -10,10 +10,10 @@ import pytest
 from b2ct.node import slurm as commands
 from b2ct.node.programs.overflow import keeper, ledger
 from b2ct.node.programs.overflow.cloud import RUNS, Found
-from tests.abroad import rendered, variables
-from tests.templates import load
-from tests.unit.test_fair_share import PHYS, ROLE, slurm  # noqa: F401 - a fixture
-from tests.waiting import until
+from tests.support.ansible.templates import load
+from tests.support.doubles.remote_clouds import rendered, variables
+from tests.support.waiting import until
+from tests.unit.node.test_fair_share import PHYS, ROLE, slurm  # noqa: F401 - a fixture
 
 pytestmark = pytest.mark.slow
 

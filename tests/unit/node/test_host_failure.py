@@ -21,9 +21,9 @@ from b2ct.load import load_site
 from b2ct.node import packing
 from b2ct.node.client import RefusedError, TooLargeError
 from b2ct.node.programs import host_failure
-from tests.odd_values import is_harmless
+from tests.support.node.odd_values import is_harmless
 
-ROLE = Path(__file__).resolve().parents[2] / "roles" / "opennebula_frontend"
+ROLE = Path(__file__).resolve().parents[3] / "roles" / "opennebula_frontend"
 HOST = "<HOST><ID>7</ID><NAME>node1</NAME><STATE>3</STATE><VMS><ID>11</ID><ID>12</ID></VMS></HOST>"
 TAGGED = (
     "<VM><ID>11</ID><STATE>3</STATE><LCM_STATE>{}</LCM_STATE>"

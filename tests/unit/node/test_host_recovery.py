@@ -19,9 +19,9 @@ from b2ct.node import outages
 from b2ct.node.client import NO_EXISTS, OneError, RefusedError
 from b2ct.node.hypervisors import HostError
 from b2ct.node.programs import host_failure, host_recovery
-from tests import role_settings
+from tests.support.ansible import role_settings
 
-NODE_ROLE = Path(__file__).parents[2] / "roles/opennebula_node"
+NODE_ROLE = Path(__file__).parents[3] / "roles/opennebula_node"
 NOW = 1_790_000_000
 
 

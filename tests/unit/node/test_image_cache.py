@@ -16,8 +16,8 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from b2ct.node.programs.image_cache import on_host
-from tests import role_settings
-from tests.node_programs import installed
+from tests.support.ansible import role_settings
+from tests.support.node.node_programs import installed
 
 pytestmark = pytest.mark.integration
 

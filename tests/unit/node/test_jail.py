@@ -20,9 +20,9 @@ from b2ct.node.programs.guard.values import check_text
 from b2ct.node.programs.jail import checks, gate, script, warden
 from b2ct.node.programs.jail.warden import NOTE, Warden
 from b2ct.node.user_text import read_xml
-from tests import role_settings
-from tests.pages import section
-from tests.unit.opennebula.client import LOGIN, Client
+from tests.support.ansible import role_settings
+from tests.support.opennebula.client import LOGIN, Client
+from tests.support.pages import section
 
 pytestmark = pytest.mark.integration
 

@@ -13,10 +13,10 @@ import pytest
 from b2ct.node.client import Client
 from b2ct.node.programs import ldap_login
 from b2ct.verify.checks import test_identity as checks
-from tests.node_programs import installed
-from tests.oned import Oned
-from tests.templates import evaluate, load
-from tests.unit.opennebula.front import ROOT
+from tests.support.ansible.templates import evaluate, load
+from tests.support.doubles.oned import Oned
+from tests.support.node.node_programs import installed
+from tests.support.opennebula.front import ROOT
 
 PLAIN = ["kim", "KIM", "kim.lee-2_x", "kim+lab@example.org"]
 #: The first has the sign for kelvin, whose lower case is k.

@@ -26,11 +26,11 @@ from b2ct.node.machines import ACTIVE
 from b2ct.node.ours import NOTES_KEY
 from b2ct.node.programs import machine_secrets
 from b2ct.node.programs.machine_secrets import Courier, archive, on_host
-from tests import role_settings
-from tests.debs import unpack_with_needs
-from tests.pages import section
-from tests.unit.opennebula.client import Client
-from tests.waiting import until
+from tests.support.ansible import role_settings
+from tests.support.debs import unpack_with_needs
+from tests.support.opennebula.client import Client
+from tests.support.pages import section
+from tests.support.waiting import until
 
 BINARY = bytes(range(256))
 GRANT = {

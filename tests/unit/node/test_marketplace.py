@@ -25,12 +25,12 @@ from b2ct.node.programs.guard.publishing import check_appliance
 from b2ct.node.programs.guard.values import ObjectionError
 from b2ct.node.programs.storage_step.market import _keep
 from b2ct.opennebula.endorse import Endorsement, endorse
-from tests import role_settings
-from tests.desktops import qemu_img
-from tests.node_programs import installed
-from tests.oned.methods import METHODS
-from tests.unit.opennebula.test_guard import started
-from tests.unit.site_texts import BASE, told
+from tests.support.ansible import role_settings
+from tests.support.doubles.oned.methods import METHODS
+from tests.support.media.desktops import qemu_img
+from tests.support.node.node_programs import installed
+from tests.support.sites.site_texts import BASE, told
+from tests.unit.node.test_guard import started
 
 pytestmark = pytest.mark.integration
 
@@ -158,7 +158,7 @@ def publisher(tmp_path):
     script = tmp_path / "market/http/import"
     folder.mkdir()
     script.parent.mkdir(parents=True)
-    shutil.copy(Path(__file__).with_name("storage_hosts") / "market-import", script)
+    shutil.copy(Path(__file__).parents[2] / "support/doubles/storage_hosts/market-import", script)
 
     def start(size, code=0, action="import", **limits):
         message = base64.b64encode(f"<DATA>{app()}{market_xml(folder, **limits)}</DATA>".encode())

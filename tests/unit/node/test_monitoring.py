@@ -23,10 +23,10 @@ from b2ct.node.programs import metrics, status
 from b2ct.node.programs.metrics import cloud, samples, system
 from b2ct.node.programs.status.layout import COLUMNS
 from b2ct.node.user_text import read_xml
-from tests import role_settings
-from tests.node_programs import installed
-from tests.templates import evaluate, load
-from tests.unit.site_texts import BASE, Apple, altered, notes, told
+from tests.support.ansible import role_settings
+from tests.support.ansible.templates import evaluate, load
+from tests.support.node.node_programs import installed
+from tests.support.sites.site_texts import BASE, Apple, altered, notes, told
 
 ON = "monitoring: {enabled: true}\ninstall:\n"
 APPLES = [
@@ -114,7 +114,7 @@ def test_alertmanager_demands_starttls_only_where_a_server_offers_it(
     mail = f"mail: {{to: [a@example.org], server: 'smtp.example.org:{port}'{more}}}"
     file = tmp_path / "site.yml"
     file.write_text(BASE.replace("install:\n", ON.replace("true", f"true, {mail}")))
-    role = Path(__file__).parents[2] / "roles/monitoring"
+    role = Path(__file__).parents[3] / "roles/monitoring"
     variables = load(role / "defaults/main.yml") | {
         "monitoring_mail": inventory(load_site(file)).host_variables["control1"]["monitoring_mail"],
         "ansible_managed": "",

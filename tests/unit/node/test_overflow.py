@@ -31,11 +31,11 @@ from b2ct.node.programs.overflow.opennebula import OpenNebula
 from b2ct.node.programs.overflow.tunnel import Tunnel
 from b2ct.node.user_text import read_xml
 from b2ct.opennebula.workers import send_image
-from tests import role_settings
-from tests.oned import Fault
-from tests.unit.opennebula.client import Client
-from tests.unit.opennebula.ec2 import PASSWORD, SECRETS, Site
-from tests.waiting import until
+from tests.support.ansible import role_settings
+from tests.support.doubles.oned import Fault
+from tests.support.node.ec2_gateway import PASSWORD, SECRETS, Site
+from tests.support.opennebula.client import Client
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.integration
 

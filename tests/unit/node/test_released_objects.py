@@ -13,8 +13,9 @@ from b2ct.node.bans import Bans, Keeper
 from b2ct.node.client import OneError
 from b2ct.node.programs.ec2 import account, launch
 from tests.releases.stored import since, stored  # noqa: F401 - a fixture
-from tests.unit.opennebula import ec2, test_ban_list, test_ec2, test_jail
-from tests.unit.opennebula.client import Client
+from tests.support.node import ec2_gateway as ec2
+from tests.support.opennebula.client import Client
+from tests.unit.node import test_ban_list, test_ec2, test_jail
 
 # ruff: noqa: F811 - the fixture is imported
 

@@ -12,7 +12,7 @@ import yaml
 from b2ct.model.opennebula.lines import LINES
 from b2ct.node import packing
 
-ROLES = Path(__file__).parents[2] / "roles"
+ROLES = Path(__file__).parents[3] / "roles"
 PROGRAM = """#!/bin/sh
 case "${0##*/} $*" in
 "systemctl is-active "*) [ -e "$LOG.stopped" ] || echo "${STATE%%,*}" ;;

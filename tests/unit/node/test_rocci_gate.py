@@ -15,20 +15,20 @@ import requests
 from b2ct.node.client import Client
 from b2ct.node.programs import rocci_gate
 from b2ct.verify.checks import test_rocci as checks
-from tests.debs import unpack
-from tests.filter_calls import filter_before
-from tests.node_programs import installed
-from tests.oned import Oned
-from tests.templates import evaluate, load
-from tests.unit.opennebula.front import free_ports, serving_nginx
+from tests.support.ansible.templates import evaluate, load
+from tests.support.debs import unpack
+from tests.support.doubles.oned import Oned
+from tests.support.node.filter_calls import filter_before
+from tests.support.node.node_programs import installed
+from tests.support.opennebula.front import free_ports, serving_nginx
+from tests.support.waiting import until
 from tests.unit.verify.test_clients import HOST, server
-from tests.waiting import until
 
 pytestmark = [
     pytest.mark.slow,
     pytest.mark.filterwarnings("ignore::urllib3.exceptions.InsecureRequestWarning"),
 ]
-ROLE = Path(__file__).parents[2] / "roles/rocci"
+ROLE = Path(__file__).parents[3] / "roles/rocci"
 ALICE = ("alice", "secret")
 KEYSTONE = "https://keystorm.example.org:5000/"
 

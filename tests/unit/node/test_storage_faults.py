@@ -10,7 +10,7 @@ from b2ct.node.machines import Machine
 from b2ct.node.storage_drivers import disks_left_behind
 from b2ct.node.user_text import read_xml
 from tests.storage.lvm_double import EXTENT
-from tests.unit.opennebula.storage_site import Site
+from tests.support.node.storage_site import Site
 
 pytestmark = pytest.mark.integration
 

@@ -8,7 +8,7 @@ from xml.etree import ElementTree
 
 import pytest
 
-from tests.unit.opennebula.storage_site import DOUBLES, FILES, Site
+from tests.support.node.storage_site import DOUBLES, FILES, Site
 
 pytestmark = pytest.mark.integration
 

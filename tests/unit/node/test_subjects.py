@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from b2ct.node.subjects import read_subject
-from tests.unit.identity.pki import day
+from tests.support.pki import day
 
 PARTS = (
     ("C", "IT"),

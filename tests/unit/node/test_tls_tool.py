@@ -26,14 +26,14 @@ from b2ct.inventory import inventory
 from b2ct.load import load_site
 from b2ct.node.packing import script
 from b2ct.node.programs.tls import renewal
-from tests import role_settings
-from tests.unit.site_texts import BASE
-from tests.waiting import FAR_S, until
+from tests.support.ansible import role_settings
+from tests.support.sites.site_texts import BASE
+from tests.support.waiting import FAR_S, until
 
 pytestmark = pytest.mark.slow
 
 TOOL = (sys.executable, "-ISc", script("tls"))
-EXAMPLE = Path(__file__).parents[2] / "inventories/example"
+EXAMPLE = Path(__file__).parents[3] / "inventories/example"
 NAMES = ["web.cloud.example.org", "10.0.0.1", "2001:DB8::0:1"]
 
 
@@ -568,7 +568,7 @@ def test_what_is_wrong_with_it_is_told(node: Machine, changes: dict[str, str], w
 
 
 def checks() -> ModuleType:
-    path = Path(__file__).parents[2] / "b2ct/verify/checks/test_tls.py"
+    path = Path(__file__).parents[3] / "b2ct/verify/checks/test_tls.py"
     spec = importlib.util.spec_from_file_location("checks_test_tls", path)
     assert spec is not None and spec.loader is not None
     module = importlib.util.module_from_spec(spec)

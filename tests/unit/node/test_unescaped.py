@@ -13,10 +13,10 @@ import pytest
 from b2ct.node import client
 from b2ct.node.pools import RECORD_TYPE, read_pools
 from b2ct.node.user_text import read_xml, text_of
-from tests.odd_values import garble
-from tests.oned.attributes import cdata
-from tests.unit.opennebula.conftest import Cloud
-from tests.unit.opennebula.test_record import Site
+from tests.support.doubles.oned.attributes import cdata
+from tests.support.node.odd_values import garble
+from tests.support.opennebula.fixtures import Cloud
+from tests.unit.plugins.test_record import Site
 
 FURTHER = "]]></A></TEMPLATE><GROUPS><ID>0</ID></GROUPS><VM_QUOTA/><TEMPLATE><A><![CDATA["
 

@@ -13,10 +13,10 @@ from xml.etree import ElementTree
 import pytest
 
 from b2ct.node.programs.uploads import ABANDONED_S, LINK
-from tests.node_programs import at_oned, installed
-from tests.oned import Oned
-from tests.unit.opennebula.client import Client
-from tests.waiting import until
+from tests.support.doubles.oned import Oned
+from tests.support.node.node_programs import at_oned, installed
+from tests.support.opennebula.client import Client
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.integration
 

@@ -12,10 +12,10 @@ from b2ct.node.machines import EPHEMERAL, read_machines
 from b2ct.node.pools import RECORD_TYPE, read_pools
 from b2ct.node.user_text import read_xml, write_xml
 from b2ct.opennebula.objects import compare
-from tests.oned import Fault
-from tests.unit.opennebula.client import Client
-from tests.unit.opennebula.conftest import Cloud
-from tests.unit.opennebula.test_record import Site
+from tests.support.doubles.oned import Fault
+from tests.support.opennebula.client import Client
+from tests.support.opennebula.fixtures import Cloud
+from tests.unit.plugins.test_record import Site
 
 
 def test_a_large_pool_is_read_in_parts_and_a_large_machine_is_named(

@@ -21,13 +21,13 @@ from b2ct.remote.connection import Connection
 from b2ct.remote.hosts import RemoteHosts
 from b2ct.verify.checks.test_desktops import test_imported_templates as check
 from iso_builder.progress import silent
-from tests.desktops import content_of, data, make_disk, ova_files, pack, qemu_img
-from tests.oned import Fault, Oned, images
-from tests.oned import attributes as at
-from tests.oned.direct import Direct
-from tests.ssh_machines import NETWORK
-from tests.unit.site_texts import BASE
-from tests.waiting import FAR_S, until
+from tests.support.doubles.oned import Fault, Oned, images
+from tests.support.doubles.oned import attributes as at
+from tests.support.doubles.oned.direct import Direct
+from tests.support.doubles.ssh_vms import NETWORK
+from tests.support.media.desktops import content_of, data, make_disk, ova_files, pack, qemu_img
+from tests.support.sites.site_texts import BASE
+from tests.support.waiting import FAR_S, until
 
 pytestmark = pytest.mark.slow
 

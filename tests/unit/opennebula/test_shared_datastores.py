@@ -20,7 +20,7 @@ from b2ct.opennebula.shared_datastores import (
     volume_groups,
 )
 from b2ct.remote.hosts import ANSWER_S, CommandResult, RemoteHosts
-from tests.unit.opennebula.conftest import Cloud, cloud  # noqa: F401 - a fixture
+from tests.support.opennebula.fixtures import Cloud, cloud  # noqa: F401 - a fixture
 
 needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="other accounts need root")
 STORE = SharedDatastore("nas", "/mnt/100", ("front", "kvm1", "kvm2", "foreign"), on_demand=False)

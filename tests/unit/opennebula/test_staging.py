@@ -13,7 +13,7 @@ from b2ct.errors import B2ctError
 from b2ct.load import load_site
 from b2ct.model.opennebula.cloud import CloudDatastore
 from b2ct.opennebula import staging
-from tests.ssh_machines import EXAMPLE, small_cloud
+from tests.support.doubles.ssh_vms import EXAMPLE, small_cloud
 
 SITE = load_site(EXAMPLE)
 PROGRAM = """

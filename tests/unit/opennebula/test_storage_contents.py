@@ -14,8 +14,8 @@ from b2ct.opennebula.shared_datastores import DATASTORES
 from b2ct.opennebula.storage_contents import Contents, Storage
 from b2ct.remote.hosts import CommandResult
 from b2ct.verify.checks import test_storage_contents as checks
-from tests.oned.stage import Stage
-from tests.unit.opennebula.conftest import cloud  # noqa: F401 - a fixture
+from tests.support.doubles.oned.stage import Stage
+from tests.support.opennebula.fixtures import cloud  # noqa: F401 - a fixture
 
 OLD_IMAGE = "0123456789abcdef" * 2
 

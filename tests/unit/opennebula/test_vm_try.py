@@ -25,11 +25,11 @@ from b2ct.opennebula.trial import machine
 from b2ct.opennebula.trial.machine import STEPS, try_machine
 from b2ct.opennebula.trial.report import MachineReport
 from b2ct.system.ssh_keys import new_key
-from tests.oned import Fate, Fault
-from tests.oned import attributes as at
-from tests.ssh_machines import USER, Cloud, small_cloud, ssh_server, users_with_sshd
-from tests.unit.site_texts import BASE
-from tests.waiting import FAR_S, until
+from tests.support.doubles.oned import Fate, Fault
+from tests.support.doubles.oned import attributes as at
+from tests.support.doubles.ssh_vms import USER, Cloud, small_cloud, ssh_server, users_with_sshd
+from tests.support.sites.site_texts import BASE
+from tests.support.waiting import FAR_S, until
 
 pytestmark = pytest.mark.slow
 
@@ -123,7 +123,7 @@ def test_a_step_that_fails(cloud: Cloud, fate: Fate, done: int, words: str, hint
 
 def test_a_failure_without_a_message(cloud: Cloud, monkeypatch: pytest.MonkeyPatch) -> None:
     """If oned cannot write the deployment file, only the machine's log says so."""
-    monkeypatch.setattr("tests.oned.lifecycle._fail", lambda *_: None)
+    monkeypatch.setattr("tests.support.doubles.oned.lifecycle._fail", lambda *_: None)
     cloud.oned.fate = lambda _: Fate(fails="boot")
     report = try_small(cloud)
     assert "BOOT_FAILURE" in report.problem and "ended" not in report.problem

@@ -24,14 +24,14 @@ from b2ct.opennebula.workers import access as access_module
 from b2ct.opennebula.workers.access import Access
 from b2ct.opennebula.workers.handover import Handover
 from b2ct.opennebula.workers.probe import probe
-from tests.filter_calls import filter_before
-from tests.node_programs import at_oned, installed
-from tests.oned import Fault, Oned
-from tests.unit.opennebula.client import Client
-from tests.unit.opennebula.conftest import Cloud
-from tests.unit.opennebula.dirac import Dirac
-from tests.unit.opennebula.test_role import BELLE, EXAMPLE, played
-from tests.waiting import until
+from tests.support.doubles.oned import Fault, Oned
+from tests.support.node.filter_calls import filter_before
+from tests.support.node.node_programs import at_oned, installed
+from tests.support.opennebula.client import Client
+from tests.support.opennebula.dirac import Dirac
+from tests.support.opennebula.fixtures import Cloud
+from tests.support.waiting import until
+from tests.unit.roles.test_opennebula_objects import BELLE, EXAMPLE, played
 
 pytestmark = pytest.mark.integration
 

@@ -9,9 +9,9 @@ import pytest
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import Client
 from ansible_collections.b2ct.cloud.plugins.modules import opennebula_backup_job
 
-from tests.oned.stage import Stage
-from tests.unit.cloud_sites import checked, write_site
-from tests.unit.opennebula.deployed import deploy, failures
+from tests.support.doubles.oned.stage import Stage
+from tests.support.opennebula.deployed import deploy, failures
+from tests.support.sites.cloud_sites import checked, write_site
 
 STORE = "datastores: {safe: {ds_mad: rsync, attributes: {RSYNC_HOST: a.org, RSYNC_USER: b}}}"
 JOB = "backup_jobs: {night: {datastore: safe, machines: [1, 0], keep: 7%s}}"

@@ -24,9 +24,9 @@ from ansible_collections.b2ct.cloud.plugins.modules import opennebula_host
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.oned import Fault
-from tests.oned.attributes import parse as oneds_reading
-from tests.unit.opennebula.conftest import PASSWORD, Cloud
+from tests.support.doubles.oned import Fault
+from tests.support.doubles.oned.attributes import parse as oneds_reading
+from tests.support.opennebula.fixtures import PASSWORD, Cloud
 
 pytestmark = pytest.mark.integration
 

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-ROOT = Path(__file__).resolve().parents[2]
+ROOT = Path(__file__).resolve().parents[3]
 settings = runpy.run_path(str(ROOT / "plugins/action/config_file.py"))["settings"]
 NEW = "# new words\n[mysqld]\nport = 3306\n"
 #: What the node has (None: no file), its mode, and whether the service must restart.

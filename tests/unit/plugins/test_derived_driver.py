@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.oned.stage import Stage
+from tests.support.doubles.oned.stage import Stage
 
 BRIDGES = {"BRIDGE_LIST": "node1 node2"}
 

@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 
-from tests.oned import Oned, people
-from tests.unit.opennebula.conftest import Cloud
-from tests.unit.opennebula.test_record import Site
+from tests.support.doubles.oned import Oned, people
+from tests.support.opennebula.fixtures import Cloud
+from tests.unit.plugins.test_record import Site
 
 pytestmark = pytest.mark.integration
 

@@ -21,9 +21,9 @@ from b2ct.deploy.plan import Planner
 from b2ct.deploy.run import Outcome
 from b2ct.text import debug
 from b2ct.text.redact import Redactor
-from tests.oned.faults import Fault
-from tests.unit.opennebula.cases import CASES, Case
-from tests.unit.opennebula.conftest import Cloud
+from tests.support.doubles.oned.faults import Fault
+from tests.support.opennebula.cases import CASES, Case
+from tests.support.opennebula.fixtures import Cloud
 
 ROOT = Path(__file__).parents[3]
 KINDS = ("group", "user", "template", "quota", "acl")

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from plugins.module_utils.cib import merged
-from tests.unit.test_pacemaker_fencing import boards, fencing
+from tests.unit.plugins.test_pacemaker_fencing import boards, fencing
 
 CIB = """\
 <cib crm_feature_set="3.16.2" validate-with="pacemaker-3.5" admin_epoch="0" epoch="1"

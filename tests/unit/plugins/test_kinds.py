@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
-from tests.oned import Fault
-from tests.unit.opennebula.cases import CASES, Case
-from tests.unit.opennebula.conftest import PASSWORD, Cloud
+from tests.support.doubles.oned import Fault
+from tests.support.opennebula.cases import CASES, Case
+from tests.support.opennebula.fixtures import PASSWORD, Cloud
 
 pytestmark = [
     pytest.mark.integration,

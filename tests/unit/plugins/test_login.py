@@ -11,7 +11,7 @@ import pytest
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import Client
 from ansible_collections.b2ct.cloud.plugins.modules import opennebula_login
 
-from tests.unit.opennebula.conftest import PASSWORD, Cloud
+from tests.support.opennebula.fixtures import PASSWORD, Cloud
 
 
 def good(cloud: Cloud, password: str) -> bool:

@@ -18,7 +18,7 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.network_ifupdown import
 )
 
 from b2ct.model import Family
-from tests.unit.test_network_role import rendered
+from tests.unit.roles.test_network_role import rendered
 
 BACKENDS = {Family.EL: NETWORKMANAGER, Family.DEBIAN: NETWORKD}
 CARDS = {"52:54:00:20:01:11": "ens3"}

@@ -13,7 +13,7 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.pools import
     read_pools,
 )
 
-from tests.unit.opennebula.conftest import Cloud
+from tests.support.opennebula.fixtures import Cloud
 
 pytestmark = pytest.mark.integration
 

@@ -23,7 +23,7 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.network_outage import (
 )
 
 from b2ct.model import Family
-from tests.unit.test_network_change import BACKENDS, CARDS, both, texts
+from tests.unit.plugins.test_network_change import BACKENDS, CARDS, both, texts
 
 pytestmark = pytest.mark.integration
 
@@ -134,7 +134,7 @@ def test_the_module_finds_connected_peers(process, port, service, tmp_path):
 
 @pytest.mark.parametrize("is_refused", [True, False])
 def test_other_hosts_keep_their_network_if_a_member_refuses(is_refused, tmp_path):
-    folder = Path(__file__).parents[2] / "roles/network/tasks"
+    folder = Path(__file__).parents[3] / "roles/network/tasks"
     tasks = yaml.safe_load((folder / "change.yml").read_text())
     (stop,) = [task for task in tasks if task.get("ansible.builtin.include_tasks") == "refused.yml"]
     (tmp_path / "refused.yml").symlink_to(folder / "refused.yml")

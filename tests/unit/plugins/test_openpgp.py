@@ -16,8 +16,8 @@ import pytest
 import trustme
 from ansible_collections.b2ct.cloud.plugins.module_utils.openpgp import KeyFileError, extract
 
-from tests.keys import Key, KeyMaker
-from tests.unit.vendor.server import WebServer, serve
+from tests.support.doubles.web_server import WebServer, serve
+from tests.support.keys import Key, KeyMaker
 
 pytestmark = pytest.mark.integration
 

@@ -22,14 +22,14 @@ import trustme
 import yaml
 from ansible_collections.b2ct.cloud.plugins.modules import precheck
 
-from tests.keys import Key, KeyMaker
-from tests.unit.vendor.server import serve
+from tests.support.doubles.web_server import serve
+from tests.support.keys import Key, KeyMaker
 
 pytestmark = pytest.mark.integration
 
 PASSWORD = "not-a-real:token#1"
 LOGIN = f"ada:{PASSWORD}"
-ROLES = Path(__file__).parents[2] / "roles"
+ROLES = Path(__file__).parents[3] / "roles"
 RELEASE = b"""\
 Suite: stable
 Components: main

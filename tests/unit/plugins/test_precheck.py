@@ -21,7 +21,7 @@ from ansible_collections.b2ct.cloud.plugins.modules import precheck as module
 
 from b2ct.inventory import inventory
 from b2ct.load import load_site
-from tests.unit.vendor.server import serve
+from tests.support.doubles.web_server import serve
 
 pytestmark = pytest.mark.slow
 

@@ -40,12 +40,12 @@ from b2ct.load import load_site
 from b2ct.vendor.download import Client
 from b2ct.vendor.route import downloads_for
 from b2ct.verify.checks import test_base as checks
-from tests.debs import unpack, unpack_with_needs
-from tests.unit.test_proxy import CA, PEM, load, text
-from tests.waiting import until
+from tests.support.debs import unpack, unpack_with_needs
+from tests.support.waiting import until
+from tests.unit.model.test_proxy import CA, PEM, load, text
 
 pytestmark = pytest.mark.slow
-ROLES = Path(__file__).parents[2] / "roles"
+ROLES = Path(__file__).parents[3] / "roles"
 FROM_PROXY = "127.0.0.9"
 NOTHING = {"proxy": "", "direct": [], "trust": [], "mirror": ""}
 

@@ -24,12 +24,12 @@ from b2ct.load import load_site
 from b2ct.remote.connection import Connection
 from b2ct.remote.fleet import Fleet, Target
 from b2ct.remote.hosts import RemoteHosts
-from tests.oned.faults import Fault
-from tests.unit.cloud_sites import IMAGE, SMALL, write_site
-from tests.unit.opennebula.conftest import Cloud
-from tests.unit.opennebula.deployed import deploy, failures, password_of, tasks, variables_of
-from tests.unit.opennebula.test_role import played
-from tests.unit.opennebula.test_site_objects import write_vault
+from tests.support.doubles.oned.faults import Fault
+from tests.support.opennebula.deployed import deploy, failures, password_of, tasks, variables_of
+from tests.support.opennebula.fixtures import Cloud
+from tests.support.sites.cloud_sites import IMAGE, SMALL, write_site
+from tests.unit.plugins.test_site_objects import write_vault
+from tests.unit.roles.test_opennebula_objects import played
 
 pytestmark = pytest.mark.integration
 

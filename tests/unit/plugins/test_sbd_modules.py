@@ -19,9 +19,9 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.sbd import (
 )
 from jinja2 import Environment
 
-from tests.templates import evaluate, load
+from tests.support.ansible.templates import evaluate, load
 
-ROLE = Path(__file__).parents[2] / "roles/cluster"
+ROLE = Path(__file__).parents[3] / "roles/cluster"
 WANTED = Header(30, 60)
 DUMP = """\
 ==Dumping header on disk {device}

@@ -19,9 +19,9 @@ from typing import Any
 import pytest
 import yaml
 
-from tests.templates import evaluate, load
+from tests.support.ansible.templates import evaluate, load
 
-ROOT = Path(__file__).parents[2]
+ROOT = Path(__file__).parents[3]
 GALERA = (ROOT / "roles/mariadb/files/b2ct_galera.cil").read_text()
 pytestmark = [
     pytest.mark.slow,

@@ -13,13 +13,13 @@ from ansible.parsing.vault import VaultLib, VaultSecret
 from b2ct.inventory import Secret, inventory, needed_secrets
 from b2ct.load import load_site
 from b2ct.verify.objects import TAGS
-from tests.oned import Oned
+from tests.support.doubles.oned import Oned
+from tests.support.opennebula.deployed import deploy, failures, variables_of
+from tests.support.opennebula.fixtures import Cloud
+from tests.support.sites.cloud_sites import IMAGE, SMALL, checked, write_site
+from tests.support.waiting import until
 from tests.unit.check.opennebula.test_check_placement import CLOUDS, PRODUCTION
-from tests.unit.cloud_sites import IMAGE, SMALL, checked, write_site
-from tests.unit.opennebula.conftest import Cloud
-from tests.unit.opennebula.deployed import deploy, failures, variables_of
-from tests.unit.opennebula.test_role import EXAMPLE, played
-from tests.waiting import until
+from tests.unit.roles.test_opennebula_objects import EXAMPLE, played
 
 pytestmark = pytest.mark.integration
 

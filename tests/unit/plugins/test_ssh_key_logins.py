@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 MODULE = runpy.run_path(
-    str(Path(__file__).parents[2] / "plugins" / "modules" / "ssh_key_logins.py"), run_name="module"
+    str(Path(__file__).parents[3] / "plugins" / "modules" / "ssh_key_logins.py"), run_name="module"
 )
 KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIJ1mnM5oQ7XkqYbYlZTz9Hk7Vj0x2bq1mY0mWJ3l5m8a"
 OTHER = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIM9gA26Vp2BLOiiblXk/jrQLTJLTeWxg9tGHob7gIvXA"

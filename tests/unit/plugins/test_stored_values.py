@@ -9,12 +9,12 @@ from typing import Any
 import pytest
 from ansible.module_utils.basic import AnsibleModule
 
-from tests.oned import Fault, Oned
-from tests.oned.core import NO_EXISTS
-from tests.oned.methods import ENCRYPTED
-from tests.unit.opennebula.cases import CASES, Case
-from tests.unit.opennebula.conftest import Cloud
-from tests.unit.opennebula.test_kinds import prepared
+from tests.support.doubles.oned import Fault, Oned
+from tests.support.doubles.oned.core import NO_EXISTS
+from tests.support.doubles.oned.methods import ENCRYPTED
+from tests.support.opennebula.cases import CASES, Case
+from tests.support.opennebula.fixtures import Cloud
+from tests.unit.plugins.test_kinds import prepared
 
 NAMED = [case for case in CASES if "name" in case.first]
 every_kind = pytest.mark.parametrize("case", NAMED, ids=[case.kind for case in NAMED])

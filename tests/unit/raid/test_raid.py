@@ -24,9 +24,9 @@ from b2ct.raid.replace import replace
 from b2ct.remote.hosts import CommandResult
 from b2ct.verify.checks import test_system
 from iso_builder.progress import silent
-from tests.unit.render.arrays import members, volume
-from tests.unit.render.conftest import EXAMPLE
-from tests.unit.render.machine import Machine
+from tests.support.doubles.fake_server import Machine
+from tests.support.installers.arrays import members, volume
+from tests.support.installers.fixtures import EXAMPLE
 from tests.unit.verify.test_clients import HOST
 
 pytestmark = pytest.mark.integration

@@ -22,10 +22,10 @@ from b2ct.remote.connection import (
 )
 from b2ct.remote.hosts import CommandResult
 from b2ct.remote.life import Life, life_of
-from tests import ordinary
-from tests.unit.deploy.conftest import PASSWORD, ROOT
-from tests.unit.workstation.conftest import SUDO_PASSWORD, Node
-from tests.waiting import FAR_S
+from tests.support import ordinary
+from tests.support.deploy.fixtures import PASSWORD, ROOT
+from tests.support.deploy.workstation import SUDO_PASSWORD, Node
+from tests.support.waiting import FAR_S
 
 pytestmark = pytest.mark.slow
 

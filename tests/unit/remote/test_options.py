@@ -23,9 +23,9 @@ from b2ct.remote.connection import Connection, NodeBackend, socket_folder
 from b2ct.remote.fleet import Login, connections
 from b2ct.text import debug
 from b2ct.text.redact import Redactor
-from tests.unit.deploy.conftest import EXAMPLE, PASSWORD, SECRET
-from tests.unit.workstation.conftest import Node
-from tests.waiting import FAR_S
+from tests.support.deploy.fixtures import EXAMPLE, PASSWORD, SECRET
+from tests.support.deploy.workstation import Node
+from tests.support.waiting import FAR_S
 
 pytestmark = pytest.mark.slow
 

@@ -9,8 +9,7 @@ import pytest
 from pykickstart.version import makeVersion
 
 from b2ct.model import Kind
-
-from .cases import rendered
+from tests.support.installers.cases import rendered
 
 pytestmark = pytest.mark.integration
 

@@ -6,7 +6,7 @@ import pytest
 
 from b2ct.render.el.facts import FACTS
 from b2ct.render.el.network_install import network_lines
-from tests.unit.network_sites import site_of
+from tests.support.sites.network_sites import site_of
 
 _END = "--mtu=1500 --onboot=yes --activate"
 _LACP = (

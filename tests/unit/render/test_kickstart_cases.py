@@ -18,9 +18,14 @@ from b2ct.errors import ProblemsError
 from b2ct.model import Kind, Site
 from b2ct.render import render_all
 from b2ct.render.el import problems
-
-from .cases import EL_RELEASES, SomeHashes, case_site, every_el_release, rendered
-from .machine import script
+from tests.support.doubles.fake_server import script
+from tests.support.installers.cases import (
+    EL_RELEASES,
+    SomeHashes,
+    case_site,
+    every_el_release,
+    rendered,
+)
 
 pytestmark = pytest.mark.integration
 

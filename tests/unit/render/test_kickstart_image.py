@@ -8,11 +8,10 @@ from pykickstart.version import makeVersion
 
 from b2ct.model import Kind
 from b2ct.render.el import problems
-
-from .cases import IMAGE, IMAGE_SHA256, rendered, with_image
-from .machine import script
-from .test_kickstart_cases import shortened
-from .test_pre_known import control1, stopped
+from tests.support.doubles.fake_server import script
+from tests.support.installers.cases import IMAGE, IMAGE_SHA256, rendered, with_image
+from tests.unit.kickstart_templates.test_pre_known import control1, stopped
+from tests.unit.render.test_kickstart_cases import shortened
 
 PATH = "run/install/repo/b2ct/almalinux-9/system.tar.gz"
 

@@ -9,8 +9,7 @@ from hypothesis import strategies as st
 from b2ct.model import Kind, Site
 from b2ct.render import NoHashes, render_node
 from b2ct.render.el import text_problems
-
-from .cases import rendered
+from tests.support.installers.cases import rendered
 
 pytestmark = pytest.mark.integration
 

@@ -11,10 +11,9 @@ import pytest
 from b2ct.render.el.facts import FACTS
 from b2ct.render.el.network_install import network_lines
 from b2ct.render.fragments import VARIANTS, fill_placeholders, fragment_sets, kept_lines
-from tests.unit.network_sites import SHAPES, site_of
-
-from .cases import rendered
-from .network_manager import anacondas_keyfiles, refused
+from tests.support.installers.cases import rendered
+from tests.support.installers.network_manager import anacondas_keyfiles, refused
+from tests.support.sites.network_sites import SHAPES, site_of
 
 EVERY_MAJOR = pytest.mark.parametrize("major", [8, 9, 10])
 STATIC = "--bootproto=static --ip=10.20.0.21 --netmask=255.255.255.0 --gateway=10.20.0.1"

@@ -6,8 +6,8 @@ from b2ct.inventory.roles.base import host_variables
 from b2ct.load import read_site
 from b2ct.render import render_node
 from b2ct.render.el import problems
-from tests.unit.render.cases import SomeHashes
-from tests.unit.site_texts import BASE, notes
+from tests.support.installers.cases import SomeHashes
+from tests.support.sites.site_texts import BASE, notes
 
 PERMISSIVE = BASE.replace("\ninstall:\n", "\ninstall:\n  selinux: permissive\n")
 

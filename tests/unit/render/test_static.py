@@ -15,13 +15,12 @@ from b2ct.errors import ProblemsError
 from b2ct.model import Site
 from b2ct.render import NoHashes, render_node
 from b2ct.render.el.static import render_static
-
-from .conftest import EXAMPLE
-from .machine import script
-from .scratch import Scratch, make_programs
-from .test_kickstart_cases import shortened
-from .test_pre_known import control1
-from .test_pre_scripts import scripts_of, shellcheck
+from tests.support.doubles.fake_server import script
+from tests.support.installers.fixtures import EXAMPLE
+from tests.support.installers.scratch import Scratch, make_programs
+from tests.unit.kickstart_templates.test_pre_known import control1
+from tests.unit.kickstart_templates.test_pre_scripts import scripts_of, shellcheck
+from tests.unit.render.test_kickstart_cases import shortened
 
 BY_ID = "/dev/disk/by-id/"
 CONSENT = {"erase": "anything"}

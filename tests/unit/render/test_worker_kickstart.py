@@ -14,12 +14,11 @@ from b2ct.image.workers.el import WORKER_RELEASES, worker_kickstart
 from b2ct.model import RELEASES, ReleaseId
 from b2ct.render import Rendered
 from b2ct.render.el import text_problems
-
-from .machine import SHELLS, script
-from .scratch import Scratch, make_programs
-from .test_kickstart_cases import shortened
-from .test_pre_known import stopped
-from .test_pre_scripts import scripts_of, shellcheck
+from tests.support.doubles.fake_server import SHELLS, script
+from tests.support.installers.scratch import Scratch, make_programs
+from tests.unit.kickstart_templates.test_pre_known import stopped
+from tests.unit.kickstart_templates.test_pre_scripts import scripts_of, shellcheck
+from tests.unit.render.test_kickstart_cases import shortened
 
 pytestmark = pytest.mark.integration
 

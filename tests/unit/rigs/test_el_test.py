@@ -29,14 +29,14 @@ from iso_builder.progress import silent
 from tests.el import __main__ as el_test
 from tests.el import cases
 from tests.el.__main__ import command, deploy_and_verify
-from tests.el.machines import Server, last_line
 from tests.el.medium import demand_packages, read_authority, read_product, verify_iso
 from tests.el.site import EXAMPLE, NODES, derive, password_file, write_site
-from tests.media import fattools
-from tests.media.bases import cached_base
+from tests.el.vms import Server, last_line
+from tests.support.doubles.web_server import serve
+from tests.support.media import fattools
+from tests.support.media.bases import cached_base
+from tests.support.waiting import FAR_S
 from tests.unit.render.test_worker_kickstart import KEY
-from tests.unit.vendor.server import serve
-from tests.waiting import FAR_S
 
 pytestmark = pytest.mark.integration
 

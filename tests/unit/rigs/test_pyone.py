@@ -15,10 +15,10 @@ import pytest
 from lxml import etree
 from pyone import bindings
 
-from tests.oned.methods import METHODS
-from tests.oned.stage import Stage
-from tests.unit.opennebula.conftest import PASSWORD, Cloud
-from tests.waiting import until
+from tests.support.doubles.oned.methods import METHODS
+from tests.support.doubles.oned.stage import Stage
+from tests.support.opennebula.fixtures import PASSWORD, Cloud
+from tests.support.waiting import until
 
 #: Elements that the schemas allow to be missing (minOccurs="0"), where the simulation omits them.
 OPTIONAL = {

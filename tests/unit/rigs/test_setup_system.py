@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.waiting import until
+from tests.support.waiting import until
 
-TOOL = Path(__file__).parents[2] / "tools" / "setup-system"
+TOOL = Path(__file__).parents[3] / "tools" / "setup-system"
 
 
 @pytest.mark.slow

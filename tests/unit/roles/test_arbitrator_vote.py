@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-MEMBER = Path(__file__).resolve().parents[2] / "roles/mariadb/files/member.sh"
+MEMBER = Path(__file__).resolve().parents[3] / "roles/mariadb/files/member.sh"
 
 
 @pytest.mark.parametrize(

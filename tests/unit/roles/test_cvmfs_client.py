@@ -11,9 +11,9 @@ import pytest
 
 from b2ct.inventory import inventory
 from b2ct.load import load_site
-from tests.unit.site_texts import BASE, altered
+from tests.support.sites.site_texts import BASE, altered
 
-ROLE = Path(__file__).resolve().parents[2] / "roles/cvmfs_client/templates/etc/cvmfs"
+ROLE = Path(__file__).resolve().parents[3] / "roles/cvmfs_client/templates/etc/cvmfs"
 KEY = "-----BEGIN PUBLIC KEY-----\nMIIBIjANBgkqhkiG9w0B\n-----END PUBLIC KEY-----"
 SECTION = """\
 cvmfs:

@@ -20,13 +20,13 @@ from click.testing import CliRunner
 
 from b2ct.cli import main
 from b2ct.deploy import playbook
-from tests.oned import Oned, database
-from tests.oned.stage import Stage
-from tests.unit.site_texts import BASE
+from tests.support.doubles.oned import Oned, database
+from tests.support.doubles.oned.stage import Stage
+from tests.support.sites.site_texts import BASE
 
 pytestmark = pytest.mark.slow
 
-ROOT = Path(__file__).parents[2]
+ROOT = Path(__file__).parents[3]
 PROGRAMS = {
     "ssh": 'for last; do :; done; exec env "NODE=$B2CT_NODE" sh -c "$last"',
     "ip": 'case " $ACTIVE " in *" $NODE "*) echo "2: lan0 inet 10.0.0.5/24" ;; esac',

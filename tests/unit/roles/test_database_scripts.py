@@ -14,9 +14,9 @@ import pytest
 from jinja2 import Environment
 
 from b2ct.deploy import on_host, receipts
-from tests.node_programs import installed
+from tests.support.node.node_programs import installed
 
-ROOT = Path(__file__).parents[2]
+ROOT = Path(__file__).parents[3]
 #: The database is the file ``data``; it cannot be dumped while there is a file ``damaged``.
 PROGRAMS = {
     "systemctl": "exit 3",

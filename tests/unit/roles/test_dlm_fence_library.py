@@ -8,7 +8,7 @@ import testinfra
 
 from b2ct.verify.checks import test_cluster
 
-SCRIPT = Path(__file__).parents[2] / "roles/cluster/files/fence-library.sh"
+SCRIPT = Path(__file__).parents[3] / "roles/cluster/files/fence-library.sh"
 
 
 @pytest.mark.parametrize("folder", ["usr/lib/x86_64-linux-gnu", "usr/lib64"])

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.templates import evaluate, load
+from tests.support.ansible.templates import evaluate, load
 
-VARIABLES = load(Path(__file__).resolve().parents[2] / "roles/cluster/vars/main.yml")
+VARIABLES = load(Path(__file__).resolve().parents[3] / "roles/cluster/vars/main.yml")
 SCTP = {"args": "-s 0 --protocol sctp"}
 NEW = {"rc": 105, "stdout": ""}
 WITH_TCP = {"rc": 0, "stdout": '<primitive id="dlm"/>'}

@@ -17,7 +17,7 @@ from pathlib import Path
 
 import pytest
 
-ROOT = Path(__file__).parents[2]
+ROOT = Path(__file__).parents[3]
 NODES = ("control1", "control2")
 #: Minors from here on are no machine's: drbdmeta has a lock and remembers a size for each.
 FIRST_MINOR = 983000

@@ -13,9 +13,9 @@ import pytest
 import yaml
 from jinja2 import Environment
 
-from tests.waiting import until
+from tests.support.waiting import until
 
-ROLE = Path(__file__).parents[2] / "roles/drbd"
+ROLE = Path(__file__).parents[3] / "roles/drbd"
 PLUGIN = ROLE.parent / "pair_heartbeat/templates/usr/lib/stonith/plugins/external/b2ct.j2"
 AGENT = ROLE.parent / "pair_heartbeat/templates/etc/ha.d/resource.d/b2ct-agent.j2"
 ALONE = ROLE.parent / "pair_heartbeat/templates/usr/local/sbin/b2ct-ha-alone.j2"

@@ -14,9 +14,9 @@ from jinja2 import Environment
 from b2ct.inventory.roles.pair import host_variables
 from b2ct.load import load_site
 from b2ct.model.clusters.ha import DRBD_TUNING
-from tests.unit.site_texts import told
+from tests.support.sites.site_texts import told
 
-ROOT = Path(__file__).parents[2]
+ROOT = Path(__file__).parents[3]
 SMALLEST = {
     "c_min_rate": "1KiB", "c_fill_target": "1KiB", "c_plan_ahead": 0, "al_extents": 67,
     "max_buffers": 32, "max_epoch_size": 1, "sndbuf_size": "32KiB", "rcvbuf_size": "32KiB",

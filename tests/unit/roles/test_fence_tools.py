@@ -4,9 +4,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.templates import evaluate, load
+from tests.support.ansible.templates import evaluate, load
 
-ROLE = Path(__file__).parents[2] / "roles/fence"
+ROLE = Path(__file__).parents[3] / "roles/fence"
 
 
 @pytest.mark.parametrize(

@@ -16,9 +16,9 @@ import testinfra
 from b2ct.model import ports
 from b2ct.model.opennebula.lines import LINES
 from b2ct.verify.checks import test_opennebula_frontend as checks
-from tests.debs import unpack
-from tests.unit.opennebula.front import NAME, PASSWORD, Front, front
-from tests.waiting import until
+from tests.support.debs import unpack
+from tests.support.opennebula.front import NAME, PASSWORD, Front, front
+from tests.support.waiting import until
 
 pytestmark = [
     pytest.mark.slow,

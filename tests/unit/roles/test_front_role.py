@@ -16,11 +16,11 @@ from b2ct.inventory import inventory
 from b2ct.load import load_site
 from b2ct.node.programs.uploads import LINK
 from plugins.module_utils.oned_conf import parse
-from tests.checkout import keeping_checkout
-from tests.fast_ansible import FAST
+from tests.support.ansible.fast_ansible import FAST
+from tests.support.checkout import keeping_checkout
+from tests.support.opennebula.front import ROOT
+from tests.support.sites.site_texts import BASE, SSH_KEY
 from tests.unit.check.clusters.test_check_ha import SITE as PAIR
-from tests.unit.opennebula.front import ROOT
-from tests.unit.site_texts import BASE, SSH_KEY
 
 #: /etc/one and /var/lib/one are folders of the test, and oneadmin is the caller.
 ALONE = f"""\

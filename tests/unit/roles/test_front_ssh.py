@@ -14,8 +14,8 @@ import pytest
 
 from b2ct.verify.checks import test_opennebula_frontend as checks
 from b2ct.verify.clients import TRANSFER
-from tests.ssh_machines import _AS_ROOT, _CONFIGURATION, ssh_server, users_with_sshd
-from tests.unit.opennebula.front import free_ports, serving
+from tests.support.doubles.ssh_vms import _AS_ROOT, _CONFIGURATION, ssh_server, users_with_sshd
+from tests.support.opennebula.front import free_ports, serving
 
 pytestmark = pytest.mark.slow
 

@@ -13,11 +13,11 @@ from cryptography import x509
 
 from b2ct.inventory import inventory
 from b2ct.load import load_site
-from tests.templates import evaluate, load
-from tests.unit.cloud_sites import write_site
-from tests.unit.identity.pki import Holder, authority
-from tests.unit.opennebula.front import ROOT
-from tests.waiting import until
+from tests.support.ansible.templates import evaluate, load
+from tests.support.opennebula.front import ROOT
+from tests.support.pki import Holder, authority
+from tests.support.sites.cloud_sites import write_site
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.integration
 

@@ -14,8 +14,8 @@ from typing import Any
 import pytest
 
 from b2ct.opennebula.images import NAMES
-from tests.fast_ansible import FAST
-from tests.unit.opennebula.conftest import Cloud
+from tests.support.ansible.fast_ansible import FAST
+from tests.support.opennebula.fixtures import Cloud
 
 ROOT = Path(__file__).parents[3]
 PLAY = "- {hosts: all, gather_facts: false, roles: [b2ct.cloud.opennebula_objects]}\n"

@@ -18,8 +18,8 @@ from b2ct.load import load_site
 from b2ct.node.programs.guard.knocking import reaches
 from b2ct.node.serveradmin import FILTER
 from b2ct.verify.checks import test_opennebula_frontend as checks
-from tests.templates import evaluate
-from tests.unit.cloud_sites import write_site
+from tests.support.ansible.templates import evaluate
+from tests.support.sites.cloud_sites import write_site
 
 ROOT = Path(__file__).parents[3]
 CGROUPS = """\
@@ -134,7 +134,13 @@ def test_the_rules_let_each_account_reach_only_its_ports(tmp_path, account, reac
     # The kernel takes only IDs that the namespace maps, and it maps one.
     rules = re.sub(r"(?m)^.*skuid.*$", lambda rule: for_account(rule[0], account), rules)
     (tmp_path / "rules").write_text(rules)
-    argv = ["unshare", "--map-root-user", "--net", sys.executable, ROOT / "tests/port_walk.py"]
+    argv = [
+        "unshare",
+        "--map-root-user",
+        "--net",
+        sys.executable,
+        ROOT / "tests/support/network/port_walk.py",
+    ]
     printed = subprocess.check_output([*argv, tmp_path / "rules", *map(str, KNOCKED)], text=True)
     assert {int(port): answering for port, answering in json.loads(printed).items()} == reached
 

@@ -7,7 +7,7 @@ import pytest
 
 from b2ct.node.programs.storage_step.step import Step
 
-DRIVERS = Path(__file__).with_name("lvm_drivers")
+DRIVERS = Path(__file__).parents[2] / "support/doubles/lvm_drivers"
 FILES = Path(__file__).parents[3] / "roles/opennebula_frontend/files"
 
 

@@ -17,7 +17,7 @@ from b2ct.load import load_site
 from b2ct.verify.checks.test_base import _of_rule, _rules
 from tests.unit.check.networks.test_check_lvs import PORTAL, SITE
 
-ROLE = Path(__file__).parents[2] / "roles/lvs"
+ROLE = Path(__file__).parents[3] / "roles/lvs"
 MARK = "/usr/libexec/keepalived/b2ct-lvs-mark"
 #: node1 directs and answers.
 BOTH = SITE.replace("directors: [control1, control2]", "directors: [control1, node1]")

@@ -20,9 +20,9 @@ from typing import Any
 import bcrypt
 import pytest
 
-from tests.unit.test_monitoring import status
+from tests.unit.node.test_monitoring import status
 
-ROOT = Path(__file__).parents[2]
+ROOT = Path(__file__).parents[3]
 TEMPLATES = ROOT / "roles/monitoring/templates/etc"
 
 

@@ -16,10 +16,10 @@ from ansible.errors import AnsibleFilterError
 from b2ct.inventory import inventory
 from b2ct.model.networks.bonding import OPTIONS
 from b2ct.verify.checks import test_network as checks
-from tests.unit.network_sites import site_of
-from tests.unit.render.network_manager import refused
-from tests.unit.test_network_role import role_files
-from tests.waiting import until
+from tests.support.installers.network_manager import refused
+from tests.support.sites.network_sites import site_of
+from tests.support.waiting import until
+from tests.unit.roles.test_network_role import role_files
 
 #: With a read-only /sys, networkd does not wait for udev.
 _NETWORKD = """

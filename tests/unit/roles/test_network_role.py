@@ -15,8 +15,8 @@ from b2ct.inventory import inventory
 from b2ct.model import Family
 from b2ct.render.debian.network import network_files as debian_files
 from b2ct.render.el.network_files import keyfiles
-from tests.unit.network_sites import SHAPES, site_of
-from tests.unit.render.network_manager import refused
+from tests.support.installers.network_manager import refused
+from tests.support.sites.network_sites import SHAPES, site_of
 
 pytestmark = pytest.mark.integration
 

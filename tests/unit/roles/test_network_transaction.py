@@ -20,11 +20,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.checkout import keeping_checkout
+from tests.support.checkout import keeping_checkout
 
 pytestmark = pytest.mark.integration
 
-ROOT = Path(__file__).parents[2]
+ROOT = Path(__file__).parents[3]
 PROGRAM = ROOT / "roles/network/files/network-transaction"
 #: Its copy on the node.
 COMMAND = f"/usr/sbin/{PROGRAM.name}"

@@ -13,11 +13,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.checkout import keeping_checkout
+from tests.support.checkout import keeping_checkout
 
 pytestmark = pytest.mark.slow
 
-ROOT = Path(__file__).parents[2]
+ROOT = Path(__file__).parents[3]
 SOURCE = "filer:/one"
 FOLDER = "/mnt/data-1"
 SYSTEMCTL = f"""\

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 import yaml
 
-from tests.unit.opennebula.conftest import Cloud
+from tests.support.opennebula.fixtures import Cloud
 
 pytestmark = pytest.mark.slow
 

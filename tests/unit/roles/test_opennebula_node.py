@@ -12,8 +12,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.checkout import keeping_checkout
 from tests.opennebula.node import STAND_IN
+from tests.support.checkout import keeping_checkout
 
 pytestmark = pytest.mark.slow
 

@@ -11,8 +11,8 @@ import yaml
 
 from b2ct.inventory import inventory
 from b2ct.load import check_text
-from tests.unit.opennebula.test_node import ROOT, inside, machine, played  # noqa: F401 - a fixture
-from tests.unit.workstation.conftest import SITE
+from tests.support.deploy.workstation import SITE
+from tests.unit.roles.test_opennebula_node import ROOT, inside, machine, played  # noqa: F401 - a fixture
 
 ROLE = ROOT / "roles/opennebula_node"
 FIRMWARE_UUID = "03000200-0400-0500-0006-000700080009"

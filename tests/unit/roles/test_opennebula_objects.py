@@ -12,9 +12,9 @@ from typing import Any
 
 import pytest
 
-from tests.fast_ansible import FAST
-from tests.oned import Oned
-from tests.unit.opennebula.conftest import PASSWORD, Cloud
+from tests.support.ansible.fast_ansible import FAST
+from tests.support.doubles.oned import Oned
+from tests.support.opennebula.fixtures import PASSWORD, Cloud
 
 ROOT = Path(__file__).parents[3]
 EXAMPLE = ROOT / "inventories" / "example"

@@ -15,11 +15,11 @@ import yaml
 from b2ct.image.local import local_files
 from b2ct.inventory import inventory
 from b2ct.load import load_site
-from tests.unit.site_texts import BASE, altered, told
+from tests.support.sites.site_texts import BASE, altered, told
 
 pytestmark = pytest.mark.slow
 
-ROOT = Path(__file__).parents[2]
+ROOT = Path(__file__).parents[3]
 ROLE = ROOT / "roles/rocci"
 ON = "rocci: {enabled: true} #!\ninstall:\n"
 SHA256 = "5a" * 32

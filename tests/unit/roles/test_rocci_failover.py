@@ -12,10 +12,10 @@ from b2ct.inventory import inventory
 from b2ct.inventory.restricted import with_restrictions
 from b2ct.load import load_site
 from b2ct.verify.checks import test_lvs
-from tests.pages import section
-from tests.unit.site_texts import notes
+from tests.support.pages import section
+from tests.support.sites.site_texts import notes
 
-ROOT = Path(__file__).parents[2]
+ROOT = Path(__file__).parents[3]
 CONTROL = ("control1", "control2")
 
 

@@ -16,10 +16,10 @@ from b2ct.load import VaultOptions
 from b2ct.node import rounds
 from b2ct.node.programs import fence, jail, machine_secrets
 from b2ct.remote.fleet import select_hosts
-from tests import role_settings
-from tests.role_settings import ROLES, WRITERS
-from tests.templates import trusted
-from tests.unit.site_texts import BASE
+from tests.support.ansible import role_settings
+from tests.support.ansible.role_settings import ROLES, WRITERS
+from tests.support.ansible.templates import trusted
+from tests.support.sites.site_texts import BASE
 
 TLS = "tls/{{ item.name }}/service"
 
@@ -29,7 +29,8 @@ def test_each_configuration_file_of_a_role_is_rendered_for_a_test():
     names = {*re.findall(r"dest: /etc/b2ct/(.+)\.json", tasks)} - {"{{ companion_name }}"}
     names.update(re.findall(r"companion_name: (\S+)", tasks))
     assert names == set(WRITERS)
-    tests = "".join(file.read_text() for file in ROLES.parent.glob("tests/unit/**/*.py"))
+    files = [*ROLES.parent.glob("tests/unit/**/*.py"), *ROLES.parent.glob("tests/support/**/*.py")]
+    tests = "".join(file.read_text() for file in files)
     assert names == set(re.findall(r'role_settings\.settings(?:_text)?\(\s*"(.+?)"', tests))
 
 

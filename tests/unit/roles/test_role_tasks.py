@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.fast_ansible import FAST
+from tests.support.ansible.fast_ansible import FAST
 
 pytestmark = [
     pytest.mark.slow,

@@ -20,11 +20,11 @@ import yaml
 from ansible_collections.b2ct.cloud.plugins.module_utils.leftovers.services import SERVICES
 
 from b2ct.verify.checks import test_san
-from tests.fast_ansible import FAST
+from tests.support.ansible.fast_ansible import FAST
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="mounts need root")
 
-ROLES = Path(__file__).parents[2] / "roles"
+ROLES = Path(__file__).parents[3] / "roles"
 DROP_IN = "/etc/systemd/system/pacemaker.service.d/b2ct-mount-point.conf"
 AS_ONEADMIN = "setpriv --reuid 9869 --regid 9869 --clear-groups"
 

@@ -14,12 +14,12 @@ import yaml
 from b2ct.inventory.roles.san import host_variables
 from b2ct.load import load_site
 from b2ct.verify.checks import test_san
-from tests.debs import unpack_with_needs
+from tests.support.debs import unpack_with_needs
+from tests.support.sites.site_texts import told
 from tests.unit.check.clusters.test_check_san import GOOD
-from tests.unit.site_texts import told
-from tests.unit.test_drbd_role import rendered
+from tests.unit.roles.test_drbd_role import rendered
 
-ROLE = Path(__file__).parents[2] / "roles/san"
+ROLE = Path(__file__).parents[3] / "roles/san"
 EVERYTHING = """{no_path_retry: 30, path_selector: round-robin 0, path_grouping_policy: multibus,
     prio: alua, prio_args: exclusive_pref_bit, failback: 30, features: 2 pg_init_retries 50,
     rr_weight: priorities, rr_min_io_rq: 8, max_sectors_kb: 1024, path_checker: directio,

@@ -8,7 +8,7 @@ import jinja2
 import pytest
 import yaml
 
-ROLES = Path(__file__).parents[2] / "roles"
+ROLES = Path(__file__).parents[3] / "roles"
 
 
 def rendered(file: str, start: str, **values: object) -> str:

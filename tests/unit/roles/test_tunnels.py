@@ -8,10 +8,10 @@ import subprocess
 import pytest
 import yaml
 
-from tests.abroad import KEYS, SITE, rendered, variables, worker_files
-from tests.tunnels import ECHO, Machines
-from tests.unit.test_vm_network import unit_commands
-from tests.waiting import until
+from tests.support.doubles.remote_clouds import KEYS, SITE, rendered, variables, worker_files
+from tests.support.network.tunnels import ECHO, Machines
+from tests.support.waiting import until
+from tests.unit.roles.test_vm_network import unit_commands
 
 #: What a server that is not reached is waited for, in seconds.
 SHORT = 1

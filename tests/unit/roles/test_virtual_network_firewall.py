@@ -13,11 +13,11 @@ import pytest
 from b2ct.inventory import inventory
 from b2ct.verify.checks.test_base import _of_rule
 from b2ct.verify.checks.test_security_groups import RULES
+from tests.support.waiting import until
 from tests.unit.check.networks.test_check_virtual_networks import OVERLAY, loaded
-from tests.unit.test_vm_network import Namespaces, ping, unit_commands
-from tests.waiting import until
+from tests.unit.roles.test_vm_network import Namespaces, ping, unit_commands
 
-BASE = Path(__file__).parents[2] / "roles/base"
+BASE = Path(__file__).parents[3] / "roles/base"
 
 
 def rendered(folder: Path, template: str, node: str, networks: str = OVERLAY) -> str:

@@ -14,11 +14,11 @@ from ansible_collections.b2ct.cloud.plugins.filter.network_files import network_
 from ansible_collections.b2ct.cloud.plugins.module_utils.network_files import Device, lost_uplinks
 
 from b2ct.inventory import inventory
-from tests import frames
+from tests.support.network import frames
+from tests.support.waiting import until
 from tests.unit.check.networks.test_check_virtual_networks import loaded
-from tests.unit.test_vm_network import Namespaces
-from tests.unit.test_vm_network_reach import guard
-from tests.waiting import until
+from tests.unit.roles.test_vm_network import Namespaces
+from tests.unit.roles.test_vm_network_reach import guard
 
 SENT = (*frames.tags(0), *frames.tags(30), *frames.tags(41), frames.UNTAGGED)
 #: Their ports in the bridge are one-eth0, like a VM's, and lan-eth0.

@@ -22,10 +22,10 @@ from b2ct.inventory import inventory
 from b2ct.inventory.roles.opennebula_objects import site_variables
 from b2ct.load import load_site
 from b2ct.verify.checks.test_vm_network import WHO_HAS
-from tests.unit.site_texts import BASE, Apple, altered, told
-from tests.waiting import until
+from tests.support.sites.site_texts import BASE, Apple, altered, told
+from tests.support.waiting import until
 
-ROLE = Path(__file__).parents[2] / "roles/vm_network"
+ROLE = Path(__file__).parents[3] / "roles/vm_network"
 NETWORK = """\
   machines:
     purpose: private

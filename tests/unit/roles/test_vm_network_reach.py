@@ -21,9 +21,10 @@ from b2ct.derived.reach import closed_subnets, spare_address
 from b2ct.load import load_site
 from b2ct.model import Site
 from b2ct.verify.reach import reaches
+from tests.support.sites.site_texts import BASE, altered, notes, told
+from tests.support.waiting import until
 from tests.unit.check.clusters.test_check_san import GOOD as WITH_SAN
-from tests.unit.site_texts import BASE, altered, notes, told
-from tests.unit.test_vm_network import (
+from tests.unit.roles.test_vm_network import (
     ROLE,
     SITE,
     Namespaces,
@@ -33,7 +34,6 @@ from tests.unit.test_vm_network import (
     unit_commands,
     variables,
 )
-from tests.waiting import until
 
 pytestmark = pytest.mark.integration
 

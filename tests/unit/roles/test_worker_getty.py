@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-from tests.abroad import variables, worker_files
+from tests.support.doubles.remote_clouds import variables, worker_files
 
 
 @pytest.mark.parametrize(("uart_type", "exit_code"), [("0", 1), ("4", 0), ("10", 0)])

@@ -13,7 +13,7 @@ import pytest
 
 pytestmark = pytest.mark.integration
 
-ROOT = Path(__file__).resolve().parents[2]
+ROOT = Path(__file__).resolve().parents[3]
 PROXIES = ["10.20.0.31:3128", "10.20.0.32:3128"]
 HOSTS = ["cvmfs-stratum-one.cern.ch", ".openhtc.io", "belle2db.sdcc.bnl.gov"]
 BOTH = ("PROXY 10.20.0.31:3128; PROXY 10.20.0.32:3128; DIRECT",

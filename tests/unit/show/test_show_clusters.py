@@ -9,9 +9,9 @@ import pytest
 from click.testing import CliRunner
 
 from b2ct.cli import main
-from tests.unit.san_site import IPMI, WWID, san_site
+from tests.support.sites.san_site import IPMI, WWID, san_site
 
-REFERENCE = Path(__file__).resolve().parents[2] / "inventories/reference"
+REFERENCE = Path(__file__).resolve().parents[3] / "inventories/reference"
 pytestmark = pytest.mark.parametrize("form", ["text", "html"])
 
 

@@ -12,7 +12,7 @@ import pytest
 
 from b2ct.system import process as processes
 from b2ct.system.process import Process, contained, process
-from tests.waiting import until
+from tests.support.waiting import until
 
 #: A daemon: its parent has ended, and it has a session of its own.
 DAEMON = "setsid sh -c 'echo $$ > part; mv part pid; exec sleep 1h' < /dev/null > /dev/null 2>&1 &"

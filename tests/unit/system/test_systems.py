@@ -19,8 +19,8 @@ from b2ct.remote.connection import Connection, NodeBackend, NotReachableError
 from b2ct.system.workstation import ansible_locale
 from iso_builder.errors import MediaError
 from iso_builder.programs import tied
-from tests.unit.deploy.conftest import EXAMPLE, PASSWORD
-from tests.unit.site_texts import SSH_KEY
+from tests.support.deploy.fixtures import EXAMPLE, PASSWORD
+from tests.support.sites.site_texts import SSH_KEY
 
 
 @pytest.fixture
@@ -80,7 +80,11 @@ def test_a_site_is_described_without_linux(tmp_path: Path) -> None:
         ["base", "list"],
     ]
     done = subprocess.run(
-        [sys.executable, Path(__file__).with_name("without_linux.py"), *map("\t".join, commands)],
+        [
+            sys.executable,
+            Path(__file__).parents[2] / "support/without_linux.py",
+            *map("\t".join, commands),
+        ],
         cwd=tmp_path,
         env={"HOME": str(tmp_path), "PATH": str(tmp_path), "USER": "ada"},
         capture_output=True,

@@ -18,9 +18,9 @@ from b2ct.remote.connection import Connection, NodeBackend, SessionBackend, TooS
 from b2ct.remote.hosts import RemoteHosts
 from b2ct.text import debug
 from b2ct.vendor.download import Client, Retries
-from tests.oned import Oned
-from tests.unit.deploy.conftest import EXAMPLE, PASSWORD, ROOT, SECRET
-from tests.unit.site_texts import BASE
+from tests.support.deploy.fixtures import EXAMPLE, PASSWORD, ROOT, SECRET
+from tests.support.doubles.oned import Oned
+from tests.support.sites.site_texts import BASE
 
 LOCAL = Connection("node1", local=True, become=False, become_password="it's sesame")
 

@@ -29,7 +29,7 @@ from b2ct.verify.checks import (
     test_tls,
 )
 from b2ct.verify.failure import CheckError
-from tests.unit.test_lvs import alone
+from tests.unit.roles.test_lvs import alone
 
 pytestmark = pytest.mark.integration
 

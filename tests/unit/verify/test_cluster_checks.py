@@ -21,7 +21,7 @@ from b2ct.remote.hosts import Hosts
 from b2ct.verify import Limits, find_areas, html, json_text, junit, text, verify
 from tests.unit.check.clusters.test_check_ha import SITE as PAIR
 from tests.unit.check.clusters.test_check_sbd import GOOD as CLUSTER
-from tests.unit.operate import test_pair, test_sbd_status, test_storage
+from tests.unit.clusters import test_pair, test_sbd_status, test_storage
 
 pytestmark = pytest.mark.integration
 

@@ -17,7 +17,7 @@ from b2ct.load import VaultOptions, load_site
 from b2ct.remote.connection import LineProgram
 from b2ct.verify import Limits, Outcome, Report, find_areas, fleet, json_text, junit, text, verify
 from b2ct.verify.engine import run_areas
-from tests.unit.site_texts import BASE
+from tests.support.sites.site_texts import BASE
 
 pytestmark = pytest.mark.slow
 

@@ -18,7 +18,7 @@ from b2ct.node.temporary_user import temporary_user
 from b2ct.opennebula.frontend import client_with
 from b2ct.verify.checks import test_rocci
 from tests.containers.places import SCENARIOS
-from tests.oned import Oned
+from tests.support.doubles.oned import Oned
 from tests.unit.verify.test_clients import HOST, server
 
 pytestmark = pytest.mark.integration

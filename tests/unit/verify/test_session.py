@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from b2ct.remote.connection import Connection, SessionBackend, TooSlowError
-from tests.waiting import FAR_S
+from tests.support.waiting import FAR_S
 
 
 @pytest.fixture

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from b2ct import verify
-from tests.ssh_machines import Cloud, small_cloud, ssh_server
+from tests.support.doubles.ssh_vms import Cloud, small_cloud, ssh_server
 from tests.unit.verify.test_vm import report
 
 pytestmark = pytest.mark.slow

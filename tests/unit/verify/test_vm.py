@@ -13,8 +13,8 @@ from b2ct.model import Site
 from b2ct.opennebula.trial.machine import STEPS, try_machine
 from b2ct.remote.connection import Connection
 from b2ct.remote.fleet import Fleet, Target
-from tests.oned import Fate
-from tests.ssh_machines import Cloud, small_cloud, ssh_server
+from tests.support.doubles.oned import Fate
+from tests.support.doubles.ssh_vms import Cloud, small_cloud, ssh_server
 
 pytestmark = pytest.mark.slow
 

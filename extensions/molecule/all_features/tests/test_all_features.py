@@ -22,7 +22,7 @@ from tests.opennebula.cloud_user import EC2_SECRET, Guest, ec2
 from tests.opennebula.first_site import FOLDER, FRONT, SITE, edit_site, on, oneadmin, run
 from tests.opennebula.reader import enter
 from tests.opennebula.steps import in_order, named
-from tests.waiting import until
+from tests.support.waiting import until
 
 NODES = {"control1": FRONT, "node1": "10.89.0.21", "node2": "10.89.0.22"}
 WITHOUT_FEATURES = FOLDER / "without-features.yml"

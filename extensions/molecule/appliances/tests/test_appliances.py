@@ -19,8 +19,8 @@ from tests.opennebula import first_site, small_guest
 from tests.opennebula.first_site import FOLDER, FRONT, attempt, block, edit_site, on, oneadmin, run
 from tests.opennebula.reader import accept_host_key, enter, use_ssh
 from tests.opennebula.steps import in_order
-from tests.pages import section
-from tests.waiting import until
+from tests.support.pages import section
+from tests.support.waiting import until
 
 MARKET = section("optional/share-images-and-volumes.md", "Let users publish appliances")
 VOLUMES = section("optional/share-images-and-volumes.md", "Keep data on a persistent volume")

@@ -12,7 +12,7 @@ import pytest
 
 from b2ct.node.client import Client
 from b2ct.node.machines import read_machines
-from tests.waiting import until
+from tests.support.waiting import until
 
 testinfra_hosts = ["ssh://control1"]
 #: What `number` of the site allows.

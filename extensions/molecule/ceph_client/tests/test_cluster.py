@@ -11,10 +11,10 @@ import testinfra
 
 from b2ct.derived.datastores import datastores
 from b2ct.load import load_site
-from tests.boot_sector import GREETING, SECTOR, domain
 from tests.containers import secrets
 from tests.containers.places import SCENARIOS
-from tests.waiting import until
+from tests.support.media.boot_sector import GREETING, SECTOR, domain
+from tests.support.waiting import until
 
 SCENARIO = SCENARIOS / "ceph_client"
 #: What OpenNebula's drivers and oned get.

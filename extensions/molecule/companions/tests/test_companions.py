@@ -3,7 +3,7 @@
 import pytest
 
 from b2ct.verify.checks import test_opennebula_frontend as checks
-from tests.waiting import until
+from tests.support.waiting import until
 
 testinfra_hosts = ["ssh://control1"]
 NAMES = ("ec2", "machine-secrets", "jail", "ban-list", "marketplace")

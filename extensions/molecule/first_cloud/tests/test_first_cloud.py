@@ -1,7 +1,7 @@
 """The tutorial with the real OpenNebula, from an empty folder to a virtual machine.
 
 The tests run in their order. The site is as `b2ct new` writes it, except for its repository, and
-that sudo asks for a password. The workstation is that of tests/ordinary.py.
+that sudo asks for a password. The workstation is that of tests/support/ordinary.py.
 """
 
 from __future__ import annotations
@@ -18,12 +18,12 @@ from xml.etree import ElementTree
 import pytest
 import yaml
 
-from tests.browser import chromium
 from tests.opennebula import first_site
 from tests.opennebula.first_site import FOLDER, FRONT, SITE, attempt, on, oneadmin, run
-from tests.ordinary import SUDO_PASSWORD
-from tests.vaults import vault_texts
-from tests.waiting import until
+from tests.support.browser import chromium
+from tests.support.ordinary import SUDO_PASSWORD
+from tests.support.sites.vaults import vault_texts
+from tests.support.waiting import until
 
 #: "none" tries the private network behind the control node.
 VM_RANGE = os.environ.get("B2CT_TEST_VM_RANGE") or "10.89.0.200-10.89.0.249"

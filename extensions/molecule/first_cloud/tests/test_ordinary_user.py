@@ -21,9 +21,9 @@ import yaml
 
 from b2ct.node.client import DEFAULT_ENDPOINT
 from b2ct.node.serveradmin import FILTER, GUARD
-from tests.browser import Browser, chromium
 from tests.opennebula.first_site import FOLDER, FRONT, SITE, attempt, oneadmin, run
-from tests.waiting import until
+from tests.support.browser import Browser, chromium
+from tests.support.waiting import until
 
 #: The same in every run, so that a run can resume after the user has been created.
 #: OneFlow looks for a login token only if the password has nothing but a-z and digits.

@@ -13,9 +13,9 @@ import pytest
 import yaml
 
 from b2ct.verify import find_areas
-from tests.browser import chromium
 from tests.opennebula.first_site import FRONT, SITE, attempt, on, oneadmin, run
-from tests.waiting import until
+from tests.support.browser import chromium
+from tests.support.waiting import until
 
 #: Each unit that the site needs, with those that would start it again.
 UNITS = [

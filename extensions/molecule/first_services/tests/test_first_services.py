@@ -33,8 +33,8 @@ from tests.opennebula.first_site import (
     oneadmin,
     run,
 )
-from tests.pages import DOCS, section
-from tests.waiting import until
+from tests.support.pages import DOCS, section
+from tests.support.waiting import until
 
 EC2_PAGE = (DOCS / "optional/offer-an-ec2-api.md").read_text()
 SERVICES = (

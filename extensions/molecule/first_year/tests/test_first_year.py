@@ -25,7 +25,7 @@ from tests.opennebula.reader import (
     lose_the_control_node,
     use_ssh,
 )
-from tests.waiting import until
+from tests.support.waiting import until
 
 NODES = {"control1": FRONT, "node1": "10.89.0.21", "node2": "10.89.0.22"}
 COUNT = FOLDER / "count"

@@ -9,7 +9,7 @@ import pytest
 
 from tests.containers.galera import await_size, node, sql, status
 from tests.containers.places import SCENARIOS
-from tests.waiting import until
+from tests.support.waiting import until
 
 SCENARIO = SCENARIOS / "galera"
 SERVERS = ("control1", "node1", "node2")

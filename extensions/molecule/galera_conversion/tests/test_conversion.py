@@ -8,7 +8,7 @@ import pytest
 from tests.containers.galera import await_size, node, sql
 from tests.containers.kills import B2CT
 from tests.containers.places import SCENARIOS
-from tests.pages import section
+from tests.support.pages import section
 
 SCENARIO = SCENARIOS / "galera_conversion"
 NODES = ("control1", "node1", "node2")

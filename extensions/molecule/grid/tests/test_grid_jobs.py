@@ -10,7 +10,7 @@ import pytest
 from b2ct.node.client import Client
 from b2ct.node.machines import read_machines
 from tests.containers.grid import GridJobs, Submitter, on, trust
-from tests.waiting import until
+from tests.support.waiting import until
 
 INVENTORY = Path(__file__).parents[1] / "inventory"
 CLOUD = Path(os.environ["B2CT_SESSION_FOLDER"]) / "cloud"

@@ -11,8 +11,8 @@ from tests.containers.grid import IAM, SLOW_S, GridJobs, Submitter, trust
 from tests.opennebula import apel, first_site
 from tests.opennebula.batch_queue import add_queue, serve_homes
 from tests.opennebula.first_site import FOLDER, FRONT, SITE, block, edit_site, on, oneadmin, run
-from tests.pages import section
-from tests.waiting import until
+from tests.support.pages import section
+from tests.support.waiting import until
 
 HOW_TO = section("optional/run-workers-and-batch-jobs.md", "Accept grid jobs with an ARC-CE")
 PASSWORD = "not-a-real-password"

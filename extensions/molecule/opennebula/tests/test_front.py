@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.waiting import until
+from tests.support.waiting import until
 
 testinfra_hosts = ["ssh://node1"]
 PASSWORD = "not-a-real-password"

@@ -16,8 +16,8 @@ from b2ct.opennebula.workers.handover import Handover
 from b2ct.remote.fleet import Login
 from tests.opennebula.compare import Calls, differences
 from tests.opennebula.which import is_real
-from tests.unit.opennebula.dirac import Dirac
-from tests.waiting import until
+from tests.support.opennebula.dirac import Dirac
+from tests.support.waiting import until
 
 SCENARIO = Path(__file__).parents[1]
 SITE = SCENARIO / "inventory"

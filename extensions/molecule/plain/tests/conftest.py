@@ -1,7 +1,7 @@
 import pytest
 
 from tests.opennebula.first_site import FOLDER
-from tests.plain import Workstation
+from tests.support.ansible.plain import Workstation
 
 
 @pytest.fixture(scope="session")

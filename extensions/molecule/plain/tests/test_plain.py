@@ -9,12 +9,12 @@ from xml.etree import ElementTree
 import pytest
 import yaml
 
-from tests import plain
 from tests.containers.session import admin_public_key
 from tests.opennebula import small_guest, which
 from tests.opennebula.first_site import FOLDER, attempt, on, oneadmin, run
-from tests.plain import Workstation
-from tests.waiting import until
+from tests.support.ansible import plain
+from tests.support.ansible.plain import Workstation
+from tests.support.waiting import until
 
 INVENTORY = FOLDER / "mycloud"
 PACKAGES = "packages.scenario.example.org"

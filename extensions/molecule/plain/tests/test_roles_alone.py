@@ -7,7 +7,7 @@ import re
 import pytest
 import yaml
 
-from tests.plain import ROLES, Workstation, example
+from tests.support.ansible.plain import ROLES, Workstation, example
 
 #: What a role names when it has no variables.
 WITHOUT_VARIABLES = {

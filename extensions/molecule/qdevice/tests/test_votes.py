@@ -12,7 +12,7 @@ import testinfra
 
 from b2ct.check.machines.buildings import restore_quorum
 from b2ct.load import load_site
-from tests.waiting import until
+from tests.support.waiting import until
 
 SCENARIO = Path(__file__).resolve().parents[1]
 MEMBERS = ("node1", "node2")

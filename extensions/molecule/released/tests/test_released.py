@@ -9,7 +9,7 @@ import pytest
 
 from tests.containers import kills, released
 from tests.containers.places import SCENARIOS
-from tests.waiting import until
+from tests.support.waiting import until
 
 #: The commit of each release from which sites are upgraded.
 RELEASES = (

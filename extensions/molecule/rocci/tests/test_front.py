@@ -15,7 +15,7 @@ from testinfra.host import Host
 
 from tests.containers.places import SCENARIOS
 from tests.occi.cloud import Cloud, request_of_the_how_to
-from tests.waiting import until
+from tests.support.waiting import until
 
 SCENARIO = SCENARIOS / "rocci"
 FOLDER = Path(os.environ["MOLECULE_EPHEMERAL_DIRECTORY"]) / "rocci"

@@ -29,8 +29,8 @@ from tests.opennebula.first_site import (
     oneadmin,
     run,
 )
-from tests.pages import section
-from tests.waiting import until
+from tests.support.pages import section
+from tests.support.waiting import until
 
 HOW_TO = section("optional/connect-to-other-clouds.md", "Set up cloud bursting")
 PARTNER = "10.89.0.31"

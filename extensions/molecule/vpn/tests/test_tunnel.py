@@ -1,6 +1,6 @@
 """The tunnel stops and starts with the gateway, which is what a failover does."""
 
-from tests.waiting import until
+from tests.support.waiting import until
 
 testinfra_hosts = ["ssh://control1"]
 UNITS = "b2ct-tunnel-sites b2ct-vpn b2ct-tunnel-echo.socket"

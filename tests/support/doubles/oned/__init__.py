@@ -7,7 +7,7 @@ and the attributes that oned derives were compared call by call with running rel
 It decides about rights by permissions and ACL rules.
 
 Standard library only and relative imports only, so that the folder can be packed and installed
-by itself: ``python -m tests.oned --help`` here, ``python3 -m oned`` elsewhere.
+by itself: ``python -m tests.support.doubles.oned --help`` here, ``python3 -m oned`` elsewhere.
 """
 
 from .faults import Fault

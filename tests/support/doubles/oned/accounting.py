@@ -6,7 +6,7 @@ from typing import Any
 
 from . import attributes as at
 from .core import now
-from .machines import _record, vm_xml
+from .vms import _record, vm_xml
 
 
 def _machines(oned: Any, user: Any, whose: int) -> list[Any]:

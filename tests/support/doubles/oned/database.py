@@ -16,9 +16,9 @@ from xml.etree.ElementTree import fromstring
 from . import attributes as at
 from .datastores import datastore_xml
 from .images import image_xml
-from .machines import _action_xml, vm_xml
 from .networks import leases, vn_xml
 from .server import Oned
+from .vms import _action_xml, vm_xml
 
 _TABLES = {"vm": "vm_pool", "image": "image_pool", "vn": "network_pool", "user": "user_pool",
            "datastore": "datastore_pool", "group": "group_pool"}  # fmt: skip

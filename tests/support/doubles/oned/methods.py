@@ -16,7 +16,6 @@ from . import (
     datastores,
     images,
     lifecycle,
-    machines,
     markets,
     migration,
     networks,
@@ -27,6 +26,7 @@ from . import (
     things,
 )
 from . import attributes as at
+from . import vms as machines
 from .core import API, AUTHORIZATION, INTERNAL, RefusalError, World, sha256
 
 Method = tuple[str, Callable[..., Any]]

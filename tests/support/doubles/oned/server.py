@@ -19,9 +19,9 @@ from xml.sax.saxutils import escape
 from .core import AUTHENTICATION, INTERNAL, RefusalError, World, sha256
 from .faults import Fault
 from .lifecycle import Fate, advance, run_hooks
-from .machines import vm_xml
 from .methods import METHODS
 from .people import first_start
+from .vms import vm_xml
 
 _TYPES = {
     "s": (str, "a string"),

@@ -6,7 +6,8 @@ from dataclasses import asdict
 from typing import Any
 
 from . import attributes as at
-from . import lifecycle, machines, things
+from . import lifecycle, things
+from . import vms as machines
 from .server import Oned
 
 _STATES = {"running": (3, 3), "off": (8, 0), "suspended": (5, 0), "unknown": (3, 16),

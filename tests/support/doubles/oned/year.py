@@ -13,7 +13,7 @@ from itertools import pairwise
 from pathlib import Path
 from xml.etree.ElementTree import fromstring
 
-FILES = Path(__file__).parents[2] / "roles/usage/files"
+FILES = Path(__file__).parents[4] / "roles/usage/files"
 HOUR = 3600
 DAY = 86400
 MONTHS = [int(datetime(2025 + n // 12, n % 12 + 1, 1, tzinfo=UTC).timestamp()) for n in range(13)]

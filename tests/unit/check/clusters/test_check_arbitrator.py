@@ -13,7 +13,7 @@ from b2ct.load import read_site
 from b2ct.maintain import spare
 from b2ct.remote.hosts import CommandResult
 from tests.lab.runs import SITES
-from tests.unit.deploy.deployed_site import pair_site
+from tests.support.deploy.deployed_site import pair_site
 
 QUORUM = "corosync-quorumtool"
 CONFIRM = "stonith_admin"

@@ -9,7 +9,7 @@ import pytest
 
 from b2ct.errors import Fault, Note
 from b2ct.load import read_site
-from tests.unit.site_texts import BASE, HEAD, Apple, altered, notes, told
+from tests.support.sites.site_texts import BASE, HEAD, Apple, altered, notes, told
 
 #: A pair of Debian machines that differ in nothing but name and addresses.
 SITE = f"""\

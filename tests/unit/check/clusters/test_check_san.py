@@ -8,7 +8,7 @@ import pytest
 
 from b2ct.inventory import inventory
 from b2ct.load import load_site
-from tests.unit.site_texts import BASE, Apple, altered, notes, told
+from tests.support.sites.site_texts import BASE, Apple, altered, notes, told
 
 FENCE = "    fence: [{agent: fence_ipmilan, options: {ip: 'bmc-{node}.example.org'}}]\n"
 CLUSTER = "cluster:\n  name: unit\n"

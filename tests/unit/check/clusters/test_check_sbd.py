@@ -8,9 +8,9 @@ import pytest
 
 from b2ct.inventory import inventory
 from b2ct.load import load_site
+from tests.support.sites.site_texts import Apple, altered, notes, told
 from tests.unit.check.clusters.test_check_san import AGENT, CLUSTER
 from tests.unit.check.clusters.test_check_san import GOOD as GOOD_SAN
-from tests.unit.site_texts import Apple, altered, notes, told
 
 SBD = """\
   sbd:

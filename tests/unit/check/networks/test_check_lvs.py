@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.site_texts import BASE, HEAD, Apple, altered, notes, told
+from tests.support.sites.site_texts import BASE, HEAD, Apple, altered, notes, told
 
 #: Two control nodes direct; two cache nodes and a machine of the site's own answer.
 SITE = f"""\

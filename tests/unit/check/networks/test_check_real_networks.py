@@ -16,8 +16,8 @@ from b2ct.errors import Fault
 from b2ct.inventory import inventory
 from b2ct.load import read_site
 from b2ct.model import Site
-from tests.unit.network_sites import EXAMPLE
-from tests.unit.site_texts import BASE, told
+from tests.support.sites.network_sites import EXAMPLE
+from tests.support.sites.site_texts import BASE, told
 
 HALL = {"purpose": "service", "ipv4": {"subnet": "10.21.0.0/24", "gateway": "10.21.0.1"}}
 IB = {"purpose": "private", "infiniband": {}, "ipv4": {"subnet": "10.2.0.0/16"}}

@@ -14,7 +14,7 @@ from b2ct.inventory.roles.opennebula_objects import site_variables
 from b2ct.load import load_site
 from b2ct.model import Site
 from b2ct.render.debian.network import network_files
-from tests.unit.site_texts import HEAD, notes, told
+from tests.support.sites.site_texts import HEAD, notes, told
 
 SITE = f"""\
 {HEAD}networks:

@@ -9,6 +9,7 @@ import pytest
 
 from b2ct.inventory import inventory
 from b2ct.model import Site
+from tests.support.sites.site_texts import notes, told
 from tests.unit.check.networks.test_check_virtual_networks import (
     BRIDGED,
     OVERLAY,
@@ -19,7 +20,6 @@ from tests.unit.check.networks.test_check_virtual_networks import (
     vlan,
     vxlan,
 )
-from tests.unit.site_texts import notes, told
 
 AUTOMATIC = vlan("PHYDEV: eno2, AUTOMATIC_VLAN_ID: true")
 

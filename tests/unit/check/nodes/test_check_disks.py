@@ -7,7 +7,7 @@ import pytest
 from b2ct import show
 from b2ct.inventory import inventory
 from b2ct.load import load_site
-from tests.unit.site_texts import BASE, altered, notes, told
+from tests.support.sites.site_texts import BASE, altered, notes, told
 
 MIRROR = "{raid: 1, members: [{by_path: a}, {by_path: b}], size: 480GB}"
 DATA = "{raid: 6, rule: {type: hdd, min_size: 4TB}, count: 6}"

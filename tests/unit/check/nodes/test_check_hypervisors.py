@@ -8,7 +8,7 @@ import pytest
 
 from b2ct.inventory import inventory
 from b2ct.load import load_site
-from tests.unit.site_texts import BASE, notes
+from tests.support.sites.site_texts import BASE, notes
 
 VOLUME = "mount: /var/lib/one}"
 BACKUP = "{type: backup, ds_mad: rsync, attributes: {RSYNC_HOST: 192.0.2.40, RSYNC_USER: one}}"

@@ -11,7 +11,7 @@ from b2ct.inventory import Secret
 from b2ct.inventory.roles import opennebula_objects
 from b2ct.load import load_site
 from b2ct.model import Site
-from tests.unit.site_texts import Apple, altered, told
+from tests.support.sites.site_texts import Apple, altered, told
 
 EXAMPLE = Path(__file__).parents[4] / "inventories" / "example"
 

@@ -8,7 +8,7 @@ import pytest
 
 from b2ct.check.opennebula.readers import places
 from b2ct.load import load_site
-from tests.unit.cloud_sites import WORKERS, checked, write_site
+from tests.support.sites.cloud_sites import WORKERS, checked, write_site
 
 pytestmark = pytest.mark.integration
 

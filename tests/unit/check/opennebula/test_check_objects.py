@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.cloud_sites import WORKERS, checked, write_site
+from tests.support.sites.cloud_sites import WORKERS, checked, write_site
 
 NFS = "{NFS_AUTO_ENABLE: true, NFS_AUTO_HOST: nas, NFS_AUTO_PATH: /one}"
 HOOK = "command: a, resource: HOST, state: ERROR"

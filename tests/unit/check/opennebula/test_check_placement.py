@@ -9,7 +9,7 @@ import pytest
 import yaml
 
 from b2ct.load import load_site
-from tests.unit.cloud_sites import IMAGE, SMALL, WORKERS, checked, write_site
+from tests.support.sites.cloud_sites import IMAGE, SMALL, WORKERS, checked, write_site
 
 EXAMPLE = Path(__file__).parents[4] / "inventories" / "example"
 PRODUCTION = "clusters: {production: {}}"

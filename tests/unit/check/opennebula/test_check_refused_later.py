@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from tests.unit.cloud_sites import WORKERS, checked, write_site
-from tests.unit.opennebula.deployed import variables_of
+from tests.support.opennebula.deployed import variables_of
+from tests.support.sites.cloud_sites import WORKERS, checked, write_site
 
 NESTED = "attributes: {CONTEXT: {GRID: '[[1], [2]]'}}"
 

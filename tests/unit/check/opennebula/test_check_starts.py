@@ -8,7 +8,7 @@ from b2ct.derived import starts
 from b2ct.inventory import inventory
 from b2ct.load import load_site
 from b2ct.model import Site
-from tests.unit.site_texts import altered, notes, told
+from tests.support.sites.site_texts import altered, notes, told
 
 HERE = "hardware:\n  box:"
 WORKERS = """  images:

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.site_texts import Apple, altered, notes, told
+from tests.support.sites.site_texts import Apple, altered, notes, told
 
 HERE = "hardware:\n  box:"
 IMAGES = "opennebula:\n  images:\n    debian: {cloud_image: debian-13-cloud}\n"

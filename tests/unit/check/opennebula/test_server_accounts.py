@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from tests.unit.cloud_sites import checked, write_site
+from tests.support.sites.cloud_sites import checked, write_site
 
 PORTAL = "users: {portal: {auth_driver: server_cipher}}"
 NAMED = "server_accounts: {portal: server_cipher}"

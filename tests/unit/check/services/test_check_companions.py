@@ -13,8 +13,8 @@ from b2ct.load import load_site
 from b2ct.model.service import Secret
 from b2ct.node import rounds
 from b2ct.node.programs.metrics import system
-from tests.abroad import SITE
-from tests.unit.site_texts import BASE, notes, told
+from tests.support.doubles.remote_clouds import SITE
+from tests.support.sites.site_texts import BASE, notes, told
 
 CLOUD = """\
 opennebula:

@@ -10,9 +10,9 @@ from b2ct.inventory import inventory
 from b2ct.load import load_site
 from b2ct.opennebula.workers.access import Access
 from b2ct.opennebula.workers.handover import Handover
-from tests.templates import evaluate, load
+from tests.support.ansible.templates import evaluate, load
+from tests.support.sites.site_texts import BASE, altered, told
 from tests.unit.check.services.test_check_workers import HERE, workers
-from tests.unit.site_texts import BASE, altered, told
 
 ACCOUNT = "{name: vo, issuer: 'https://iam.example.org/', group: /vo, partition: belle}"
 

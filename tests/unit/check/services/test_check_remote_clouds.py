@@ -14,9 +14,9 @@ from b2ct.image.workers.debian import worker_recipe
 from b2ct.inventory import inventory
 from b2ct.lab.outside import cut_off
 from b2ct.load import load_site
-from tests.abroad import KEYS, SITE
-from tests.unit.site_texts import altered, told
-from tests.unit.test_tunnels import PADOVA
+from tests.support.doubles.remote_clouds import KEYS, SITE
+from tests.support.sites.site_texts import altered, told
+from tests.unit.roles.test_tunnels import PADOVA
 
 THEIRS = "subnets: [10.214.0.0/22]\n      gateway: 10.214.0.1"
 OURS = "  endpoint: 10.20.0.11\n"

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.site_texts import Apple, altered, told
+from tests.support.sites.site_texts import Apple, altered, told
 
 PEM = "-----BEGIN CERTIFICATE-----\\nQUJD\\n-----END CERTIFICATE-----"
 APPLES = [

@@ -10,7 +10,7 @@ import pytest
 from b2ct.inventory import Secret, inventory
 from b2ct.inventory.roles import opennebula_objects
 from b2ct.load import load_site
-from tests.unit.site_texts import Apple, altered, notes, told
+from tests.support.sites.site_texts import Apple, altered, notes, told
 
 EXAMPLE = Path(__file__).parents[4] / "inventories" / "example"
 HERE = "hardware:\n  box:"

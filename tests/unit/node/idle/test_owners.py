@@ -11,10 +11,10 @@ from hypothesis import strategies as st
 
 from b2ct.node.mail import Mailer
 from b2ct.opennebula.idle import IdleReport
-from tests.odd_values import ODD, ON_ONE_SITE, is_harmless
-from tests.oned import Fault
-from tests.oned import attributes as at
-from tests.oned.lifecycle import Fate
+from tests.support.doubles.oned import Fault
+from tests.support.doubles.oned import attributes as at
+from tests.support.doubles.oned.lifecycle import Fate
+from tests.support.node.odd_values import ODD, ON_ONE_SITE, is_harmless
 
 pytestmark = pytest.mark.integration
 
@@ -188,7 +188,9 @@ FIELDS = ("NAME", "EMAIL", "SIZE", "CPU", "MEMORY", "B2CT_IDLE", "B2CT_EXEMPT", 
 @example(values=dict.fromkeys(FIELDS, "10G"), exempt=False)
 def test_odd_values_end_no_run(site, monkeypatch, values, exempt):
     if not site.states:
-        monkeypatch.setattr("tests.oned.people.quotas_xml", lambda *_: "")  # it adds up sizes
+        monkeypatch.setattr(
+            "tests.support.doubles.oned.people.quotas_xml", lambda *_: ""
+        )  # it adds up sizes
         site.settings["wake"] = ALWAYS | {"at_once": 3}
         for action in ("", "undeploy", "poweroff"):
             site.machine(action=action)

@@ -7,7 +7,7 @@ from b2ct.commands.idle import command
 from b2ct.inventory import inventory
 from b2ct.lab.outside import cut_off
 from b2ct.load import load_site
-from tests.unit.site_texts import BASE, told
+from tests.support.sites.site_texts import BASE, told
 
 LOGIN = "server: 'smtp.example.org:587', user: b2ct"
 

@@ -8,9 +8,9 @@ import trustme
 
 from b2ct.node.mail import TLS_PORT
 from b2ct.opennebula.idle import IdleReport
-from tests.oned import Fault
-from tests.oned.lifecycle import Fate
-from tests.unit.idle.conftest import GIB, HOLDS
+from tests.support.doubles.oned import Fault
+from tests.support.doubles.oned.lifecycle import Fate
+from tests.support.node.idle import GIB, HOLDS
 
 pytestmark = pytest.mark.integration
 

@@ -2,9 +2,9 @@
 
 import pytest
 
-from tests.oned import Fault
-from tests.oned.things import HOST_CPU
-from tests.unit.idle.conftest import GIB, HOLDS
+from tests.support.doubles.oned import Fault
+from tests.support.doubles.oned.things import HOST_CPU
+from tests.support.node.idle import GIB, HOLDS
 
 ON = ["RUNNING"]
 OFF = ["POWEROFF"]

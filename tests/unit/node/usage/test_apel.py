@@ -6,8 +6,8 @@ from collections import Counter
 import pytest
 
 from b2ct.node.programs import apel
-from tests import role_settings
-from tests.oned.year import DAY, END, MONTHS, START, Machine, Past, Run, year
+from tests.support.ansible import role_settings
+from tests.support.doubles.oned.year import DAY, END, MONTHS, START, Machine, Past, Run, year
 
 SETTINGS = {
     "site": "EXAMPLE", "server": "localhost", "since": "2025-01", "certificate": "/c", "key": "/k",

@@ -10,10 +10,10 @@ import pytest
 from b2ct.errors import B2ctError
 from b2ct.lab.site import lab_site
 from b2ct.load import read_site
-from tests import abroad
-from tests.unit.site_texts import BASE, told
+from tests.support.doubles import remote_clouds as abroad
+from tests.support.sites.site_texts import BASE, told
 
-ROOT = Path(__file__).parents[3]
+ROOT = Path(__file__).parents[4]
 APEL = """usage:
   apel: {site: EXAMPLE, server: ams.example.net, since: 2027-01, organisations: {belle: belle}}
 """

@@ -10,10 +10,21 @@ import time
 
 import pytest
 
-from tests.oned import Oned
-from tests.oned.accounting import monitor
-from tests.oned.year import DAY, END, FILES, HOUR, MONTHS, START, Machine, Past, Run, year
-from tests.unit.opennebula.client import LOGIN, Client
+from tests.support.doubles.oned import Oned
+from tests.support.doubles.oned.accounting import monitor
+from tests.support.doubles.oned.year import (
+    DAY,
+    END,
+    FILES,
+    HOUR,
+    MONTHS,
+    START,
+    Machine,
+    Past,
+    Run,
+    year,
+)
+from tests.support.opennebula.client import LOGIN, Client
 
 T = START + DAY
 

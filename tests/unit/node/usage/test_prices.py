@@ -13,7 +13,7 @@ import yaml
 from b2ct.inventory import inventory
 from b2ct.load import check_text
 from b2ct.schema import schema_text
-from tests.unit.site_texts import BASE, told
+from tests.support.sites.site_texts import BASE, told
 
 JANUARY = "2025-01: {core_hour: 0.1, memory_gib_hour: 0.005}"
 MARCH = "2025-03: {core_hour: 1000, memory_gib_hour: 0}"

@@ -8,14 +8,14 @@ from hypothesis import strategies as st
 
 from b2ct.node.client import Client
 from b2ct.node.programs import apel, usage
-from tests.odd_values import ODD, ON_ONE_SITE
-from tests.oned import Fault, Oned
-from tests.oned import attributes as at
-from tests.oned.accounting import monitor
-from tests.oned.direct import Direct
-from tests.oned.year import DAY
-from tests.unit.usage.test_apel import SETTINGS
-from tests.waiting import until
+from tests.support.doubles.oned import Fault, Oned
+from tests.support.doubles.oned import attributes as at
+from tests.support.doubles.oned.accounting import monitor
+from tests.support.doubles.oned.direct import Direct
+from tests.support.doubles.oned.year import DAY
+from tests.support.node.odd_values import ODD, ON_ONE_SITE
+from tests.support.waiting import until
+from tests.unit.node.usage.test_apel import SETTINGS
 
 LIMIT = 50000
 

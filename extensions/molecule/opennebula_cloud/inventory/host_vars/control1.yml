@@ -14,8 +14,8 @@ opennebula_objects_images:
   - {name: system, datastore: disks, size: 100}
   - name: small
     datastore: default
-    file: "{{ lookup('ansible.builtin.pipe', 'python -m tests.small_worker') }}"
-    sha256: "{{ lookup('ansible.builtin.pipe', 'python -m tests.small_worker | xargs sha256sum').split()[0] }}"
+    file: "{{ lookup('ansible.builtin.pipe', 'python -m tests.support.media.small_worker') }}"
+    sha256: "{{ lookup('ansible.builtin.pipe', 'python -m tests.support.media.small_worker | xargs sha256sum').split()[0] }}"
   - name: from_a_file
     datastore: disks
     file: "{{ inventory_dir }}/site.yml"

@@ -1,0 +1,1 @@
+"""Ansible, its inventories and its templates in tests."""

@@ -1,0 +1,1 @@
+"""Answers and programs of clustered nodes."""

@@ -1,0 +1,1 @@
+"""Sites and nodes for tests of deployments."""

@@ -1,0 +1,1 @@
+"""Test doubles of the systems that b2ct talks to."""

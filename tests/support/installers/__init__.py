@@ -1,0 +1,1 @@
+"""Helpers that run the installers' scripts, or whole installations."""

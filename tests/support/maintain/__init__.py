@@ -1,0 +1,1 @@
+"""Sites, backups and releases for tests of maintenance."""

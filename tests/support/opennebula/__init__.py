@@ -1,0 +1,1 @@
+"""Clients and objects for tests against the double of oned."""

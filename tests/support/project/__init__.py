@@ -1,0 +1,1 @@
+"""Readers of the project's own files, for contract tests."""

@@ -1,0 +1,1 @@
+"""Site files for tests, and helpers that load them."""
