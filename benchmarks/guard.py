@@ -117,7 +117,7 @@ def beside_large_calls(endpoint, login, pid):
 
 
 def simulated():
-    from tests.unit.node.test_guard import started
+    from tests.support.node.guard import started
 
     with tempfile.TemporaryDirectory() as folder, started(Path(folder)) as front:
         front.deploy()

@@ -24,12 +24,12 @@ sys.path.insert(0, str(ROOT))
 
 from b2ct.image.store import Manifest  # noqa: E402
 from b2ct.system.ssh_keys import new_key, write_private  # noqa: E402
-from tests.boot import test_mirror_install as several  # noqa: E402
 from tests.boot.installer import archive  # noqa: E402
 from tests.boot.qemu import Drive, Firmware, Machine, free_port  # noqa: E402
 from tests.boot.ssh import Ssh  # noqa: E402
-from tests.boot.test_image_install import Server, prepare  # noqa: E402
-from tests.boot.test_install import TARGET, machine_spec  # noqa: E402
+from tests.support.installers import mirror_install as several  # noqa: E402
+from tests.support.installers.image_install import Server, prepare  # noqa: E402
+from tests.support.installers.vm_install import TARGET, machine_spec  # noqa: E402
 
 _COPY = "copy the system"
 #: The steps of an installation, and the message that follows each.

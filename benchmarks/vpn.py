@@ -11,8 +11,8 @@ import tempfile
 from pathlib import Path
 
 from tests.support.doubles.remote_clouds import KEYS, SITE, variables
+from tests.support.network.tunnel_site import PADOVA
 from tests.support.network.tunnels import Machines
-from tests.unit.roles.test_tunnels import PADOVA
 
 READ = """
 import socket, sys, time

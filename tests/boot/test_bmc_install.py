@@ -21,9 +21,9 @@ from b2ct.load import Secrets
 from tests.boot.installer import blank_disk, digest
 from tests.boot.qemu import Drive, Machine, free_port
 from tests.boot.ssh import Ssh
-from tests.boot.test_image_install import STORE, site_text, ssh_key
-from tests.boot.test_install import FIRST_MAC, TARGET, machine_spec, public
 from tests.support.doubles.fake_bmc import PASSWORD, USER, emulated_boards
+from tests.support.installers.image_install import STORE, site_text, ssh_key
+from tests.support.installers.vm_install import FIRST_MAC, TARGET, machine_spec, public
 from tests.support.waiting import until
 
 __all__ = ["ssh_key"]

@@ -15,8 +15,8 @@ from b2ct.media.make import make_iso_from_image
 from b2ct.media.request import MediumRequest
 from iso_builder.progress import silent
 from tests.boot.qemu import Drive, Machine
-from tests.boot.test_image_install import STORE, site_text
-from tests.boot.test_install import RootHash, machine_spec
+from tests.support.installers.image_install import STORE, site_text
+from tests.support.installers.vm_install import RootHash, machine_spec
 from tests.support.sites.site_texts import SSH_KEY
 
 pytestmark = [pytest.mark.boot, pytest.mark.install]

@@ -6,23 +6,15 @@ the end how long it took. ``B2CT_TEST_KEEP=FOLDER`` keeps disk and logs there.
 
 from __future__ import annotations
 
-import dataclasses
-import json
 import os
 import subprocess
-import time
 from pathlib import Path
 
 import pytest
-from passlib.hash import sha512_crypt
 
 from tests.boot.archive import Archive
 from tests.boot.diskview import gpt
 from tests.boot.installer import (
-    GATEWAY,
-    NAME_SERVER,
-    RELEASE,
-    SUBNET,
     SystemLog,
     archive,
     blank_disk,
@@ -30,86 +22,17 @@ from tests.boot.installer import (
     lab_key,
     read_volume_group,
 )
-from tests.boot.qemu import Drive, Firmware, Machine, MachineSpec, Network, free_port
-from tests.boot.ssh import Ssh
+from tests.boot.qemu import Drive, Machine
+from tests.support.installers.vm_install import (
+    SITE,
+    TARGET,
+    RootHash,
+    check_first_start,
+    machine_spec,
+    public,
+)
 
 pytestmark = pytest.mark.install
-
-#: Where QEMU's user-mode network forwards ports to.
-ADDRESS = "10.0.2.15"
-FIRST_MAC = "52:54:00:b2:c7:21"
-SECOND_MAC = "52:54:00:b2:c7:22"
-TARGET = "TARGET01"
-ROOT_HASH = sha512_crypt.using(rounds=5000, salt="b2ctinstalltest").hash("a password of the test")
-SITE = f"""\
-plugin: b2ct.cloud.site
-site:
-  name: lab
-  domain: lab.example.org
-  label: B2CT-LAB
-  timezone: Europe/Rome
-  keyboard: it
-  language: en_US.UTF-8
-  admins:
-    - name: ada
-      full_name: Ada Example
-      ssh_keys: ["{{ssh_key}}"]
-  dns: {{servers: [{NAME_SERVER}]}}
-  time_servers: [{GATEWAY}]
-networks:
-  service:
-    purpose: service
-    ipv4: {{subnet: {SUBNET}, gateway: {GATEWAY}}}
-  private:
-    purpose: private
-    vlan: 30
-    ipv4: {{subnet: 10.30.0.0/16}}
-install:
-  release: {RELEASE}
-  mirrors: {{{RELEASE}: {{url: "{{mirror}}", security: "{{mirror}}-security"}}}}
-  menu_timeout: 1
-  serial_console: ttyS0,115200n8
-opennebula: {{version: "7.4"}}
-nodes:
-  server1:
-    roles: [control]
-    macs: {{lan1: "{FIRST_MAC}", lan2: "{SECOND_MAC}"}}
-    bonds:
-      bond0: {{members: [lan1, lan2], mode: active-backup}}
-    attach:
-      service: {{device: bond0}}
-      private: {{device: bond0, bridge: br-private}}
-    addresses: {{service: {ADDRESS}, private: 10.30.0.15}}
-    disk: {{serial: {TARGET}, size: 16GiB}}
-    volumes:
-      root: {{size: 10GiB, mount: /}}
-      swap: {{purpose: swap, size: 256MiB}}
-      database: {{purpose: drbd, size: 200MiB}}
-      images: {{purpose: datastore, size: rest, mount: /var/lib/one, filesystem: xfs}}
-"""
-
-
-class RootHash:
-    """A password for root; the admin has none."""
-
-    def hashed(self, account):
-        return ROOT_HASH if account == "root" else None
-
-
-def machine_spec(name: str, drives: tuple[Drive, ...], port: int | None) -> MachineSpec:
-    """The server, with two cards; ``port`` of the loopback leads to its ssh."""
-    forwards = ((port, 22),) if port else ()
-    return MachineSpec(
-        name,
-        drives=drives,
-        networks=(
-            Network(restrict=False, mac=FIRST_MAC, forwards=forwards),
-            Network(restrict=False, mac=SECOND_MAC),
-        ),
-        memory_mib=2048,
-        # A kernel that patches itself while another emulated processor runs can panic ("int3").
-        cpus=1,
-    )
 
 
 def test_from_the_key_to_ssh(tmp_path: Path) -> None:
@@ -151,114 +74,3 @@ def install(folder: Path, mirror: Archive, key: Path) -> str:
     group = read_volume_group(right, gpt(right)[2].start * 512)
     assert set(group.tags) == {"b2ct-site-lab", f"b2ct-kickstart-{made.rendered.sha256[:16]}"}
     return made.rendered.sha256
-
-
-def public(key: Path) -> str:
-    """Give the public half of the admin's key."""
-    return key.with_suffix(".pub").read_text().strip()
-
-
-def check_first_start(
-    folder: Path,
-    key: Path,
-    sha256: str,
-    firmware: Firmware = "bios",
-    release: str = RELEASE,
-) -> None:
-    """Start the installed machine and judge it over ssh."""
-    port = free_port()
-    ssh = Ssh(key, port)
-    drives = (Drive(folder / "right.img", "virtio", serial=TARGET, keep_writes=True),)
-    spec = dataclasses.replace(machine_spec("installed", drives, port), firmware=firmware)
-    with Machine(spec, folder) as machine:
-        machine.qmp("set_link", name="net1", up=False)
-        ssh.wait(machine, 1800)
-        print(f"ssh after {time.monotonic() - machine._started:.0f} s of the first start")
-        assert check_installed(ssh, public(key), release) == sha256
-        ssh.run("sudo systemctl poweroff", check=False)
-        machine.wait_exit(limit_s=600)
-
-
-def check_installed(ssh: Ssh, public_keys: str, release: str, root_hash: str = ROOT_HASH) -> str:
-    """Judge the installed machine from inside; return the SHA256 of its preseed."""
-    installed = json.loads(ssh.run("cat /etc/b2ct/installed.json"))
-    sha256 = installed.pop("kickstart_sha256")
-    tags = ssh.run("sudo vgs --noheadings -o vg_tags b2ct").split(",")
-    assert set(tags) == {"b2ct-site-lab", f"b2ct-kickstart-{sha256[:16]}"}
-    assert installed.pop("installed_at").endswith("Z")
-    assert installed.pop("b2ct_version")
-    assert installed == {
-        "site": "lab",
-        "node": "server1",
-        "kind": "control",
-        "roles": ["control"],
-        "release": release,
-        "scrubbed": True,
-    }
-    assert f'VERSION_ID="{release[-2:]}"' in ssh.run("cat /etc/os-release")
-    assert ssh.run("sudo /usr/libexec/b2ct/check-scrub") == "No copy of the preseed is left."
-    # The same question without our own script: where is the hash of root's password?
-    # (What is searched for goes in by standard input: sudo logs its command line.)
-    where = "sudo grep -rlF -f - /boot /etc /home /root /tmp /var 2>/dev/null || true"
-    holders = ssh.run(where, given=f"{root_hash}\n").split()
-    assert set(holders) <= {"/etc/shadow", "/etc/shadow-"}, holders
-    assert ssh.run(where, given="b2ct preseed: site\n") == ""
-    assert ssh.run("sudo getent shadow root").split(":")[1] == root_hash
-    assert ssh.run("sudo getent shadow ada").split(":")[1] == "!"
-    assert ssh.run("getent passwd ada").split(":")[4] == "Ada Example"
-    assert ssh.run("cat .ssh/authorized_keys") == public_keys
-
-    volumes = dict(
-        line.split()
-        for line in ssh.run(
-            "sudo lvs --noheadings --units m --nosuffix -o lv_name,lv_size b2ct"
-        ).splitlines()
-    )
-    images = float(volumes.pop("images"))
-    assert {name: float(size) for name, size in volumes.items()} == {
-        "root": 10240,
-        "swap": 256,
-        "database": 200,
-    }
-    assert images > 3000
-    assert ssh.run("findmnt -n -o SOURCE,FSTYPE /").split() == ["/dev/mapper/b2ct-root", "ext4"]
-    assert ssh.run("findmnt -n -o FSTYPE /var/lib/one") == "xfs"
-    assert ssh.run("sudo swapon --show=NAME --noheadings | xargs readlink -f") == ssh.run(
-        "readlink -f /dev/b2ct/swap"
-    )
-    # FinishedMedium, and left without a signature.
-    assert ssh.run("sudo blkid -p /dev/b2ct/database; echo $?") == "2"
-
-    sshd = ssh.run("sudo sshd -T").splitlines()
-    assert {"passwordauthentication no", "kbdinteractiveauthentication no"} <= set(sshd)
-    assert {"permitrootlogin without-password"} <= set(sshd)
-    refused = ssh.run("true", "-o", "PubkeyAuthentication=no", check=False)
-    assert "Permission denied (publickey)" in refused
-
-    for service in ("systemd-networkd", "nftables", "chrony", "ssh"):
-        assert ssh.run(f"systemctl is-active {service}") == "active", service
-    assert "policy drop" in ssh.run("sudo nft list chain inet b2ct input")
-    addresses = {
-        link["ifname"]: [a["local"] for a in link["addr_info"] if a["family"] == "inet"]
-        for link in json.loads(ssh.run("ip -json address"))
-    }
-    assert addresses["bond0"] == [ADDRESS]
-    assert addresses["br-private"] == ["10.30.0.15"]
-    assert ssh.run("cat /sys/class/net/bond0/bonding/slaves").split() == ["enp0s6", "enp0s7"] or (
-        len(ssh.run("cat /sys/class/net/bond0/bonding/slaves").split()) == 2
-    )
-    assert "bond0.30" in ssh.run("ls /sys/class/net/br-private/brif")
-    assert ssh.run("ip -4 route show default").startswith(f"default via {GATEWAY} dev bond0")
-    assert ssh.run("hostname -f") == "server1.lab.example.org"
-    assert "uuid:00000000-" not in ssh.run("cat /etc/nvme/hostnqn")
-    assert ssh.run("getent hosts server1").split()[0] == ADDRESS
-    assert ssh.run("timedatectl show -p Timezone --value") == "Europe/Rome"
-    assert 'XKBLAYOUT="it"' in ssh.run("cat /etc/default/keyboard")
-    assert GATEWAY in ssh.run("sudo chronyc -n sources")
-    assert ".pool.ntp.org" not in ssh.run("sudo chronyc sources")
-    failed = ssh.run("systemctl --failed --plain --no-legend")
-    assert failed == "", failed
-    # Package sources are signed, and complete: this reads every one of them.
-    told = ssh.run("sudo apt-get update 2>&1")
-    assert "W:" not in told and "E:" not in told, told
-    return str(sha256)

@@ -32,14 +32,14 @@ from tests.boot.installer import (
     digest,
 )
 from tests.boot.ssh import Ssh
-from tests.boot.test_image_install import STORE, has_boot_entry, site_text
-from tests.boot.test_install import check_installed
 from tests.lab.runs import with_vault
 from tests.opennebula import driver_timeout as patience
 from tests.opennebula import which
 from tests.opennebula.build import SERVER, VENDOR, build
 from tests.opennebula.worker import Cloud, lives_and_goes
 from tests.support import ordinary
+from tests.support.installers.image_install import STORE, has_boot_entry, site_text
+from tests.support.installers.vm_install import check_installed
 from tests.support.media import small_worker
 from tests.support.sites.site_texts import SSH_KEY
 from tests.support.waiting import until

@@ -184,7 +184,7 @@ class Selector:
 
 def _has_hosts(root: Path, scenario: str, roles: set[str]) -> bool:
     try:
-        from tests.contract.test_scenarios import roles_at_work
+        from tests.support.project.scenarios import roles_at_work
 
         at_work = roles_at_work(root / "playbooks/site.yml", root / scenario / "inventory")
     except Exception:

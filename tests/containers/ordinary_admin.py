@@ -1,4 +1,6 @@
-"""Runs b2ct against a scenario's containers from an ordinary workstation (tests/support/ordinary.py).
+"""Runs b2ct against a scenario's containers from an ordinary workstation.
+
+The workstation is that of tests/support/ordinary.py.
 
 Usage, in a scenario: python -m tests.containers.ordinary_admin COMMAND [OPTION ...]
 """

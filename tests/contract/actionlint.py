@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.contract.test_workflows import TEXTS
+from tests.support.project.workflows import TEXTS
 
 
 def actionlint(text: str) -> subprocess.CompletedProcess[str]:

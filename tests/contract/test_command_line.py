@@ -19,28 +19,11 @@ from b2ct.commands._site import host_pattern
 from b2ct.compat.old_names import Kind, OldName, old_names
 from b2ct.errors import B2ctError
 from b2ct.load import load_site
+from tests.support.project.command_line import COMMANDS, SHOWN
 
 ROOT = Path(__file__).resolve().parents[2]
 EXAMPLE = str(ROOT / "inventories/example")
 OPTION = r"(?<![\w-])--[a-z][a-z0-9-]*"
-
-
-def below(group: click.Group, path: str = "") -> Iterator[tuple[str, click.Command]]:
-    context = click.Context(group)
-    for name in group.list_commands(context):
-        if not (command := group.get_command(context, name)).hidden:
-            yield f"{path}{name}", command
-        if isinstance(command, click.Group):
-            yield from below(command, f"{path}{name} ")
-
-
-COMMANDS = dict(below(main))
-SHOWN = [
-    (name, one)
-    for name, command in COMMANDS.items()
-    for one in command.params
-    if not getattr(one, "hidden", False)
-]
 
 
 @cache

@@ -118,7 +118,7 @@ def test_no_file_names_an_address_or_package_that_the_project_does_not_own() -> 
     """Users install from a checkout or a wheel: docs/guides/install-b2ct.md."""
     folders = (*PRODUCT, ".ci", "benchmarks", "docs", "extensions", "meta", "tools")
     files = [path for folder in folders for path in (ROOT / folder).rglob("*")]
-    files += [*ROOT.glob("*.md"), *ROOT.glob("tests/*/README.md")]
+    files += [*ROOT.glob("*.md"), *ROOT.glob("tests/*/README.md"), ROOT / "tests/README.md"]
     files += [ROOT / name for name in ("Makefile", "galaxy.yml", "pyproject.toml")]
     assert [
         f"{file.relative_to(ROOT)}: {found[0]}"

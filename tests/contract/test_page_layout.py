@@ -4,17 +4,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
 
-ROOT = Path(__file__).resolve().parents[2]
-GENERATED = {f"docs/reference/{name}.md" for name in ("commands", "old-names", "site")}
-PAGES = [
-    name
-    for page in sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md")])
-    if (name := str(page.relative_to(ROOT))) not in GENERATED
-]
+from tests.support.project.page_layout import PAGES, ROOT, lines_outside_code
+
 COLUMNS = 120
 #: In characters as displayed, so a link counts only with its text.
 LONGEST_CELL = 120
@@ -22,15 +16,6 @@ LONGEST_CELL = 120
 LINK = r"!?\[([^\]]*)\]\([^)]*\)"
 #: A line that has nothing to wrap: one link or one code span, with its punctuation.
 UNBREAKABLE = re.compile(rf"\s*(?:[-*] |\d+\. )?\(?(?:{LINK}|`[^`]*`)[.,;:)]*")
-
-
-def lines_outside_code(text: str) -> Iterator[tuple[int, str]]:
-    in_code = False
-    for number, line in enumerate(text.splitlines(), 1):
-        if line.lstrip().startswith("```"):
-            in_code = not in_code
-        elif not in_code:
-            yield number, line
 
 
 def problems(text: str) -> Iterator[str]:

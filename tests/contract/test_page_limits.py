@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.contract.test_page_layout import PAGES, ROOT
+from tests.support.project.page_layout import PAGES, ROOT
 
 
 def words(pages: Iterable[Path]) -> int:

@@ -20,9 +20,9 @@ from click.testing import CliRunner
 from b2ct.cli import main
 from b2ct.errors import Fault, ProblemsError
 from b2ct.load import read_site
-from b2ct.model import Site
 from tests.support.pages import DOCS, section, sections
 from tests.support.pki import authority
+from tests.support.project.page_sites import blocks, merged
 from tests.support.sites.site_texts import HEAD, SSH_KEY
 
 pytestmark = pytest.mark.integration
@@ -188,14 +188,6 @@ FILES = {
 }
 
 
-def blocks(page: str) -> Iterator[str]:
-    """Iterate over the blocks of YAML that have a section of site.yml."""
-    for _, block in re.findall(r"(?ms)^( *)```yaml\n(.*?)^\1```$", page):
-        text = textwrap.dedent(block)
-        if Site.model_fields.keys() & re.findall(r"(?m)^(\w+):", text):
-            yield text
-
-
 def filled(block: str) -> str:
     for gap, filling in FILLED.items():
         block = re.sub(gap, filling, block)
@@ -221,18 +213,6 @@ def subjects() -> Iterator[tuple[str, str]]:
 
 
 SUBJECTS = {name: text for name, text in subjects() if any(blocks(text))}
-
-
-def merged(old: yaml.Node | None, new: yaml.Node) -> yaml.Node:
-    """Add the keys of a mapping to another. As nodes, the values stay as they were typed."""
-    if not isinstance(old, yaml.MappingNode) or not isinstance(new, yaml.MappingNode):
-        return new
-    entries = {key.value: (key, value) for key, value in old.value}
-    for key, value in new.value:
-        _, before = entries.get(key.value, (key, None))
-        # A disk has one selector.
-        entries[key.value] = key, value if key.value == "disk" else merged(before, value)
-    return yaml.MappingNode(old.tag, list(entries.values()))
 
 
 def findings(site: yaml.Node, folder: Path, explained: list[str]) -> list[str]:

@@ -12,8 +12,8 @@ from b2ct.collection.roles import arguments
 from b2ct.inventory import Secret, inventory
 from b2ct.load import VaultOptions, load_site
 from b2ct.remote.fleet import Login, plain_fleet
-from tests.contract.test_roles import tasks
 from tests.support.ansible.plain import ROLES, ROOT, example, specification
+from tests.support.project.role_tasks import tasks
 
 DECLARED = frozenset().union(*arguments().values())
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from pathlib import Path
 
 import pytest
@@ -13,13 +12,9 @@ from b2ct.model import ReleaseId
 from iso_builder.keyinspect import read_key_folder
 from tests.containers import plain_molecule
 from tests.support.ansible import plain
+from tests.support.media.image_key import build, store  # noqa: F401 - a fixture
+from tests.support.project.readme import commands
 from tests.support.sites.site_texts import SSH_KEY
-from tests.unit.media.test_image_key import build, store  # noqa: F401 - a fixture
-
-
-def commands(purpose: str) -> list[str]:
-    (row,) = re.findall(rf"(?m)^\| {purpose} .*", (plain.ROOT / "README.md").read_text())
-    return [code for code in re.findall(r"`(.*?)`", row) if " " in code]
 
 
 def test_the_first_screen_says_what_b2ct_is_and_sets_up() -> None:

@@ -25,11 +25,11 @@ from click.testing import CliRunner
 from b2ct.cli import main
 from b2ct.model import ReleaseId
 from b2ct.vendor.checksums import sha256_of
-from tests.contract.test_readme import commands
 from tests.support.ansible import plain
 from tests.support.media.bases import cached_base
+from tests.support.media.image_key import build, store  # noqa: F401 - a fixture
+from tests.support.project.readme import commands
 from tests.support.sites.site_texts import SSH_KEY
-from tests.unit.media.test_image_key import build, store  # noqa: F401 - a fixture
 
 pytestmark = pytest.mark.slow
 

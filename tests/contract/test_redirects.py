@@ -7,7 +7,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from tests.contract.test_page_layout import ROOT, lines_outside_code
+from tests.support.project.page_layout import ROOT, lines_outside_code
 
 DOCS = ROOT / "docs"
 REDIRECTS = [line.split() for line in (DOCS / "redirects.txt").read_text().splitlines()]

@@ -6,7 +6,6 @@ import re
 from collections.abc import Iterator
 from functools import cache
 from itertools import pairwise
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -15,8 +14,8 @@ import yaml
 from b2ct.compat.old_names import Kind, old_names
 from b2ct.inventory import Secret, inventory
 from b2ct.load import load_site
+from tests.support.project.role_tasks import ROOT, tasks
 
-ROOT = Path(__file__).resolve().parents[2]
 ROLES = sorted(path.name for path in (ROOT / "roles").iterdir() if path.is_dir())
 #: What a task may say besides its module.
 _KEYWORDS = frozenset(
@@ -46,21 +45,6 @@ def all_options(of: dict[str, dict[str, Any]], path: str = "") -> Iterator[tuple
     for name, said in of.items():
         yield path + name, said
         yield from all_options(said.get("options") or {}, f"{path}{name}.")
-
-
-def tasks(role: str) -> Iterator[tuple[str, dict[str, Any]]]:
-    """Give every task and handler of a role with its place, those in blocks too."""
-
-    def inside(items: list[dict[str, Any]], place: str) -> Iterator[tuple[str, dict[str, Any]]]:
-        for task in items or ():
-            yield f"{place}: {task.get('name', 'a task without name')}", task
-            for part in ("block", "rescue", "always"):
-                yield from inside(task.get(part, []), place)
-
-    for folder in ("tasks", "handlers"):
-        for file in sorted((ROOT / "roles" / role / folder).rglob("*.yml")):
-            items = yaml.safe_load(file.read_text())
-            yield from inside(items, str(file.relative_to(ROOT)))
 
 
 def modules_of(task: dict[str, Any]) -> set[str]:

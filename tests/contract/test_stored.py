@@ -29,7 +29,7 @@ from b2ct.node.programs.overflow import ledger
 from b2ct.node.user_text import read_xml
 from b2ct.vendor.store import Store
 from tests.releases.stored import since, stored  # noqa: F401 - a fixture
-from tests.unit.node import test_grid_bans
+from tests.support.node import grid_bans
 
 pytestmark = pytest.mark.integration
 
@@ -122,7 +122,7 @@ def test_remote_workers_and_their_hours(stored, monkeypatch):
 def test_grid_bans_are_lifted_only_by_a_newer_list(stored):
     copy = stored / "grid-bans/listed"
     others = b"mallory\ntrudy\n"
-    (problem,) = test_grid_bans.apply(copy, parse(others, test_grid_bans.FIRST))
+    (problem,) = grid_bans.apply(copy, parse(others, grid_bans.FIRST))
     assert "is not newer" in problem and "eve" in copy.read_text().splitlines()
-    assert test_grid_bans.apply(copy, parse(others, test_grid_bans.NOW)) == []
+    assert grid_bans.apply(copy, parse(others, grid_bans.NOW)) == []
     assert copy.read_text().splitlines()[1:] == ["mallory", "trudy"]

@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 import subprocess
 import tomllib
-from pathlib import Path
 
 import pytest
 import yaml
@@ -14,11 +13,7 @@ from packaging.requirements import Requirement
 from b2ct.vendor.catalogue import load_catalogue
 from tests.containers import runner
 from tests.support.pages import section
-
-ROOT = Path(__file__).resolve().parents[2]
-TEXTS = {file.name: file.read_text() for file in sorted(ROOT.glob(".github/workflows/*"))}
-HOW_TO = section("guides/test-with-molecule.md", "Test your own roles")
-(TEXTS["how-to"],) = re.findall(r"```yaml\n(# \.github/.*?)```", HOW_TO, re.S)
+from tests.support.project.workflows import ROOT, TEXTS
 
 
 def jobs(name: str) -> dict:

@@ -21,12 +21,12 @@ from b2ct.load import load_site
 from b2ct.opennebula.trial.on_hypervisor import run_script
 from b2ct.opennebula.workers import software
 from tests.boot.qemu import Drive, Machine, MachineSpec
-from tests.boot.test_worker_image import MAC, context
 from tests.containers.vendor import run
-from tests.contract.test_page_sites import blocks, merged
 from tests.cvmfs import real
 from tests.cvmfs.world import CACHE, NAME_SERVER, World, cache_log
+from tests.support.installers.worker_boot import MAC, context
 from tests.support.pages import section
+from tests.support.project.page_sites import blocks, merged
 from tests.support.sites.site_texts import SSH_KEY
 from tests.support.waiting import until
 

@@ -33,9 +33,9 @@ from b2ct.node.packing import script
 from b2ct.system.process import tied
 from tests.containers.vendor import File, run
 from tests.cvmfs import real
+from tests.support.ansible.proxy_templates import template
 from tests.support.debs import unpack_with_needs
 from tests.support.waiting import FAR_S, until
-from tests.unit.plugins.test_proxy_programs import template
 
 EXAMPLE = Path(__file__).resolve().parents[2] / "inventories/example"
 CACHE = "10.20.0.31"

@@ -20,11 +20,11 @@ import pytest
 import yaml
 
 from b2ct.lab.open import up
-from tests.contract.test_page_sites import blocks, merged
 from tests.lab.marker import fill_disks
 from tests.lab.runs import BOOT_ID, FIREWALL, b2ct, played, told, unplugged
 from tests.lab.sans import MOUNT, San, Writer, lost, until, writers
 from tests.support.pages import section
+from tests.support.project.page_sites import blocks, merged
 from tests.support.sites.site_texts import SSH_KEY
 
 pytestmark = [pytest.mark.lab, pytest.mark.xdist_group("lab-buildings")]

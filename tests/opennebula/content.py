@@ -1,7 +1,7 @@
 """What the tests' own OpenNebula packages hold: names, paths, units and users of the real ones.
 
-Nothing of OpenNebula is in them. ``oned`` is the double in ``tests/support/doubles/oned``; the web services are
-stand-ins that listen where the real ones do and say who they are.
+Nothing of OpenNebula is in them. ``oned`` is the double in ``tests/support/doubles/oned``; the
+web services are stand-ins that listen where the real ones do and say who they are.
 """
 
 from __future__ import annotations

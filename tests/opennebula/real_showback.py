@@ -22,9 +22,9 @@ from b2ct.node.client import Client
 from b2ct.node.machines import ALL
 from b2ct.node.programs.usage import Count, open_store, sums
 from b2ct.remote.hosts import CommandResult
-from tests.contract.test_page_sites import blocks
 from tests.opennebula.alone import RealCloud, isolate
 from tests.support.pages import section
+from tests.support.project.page_sites import blocks
 from tests.support.sites.site_texts import SSH_KEY
 from tests.support.waiting import until
 

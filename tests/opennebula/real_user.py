@@ -25,8 +25,8 @@ from tests.opennebula.alone import isolate
 from tests.opennebula.user_cloud import CEPH, FILES, NETWORK_OF_B2CT, ON_DISK, UserCloud
 from tests.opennebula.user_work import WORK, new_image, started
 from tests.support.node.node_programs import at_oned, installed
+from tests.support.opennebula.frontend_role import played
 from tests.support.sites.site_texts import BASE
-from tests.unit.roles.test_front_role import played
 
 #: The rows of the page, each with the actions that b2ct refuses, and those that work instead.
 DIFFERENCES = {

@@ -3,7 +3,8 @@
 It has Debian's kernel, busybox and sshd. It takes its address and ssh key from OpenNebula's
 context, and boots from its disk with GRUB, like the image of `b2ct image build --worker`.
 
-Usage: python -m tests.support.media.small_worker     (it prints the path of the disk, which it builds once)
+Usage: python -m tests.support.media.small_worker
+(it prints the path of the disk, which it builds once)
 """
 
 from __future__ import annotations

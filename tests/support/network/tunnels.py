@@ -12,7 +12,7 @@ from pathlib import Path
 
 from b2ct.verify.tunnels import TRIAL
 from tests.support.doubles.remote_clouds import rendered, worker_files
-from tests.unit.roles.test_vm_network import Namespaces, unit_commands
+from tests.support.network.vm_network import Namespaces, unit_commands
 
 _START = """
 mount -t tmpfs none /run; mkdir /run/upper /run/work

@@ -19,6 +19,7 @@ from b2ct.cli import main
 from b2ct.remote import record
 from b2ct.vendor.checksums import sha256_of
 from tests.support.doubles.bmc_fixtures import MACS, Room
+from tests.support.doubles.bmc_install import assert_clean, edit_answers, resets, watch_insertions
 from tests.support.doubles.fake_bmc import PASSWORD, USER
 from tests.support.media.bases import make_base
 from tests.support.waiting import FAR_S
@@ -26,48 +27,6 @@ from tests.support.waiting import FAR_S
 pytestmark = pytest.mark.integration
 
 ALL_CONSENTS = ("--consent", "--consent-to-power-cut")
-
-
-def resets(room: Room) -> list[str]:
-    return [one.split()[-1] for one in room.boards.changes if ".Reset" in one]
-
-
-def watch_insertions(room: Room, then=lambda _, answer: answer()) -> list[str]:
-    """Return the list that receives the addresses of the ISO."""
-    addresses: list[str] = []
-
-    def change(request, answer):
-        if request.path.endswith("InsertMedia"):
-            addresses.append(request.json["Image"])
-        return then(request, answer)
-
-    room.boards.change = change
-    return addresses
-
-
-def assert_clean(room: Room, addresses: list[str]) -> None:
-    """No drive has the ISO, no server would start from it, and nobody serves or keeps it."""
-    for name in MACS:
-        assert room.boards.cd(name) == ""
-        assert room.boards.system(name).get("boot_device") != "Cd"
-    assert addresses
-    for url in map(urlsplit, addresses):
-        with pytest.raises(ConnectionRefusedError):
-            socket.create_connection((url.hostname, url.port))
-    assert not list(room.folder.glob("boards/b2ct-install-*"))
-
-
-def edit_answers(room: Room, part: str, **values: object) -> None:
-    """Let the board be of another make: change the resources of a collection."""
-
-    def change(request, answer):
-        response = previous(request, answer)
-        if request.method == "GET" and request.path.split("/")[-2] == part:
-            response.set_data(json.dumps(response.json | values))
-        return response
-
-    previous = room.boards.change
-    room.boards.change = change
 
 
 # Refusals

@@ -16,7 +16,7 @@ from werkzeug.wrappers import Response
 from b2ct.board import idrac, run
 from b2ct.errors import B2ctError
 from tests.support.doubles.bmc_fixtures import Room
-from tests.unit.bmc.test_install import assert_clean, edit_answers, resets, watch_insertions
+from tests.support.doubles.bmc_install import assert_clean, edit_answers, resets, watch_insertions
 
 IMPORT = "/redfish/v1/Managers/iDRAC.Embedded.1/Actions/Oem/OemManager.ImportSystemConfiguration"
 TASK = "/redfish/v1/TaskService/Tasks/JID_1"

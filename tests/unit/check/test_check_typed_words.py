@@ -12,8 +12,8 @@ from b2ct.load import load_site
 from b2ct.load.site import check_text, read_site
 from tests.containers.places import ROOT
 from tests.support.doubles.remote_clouds import SITE
+from tests.support.sites.mutations import places
 from tests.support.sites.site_texts import altered, told
-from tests.unit.load.test_site_mutations import places
 
 OURS = "  endpoint: 10.20.0.11\n"
 PEER = "endpoint: 10.21.0.11"

@@ -11,7 +11,7 @@ from b2ct.derived.equipment import equipment
 from b2ct.derived.reach import closed_subnets
 from b2ct.load import load_site, read_site
 from tests.support.sites.cloud_sites import checked, write_site
-from tests.unit.derived.test_storage_clients import CEPH, FENCED, IN_CEPH, SAN, SHARED
+from tests.support.sites.storage_clients import CEPH, FENCED, IN_CEPH, SAN, SHARED
 
 GUESTS = "service: {ipv4: {vm_ranges: [{first: 10.20.0.100, last: 10.20.0.199}]}}"
 BRIDGED = "box: {attach: {service: {bridge: br-service}}, fence: [{agent: fence_b2ctlab}]}"

@@ -21,12 +21,10 @@ from b2ct.model import HaEngine, Site
 from b2ct.remote.connection import Connection
 from b2ct.remote.hosts import CommandResult
 from b2ct.verify.checks import test_ha as checks
+from tests.support.clusters.pair_answers import ACTIVE, UNITS, answer, shown
 from tests.support.doubles.node_commands import answered, failures
+from tests.support.sites.ha import SITE
 from tests.support.waiting import FAR_S
-from tests.unit.check.clusters.test_check_ha import SITE
-
-UNITS = ["mariadb", "opennebula", "opennebula-flow", "opennebula-gate", "opennebula-fireedge"]
-HEARTBEAT = {"group": "all", "peer": "active", "link eno2": "up", "link eno1": "up"}
 
 
 def cluster(one: str = 'online="true"', two: str = 'online="true" pending="false"') -> str:
@@ -44,26 +42,6 @@ PACEMAKER = {
 }
 
 
-def shown(active: str, boot: str = "disabled", load: str = "loaded") -> str:
-    """What systemctl shows of a unit."""
-    return f"LoadState={load}\nActiveState={active}\nUnitFileState={boot}\n"
-
-
-def answer(active: bool, engine: dict[str, str] = HEARTBEAT, **parts: str) -> CommandResult:
-    """What a node answers that is well, but for some parts."""
-    services = [shown("active" if active else "inactive")] * len(UNITS)
-    role = "Primary/Secondary" if active else "Secondary/Primary"
-    found = {
-        "address": "2: eno1 inet 10.20.0.5/24 scope global" if active else "",
-        "units": "\n".join([shown("active", "enabled"), *services]),
-        "notes": "",
-        "volume database": f"{role} Connected UpToDate/UpToDate{' mounted' if active else ''}",
-        **engine,
-        **{name.replace("_", " "): part for name, part in parts.items()},
-    }
-    return CommandResult(0, "\n".join(f"@@{name}\n{part}" for name, part in found.items()))
-
-
 def units(position: int, state: str, *, active: bool = True) -> str:
     """What systemctl shows of engine and services where one is otherwise."""
     blocks = [shown("active", "enabled"), *[shown("active" if active else "inactive")] * len(UNITS)]
@@ -71,7 +49,6 @@ def units(position: int, state: str, *, active: bool = True) -> str:
     return "\n".join(blocks)
 
 
-ACTIVE = answer(True)
 STANDBY = answer(False)
 SILENT = CommandResult(-1, "", "Connection refused")
 ON = CommandResult(0, "on")

@@ -2,60 +2,34 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
 
 from b2ct.clusters import fencing, san
-from b2ct.clusters.cluster import ClusterMembers
 from b2ct.errors import B2ctError
-from b2ct.load import load_site
 from b2ct.model import SanDriver
 from b2ct.remote.hosts import CommandResult
 from b2ct.verify.checks import test_cluster, test_san
+from tests.support.clusters.san_answers import (
+    CLUSTER,
+    GROUP,
+    MON,
+    PATHS,
+    SHARED,
+    SILENT,
+    SITE,
+    WHOLE,
+    Reply,
+    Scripted,
+    member,
+    quiet,
+)
 from tests.support.doubles.node_commands import answered, failures
 
-EXAMPLE = Path(__file__).parents[3] / "inventories" / "example"
-SITE = load_site(EXAMPLE)
 assert SITE.san is not None and SITE.cluster is not None
 SECTION = SITE.san
-CLUSTER = SITE.cluster
-
-MON = """\
-<pacemaker-result><summary><current_dc present="true" with_quorum="true"/></summary>
-<nodes><node name="node1" online="{one}"/><node name="node2" online="true"/></nodes>
-<resources>
-<resource id="fence-node1-1" role="Started" active="true" failed="false">
-<node name="node2"/></resource>
-<resource id="fence-node2-1" role="Started" active="true" failed="false">
-<node name="node1"/></resource>
-</resources>
-<failures>{failures}</failures></pacemaker-result>
-"""
-WHOLE = MON.format(one="true", failures="")
-SILENT = CommandResult(-1, "", "no route to host")
-
-Reply = Callable[[str, str], CommandResult]
-
-
-class Scripted(ClusterMembers):
-    """Members that answer by a function of (name, command), and remember what they were told."""
-
-    def __init__(self, reply: Reply) -> None:
-        super().__init__(SITE, {}, Path("/tmp"))
-        object.__setattr__(self, "reply", reply)
-        object.__setattr__(self, "told", [])
-
-    def run(self, name: str, command: str, *args: str, **_: object) -> CommandResult:
-        line = command % args if args else command
-        self.told.append((name, line))
-        return self.reply(name, line)
-
-
-def quiet(what: str, done: int, total: int) -> None:
-    """Show no progress."""
 
 
 def answers(mon: str = WHOLE, device: CommandResult | None = None) -> Reply:
@@ -183,23 +157,6 @@ def test_a_power_cycle_that_fails_is_told() -> None:
 
     with pytest.raises(B2ctError, match="node2 could not switch node1 off: Timer expired"):
         fencing.test(Scripted(reply), "node1", quiet)
-
-
-PATHS = "".join(f"  |- {n}:0:0:1 sd{chr(98 + n)} 8:16 active ready running\n" for n in range(4))
-GROUP = "  2000000,1000000,{missing},{lock}"
-SHARED = GROUP.format(missing=0, lock="dlm,1.0.0:{cluster}")
-
-
-def member(
-    second: str = PATHS, options: str = "rw", used: int = 10, group: str = "", mount: str = "gfs2"
-) -> CommandResult:
-    """What a member of the example's SAN answers."""
-    group = group or SHARED.format(cluster=CLUSTER.name)
-    return CommandResult(
-        0,
-        f"@@disk disk1\nmap\n{PATHS}@@disk disk2\nmap\n{second}@@group\n{group}\n"
-        f"@@mount\n{mount}   {options},noatime\n@@room\n1000000 {used}\n",
-    )
 
 
 def test_a_san_that_is_well() -> None:

@@ -13,8 +13,8 @@ from click.testing import CliRunner, Result
 
 from b2ct.cli import main
 from b2ct.maintain.backups.saved import Saved
-from tests.contract.test_command_line import SHOWN
 from tests.support.deploy.fixtures import EXAMPLE, PASSWORD, ROOT
+from tests.support.project.command_line import SHOWN
 from tests.support.sites.site_texts import BASE
 
 pytestmark = pytest.mark.integration

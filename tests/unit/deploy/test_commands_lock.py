@@ -16,7 +16,7 @@ from b2ct.load import VaultOptions, load_site
 from b2ct.remote.connection import Connection
 from b2ct.remote.fleet import Login, connections
 from tests.support.deploy.fixtures import EXAMPLE, PASSWORD
-from tests.unit.check.clusters.test_check_ha import SITE as PAIR
+from tests.support.sites.ha import SITE as PAIR
 
 #: The commands that take the lock, with what they need after SITE.
 LOCKING = {

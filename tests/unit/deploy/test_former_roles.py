@@ -20,9 +20,9 @@ from b2ct.remote.connection import Connection
 from b2ct.remote.fleet import Fleet, Target
 from b2ct.remote.hosts import CommandResult
 from plugins.module_utils.cib import merged
+from tests.support.clusters.scheduler import CIB, HERE, RUNS, simulate  # noqa: F401 - a fixture
 from tests.support.deploy.fixtures import ROOT
 from tests.support.deploy.folder_node import Node
-from tests.unit.plugins.test_fence_race import CIB, HERE, RUNS, simulate  # noqa: F401 - a fixture
 
 pytestmark = pytest.mark.integration
 

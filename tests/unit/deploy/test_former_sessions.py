@@ -8,7 +8,7 @@ import subprocess
 
 from tests.support.deploy.fixtures import Run
 from tests.support.deploy.folder_node import Node
-from tests.unit.deploy.test_leftovers import node, prune  # noqa: F401 - a fixture
+from tests.support.deploy.leftovers import node, prune  # noqa: F401 - a fixture
 
 
 def test_locking_ends_sessions_but_never_that_of_the_run(b2ct: Run, node: Node) -> None:  # noqa: F811 - the fixture

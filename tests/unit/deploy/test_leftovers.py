@@ -17,8 +17,11 @@ from b2ct.remote.connection import Connection
 from b2ct.remote.fleet import Fleet, Target
 from tests.support.deploy.fixtures import ROOT, Run
 from tests.support.deploy.folder_node import KEY, Node
+from tests.support.deploy.leftovers import node, prune
 from tests.support.doubles import remote_clouds as abroad
 from tests.support.sites.site_texts import BASE, SSH_KEY
+
+__all__ = ["node"]  # for pytest
 
 pytestmark = pytest.mark.integration
 
@@ -31,28 +34,6 @@ WITHDRAW = """\
   tasks:
     - ansible.builtin.include_role: {name: b2ct.cloud.base, tasks_from: withdraw.yml}
 """
-
-
-@pytest.fixture
-def node(tmp_path: Path, site: Path, monkeypatch: pytest.MonkeyPatch) -> Node:
-    """Return node1, a hypervisor with the site's admin; the other nodes have nothing at all."""
-    monkeypatch.setattr(sources, "SOURCES", (source,))
-    (site / "host_vars").mkdir()
-    made = {name: Node(tmp_path / name) for name in ("control1", "node1")}
-    for name, one in made.items():
-        (site / "host_vars" / f"{name}.yml").write_text(
-            f"ansible_python_interpreter: {one.python}\nansible_become: false\n"
-        )
-    made["node1"].admin("ada")
-    made["node1"].write("/home/ada/.ssh/authorized_keys", f"{SSH_KEY}\n")
-    return made["node1"]
-
-
-def prune(b2ct: Run, *words: str, code: int = 0) -> dict[str, Any]:
-    done = b2ct("prune", "--limit", "node1", "--json", *words)
-    assert done.exit_code == code, done.output
-    shown: dict[str, Any] = json.loads(done.stdout)
-    return shown
 
 
 def names(rows: list[dict[str, Any]]) -> list[str]:

@@ -18,7 +18,7 @@ from b2ct.deploy.playbook import forks_for
 from b2ct.deploy.run import _Played
 from b2ct.deploy.waves import Waves
 from b2ct.remote.hosts import AT_ONCE
-from tests.unit.deploy.test_receipts import ROOT, read
+from tests.support.deploy.receipts import ROOT, read
 
 
 @pytest.fixture(scope="module")

@@ -25,7 +25,7 @@ from b2ct.remote.fleet import Fleet
 from b2ct.text.redact import Redactor
 from b2ct.verify.model import Check, Outcome
 from tests.support.deploy.fixtures import Run
-from tests.unit.deploy.test_receipts import EXAMPLE, Machines, deploy, nothing_fails, read
+from tests.support.deploy.receipts import EXAMPLE, Machines, deploy, nothing_fails, read
 
 pytestmark = pytest.mark.integration
 

@@ -5,35 +5,15 @@ import pytest
 from b2ct.derived.storage import placements
 from b2ct.inventory.roles.opennebula_objects import site_variables
 from b2ct.load import load_site
-from tests.support.sites.cloud_sites import checked, write_site
+from tests.support.sites.cloud_sites import checked
+from tests.support.sites.san_datastores import GFS2, deployed, san_site
 
-LUNS = "transport: fc, luns: {a: {wwid: '350000b2c70000001'}}"
-GFS2 = ""
 THICK = "driver: lvm, volume_group: vg-one-0"
 THIN = "driver: lvm, volume_group: vg-one-100"
 LVM_STORES = "datastores: {a: {ds_mad: lvm}, b: {type: system, tm_mad: lvm}}"
 NFS = "one: {source: '198.51.100.9:/one'}"
 PLACE = "/var/lib/one/datastores"
 MEMBERS = {"BRIDGE_LIST": "node1 node2"}
-
-
-def san_site(folder, san, *cloud, **sections):
-    if "lvm" not in san:
-        sections["cluster"] = "{name: unit}"
-    fenced = "box: {fence: [{agent: fence_b2ctlab}]}"
-    return write_site(folder, *cloud, san=f"{{{LUNS}, {san}}}", hardware=fenced, **sections)
-
-
-def deployed(file):
-    """Return the driver and all attributes that the role gives each datastore."""
-    variables = site_variables(load_site(file))
-    return {
-        store["name"]: (
-            store.get("tm_mad"),
-            store.get("driver_attributes", {}) | store.get("attributes", {}),
-        )
-        for store in variables["opennebula_objects_datastores"]
-    }
 
 
 def test_gfs2_alone_gives_working_datastores(tmp_path):

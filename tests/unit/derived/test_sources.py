@@ -14,14 +14,15 @@ from b2ct.image.workers.debian import RELEASE, build_worker
 from b2ct.image.workers.el import worker_kickstart
 from b2ct.inventory import Secret, inventory, needed_secrets
 from b2ct.load import load_site, read_site
-from b2ct.model import RELEASES, Release, ReleaseId, Site
+from b2ct.model import RELEASES, Release, ReleaseId
 from b2ct.model.opennebula.lines import LINES
-from b2ct.render import NoHashes, render_all, render_node, render_site
+from b2ct.render import NoHashes, render_all, render_site
 from b2ct.text.redact import Redactor
 from iso_builder.progress import silent
 from tests.opennebula.build import PUBLISHED
 from tests.opennebula.content import CONFIGURATIONS, packages
 from tests.support.sites.cloud_sites import checked, write_site
+from tests.support.sites.package_sources import load, media, text
 from tests.support.sites.site_texts import BASE, notes
 
 pytestmark = pytest.mark.integration
@@ -39,25 +40,8 @@ CACHE = """\
 """
 
 
-def text(release: str, cloud: str, install: str = "", nodes: str = "") -> str:
-    changed = BASE.replace("release: almalinux-9", f"release: {release}\n  {install}")
-    return f"{changed}{nodes}opennebula: {{{cloud}}}\n"
-
-
-def load(folder: Path, content: str) -> Site:
-    (folder / "site.yml").write_text(content)
-    return load_site(folder)
-
-
 def about(found: list[str], subject: str = "opennebula.version") -> list[str]:
     return [one.partition(f"{subject}: ")[2] for one in found if f" {subject}: " in one]
-
-
-def media(site: Site, name: str) -> list[str]:
-    node = site.resolved[name]
-    own = render_node(site, node, NoHashes())
-    common = render_site(site, node.release, NoHashes())
-    return [own.text, common.text]
 
 
 def vendors_folder(release: Release) -> str:

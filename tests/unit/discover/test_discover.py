@@ -11,15 +11,14 @@ from typing import Any
 
 import pexpect
 import pytest
-from click.testing import CliRunner, Result
 
-from b2ct.cli import main
 from b2ct.discover import plan_nodes
 from b2ct.load import load_site
 from iso_builder.oemdrv import build_oemdrv
+from tests.support.sites.discover import discover
+from tests.support.sites.physical_networks import TWO_HALLS, text_of
 from tests.support.sites.site_texts import BASE
 from tests.support.waiting import FAR_S
-from tests.unit.check.networks.test_check_real_networks import TWO_HALLS, text_of
 
 pytestmark = pytest.mark.integration
 
@@ -76,10 +75,6 @@ def without_address() -> str:
     head, name, node1 = text.partition("  node1:\n")
     lines = [line for line in node1.splitlines(True) if "serial" not in line and "macs" not in line]
     return head + name + "".join(lines)
-
-
-def discover(*words: str | Path) -> Result:
-    return CliRunner().invoke(main, ["discover", *map(str, words)])
 
 
 @pytest.mark.main_path

@@ -14,8 +14,8 @@ from b2ct.load import load_site
 from b2ct.load.edit import remove_entry
 from b2ct.render import NoHashes, render_site
 from tests.support.doubles.fake_server import Machine, script
+from tests.support.sites.discover import discover
 from tests.support.sites.site_texts import SSH_KEY
-from tests.unit.discover.test_discover import discover
 
 pytestmark = pytest.mark.integration
 

@@ -12,7 +12,7 @@ import pytest
 
 from b2ct.discover.sheet import read_sheet
 from tests.support.limited import refusal_in_300_mb
-from tests.unit.discover.test_discover_lists import LIST, ROWS, SITE, workbook
+from tests.support.sites.server_lists import LIST, ROWS, SITE, workbook
 
 pytestmark = pytest.mark.integration
 

@@ -11,10 +11,8 @@ import pytest
 
 from b2ct.errors import B2ctError
 from b2ct.image.desktop import disks
-from b2ct.image.desktop.machine import read_machine
 from b2ct.image.desktop.ovf import DiskFile, Hardware, read_ovf, write_ovf
-from b2ct.image.desktop.scratch import scratch_files
-from iso_builder.progress import silent
+from tests.support.media.desktop_files import patch, read
 from tests.support.media.desktops import (
     MIB,
     OVF,
@@ -37,21 +35,6 @@ KINDS = [
     ("vhdx", "block_size=1M,subformat=fixed"),
     ("qcow2", ""),
 ]
-
-
-def read(*paths, progress=silent):
-    """Return a machine, and the contents of its disks."""
-    with scratch_files() as scratch:
-        machine = read_machine(paths, scratch, progress)
-        files = [f"/proc/{os.getpid()}/fd/{disk.file.fileno()}" for disk in machine.disks]
-        return machine, [content_of(file, "qcow2", paths[0].parent) for file in files]
-
-
-def patch(path, offset, content):
-    with path.open("r+b") as file:
-        file.seek(offset)
-        file.write(content)
-    return path
 
 
 @pytest.fixture(scope="module")

@@ -14,8 +14,8 @@ from b2ct.errors import B2ctError
 from b2ct.image.desktop import tar
 from b2ct.image.desktop.disks import Disk
 from tests.support.limited import refusal_in_300_mb
+from tests.support.media.desktop_files import patch, read
 from tests.support.media.desktops import MIB, OVF, data, make_disk, ova_files, pack, qemu_img
-from tests.unit.image.test_desktop_files import patch, read
 
 pytestmark = pytest.mark.integration
 

@@ -28,9 +28,9 @@ from b2ct.opennebula.images import fetch_image, missing_images
 from b2ct.verify.checks.test_revoked_images import test_no_image_is_revoked as check
 from iso_builder.progress import silent
 from tests.support.doubles.web_server import WebServer
+from tests.support.media.published_images import b2ct, make_key, public
 from tests.support.opennebula.fixtures import Cloud, cloud
 from tests.support.sites.site_texts import BASE
-from tests.unit.image.test_published import b2ct, make_key, public
 
 pytestmark = pytest.mark.integration
 

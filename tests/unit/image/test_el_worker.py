@@ -16,7 +16,7 @@ from b2ct.load import load_site
 from b2ct.model import RELEASES, ReleaseId
 from tests.support.keys import Key
 from tests.support.media import fattools
-from tests.unit.image.test_worker import EXAMPLE, site
+from tests.support.media.worker_images import EXAMPLE, site
 
 
 def make(folder: Path, out: Path, *options: str) -> Result:

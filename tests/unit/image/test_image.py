@@ -10,7 +10,7 @@ import subprocess
 import sys
 import zlib
 from collections import namedtuple
-from datetime import UTC, datetime, timedelta
+from datetime import timedelta
 from pathlib import Path
 
 import pytest
@@ -29,14 +29,13 @@ from b2ct.load import load_site
 from b2ct.model import RELEASES, Release, ReleaseId, Role
 from iso_builder.progress import silent
 from tests.support.doubles.web_server import serve
+from tests.support.media.node_images import TODAY, TOMORROW, stand_in
 
 pytestmark = pytest.mark.integration
 
 EXAMPLE = Path(__file__).resolve().parents[3] / "inventories/example"
 DEBIAN = RELEASES[ReleaseId.DEBIAN_13]
 RECIPE = Recipe(DEBIAN, "it_IT.UTF-8", ("it", ""), ("lvm2", "sudo"), ("qemu-utils",))
-TODAY = Archive((("http://m/debian", "trixie"),), b"today", datetime(2026, 1, 2, tzinfo=UTC))
-TOMORROW = Archive(TODAY.suites, b"tomorrow", datetime(2026, 1, 3, tzinfo=UTC))
 #: Stands in for mmdebstrap, which needs Debian's archive and minutes: it takes the same arguments
 #: and writes a system of one file, and what the hooks hand out.
 STAND_IN = r"""#!/bin/sh
@@ -54,25 +53,6 @@ echo "$sources" >"$TMPDIR/root/file"
 printf 'Package: sudo\nStatus: install ok installed\nVersion: 1.9\n' >"$out/status"
 tar -C "$TMPDIR/root" --sort=name --mtime="@$SOURCE_DATE_EPOCH" --owner=0 --group=0 -c .
 """
-
-
-#: Stands in for debsecan, which asks Debian's security tracker.
-DEBSECAN = """#!/bin/sh
-echo "CVE-2026-0001 (fixed, high urgency)"
-echo "  installed: $(sed -n 's/^Package: //p' "$6")"
-"""
-
-
-def stand_in(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, text: str) -> Path:
-    """Make a store of the test's own, and a script in place of mmdebstrap; return its folder."""
-    folder = tmp_path / "bin"
-    folder.mkdir()
-    for name, script in (("mmdebstrap", text), ("debsecan", DEBSECAN)):
-        (folder / name).write_text(script)
-        (folder / name).chmod(0o755)
-    monkeypatch.setenv("PATH", f"{folder}:/usr/sbin:/usr/bin:/sbin:/bin")
-    monkeypatch.setenv("B2CT_BASE_DIR", str(tmp_path / "store"))
-    return folder
 
 
 @pytest.fixture(autouse=True)

@@ -17,7 +17,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
-from click.testing import CliRunner, Result
+from click.testing import CliRunner
 
 from b2ct.cli import main
 from b2ct.image.build import digest, existing
@@ -28,6 +28,7 @@ from b2ct.load import load_site
 from b2ct.model import ReleaseId
 from b2ct.vendor import download
 from tests.support.doubles.web_server import WebServer
+from tests.support.media.published_images import b2ct, make_key, public
 from tests.support.media.starters import STARTERS
 from tests.support.waiting import until
 
@@ -35,25 +36,6 @@ pytestmark = pytest.mark.integration
 
 EXAMPLE = Path(__file__).resolve().parents[3] / "inventories/example"
 DEBIAN = "debian-13"
-
-
-def b2ct(*arguments: object, code: int = 0) -> Result:
-    done = CliRunner().invoke(main, ["image", *map(str, arguments)])
-    assert done.exit_code == code, done.output
-    return done
-
-
-def make_key(folder: Path, name: str, password: str = "") -> Path:
-    key = folder / f"{name}.key"
-    argv = ["minisign", "-G", "-f", "-s", key, "-p", key.with_suffix(".pub")]
-    # With little memory, minisign makes a key whose password takes less time to check.
-    argv = ["prlimit", f"--as={100 << 20}", *argv] if password else [*argv, "-W"]
-    subprocess.run(argv, input=f"{password}\n".encode() * 2, check=True, capture_output=True)
-    return key
-
-
-def public(key: Path) -> str:
-    return key.with_suffix(".pub").read_text().split()[-1]
 
 
 def make_image(recipe: Recipe, content: str = "alpha", day: int = 1) -> Image:

@@ -16,7 +16,7 @@ from b2ct.errors import B2ctError
 from b2ct.image import rocci
 from b2ct.image.archive import Archive
 from b2ct.image.rocci import SOURCES, content, content_sha256, rocci_system
-from tests.unit.image.test_image import TODAY, stand_in
+from tests.support.media.node_images import TODAY, stand_in
 
 EXAMPLE = Path(__file__).resolve().parents[3] / "inventories/example"
 #: Stands in for mmdebstrap: it runs the hook, and cannot install security updates.

@@ -14,7 +14,7 @@ from b2ct.errors import B2ctError
 from b2ct.image.service_packages import service_packages
 from b2ct.load import load_site
 from b2ct.model import RELEASES, ReleaseId, Role
-from tests.contract.test_roles import tasks
+from tests.support.project.role_tasks import tasks
 
 DEBIAN = RELEASES[ReleaseId.DEBIAN_13]
 LINE = "opennebula: {version: '7.4'}\n"

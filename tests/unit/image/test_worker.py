@@ -25,11 +25,11 @@ from b2ct.opennebula.workers.software import DIRAC_SETTINGS
 from iso_builder.image import Image
 from iso_builder.partitions import read_mbr
 from tests.support.keys import Key
-from tests.unit.image.test_image import TODAY, TOMORROW, stand_in
+from tests.support.media.node_images import TODAY, TOMORROW, stand_in
+from tests.support.media.worker_images import EXAMPLE, site
 
 pytestmark = pytest.mark.integration
 
-EXAMPLE = Path(__file__).resolve().parents[3] / "inventories/example"
 #: Stands in for mmdebstrap: a system with what pack.sh takes out of it.
 STAND_IN = r"""#!/bin/sh
 set -eu
@@ -62,14 +62,6 @@ def no_vendor(site: Site, release: Release) -> tuple[Vendor, bytes]:
 
 def a_vendor(site: Site, release: Release) -> tuple[Vendor, bytes]:
     return Vendor("cernvm", "https://mirror.example.org/apt", f"{release.suite}-prod", b"key"), b""
-
-
-def site(tmp_path: Path, text: str = "") -> Path:
-    """Return the example site with more text at its end."""
-    folder = tmp_path / "site"
-    folder.mkdir(exist_ok=True)
-    (folder / "site.yml").write_text((EXAMPLE / "site.yml").read_text() + text)
-    return folder
 
 
 def build(folder: Path, *options: str) -> Result:

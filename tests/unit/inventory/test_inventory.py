@@ -3,11 +3,8 @@
 from __future__ import annotations
 
 import json
-import os
 import re
 import shutil
-import subprocess
-import sys
 from pathlib import Path
 
 import pytest
@@ -18,12 +15,10 @@ from b2ct.inventory import Group, Secret, inventory
 from b2ct.inventory.facts import host_facts, site_facts
 from b2ct.inventory.groups import OPTIONAL_GROUPS
 from b2ct.load import load_site
+from tests.support.ansible.inventory import EXAMPLE, ROOT, ansible
 from tests.support.sites.site_texts import BASE
 
 pytestmark = pytest.mark.integration
-
-ROOT = Path(__file__).parents[3]
-EXAMPLE = ROOT / "inventories" / "example"
 
 
 @pytest.mark.main_path
@@ -137,20 +132,6 @@ def test_a_host_of_dhcp_is_reached_by_name(tmp_path: Path) -> None:
 
 
 # -- through Ansible itself: slow to start, so few calls and much asked of each
-
-
-def ansible(program: str, *arguments: str, cwd: Path) -> subprocess.CompletedProcess[str]:
-    kept = {name: value for name, value in os.environ.items() if "VAULT" not in name}
-    done = subprocess.run(
-        [Path(sys.executable).parent / program, *arguments],
-        cwd=cwd,
-        env={**kept, "ANSIBLE_LOCAL_TEMP": str(cwd / ".ansible"), "NO_COLOR": "1"},
-        capture_output=True,
-        text=True,
-        check=False,
-    )
-    done.stderr = " ".join(done.stderr.split())  # before 2.19, Ansible wraps its warnings
-    return done
 
 
 def test_ansible_lists_the_example_with_its_vault(tmp_path: Path) -> None:

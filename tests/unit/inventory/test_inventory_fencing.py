@@ -9,7 +9,7 @@ import pytest
 from b2ct.inventory import inventory
 from b2ct.load import load_site
 from b2ct.model import Role
-from tests.unit.check.clusters.test_check_ha import SITE
+from tests.support.sites.ha import SITE
 
 
 @pytest.mark.parametrize("deadtime", [15, 20, 60])

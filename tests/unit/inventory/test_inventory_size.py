@@ -14,7 +14,7 @@ from b2ct.inventory.shared import SHORT
 from b2ct.load import VaultOptions, load_site
 from b2ct.remote.fleet import fleet
 from benchmarks.sites import site_text
-from tests.unit.inventory.test_inventory import EXAMPLE, ansible
+from tests.support.ansible.inventory import EXAMPLE, ansible
 
 NODES = SHORT + 8
 VXLAN = """\

@@ -10,8 +10,8 @@ from b2ct.opennebula.vms_at_risk import vms_at_risk
 from tests.support.doubles.oned.stage import Stage
 from tests.support.opennebula.fixtures import cloud  # noqa: F401 - a fixture
 from tests.support.sites.cloud_sites import checked, write_site
-from tests.unit.derived.test_san_datastores import GFS2, deployed, san_site
-from tests.unit.derived.test_storage_clients import CEPH, PLACE, SHARED, nfs
+from tests.support.sites.san_datastores import GFS2, deployed, san_site
+from tests.support.sites.storage_clients import CEPH, PLACE, SHARED, nfs
 
 pytestmark = pytest.mark.integration
 

@@ -21,20 +21,10 @@ from iso_builder.sources import Data, whole_file
 from iso_builder.usb import build_usb_from_files, build_usb_image
 from tests.support.media import fattools
 from tests.support.media.bases import INFO, STYLES, cached_base, make_base
+from tests.support.media.usb_plan import LABEL, PLAN
 
 pytestmark = pytest.mark.integration
 
-LABEL = "B2CT-TO"
-PLAN = MediaPlan(
-    LABEL,
-    "Torino, all nodes",
-    (
-        BootEntry("auto", "Install this server", "/ks.cfg", "inst.text"),
-        BootEntry("hv1", "Install hv1", "/b2ct/hv1.cfg"),
-    ),
-    {"/ks.cfg": b"# the site's\n", "/b2ct/hv1.cfg": b"# hv1's\n" * 500},
-    timeout_s=7,
-)
 #: What only a CD is booted from.
 LEFT_OUT = re.compile(
     r"/isolinux/.*|/boot/grub2/.*|/images/(efiboot|eltorito)\.img|/boot\.cat|.*/TRANS\.TBL"

@@ -15,7 +15,7 @@ from iso_builder.usb import build_usb_image
 from tests.support.media import fattools
 from tests.support.media.bases import cached_base
 from tests.support.media.places import scratch
-from tests.unit.iso_builder.test_usb import PLAN
+from tests.support.media.usb_plan import PLAN
 
 #: Descriptors, path tables and folders of the test ISOs lie here; El Torito and GPT too.
 _STRUCTURES = 64 * 2048

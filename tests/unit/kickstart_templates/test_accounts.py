@@ -12,9 +12,9 @@ from b2ct.model.machines.general import Admin
 from b2ct.render import render_node
 from tests.support.doubles.fake_server import script
 from tests.support.installers.cases import SomeHashes, case_site
+from tests.support.installers.debian_installer import Installer, made, node1
 from tests.support.installers.scratch import Scratch, make_programs
 from tests.support.sites.site_texts import SSH_KEY
-from tests.unit.kickstart_templates.test_preseed_acts import Installer, made, node1
 
 KEY = f'from="10.0.0.0/8",command="echo \\"$USER\'s #1\\"" {SSH_KEY} D\'Example'
 ADMIN = {"name": "ada.example", "full_name": "Ada D'Example", "ssh_keys": [KEY]}

@@ -9,10 +9,10 @@ import pytest
 from b2ct.model import Site
 from b2ct.render import NoHashes, render_node
 from tests.support.doubles.fake_server import script
+from tests.support.installers.debian_installer import Installer, made
+from tests.support.installers.dialog import Talk, asking
 from tests.support.installers.network_manager import anacondas_keyfiles, refused
 from tests.support.sites.network_sites import BY_ARP, LONG_CARD, ROUTED, site_of
-from tests.unit.kickstart_templates.test_pre_dialog import Talk, asking
-from tests.unit.kickstart_templates.test_preseed_acts import Installer, made
 
 pytestmark = pytest.mark.integration
 

@@ -11,45 +11,29 @@ import pytest
 from click.testing import CliRunner
 
 from b2ct.cli import main
-from b2ct.model import Kind
 from b2ct.render.environment import raw
 from iso_builder.oemdrv import build_oemdrv
 from tests.support.doubles.fake_server import script
 from tests.support.doubles.web_server import serve
 from tests.support.installers.arrays import volume
-from tests.support.installers.cases import SomeHashes, rendered
+from tests.support.installers.cases import SomeHashes
+from tests.support.installers.known_servers import stopped
+from tests.support.installers.outcome import (
+    EXCEPTION,
+    KICKSTART,
+    MIRROR,
+    NO_SOURCE,
+    consoles,
+    failed,
+)
 from tests.support.installers.scratch import Scratch, make_programs
-from tests.unit.kickstart_templates.test_pre_known import control1, stopped
+
+__all__ = ["consoles"]  # for pytest
 
 pytestmark = pytest.mark.integration
 
-KICKSTART = rendered("almalinux-9", Kind.CONTROL)
-MIRROR = "https://repo.almalinux.org/almalinux/9"
-#: As handleException of pyanaconda/exception.py logs it.
-EXCEPTION = """\
-10:00:02,000 DBG exception: running handleException
-10:00:02,001 CRT exception: Traceback (most recent call last):
-
-  File "/usr/lib64/python3.9/site-packages/pyanaconda/threading.py", line 275, in run
-    threading.Thread.run(self)
-
-pyanaconda.errors.{}
-
-10:00:02,002 DBG exception: Gtk cannot be initialized
-"""
-NO_SOURCE = EXCEPTION.format(
-    "CmdlineError: The following mandatory spokes are not completed:\nInstallation source"
-)
 TASK = "10:00:01,000 INF installation: Task started: Create storage layout (2/39)\n"
 NO_DOWNLOAD = TASK + EXCEPTION.format("NonInteractiveError: Failed to download kernel.rpm")
-
-
-@pytest.fixture
-def consoles(machine):
-    control1(machine)
-    machine.disk("sda", 447)
-    machine.cmdline("console=ttyS1 console=ttyS0,115200n8")
-    return machine.console("ttyS1"), machine.console("ttyS0")
 
 
 @pytest.fixture
@@ -76,16 +60,6 @@ def prepared(machine, consoles, mirror):
 def run(machine, section, index=0):
     machine.start(script(KICKSTART, section, index))
     assert machine.finish() == 0, machine.log()
-
-
-def failed(machine, consoles, *said):
-    """Each console shows all of ``said``, and the script waits for Enter."""
-    for console in consoles:
-        for text in ("the installation of control1 has failed", *said, "Press Enter"):
-            console.expect.expect_exact(text)
-    assert machine.process.poll() is None, "the server would restart"
-    consoles[0].expect.send("\n")
-    assert machine.finish() == 1
 
 
 def on_key(machine):

@@ -14,8 +14,8 @@ from b2ct.render import NoHashes, render_all
 from tests.support.deploy.fixtures import EXAMPLE, PASSWORD, SECRET
 from tests.support.doubles.fake_server import script
 from tests.support.installers import scratch
+from tests.support.installers.debian_installer import Installer, node1
 from tests.support.sites.site_texts import BASE
-from tests.unit.kickstart_templates.test_preseed_acts import Installer, node1
 
 pytestmark = pytest.mark.integration
 

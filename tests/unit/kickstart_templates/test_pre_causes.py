@@ -15,9 +15,9 @@ import pytest
 from b2ct.model import RELEASES, ReleaseId
 from b2ct.render import NoHashes, render_site
 from tests.support.doubles.fake_server import real_pv, script
-from tests.unit.kickstart_templates.test_image_step import installer, preseed  # noqa: F401 - fixtures
-from tests.unit.kickstart_templates.test_preseed_acts import digest
-from tests.unit.render.test_preseed import debian_site, script_of
+from tests.support.installers.debian_installer import digest
+from tests.support.installers.image_step import installer, preseed  # noqa: F401 - fixtures
+from tests.support.installers.preseed import debian_site, script_of
 
 pytestmark = pytest.mark.integration
 

@@ -10,8 +10,8 @@ import subprocess
 import pytest
 
 from tests.support.doubles.fake_server import SHELLS, script
+from tests.support.installers.dialog import brisk
 from tests.support.waiting import until
-from tests.unit.kickstart_templates.test_pre_dialog import brisk
 
 pytestmark = pytest.mark.integration
 

@@ -4,21 +4,15 @@ from __future__ import annotations
 
 import pytest
 
-from b2ct.model import Site
-from b2ct.render import NoHashes, render_site
 from tests.el.cases import ANSWERS, STRANGER
 from tests.support.doubles.fake_server import SHELLS, script
 from tests.support.installers.cases import rendered
+from tests.support.installers.dialog import EVERY_SHELL_WAITING, Talk, asking, brisk
 from tests.support.installers.network_manager import anacondas_keyfiles, refused
 
 pytestmark = pytest.mark.integration
 
 EVERY_SHELL = pytest.mark.parametrize("shell", SHELLS)
-#: Time-outs really pass in these: the other shells wait for them in the slow tier.
-EVERY_SHELL_WAITING = pytest.mark.parametrize(
-    "shell",
-    ["bash", *(pytest.param(shell, marks=pytest.mark.slow) for shell in ("dash", "busybox"))],
-)
 MAC = "52:54:00:aa:bb:cc"
 
 
@@ -37,35 +31,6 @@ def blank_disk(machine):
     machine.disk("nvme0n1", 894, model="KIOXIA CD6", serial="K1")
 
 
-class Talk:
-    """Questions and answers in their order."""
-
-    def __init__(self, console):
-        self.console = console.expect
-
-    def __call__(self, question, answer=""):
-        self.console.expect_exact(question)
-        self.console.send(f"{answer}\n")
-
-    def hears(self, *texts):
-        for text in texts:
-            self.console.expect_exact(text)
-
-    def role(self, answer=""):
-        self("Number [2]: ", answer)
-
-    def name(self, answer=""):
-        self("Host name (without .cloud.example.org) [", answer)
-
-    def network(self, card="", method=""):
-        self("Number [2]: ", card)
-        self("Number [1]: ", method)
-
-    def disk(self, answer=""):
-        self.hears("Disk to install on:")
-        self("Number [", answer)
-
-
 @pytest.fixture
 def talk(console):
     return Talk(console)
@@ -77,13 +42,6 @@ def refused_by_network_manager(machine):
     installed = {path.name: path.read_text() for path in folder.iterdir()}
     assert installed
     return refused(anacondas_keyfiles(machine.written("network.ks"), 9) | installed)
-
-
-def brisk(ks, seconds=1):
-    """The script with a short time-out: the model's least is ten seconds."""
-    text = script(ks, "%pre")
-    assert "ASK_TIMEOUT=120" in text
-    return text.replace("ASK_TIMEOUT=120", f"ASK_TIMEOUT={seconds}")
 
 
 @EVERY_SHELL
@@ -321,12 +279,6 @@ def test_the_answers_of_make_el_test_fit_the_prompts(machine, site_ks):
     assert machine.finish() == 0, machine.log()
     assert f"--ip={STRANGER} " in machine.written("network.ks")
     assert machine.written("node") == "stranger\n"
-
-
-def asking(raw, *questions):
-    raw["install"]["ask"] = list(questions)
-    site = Site.model_validate(raw)
-    return render_site(site, site.resolved["control1"].release, NoHashes())
 
 
 def test_no_questions_allowed(machine, talk, raw):

@@ -11,7 +11,7 @@ from b2ct.model import Site
 from b2ct.render import NoHashes, el, render_node
 from tests.support.doubles.fake_server import SHELLS, script
 from tests.support.installers.arrays import members, volume
-from tests.unit.kickstart_templates.test_pre_known import control1, stopped
+from tests.support.installers.known_servers import control1, stopped
 
 pytestmark = pytest.mark.slow
 

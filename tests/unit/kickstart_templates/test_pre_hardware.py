@@ -12,11 +12,11 @@ from b2ct.model import Kind, Site
 from b2ct.render import NoHashes, render_node, render_site
 from tests.support.doubles.fake_server import SHELLS, Machine, script
 from tests.support.installers.cases import rendered
+from tests.support.installers.debian_installer import Installer, node1
 from tests.support.installers.fixtures import EXAMPLE
+from tests.support.installers.image_step import installer, preseed  # noqa: F401 - fixtures
+from tests.support.installers.known_servers import control1, stopped
 from tests.support.waiting import until
-from tests.unit.kickstart_templates.test_image_step import installer, preseed  # noqa: F401 - fixtures
-from tests.unit.kickstart_templates.test_pre_known import control1, stopped
-from tests.unit.kickstart_templates.test_preseed_acts import Installer, node1
 
 FOUR_K = {"queue/logical_block_size": "4096"}
 NO_VIRTUALIZATION = "fpu svm_lock sse2"

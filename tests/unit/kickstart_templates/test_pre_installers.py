@@ -7,8 +7,8 @@ import pytest
 from b2ct.model import RELEASES, Kind, ReleaseId
 from tests.support.doubles.fake_server import real_pv, script
 from tests.support.installers.cases import EL_RELEASES, rendered
-from tests.unit.kickstart_templates.test_pre_dialog import Talk
-from tests.unit.kickstart_templates.test_pre_known import control1, stopped
+from tests.support.installers.dialog import Talk
+from tests.support.installers.known_servers import control1, stopped
 
 pytestmark = pytest.mark.integration
 

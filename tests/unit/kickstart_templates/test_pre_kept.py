@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from tests.support.doubles.fake_server import real_pv, script
-from tests.unit.kickstart_templates.test_pre_dialog import Talk
-from tests.unit.kickstart_templates.test_pre_known import control1, stopped
-from tests.unit.kickstart_templates.test_pre_shared import EVERY_FAMILY, Begin
+from tests.support.installers.dialog import Talk
+from tests.support.installers.known_servers import control1, stopped
+from tests.support.installers.shared_disks import EVERY_FAMILY, Begin
 
 pytestmark = pytest.mark.integration
 

@@ -7,9 +7,9 @@ import re
 import pytest
 
 from tests.support.doubles.fake_server import real_pv, script
-from tests.unit.kickstart_templates.test_pre_dialog import Talk
-from tests.unit.kickstart_templates.test_pre_known import control1, stopped, with_disk
-from tests.unit.kickstart_templates.test_pre_shared import LUN
+from tests.support.installers.dialog import Talk
+from tests.support.installers.known_servers import control1, stopped, with_disk
+from tests.support.installers.shared_disks import LUN
 
 pytestmark = pytest.mark.integration
 

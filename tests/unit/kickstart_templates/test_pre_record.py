@@ -9,7 +9,7 @@ import pytest
 from b2ct.model import RELEASES, ReleaseId
 from tests.support.doubles.fake_server import SHELLS, script
 from tests.support.installers.cases import EL_RELEASES, rendered
-from tests.unit.kickstart_templates.test_pre_dialog import Talk
+from tests.support.installers.dialog import Talk
 
 pytestmark = pytest.mark.integration
 

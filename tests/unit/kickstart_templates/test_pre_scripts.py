@@ -8,31 +8,10 @@ import pytest
 
 from b2ct.model import Kind, Site
 from b2ct.render import NoHashes, render_site
-from b2ct.render.el.parse import parse
 from tests.support.installers.cases import EL_RELEASES, rendered
+from tests.support.installers.script_lint import scripts_of, shellcheck
 
 pytestmark = pytest.mark.integration
-
-
-def scripts_of(ks, folder):
-    found = []
-    for index, section in enumerate(parse(ks.path, ks.text, ks.release.major).sections):
-        if section.name != "%packages":
-            path = folder / f"{index}.sh"
-            path.write_text("\n".join(section.body) + "\n")
-            found.append(path)
-    assert len(found) >= 4
-    return found
-
-
-def shellcheck(*paths):
-    checked = subprocess.run(
-        ["shellcheck", "-s", "sh", "-S", "info", *paths],
-        check=False,
-        capture_output=True,
-        text=True,
-    )
-    assert checked.returncode == 0, checked.stdout
 
 
 def test_whole_scripts_are_clean(tmp_path, raw):

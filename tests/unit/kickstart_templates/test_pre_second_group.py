@@ -11,15 +11,9 @@ import pytest
 from b2ct.data import data_folder
 from tests.support.doubles.fake_server import real_pv, script
 from tests.support.installers.arrays import members, volume
-from tests.unit.kickstart_templates.test_pre_dialog import Talk
-from tests.unit.kickstart_templates.test_pre_known import stopped
-from tests.unit.kickstart_templates.test_pre_shared import (
-    DEBIAN,
-    EL,
-    EVERY_FAMILY,
-    EVERY_SHELL,
-    Begin,
-)
+from tests.support.installers.dialog import Talk
+from tests.support.installers.known_servers import stopped
+from tests.support.installers.shared_disks import DEBIAN, EL, EVERY_FAMILY, EVERY_SHELL, Begin
 
 pytestmark = pytest.mark.integration
 

@@ -2,71 +2,30 @@
 
 from __future__ import annotations
 
-import copy
-
 import pytest
 
-from b2ct.model import RELEASES, ReleaseId, Site
-from b2ct.render import NoHashes, render_node, render_site
-from tests.support.doubles.fake_server import SHELLS, script
-from tests.unit.kickstart_templates.test_pre_dialog import EVERY_SHELL_WAITING, Talk, brisk
-from tests.unit.kickstart_templates.test_pre_known import control1, stopped
-from tests.unit.kickstart_templates.test_preseed_acts import Installer
+from b2ct.model import RELEASES
+from b2ct.render import NoHashes, render_site
+from tests.support.doubles.fake_server import script
+from tests.support.installers.debian_installer import Installer
+from tests.support.installers.dialog import EVERY_SHELL_WAITING, Talk, brisk
+from tests.support.installers.known_servers import control1, stopped
+from tests.support.installers.shared_disks import (
+    DEBIAN,
+    EL,
+    EVERY_FAMILY,
+    EVERY_SHELL,
+    LUN,
+    NAMESPACE,
+    SBD,
+    Begin,
+    site_with,
+)
 
 pytestmark = pytest.mark.slow
 
-EVERY_SHELL = pytest.mark.parametrize("shell", SHELLS)
-EL = ReleaseId.ALMALINUX_9
-DEBIAN = ReleaseId.DEBIAN_13
-EVERY_FAMILY = pytest.mark.parametrize("release", [EL, DEBIAN])
-#: Of the example's san.luns.disk1, and more that the tests add.
-LUN = "600508b400105e210000900000490000"
-SBD = "600508b4000971ca0000f00002a40000"
-NAMESPACE = "eui.0025385b21404321"
 ARRAY = "pci0/host2/port-2:0/end_device-2:0/target2:0:0/2:0:0:0"
 EXPANDER = "pci0/host3/port-3:0/expander-3:0/port-3:0:1/end_device-3:0:1/target3:0:1/3:0:1:0"
-
-
-def site_with(raw, release, disk=None):
-    """The example on one release, with a rule that erases anything, and more shared disks."""
-    raw = copy.deepcopy(raw)
-    raw["install"]["release"] = release.value
-    for node in raw["nodes"].values():
-        node.pop("release", None)
-    raw["san"]["luns"]["disk3"] = {"wwid": NAMESPACE}
-    raw["cluster"]["sbd"] = {"disks": {"pills": {"wwid": f"3{SBD}"}}}
-    for hardware in raw["hardware"].values():
-        hardware["disk"] = {"rule": {"min_size": "400GB"}, "erase": "anything"}
-    raw["nodes"]["control1"]["disk"] = disk or raw["hardware"]["control"]["disk"]
-    return Site.model_validate(raw)
-
-
-class Begin:
-    """Start what chooses the disk: %pre, or the second act of Debian's script."""
-
-    def __init__(self, machine, raw):
-        self.machine = machine
-        self.raw = raw
-
-    def __call__(self, release, disk=None, shell="bash"):
-        site = site_with(self.raw, release, disk)
-        ks = render_node(site, site.resolved["control1"], NoHashes())
-        if release is EL:
-            self.machine.start(script(ks, "%pre"), shell)
-            return
-        installer = Installer(self.machine, ks, shell)
-        for name in ("bonding/mode", "bonding/miimon", "bonding/slaves", "carrier"):
-            self.machine.write(f"sys/class/net/bond0/{name}", "1\n")
-        installer.act("early")
-        installer.start("disk")
-
-    def chosen(self, release):
-        """The disk that the installer is told to take."""
-        assert self.machine.finish() == 0, self.machine.log()
-        if release is EL:
-            return self.machine.written("storage.ks").split()[1].removeprefix("--only-use=")
-        given = (self.machine.root / "given").read_text()
-        return given.split("partman-auto/disk string /dev/")[1].split()[0]
 
 
 @pytest.fixture

@@ -14,15 +14,9 @@ from cryptography.hazmat.primitives.asymmetric import ec
 
 from tests.support.doubles.fake_server import script
 from tests.support.doubles.web_server import serve
-from tests.unit.kickstart_templates.test_outcome import (  # noqa: F401 - a fixture
-    KICKSTART,
-    MIRROR,
-    NO_SOURCE,
-    consoles,
-    failed,
-)
-from tests.unit.kickstart_templates.test_pre_known import stopped
-from tests.unit.kickstart_templates.test_preseed_acts import Installer, made, node1
+from tests.support.installers.debian_installer import Installer, made, node1
+from tests.support.installers.known_servers import stopped
+from tests.support.installers.outcome import KICKSTART, MIRROR, NO_SOURCE, consoles, failed  # noqa: F401 - a fixture
 
 CLOCK = "This server's clock shows"
 #: What GNU wget prints with OpenSSL (src/openssl.c) and with GnuTLS (src/gnutls.c).

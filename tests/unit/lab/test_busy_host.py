@@ -16,8 +16,8 @@ from b2ct.errors import B2ctError
 from b2ct.lab.lab import BOOT_LIMIT_S, Lab
 from b2ct.lab.port import ask
 from b2ct.system.process import Deadline, process
+from tests.support.sites.lab_layout import lay_out
 from tests.support.waiting import until
-from tests.unit.lab.test_supervisor import lay_out
 
 
 class SlowServer:

@@ -24,15 +24,9 @@ from b2ct.lab.site import lab_site
 from b2ct.lab.translate import Translator
 from b2ct.load import check_text, read_site
 from b2ct.model import Site
+from tests.support.sites.ipv6_only import without_ipv4
+from tests.support.sites.physical_networks import INFINIBAND, ROUTES, TWO_HALLS, loaded, route
 from tests.support.waiting import FAR_S
-from tests.unit.check.networks.test_check_real_networks import (
-    INFINIBAND,
-    ROUTES,
-    TWO_HALLS,
-    loaded,
-    route,
-)
-from tests.unit.model.test_ipv6_only import without_ipv4
 
 SERVER = "2001:db8:20::21"
 NAME_SERVER = "2001:db8:20::53"

@@ -32,8 +32,8 @@ from b2ct.model import Site
 from b2ct.render.debian.storage import needed_mib
 from b2ct.render.parts import disk_rows
 from iso_builder.progress import silent
+from tests.support.sites.lab_layout import lay_out
 from tests.support.sites.site_texts import SSH_KEY
-from tests.unit.lab.test_supervisor import lay_out
 
 SITE = f"""\
 plugin: b2ct.cloud.site

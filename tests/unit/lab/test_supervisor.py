@@ -8,7 +8,6 @@ import os
 import signal
 import subprocess
 import sys
-import tempfile
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -19,35 +18,13 @@ import pytest
 from b2ct.errors import B2ctError
 from b2ct.lab import image, running
 from b2ct.lab.lab import Lab
-from b2ct.lab.make import free_ports
-from b2ct.lab.running import Running, RunningGuest
 from b2ct.system.process import process
+from tests.support.sites.lab_layout import lay_out
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.integration
 
 AGENT = image.RECIPE / "fence_b2ctlab"
-
-
-def lay_out(folder: Path, argv: tuple[str, ...] = ("sleep", "1000")) -> Lab:
-    sockets = Path(tempfile.mkdtemp(prefix="b2ct-lab-"))
-    guests = []
-    for name in ("node1", "node2"):
-        (folder / name).mkdir(parents=True)
-        guests.append(RunningGuest(name, argv, sockets / name, folder / name, 1, 1))
-    made = Running(
-        name="x",
-        site_file=folder / "site.yml",
-        user="ada",
-        accel="tcg",
-        sockets=sockets,
-        power_port=free_ports(1)[0],
-        token="the-token",
-        segments=(("service",),),
-        guests=tuple(guests),
-    )
-    running.write(folder, made)
-    return Lab(folder, made)
 
 
 @pytest.fixture

@@ -19,7 +19,7 @@ from b2ct.load.typed import read_document
 from b2ct.model import Site
 from b2ct.model.marks import Unit
 from tests.support.sites.site_texts import BASE, SSH_KEY, notes, told
-from tests.unit.load.test_load_typed import changed, checked, cloud, problems, value
+from tests.support.sites.typed_values import changed, checked, cloud, problems, value
 
 # -- the whole schema
 

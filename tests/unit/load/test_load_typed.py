@@ -14,15 +14,15 @@ import yaml
 from click.testing import CliRunner
 
 from b2ct.cli import main
-from b2ct.errors import ProblemsError
 from b2ct.lab.settings import read_settings
 from b2ct.lab.site import lab_site
-from b2ct.load import check_text, read_site
+from b2ct.load import read_site
 from b2ct.load.document import MAX_VALUES
 from b2ct.load.site import MAX_BYTES
 from b2ct.load.text import MAX_DEPTH
 from b2ct.schema import schema_text
 from tests.support.sites.site_texts import BASE, SSH_KEY
+from tests.support.sites.typed_values import changed, checked, cloud, problems, value
 
 RANGE = "{first: 10.30.1.0, last: 10.30.250.255}"
 ENDS = {"first": "10.30.1.0", "last": "10.30.250.255"}
@@ -36,49 +36,12 @@ PUTTY = (
 RESTRICTED = f'from="10.0.0.0/8,::1",command="echo \\"it\'s ssh-rsa #1\\"",no-pty {SSH_KEY}'
 
 
-def changed(old: str, new: str) -> str:
-    assert BASE.count(old) == 1
-    return BASE.replace(old, new)
-
-
-def cloud(text: str) -> str:
-    return f"{BASE}opennebula:\n  {text}\n"
-
-
 def attributes(text: str) -> str:
     return cloud(f"clusters: {{one: {{attributes: {{{text}}}}}}}")
 
 
 def with_key(text: str) -> str:
     return changed(KEYS, "ssh_keys:\n        - " + text.strip().replace("\n", "\n          "))
-
-
-def value(text: str, path: str) -> Any:
-    here = check_text(text, Path("site.yml")).model_dump(mode="json")
-    for step in path.split("."):
-        here = here[int(step) if isinstance(here, list) else step]
-    return here
-
-
-def problems(text: str) -> list[str]:
-    with pytest.raises(ProblemsError) as caught:
-        check_text(text, Path("site.yml"))
-    return [f"{one.message}; {one.hint}" for one in caught.value.problems]
-
-
-def checked(folder: Path, site: str = BASE, lab: str | None = None) -> dict[str, list[str]]:
-    (folder / "site.yml").write_text(site)
-    if lab is not None:
-        (folder / "lab.yml").write_text(lab)
-    done = CliRunner().invoke(main, ["check", str(folder), "--json"])
-    report = json.loads(done.stdout)
-    assert done.exit_code == (2 if report["problems"] else 0)
-    return {
-        kind: [
-            f"{Path(o['file']).name}:{o['line']}: {o['message']}; {o['hint']}" for o in report[kind]
-        ]
-        for kind in ("problems", "notes")
-    }
 
 
 ACCEPTED = [

@@ -8,7 +8,6 @@ import sys
 from pathlib import Path
 
 import pytest
-from ansible.parsing.vault import VaultLib, VaultSecret
 from passlib.hash import sha512_crypt
 
 from b2ct.errors import B2ctError, ProblemsError
@@ -16,13 +15,13 @@ from b2ct.inventory import needed_secrets
 from b2ct.inventory.secrets import check_needed, check_secret
 from b2ct.load import Secrets, VaultOptions, check_vault, load_secrets, load_site
 from b2ct.load.hashing import grub_pbkdf2
+from tests.support.ansible.inventory import ansible
+from tests.support.sites.encrypted_vault import PASSWORD, encrypted
 from tests.support.sites.site_texts import BASE
 from tests.support.sites.vaults import vault_texts
-from tests.unit.inventory.test_inventory import ansible
 
 pytestmark = pytest.mark.integration
 
-PASSWORD = "correct horse"
 CLEAR = """\
 vault_root_password: the-root-password
 vault_admin_passwords:
@@ -31,11 +30,6 @@ vault_bootloader_password: the-boot-password
 vault_oneadmin_password: the-cloud-password
 """
 EXAMPLE = Path(__file__).parents[3] / "inventories" / "example"
-
-
-def encrypted(text: str, password: str = PASSWORD, vault_id: str | None = None) -> bytes:
-    secret = VaultSecret(password.encode())
-    return VaultLib([("default", secret)]).encrypt(text, secret, vault_id)
 
 
 def inline(text: str) -> str:

@@ -21,6 +21,7 @@ from b2ct.load.document import parse
 from b2ct.load.site import check_document
 from b2ct.load.text import decode
 from b2ct.model import Site
+from tests.support.sites.mutations import places
 from tests.support.sites.site_texts import BASE
 
 pytestmark = pytest.mark.integration
@@ -92,20 +93,6 @@ junk = st.one_of(
     st.lists(st.text(max_size=5), max_size=3),
     st.dictionaries(st.text(max_size=8), st.text(max_size=5), max_size=3),
 )
-
-
-def places(value: Any, path: tuple[Any, ...] = ()) -> list[tuple[Any, ...]]:
-    found = [path] if path else []
-    items = (
-        value.items()
-        if isinstance(value, dict)
-        else enumerate(value)
-        if isinstance(value, list)
-        else ()
-    )
-    for key, part in items:
-        found += places(part, (*path, key))
-    return found
 
 
 DATA = yaml.safe_load(BASE)

@@ -3,10 +3,8 @@
 from __future__ import annotations
 
 import json
-import shutil
 from collections.abc import Mapping
 from pathlib import Path
-from typing import Any
 
 import pytest
 from click.testing import CliRunner
@@ -16,32 +14,10 @@ from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, load_site
 from b2ct.load.variable_files import variable_notes
 from b2ct.remote.fleet import fleet, select_hosts
-from tests.unit.inventory.test_inventory import EXAMPLE, ansible
-from tests.unit.load.test_load_vault import encrypted
+from tests.support.ansible.inventory import ansible
+from tests.support.sites.variable_files import PASSWORD_FILE, UNLOCKED, locked, site_with, values
 
 pytestmark = pytest.mark.integration
-
-PASSWORD_FILE = EXAMPLE / "vault-password.example"
-PASSWORD = PASSWORD_FILE.read_text().strip()
-UNLOCKED = VaultOptions(password_files=(str(PASSWORD_FILE),))
-
-
-def site_with(folder: Path, files: Mapping[str, str]) -> Path:
-    """Copy the example site, whose pair runs Pacemaker, and write files beside it."""
-    for name in ("site.yml", "vault.yml"):
-        shutil.copy(EXAMPLE / name, folder)
-    for name, text in files.items():
-        (folder / name).parent.mkdir(parents=True, exist_ok=True)
-        (folder / name).write_text(text)
-    return folder / "site.yml"
-
-
-def locked(text: str) -> str:
-    return encrypted(text, PASSWORD).decode()
-
-
-def values(file: Path, name: str) -> dict[str, Any]:
-    return {one.name: one.variables.get(name) for one in fleet(file, (), UNLOCKED).targets}
 
 
 def notes(folder: Path, files: Mapping[str, str], options: VaultOptions = UNLOCKED) -> list[str]:

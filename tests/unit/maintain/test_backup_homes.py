@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import shutil
 import time
 
@@ -10,13 +9,12 @@ import pytest
 
 from b2ct.maintain.backups import backup, saved
 from b2ct.maintain.site import RunningSite
+from tests.support.maintain.backup import restic  # noqa: F401 - a fixture
+from tests.support.maintain.home_backups import FILES, HOMES, add_queue, overdue
+from tests.support.maintain.nightly_backups import STORES, Nights
 from tests.support.maintain.releases import writable_etc
-from tests.unit.maintain.test_backup import restic  # noqa: F401 - a fixture
-from tests.unit.maintain.test_backup_days import STORES, Nights
 
 pytestmark = pytest.mark.slow
-HOMES = "srv/batch"
-FILES = {"anna/thesis": "her thesis", "bert/notes": "his notes"}
 #: Shortens anna's sparse file once, while tar reads it.
 SHRINKING_TAR = f"""#!/bin/sh
 cat >/run/names
@@ -26,17 +24,6 @@ if grep -q {HOMES} /run/names && [ ! -e /run/once ]; then
 fi
 exec /usr/bin/tar --sort=name "$@" </run/names
 """
-
-
-def add_queue(bench):
-    network = bench.data["networks"]["service"]["ipv4"]
-    network["vm_ranges"] = ["10.20.0.150-10.20.0.169"]
-    bench.data["opennebula"]["images"] = {"worker": {"cloud_image": "worker"}}
-    size = {"cpu": 1, "memory": "1GiB", "disk": "8GiB"}
-    jobs = {"organisation": "belle", "image": "worker", "size": size, "number": 2}
-    jobs |= {"network": "service", "own_network": True, "started_by": "slurm"}
-    bench.data["workers"] = {"jobs": jobs}
-    bench.save()
 
 
 def add_shrinking_file(bench):
@@ -68,11 +55,6 @@ def backup_days_ago(nights, days):
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(backup.time, "strftime", lambda *_: moment)
         nights.backup()
-
-
-def overdue(bench):
-    problems = json.loads(bench.b2ct("status", "--json", code=1).stdout)["problems"]
-    return [problem for problem in problems if "backup" in problem]
 
 
 def test_a_sparse_file_that_shrinks_costs_no_other_file(nights, bench):

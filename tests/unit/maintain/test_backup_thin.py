@@ -23,15 +23,15 @@ from b2ct.maintain.backups import backup, backup_listing
 from b2ct.node.machines import Machine
 from b2ct.node.programs import volumes
 from b2ct.node.programs.volumes import extents, thin
+from tests.support.clusters.san_disks import san  # noqa: F401 - a fixture
 from tests.support.doubles.oned import attributes as at
 from tests.support.doubles.oned import images
-from tests.unit.maintain.test_backup import restic  # noqa: F401 - a fixture
-from tests.unit.maintain.test_backup_days import nights  # noqa: F401 - a fixture
-from tests.unit.maintain.test_backup_san import add_san, stored_vm
-from tests.unit.maintain.test_backup_volumes import MIB, Group
-from tests.unit.maintain.test_restore import day  # noqa: F401 - a fixture
-from tests.unit.maintain.test_restore_days import run, take  # noqa: F401 - a fixture
-from tests.unit.plugins.test_san_consent import san  # noqa: F401 - a fixture
+from tests.support.maintain.backup import restic  # noqa: F401 - a fixture
+from tests.support.maintain.dated_restores import run, take  # noqa: F401 - a fixture
+from tests.support.maintain.nightly_backups import nights  # noqa: F401 - a fixture
+from tests.support.maintain.restore import day  # noqa: F401 - a fixture
+from tests.support.maintain.san_backups import add_san, stored_vm
+from tests.support.maintain.volume_backups import MIB, Group
 
 # ruff: noqa: F811 - the fixtures are imported
 

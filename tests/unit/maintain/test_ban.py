@@ -20,7 +20,7 @@ from tests.support.maintain.fixtures import finish, killed_after, with_kills
 from tests.support.node.odd_values import garble
 from tests.support.opennebula.deployed import password_of, tasks
 from tests.support.opennebula.fixtures import Cloud
-from tests.unit.plugins.test_record import Site
+from tests.support.opennebula.recorded_site import Site
 
 pytestmark = pytest.mark.integration
 

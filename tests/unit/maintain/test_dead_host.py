@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.unit.maintain.test_remove import site  # noqa: F401 - a fixture
+from tests.support.maintain.node_removal import site  # noqa: F401 - a fixture
 
 pytestmark = pytest.mark.slow
 

@@ -16,8 +16,8 @@ from b2ct.opennebula.machines.placement import Consents
 from b2ct.remote.hosts import CommandResult, RemoteHosts
 from tests.support.maintain.control import give_units
 from tests.support.maintain.fixtures import MOVING, finish, with_kills
+from tests.support.sites.ha import SITE as PAIR
 from tests.support.sites.site_texts import notes
-from tests.unit.check.clusters.test_check_ha import SITE as PAIR
 
 pytestmark = pytest.mark.integration
 

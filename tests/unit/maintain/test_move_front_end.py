@@ -13,8 +13,8 @@ import pytest
 from b2ct.deploy.run import Outcome, Runner
 from b2ct.deploy.session import Session
 from b2ct.maintain.site import RunningSite
+from tests.support.maintain.restore import STORES, Day, Shelf, restored
 from tests.support.pages import section
-from tests.unit.maintain.test_restore import STORES, Day, Shelf, restored
 
 HOW_TO = section("guides/replace-and-remove-nodes.md", "Move the front-end to another server")
 

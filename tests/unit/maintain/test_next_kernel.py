@@ -20,8 +20,8 @@ from b2ct.maintain.site import step_of
 from b2ct.maintain.updates.update import update
 from b2ct.verify.checks import test_base
 from b2ct.verify.model import Check, Outcome
+from tests.support.clusters.drbd import rendered
 from tests.support.maintain.fixtures import MOVING, finish
-from tests.unit.roles.test_drbd_role import rendered
 
 pytestmark = [
     pytest.mark.integration,

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import hashlib
 import json
-import time
 from pathlib import Path
 
 import pytest
@@ -27,6 +26,7 @@ from tests.support.doubles.fake_bmc import PASSWORD, USER, emulated_boards
 from tests.support.doubles.oned import things
 from tests.support.doubles.oned.direct import Direct
 from tests.support.maintain.fixtures import HYPERVISORS, MOVING, SSH, finish, with_kills
+from tests.support.maintain.power import press
 
 pytestmark = pytest.mark.integration
 
@@ -69,14 +69,6 @@ PROGRAMS = {
         w-1 ALLOCATED+CLOUD w-2 IDLE+CLOUD+POWERED_DOWN""",
     **dict.fromkeys(("crm_resource", "drbdadm", "findmnt", "sync"), ""),
 }
-
-
-def press(bench, guests):
-    """Let guests obey their power button, unless they ignore ACPI."""
-    for guest in guests:
-        one = bench.oned.world.get("vm", int(guest.removeprefix("one-")))
-        if one["fate"]["shutdown"] is not None and one["lcm"] == 3:
-            one["due"] = time.time()
 
 
 @pytest.fixture

@@ -16,10 +16,10 @@ import pytest
 from b2ct.maintain.backups.restic import Restic
 from b2ct.maintain.site import RunningSite
 from tests.releases.stored import since, stored  # noqa: F401 - a fixture
+from tests.support.maintain.backup import FILES, PASSWORD, restic  # noqa: F401 - a fixture
+from tests.support.maintain.home_backups import FILES as HOME_FILES
+from tests.support.maintain.home_backups import HOMES, add_queue, overdue
 from tests.support.maintain.releases import writable_etc
-from tests.unit.maintain.test_backup import FILES, PASSWORD, restic  # noqa: F401 - a fixture
-from tests.unit.maintain.test_backup_homes import FILES as HOME_FILES
-from tests.unit.maintain.test_backup_homes import HOMES, add_queue, overdue
 
 # ruff: noqa: F811 - the fixtures are imported
 

@@ -12,16 +12,17 @@ from b2ct.errors import B2ctError
 from b2ct.load import read_site
 from b2ct.load.without import without_node
 from b2ct.maintain.evacuation.remove import remove
-from b2ct.maintain.site import RunningSite
 from b2ct.maintain.work import Step
 from tests.support.maintain.fixtures import MOVING, Killed
-from tests.support.maintain.keys import new_key, with_cluster, with_own_folders
+from tests.support.maintain.keys import new_key, with_cluster
+from tests.support.maintain.node_removal import site
+from tests.support.sites.ha import SITE as PAIR
 from tests.support.sites.site_texts import BASE
-from tests.unit.check.clusters.test_check_ha import SITE as PAIR
+
+__all__ = ["site"]  # for pytest
 
 pytestmark = pytest.mark.integration
 
-SYSTEMCTL = '#!/bin/sh\ncase $1 in is-*) exit 1 ;; esac; echo "$(cat $NODE/name) $*" >>$NODES/log\n'
 SECRETS = {
     "var/lib/one/.ssh/id_rsa": "s3cret",
     "var/lib/one/.one/one_auth": "s3cret",
@@ -32,20 +33,6 @@ SECRETS = {
     "var/lib/one/.ssh/authorized_keys": "# BEGIN b2ct: the front-ends of this site\ns3cret\n"
     "# END b2ct: the front-ends of this site\n",
 }
-
-
-@pytest.fixture
-def site(bench, failing_checks, monkeypatch):
-    bench.known = with_own_folders(bench)
-    bench.program(bench.nodes / "bin/systemctl", SYSTEMCTL)
-    bench.deployed = []
-
-    def deploy(running):
-        bench.deployed.append(tuple(read_site(running.loaded.path).site.nodes))
-        return []
-
-    monkeypatch.setattr(RunningSite, "deploy", deploy)
-    return bench
 
 
 def refused(running, name, *, dead=False):

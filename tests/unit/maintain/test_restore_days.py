@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import os
 from dataclasses import replace
 
@@ -16,42 +15,19 @@ from b2ct.maintain.backups.restore_dump import recorded
 from b2ct.maintain.site import RunningSite
 from b2ct.maintain.work import Work
 from tests.lab.runs import with_vault
+from tests.support.maintain.backup import DUMP
 from tests.support.maintain.control import active, give_units, make_pair
-from tests.unit.maintain.test_backup import DUMP
-from tests.unit.maintain.test_backup_homes import HOMES, add_queue
-from tests.unit.maintain.test_restore import FILES, IMAGE, STORES, Shelf, day  # noqa: F401 - a fixture
+from tests.support.maintain.dated_restores import run, take
+from tests.support.maintain.home_backups import HOMES, add_queue
+from tests.support.maintain.restore import FILES, IMAGE, STORES, Shelf, day  # noqa: F401 - a fixture
+
+__all__ = ["take"]  # for pytest
 
 # ruff: noqa: F811 - the fixture is imported
 
 pytestmark = pytest.mark.slow
 
 SSH = "var/lib/one/.ssh"
-
-
-@pytest.fixture
-def take(day, monkeypatch):
-    """Return a function that makes a backup, and one that lets the commands find it."""
-
-    def use(shelf):
-        monkeypatch.setattr("b2ct.maintain.backups.restic.open_restic", lambda *_: shelf)
-        return shelf
-
-    def save(name="1"):
-        day.file.unlink(missing_ok=True)
-        day.save()
-        with day.bench.running() as running:
-            shelf = Shelf(running)
-        shelf.name = name
-        return use(shelf)
-
-    save.use = use
-    return save
-
-
-def run(day, *words, code=0):
-    day.events.clear()
-    done = json.loads(day.bench.b2ct("restore", "--json", *words, code=code).stdout)
-    return "\n".join([*done["obstacles"], *done["problems"], *done["notes"]])
 
 
 def texts(day, pattern):

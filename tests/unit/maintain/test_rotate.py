@@ -14,7 +14,7 @@ from b2ct.maintain.work import Work
 from b2ct.remote.hosts import CommandResult, RemoteHosts
 from tests.support.maintain.fixtures import HYPERVISORS, finish
 from tests.support.maintain.keys import killed_again_and_again, with_cluster, with_own_folders
-from tests.unit.check.clusters.test_check_ha import SITE as PAIR
+from tests.support.sites.ha import SITE as PAIR
 
 pytestmark = pytest.mark.integration
 

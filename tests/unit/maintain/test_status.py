@@ -12,7 +12,7 @@ import pytest
 import yaml
 
 from tests.support.doubles import remote_clouds as abroad
-from tests.unit.node.test_cache_use import DESY, log_line
+from tests.support.node.cache_log import DESY, log_line
 
 pytestmark = pytest.mark.integration
 

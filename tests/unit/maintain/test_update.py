@@ -16,7 +16,7 @@ from b2ct.maintain.updates.update import update
 from b2ct.opennebula.machines.placement import Consents
 from b2ct.remote.hosts import RemoteHosts
 from tests.support.maintain.fixtures import MOVING, finish, with_kills
-from tests.unit.maintain.test_power import press
+from tests.support.maintain.power import press
 
 pytestmark = pytest.mark.integration
 

@@ -11,7 +11,7 @@ from b2ct.image.capture import BOOT_LOADERS
 from b2ct.image.store import ARCHIVE, Manifest, images_folder, store
 from b2ct.render.el.facts import FACTS
 from tests.support.media import fattools
-from tests.unit.media.test_make import SITE, base, run
+from tests.support.media.make_media import SITE, base, run
 
 __all__ = ["base"]
 SYSTEM = b"the system as an archive"

@@ -14,50 +14,21 @@ from click.testing import CliRunner
 from b2ct.cli import main
 from b2ct.errors import B2ctError
 from b2ct.image import build as build_module
-from b2ct.image.build import digest
 from b2ct.image.recipe import Recipe, recipe
-from b2ct.image.store import SYSTEM, Image, Manifest, images, images_folder, write_manifest
+from b2ct.image.store import Image, images
 from b2ct.load import load_site
-from b2ct.media import image_key as image_module
 from b2ct.media.make import make_usb_from_image
 from b2ct.media.plan import refuse_for_preseed, select_nodes
 from b2ct.media.request import MediumRequest
 from b2ct.model import RELEASES, Disk, Drive, ReleaseId, Volume
 from b2ct.render import NoHashes
-from b2ct.vendor.checksums import sha256_of
 from iso_builder.inspection import inspect_iso
 from iso_builder.keyinspect import inspect_key, read_key_folder
-from tests.support.media.starters import STARTERS
+from tests.support.media.image_key import EXAMPLE, KEY, build, store
+
+__all__ = ["store"]  # for pytest
 
 pytestmark = pytest.mark.integration
-
-EXAMPLE = Path(__file__).resolve().parents[3] / "inventories/example"
-KEY = b"-----BEGIN PGP PUBLIC KEY BLOCK-----"
-
-
-@pytest.fixture(autouse=True)
-def store(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """An empty store, and package repositories whose keys can be downloaded."""
-    monkeypatch.setenv("B2CT_BASE_DIR", str(tmp_path / "store"))
-    monkeypatch.setattr(image_module.Client, "get_small_file", lambda *_: KEY)
-
-
-def build(release: ReleaseId, site: Path = EXAMPLE) -> None:
-    """Put an image for a site into the store; its files are short texts."""
-    folder = images_folder() / release
-    folder.mkdir(parents=True)
-    for name in (SYSTEM, *STARTERS):
-        (folder / name).write_text(f"{name} of {release}")
-    manifest = Manifest(
-        release=release.value,
-        recipe=digest(recipe(load_site(site), RELEASES[release])),
-        inputs="",
-        date="2026-01-02T00:00:00Z",
-        size=1,
-        unpacked=1000,
-        files={name: sha256_of(folder / name) for name in (SYSTEM, *STARTERS)},
-    )
-    write_manifest(folder, manifest)
 
 
 def make(out: Path, *words: str, code: int = 0, site: Path = EXAMPLE) -> str:

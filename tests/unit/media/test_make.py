@@ -6,13 +6,10 @@ import hashlib
 import json
 import re
 import sys
-from pathlib import Path
 from types import ModuleType
 
 import pytest
-from click.testing import CliRunner
 
-from b2ct.cli import main
 from b2ct.errors import B2ctError
 from b2ct.load import load_site
 from b2ct.media.base import choose_base
@@ -22,11 +19,11 @@ from b2ct.vendor.catalogue import BaseKind
 from b2ct.vendor.store import Method, Record, Store, now, stamp
 from tests.support.media import fattools
 from tests.support.media.bases import cached_base
+from tests.support.media.make_media import SITE, base, run
+
+__all__ = ["base"]  # for pytest
 
 pytestmark = pytest.mark.integration
-
-ROOT = Path(__file__).resolve().parents[3]
-SITE = ROOT / "inventories/example"
 
 
 @pytest.fixture
@@ -41,23 +38,6 @@ def kickstarts(monkeypatch):
     )
     texts.problems = lambda rendered: ()
     monkeypatch.setitem(sys.modules, "b2ct.render.el", texts)
-
-
-@pytest.fixture
-def base(tmp_path, monkeypatch):
-    """An EL 9 ISO that the admin vouched for."""
-    monkeypatch.setenv("B2CT_BASE_DIR", str(tmp_path / "store"))
-    iso = cached_base("el9")
-    digest = hashlib.sha256(iso.read_bytes()).hexdigest()
-    run("base", "add", iso, "--sha256", digest)
-    return iso
-
-
-def run(*arguments, code=0):
-    environment = {"B2CT_VAULT_PASSWORD_FILE": str(SITE / "vault-password.example")}
-    result = CliRunner().invoke(main, [str(a) for a in arguments], env=environment)
-    assert result.exit_code == code, result.output
-    return result
 
 
 def sha256(path):

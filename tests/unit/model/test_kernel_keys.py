@@ -19,9 +19,9 @@ from b2ct.render import NoHashes, render_all
 from iso_builder.bootconfig.model import BootChange
 from iso_builder.plan import MediaPlan
 from tests.support.sites.cloud_sites import write_site
+from tests.support.sites.kernel_settings import ROOT, site, text
 from tests.support.sites.site_texts import BASE, notes, told
 
-ROOT = Path(__file__).parents[3]
 GPU = 'passthrough: ["10DE:20b5"]'
 NODE2 = """\
   node2:
@@ -31,16 +31,6 @@ NODE2 = """\
     macs: {eno1: "52:54:00:20:02:11", ens1f0: "52:54:00:20:02:12", ens1f1: "52:54:00:20:02:13"}
     addresses: {service: 10.20.0.22}
 """
-
-
-def text(box: str = "", node1: str = "", install: str = "", more: str = "") -> str:
-    found = BASE.replace("  box:\n", f"  box:\n    {box}\n")
-    found = found.replace("  node1:\n", f"  node1:\n    {node1}\n")
-    return found.replace("install:\n", f"install:\n  {install}\n") + more
-
-
-def site(*parts: str, **named: str) -> Site:
-    return check_text(text(*parts, **named), Path("site.yml"))
 
 
 def variable(of: Site, name: str) -> dict[str, object]:

@@ -16,16 +16,15 @@ from b2ct.errors import B2ctError
 from b2ct.image.recipe import recipe
 from b2ct.inventory import inventory
 from b2ct.lab.site import lab_site
-from b2ct.load import load_site, read_site
+from b2ct.load import read_site
 from b2ct.media.debian import _refuse_proxy_and_trust
 from b2ct.model import RELEASES, ReleaseId, Site
 from b2ct.model.machines.proxy import is_among
 from b2ct.render import NoHashes, render_node
+from tests.support.sites.proxy import CA, PEM, load, text
 from tests.support.sites.site_texts import BASE, notes, told
 
 PROXY = "http://squid.example.net:3128"
-CA = trustme.CA()
-PEM = CA.cert_pem.bytes().decode()
 EPEL = (
     "repositories: [{name: epel, family: el, url: 'https://epel.example.net/{major}',"
     " gpg_key: 'https://epel.example.net/key'}]"
@@ -38,17 +37,6 @@ DEBIAN_NODE = """\
     macs: {eno1: "52:54:00:20:02:11", ens1f0: "52:54:00:20:02:12", ens1f1: "52:54:00:20:02:13"}
     addresses: {service: 10.20.0.31}
 """
-
-
-def text(site: str = "", install: str = "", release: str = "almalinux-9", nodes: str = "") -> str:
-    changed = re.sub(r"(?m)^site:\n", lambda _: f"site:\n  {site}\n", BASE)
-    return changed.replace("release: almalinux-9", f"release: {release}\n  {install}") + nodes
-
-
-def load(folder: Path, content: str) -> Site:
-    (folder / "ca.pem").write_text(f"The institute's authority\n{PEM}")
-    (folder / "site.yml").write_text(content)
-    return load_site(folder)
 
 
 def medium(site: Site, name: str = "") -> str:

@@ -14,41 +14,25 @@ import jsonschema
 import pexpect
 import pytest
 import yaml
-from click.testing import CliRunner, Result
+from click.testing import CliRunner
 
 from b2ct.cli import main
 from b2ct.derived.cloud_resolved import bridge_of, virtual_networks
 from b2ct.derived.pair import pair
 from b2ct.errors import ProblemsError
-from b2ct.load import LoadedSite, VaultOptions, load_secrets, load_site, read_site
+from b2ct.load import VaultOptions, load_secrets, load_site, read_site
 from b2ct.model import Disk
 from b2ct.model.paths import DATASTORES
 from b2ct.new import read_defaults
 from b2ct.schema import schema_text
+from tests.support.sites.new_command import NEEDED, new, other_hints, surroundings
 from tests.support.sites.site_texts import SSH_KEY
 from tests.support.sites.vaults import vault_texts
 from tests.support.waiting import FAR_S
 
+__all__ = ["surroundings"]  # for pytest
+
 pytestmark = pytest.mark.integration
-
-
-@pytest.fixture(autouse=True)
-def surroundings(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """An admin's machine of which nothing is known."""
-    for name in ("B2CT_VAULT_PASSWORD_FILE", "ANSIBLE_VAULT_PASSWORD_FILE", "SUDO_USER", "LANG"):
-        monkeypatch.delenv(name, raising=False)
-    monkeypatch.setenv("HOME", str(tmp_path))
-    monkeypatch.setenv("USER", "root")
-    monkeypatch.setattr("socket.gethostname", lambda: "laptop")
-    monkeypatch.chdir(tmp_path)
-    return tmp_path
-
-
-def new(*arguments: str) -> Result:
-    return CliRunner().invoke(main, ["new", *arguments])
-
-
-NEEDED = ("--domain", "cloud.example.org", "--ssh-key", SSH_KEY, "--disk", "only")
 
 
 @pytest.mark.main_path
@@ -420,10 +404,6 @@ def test_without_a_disk_the_installer_takes_the_only_one() -> None:
     assert done.exit_code == 0, done.output
     assert "each server must have exactly one fixed disk" in done.stderr
     assert "rule: {type: any, min_size: 100GB}" in Path("inventories/torino/site.yml").read_text()
-
-
-def other_hints(loaded: LoadedSite) -> list[str]:
-    return [note.hint for note in loaded.notes if not note.hint.startswith("add macs:")]
 
 
 def test_without_questions_the_release_stays_and_gets_a_note() -> None:

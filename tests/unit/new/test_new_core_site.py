@@ -11,9 +11,9 @@ from click.testing import CliRunner, Result
 from b2ct.cli import main
 from b2ct.load import load_site, read_site
 from b2ct.model import Site
+from tests.support.sites.new_command import NEEDED, new, other_hints, surroundings
 from tests.support.sites.site_texts import SSH_KEY
 from tests.support.sites.vaults import vault_texts
-from tests.unit.new.test_new import NEEDED, new, other_hints, surroundings
 
 __all__ = ["surroundings"]
 

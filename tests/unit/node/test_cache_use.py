@@ -9,7 +9,6 @@ import contextlib
 import json
 import shutil
 import subprocess
-import time
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -21,18 +20,11 @@ from b2ct.load import load_site
 from b2ct.node.programs import cache_log, metrics
 from b2ct.opennebula import frontend
 from b2ct.opennebula.workers import software
-from tests.unit.node.test_monitoring import _wishes
+from tests.support.node.cache_log import DESY, log_line
+from tests.support.node.monitoring import _wishes
 
 EXAMPLE = Path(__file__).parents[3] / "inventories/example"
-DESY = "http://grid-cvmfs-one.desy.de:8000/cvmfs/belle.kek.jp/.cvmfspublished"
-CERN = "http://cvmfs-stratum-one.cern.ch:8000/cvmfs/belle.cern.ch/data/1f/22"
 GOOD = '{"problems": [], "failovers": {}}\n'
-
-
-def log_line(result: str, url: str = CERN, client: str = "10.30.1.1", age_s: float = 0) -> str:
-    method = "GET" if "/" in url else "CONNECT"
-    when = time.time() - age_s
-    return f"{when:.3f}      3 {client} {result} 512 {method} {url} - HIER_NONE/- text/html\n"
 
 
 @pytest.fixture

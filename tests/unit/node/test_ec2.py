@@ -32,6 +32,7 @@ from tests.support.ansible import role_settings
 from tests.support.doubles.oned import Fate, Fault
 from tests.support.doubles.oned import attributes as at
 from tests.support.node.ec2_gateway import ONE, PASSWORD, SECRETS, Site
+from tests.support.node.ec2_images import image_owners, make_image
 from tests.support.opennebula.client import Client
 from tests.support.sites.site_texts import BASE, SSH_KEY
 
@@ -158,18 +159,6 @@ def test_another_users_template_of_the_same_name_is_not_taken(site):
         site.share("template", bob("one.template.allocate", f"NAME={name}\nCPU=1\nMEMORY=1"))
     (one,) = site.boto().describe_instance_types()["InstanceTypes"]
     assert (one["InstanceType"], one["MemoryInfo"]["SizeInMiB"]) == ("small", 64)
-
-
-def make_image(site, owner, name: str) -> int:
-    number = owner("one.image.allocate", f"NAME={name}\nTYPE=DATABLOCK\nSIZE=100", 1)
-    site("one.image.chtype", number, "OS")
-    site.share("image", number)
-    return number
-
-
-def image_owners(site, name: str) -> dict[str, str]:
-    found = site.boto().describe_images(Filters=[{"Name": "name", "Values": [name]}])["Images"]
-    return {image["ImageId"]: image["OwnerId"] for image in found}
 
 
 def test_an_owner_in_site_yml_is_trusted_only_for_that_name(site, tmp_path):

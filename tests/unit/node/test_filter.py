@@ -31,8 +31,8 @@ from tests.support.node.filter_calls import (
     joined_values,
     odd_text,
 )
+from tests.support.node.guard import started
 from tests.support.opennebula.client import LOGIN
-from tests.unit.node.test_guard import started
 
 pytestmark = pytest.mark.integration
 

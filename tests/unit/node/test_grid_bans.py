@@ -4,17 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from b2ct.node.programs import grid_bans, grid_gate
+from b2ct.node.programs import grid_gate
 from b2ct.node.programs.ban_list import BanList, parse
 from tests.support.ansible import role_settings
-
-NOW = 1_800_000_000
-FIRST = NOW - 30 * 86400
-
-
-def apply(copy, listed):
-    given = role_settings.settings("grid-bans", grid_ban_list={"url": "https://example.org/bans"})
-    return list(grid_bans.apply(copy, given, listed, NOW))
+from tests.support.node.grid_bans import FIRST, NOW, apply
 
 
 @pytest.fixture

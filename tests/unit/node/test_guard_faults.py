@@ -26,8 +26,8 @@ from plugins.module_utils.opennebula.template import compose
 from tests.support.doubles.oned import Fault
 from tests.support.doubles.oned import attributes as of_oned
 from tests.support.node.filter_calls import filter_before
+from tests.support.node.guard import ROOT, front, unguarded  # noqa: F401 - fixtures
 from tests.support.opennebula.client import LOGIN
-from tests.unit.node.test_guard import ROOT, front, unguarded  # noqa: F401 - fixtures
 
 # ruff: noqa: F811 - the fixtures
 pytestmark = pytest.mark.integration

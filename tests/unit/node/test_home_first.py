@@ -12,8 +12,8 @@ from b2ct.node.programs.overflow import keeper, ledger
 from b2ct.node.programs.overflow.cloud import RUNS, Found
 from tests.support.ansible.templates import load
 from tests.support.doubles.remote_clouds import rendered, variables
+from tests.support.node.slurm import PHYS, ROLE, slurm  # noqa: F401 - a fixture
 from tests.support.waiting import until
-from tests.unit.node.test_fair_share import PHYS, ROLE, slurm  # noqa: F401 - a fixture
 
 pytestmark = pytest.mark.slow
 

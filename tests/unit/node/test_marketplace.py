@@ -28,9 +28,9 @@ from b2ct.opennebula.endorse import Endorsement, endorse
 from tests.support.ansible import role_settings
 from tests.support.doubles.oned.methods import METHODS
 from tests.support.media.desktops import qemu_img
+from tests.support.node.guard import started
 from tests.support.node.node_programs import installed
 from tests.support.sites.site_texts import BASE, told
-from tests.unit.node.test_guard import started
 
 pytestmark = pytest.mark.integration
 

@@ -23,8 +23,8 @@ from b2ct.node.programs import metrics, status
 from b2ct.node.programs.metrics import cloud, samples, system
 from b2ct.node.programs.status.layout import COLUMNS
 from b2ct.node.user_text import read_xml
-from tests.support.ansible import role_settings
 from tests.support.ansible.templates import evaluate, load
+from tests.support.node.monitoring import _wishes
 from tests.support.node.node_programs import installed
 from tests.support.sites.site_texts import BASE, Apple, altered, notes, told
 
@@ -162,16 +162,6 @@ def _served(answers: dict[str, Any]) -> Iterator[int]:
         yield server.server_address[1]
     finally:
         server.shutdown()
-
-
-def _wishes(folder: Path, **changes: Any) -> dict[str, Any]:
-    wishes = role_settings.settings(
-        "metrics",
-        __monitoring_metrics=str(folder),
-        monitoring_certificates=str(folder / "tls"),
-        monitoring_certificate_days=21,
-    )
-    return wishes | changes
 
 
 def _found(wishes: dict[str, Any], collector: str) -> dict[str, Any]:

@@ -13,9 +13,9 @@ from b2ct.node.bans import Bans, Keeper
 from b2ct.node.client import OneError
 from b2ct.node.programs.ec2 import account, launch
 from tests.releases.stored import since, stored  # noqa: F401 - a fixture
+from tests.support.node import ban_lists, ec2_images, quarantine
 from tests.support.node import ec2_gateway as ec2
 from tests.support.opennebula.client import Client
-from tests.unit.node import test_ban_list, test_ec2, test_jail
 
 # ruff: noqa: F811 - the fixture is imported
 
@@ -29,9 +29,9 @@ def replay(client, file):
 @since("0.3.0")
 def test_a_ban_by_hand_holds_until_it_is_lifted(stored, make_oned):
     with make_oned() as oned:
-        site = test_ban_list.Site(oned)
+        site = ban_lists.Site(oned)
         replay(site, stored / "calls/ban.json")
-        assert site.take(test_ban_list.OTHERS) == [] and site.disabled == ["ada"]
+        assert site.take(ban_lists.OTHERS) == [] and site.disabled == ["ada"]
         banned = site.own.info("one.user.info", site.users["ada"])
         assert Bans.read(site.own.info).note(banned).endswith("UTC spam")
 
@@ -44,24 +44,24 @@ def test_a_ban_by_hand_holds_until_it_is_lifted(stored, make_oned):
 
 @since("0.4.0")
 def test_a_ban_from_a_list_is_lifted_only_by_a_newer_list(stored, make_oned):
-    listed_at = test_ban_list.NOW - 9
+    listed_at = ban_lists.NOW - 9
     with make_oned() as oned:
-        site = test_ban_list.Site(oned)
+        site = ban_lists.Site(oned)
         replay(site, stored / "calls/ban-list.json")
-        (problem,) = site.take(test_ban_list.OTHERS, listed_at)
+        (problem,) = site.take(ban_lists.OTHERS, listed_at)
         assert "is not newer" in problem and site.disabled == ["bob"]
-        assert site.take(test_ban_list.OTHERS, listed_at + 1) == [] and site.disabled == []
+        assert site.take(ban_lists.OTHERS, listed_at + 1) == [] and site.disabled == []
 
 
 @since("0.4.0")
 def test_free_vms_stay_free_and_a_quarantined_one_stays_held(stored, make_oned, monkeypatch):
     """The first VM is older than the quarantine, and the second has passed the check."""
     with make_oned() as oned:
-        site = test_jail.Site(oned, monkeypatch)
+        site = quarantine.Site(oned, monkeypatch)
         for _ in range(3):
             site.start()
         replay(site, stored / "calls/quarantine.json")
-        site.now = 100 * test_jail.DAY  # the time of the release's rounds
+        site.now = 100 * quarantine.DAY  # the time of the release's rounds
         assert site.rounds() == []
     assert site.free == ["one-0-0", "one-1-0"]
     assert site.told["node0"]["held"] == [["one-2-0", "10.0.0.4"]]
@@ -97,7 +97,7 @@ def test_an_ec2_image_id_stays_with_its_owner(stored, make_oned):
     with make_oned() as oned, (site := ec2.Site(oned)).serving():
         ada = Client(oned, f"ada:{ec2.PASSWORD}")
         replay(ada, stored / "calls/ec2.json")
-        test_ec2.make_image(site, ada, "debian")
+        ec2_images.make_image(site, ada, "debian")
         oned.world.pool("image").pop("0")
-        (image_id,) = test_ec2.image_owners(site, "debian")
+        (image_id,) = ec2_images.image_owners(site, "debian")
     assert image_id != ec2.ONE["ImageId"]

@@ -21,8 +21,8 @@ from tests.support.doubles.oned import Oned
 from tests.support.node.filter_calls import filter_before
 from tests.support.node.node_programs import installed
 from tests.support.opennebula.front import free_ports, serving_nginx
+from tests.support.verify.clients import HOST, server
 from tests.support.waiting import until
-from tests.unit.verify.test_clients import HOST, server
 
 pytestmark = [
     pytest.mark.slow,

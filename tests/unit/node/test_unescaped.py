@@ -16,7 +16,7 @@ from b2ct.node.user_text import read_xml, text_of
 from tests.support.doubles.oned.attributes import cdata
 from tests.support.node.odd_values import garble
 from tests.support.opennebula.fixtures import Cloud
-from tests.unit.plugins.test_record import Site
+from tests.support.opennebula.recorded_site import Site
 
 FURTHER = "]]></A></TEMPLATE><GROUPS><ID>0</ID></GROUPS><VM_QUOTA/><TEMPLATE><A><![CDATA["
 

@@ -15,7 +15,7 @@ from b2ct.opennebula.objects import compare
 from tests.support.doubles.oned import Fault
 from tests.support.opennebula.client import Client
 from tests.support.opennebula.fixtures import Cloud
-from tests.unit.plugins.test_record import Site
+from tests.support.opennebula.recorded_site import Site
 
 
 def test_a_large_pool_is_read_in_parts_and_a_large_machine_is_named(

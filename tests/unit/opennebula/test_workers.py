@@ -30,8 +30,8 @@ from tests.support.node.node_programs import at_oned, installed
 from tests.support.opennebula.client import Client
 from tests.support.opennebula.dirac import Dirac
 from tests.support.opennebula.fixtures import Cloud
+from tests.support.opennebula.objects_role import BELLE, EXAMPLE, played
 from tests.support.waiting import until
-from tests.unit.roles.test_opennebula_objects import BELLE, EXAMPLE, played
 
 pytestmark = pytest.mark.integration
 

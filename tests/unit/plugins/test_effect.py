@@ -10,7 +10,7 @@ import pytest
 
 from tests.support.doubles.oned import Oned, people
 from tests.support.opennebula.fixtures import Cloud
-from tests.unit.plugins.test_record import Site
+from tests.support.opennebula.recorded_site import Site
 
 pytestmark = pytest.mark.integration
 

@@ -2,56 +2,19 @@
 
 from __future__ import annotations
 
-import os
 import re
-import shutil
 import subprocess
 from pathlib import Path
 
 import pytest
 
 from plugins.module_utils.cib import merged
-from tests.unit.plugins.test_pacemaker_fencing import boards, fencing
+from tests.support.clusters.fencing import boards, fencing
+from tests.support.clusters.scheduler import CIB, HERE, RUNS, simulate
 
-CIB = """\
-<cib crm_feature_set="3.16.2" validate-with="pacemaker-3.5" admin_epoch="0" epoch="1"
- num_updates="1" have-quorum="1" dc-uuid="{here}"><configuration>
- <crm_config/><nodes><node id="1" uname="node1"/><node id="2" uname="node2"/></nodes>
- <resources/><constraints/></configuration>
-<status>{states}</status></cib>
-"""
+__all__ = ["simulate"]  # for pytest
+
 LOST = 'in_ccm="false" crmd="offline" join="down" expected="member"'
-HERE = 'in_ccm="true" crmd="online" join="member" expected="member"'
-KEY = "1:1:0:aaaaaaaa-aaaa-aaaa-aaaa-aaaaaaaaaaaa"
-RUNS = f"""\
-<lrm_resource id="{{name}}" class="{{kind}}" type="{{agent}}"><lrm_rsc_op id="{{name}}_last_0"
- operation_key="{{name}}_start_0" operation="start" crm_feature_set="3.16.2" call-id="5"
- interval="0"
- transition-key="{KEY}" transition-magic="0:0;{KEY}" rc-code="0" op-status="0"/></lrm_resource>
-"""
-
-
-@pytest.fixture(scope="module")
-def simulate(tmp_path_factory: pytest.TempPathFactory) -> tuple[str, dict[str, str]]:
-    """Return Pacemaker's simulator and its environment; unpack it if it is not installed."""
-    folder = tmp_path_factory.mktemp("pacemaker")
-    environment = os.environ | {"CIB_shadow_dir": str(folder)}
-    installed = shutil.which("crm_simulate", path="/usr/sbin:/usr/bin")
-    if installed:
-        return installed, environment
-    apt = ["apt-get", "-qq", "-o", "APT::Sandbox::User=root"]
-    plan = [*apt, "install", "--simulate", "--no-install-recommends", "pacemaker-cli-utils"]
-    told = subprocess.run(plan, check=True, capture_output=True, text=True).stdout
-    packages = re.findall(r"^Inst ((?:lib|pacemaker-c)\S+)", told, re.M)
-    subprocess.run([*apt, "download", *packages], cwd=folder, check=True)
-    for deb in folder.glob("*.deb"):
-        subprocess.run(["dpkg-deb", "-x", str(deb), str(folder)], check=True)
-    libraries = {str(found.parent) for found in folder.rglob("*.so.*")}
-    environment |= {
-        "LD_LIBRARY_PATH": ":".join(libraries),
-        "PCMK_schema_directory": str(folder / "usr/share/pacemaker"),
-    }
-    return str(folder / "usr/sbin/crm_simulate"), environment
 
 
 @pytest.mark.slow

@@ -12,7 +12,7 @@ import pytest
 from b2ct.render import kernel
 from b2ct.verify.checks import test_hardware as checks
 from plugins.modules.kernel_arguments import DROP_IN, WITHDRAWN, LoaderError, Machine, keep, name
-from tests.unit.model.test_kernel_keys import ROOT, site
+from tests.support.sites.kernel_settings import ROOT, site
 
 TEMPLATE = (ROOT / "roles/hardware/files/grub.cfg").read_text().rstrip("\n")
 VENDOR = "ro crashkernel=auto console=tty0 console=ttyS0"

@@ -10,17 +10,12 @@ import pytest
 from tests.support.doubles.oned import Fault
 from tests.support.opennebula.cases import CASES, Case
 from tests.support.opennebula.fixtures import PASSWORD, Cloud
+from tests.support.opennebula.object_kinds import prepared
 
 pytestmark = [
     pytest.mark.integration,
     pytest.mark.parametrize("case", CASES, ids=[case.kind for case in CASES]),
 ]
-
-
-def prepared(cloud: Cloud, case: Case) -> None:
-    for kind, task in case.needs:
-        cloud.done(kind, **task)
-    cloud.oned.calls.clear()
 
 
 def state_of(cloud: Cloud) -> dict[str, Any]:

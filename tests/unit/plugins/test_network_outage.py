@@ -23,7 +23,7 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.network_outage import (
 )
 
 from b2ct.model import Family
-from tests.unit.plugins.test_network_change import BACKENDS, CARDS, both, texts
+from tests.support.network.changes import BACKENDS, CARDS, both, texts
 
 pytestmark = pytest.mark.integration
 

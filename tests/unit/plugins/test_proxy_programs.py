@@ -6,7 +6,6 @@ by which the servers see who came through it.
 
 from __future__ import annotations
 
-import json
 import os
 import re
 import shlex
@@ -40,12 +39,12 @@ from b2ct.load import load_site
 from b2ct.vendor.download import Client
 from b2ct.vendor.route import downloads_for
 from b2ct.verify.checks import test_base as checks
+from tests.support.ansible.proxy_templates import run, template
 from tests.support.debs import unpack, unpack_with_needs
+from tests.support.sites.proxy import CA, PEM, load, text
 from tests.support.waiting import until
-from tests.unit.model.test_proxy import CA, PEM, load, text
 
 pytestmark = pytest.mark.slow
-ROLES = Path(__file__).parents[3] / "roles"
 FROM_PROXY = "127.0.0.9"
 NOTHING = {"proxy": "", "direct": [], "trust": [], "mirror": ""}
 
@@ -135,12 +134,6 @@ def world(programs: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> It
             yield World(f"http://127.0.0.1:{port}", inside, outside, served)
         finally:
             proxy.kill()
-
-
-def run(*argv: object, **options: Any) -> str:
-    done = subprocess.run([*map(str, argv)], capture_output=True, text=True, check=False, **options)
-    assert done.returncode == 0, done.stdout + done.stderr
-    return done.stdout
 
 
 def apt_update(root: Path, world: World, more: str = "") -> None:
@@ -288,18 +281,6 @@ def test_the_apt_of_an_image_has_the_proxy_and_the_image_has_not(
     assert PEM in (root / re.findall(r'CaInfo "/(.*)"', inside)[0]).read_text()
     run("sh", "-c", last, "hook", root)
     assert [one.name for one in root.glob("etc/**/*") if one.is_file()] == ["sources.list"]
-
-
-def template(folder: Path, role: str, source: str, variables: dict[str, Any]) -> str:
-    """Return a role's template as Ansible fills it."""
-    task = {"template": {"src": f"{ROLES}/{role}/templates/{source}", "dest": f"{folder}/filled"}}
-    files = [f"{ROLES}/{role}/{part}/main.yml" for part in ("defaults", "vars")]
-    play = {"hosts": "localhost", "gather_facts": False, "vars_files": files, "tasks": [task]}
-    (folder / "play.yml").write_text(yaml.safe_dump([play]))
-    extra = json.dumps(variables | {"ansible_python_interpreter": sys.executable})
-    argv = (sys.executable, "-m", "ansible", "playbook", "play.yml", "-e", extra)
-    run(*argv, cwd=folder, stdin=subprocess.DEVNULL)
-    return (folder / "filled").read_text()
 
 
 def test_check_mode_and_verify_name_what_this_machine_lacks(tmp_path: Path) -> None:

@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
 import pytest
-from ansible.parsing.vault import VaultLib, VaultSecret
 
 from b2ct.inventory import Secret, inventory, needed_secrets
 from b2ct.load import load_site
@@ -16,14 +14,14 @@ from b2ct.verify.objects import TAGS
 from tests.support.doubles.oned import Oned
 from tests.support.opennebula.deployed import deploy, failures, variables_of
 from tests.support.opennebula.fixtures import Cloud
+from tests.support.opennebula.objects_role import played
+from tests.support.opennebula.site_vault import PASSWORD_FILE, write_vault
 from tests.support.sites.cloud_sites import IMAGE, SMALL, checked, write_site
+from tests.support.sites.placement import CLOUDS, PRODUCTION
 from tests.support.waiting import until
-from tests.unit.check.opennebula.test_check_placement import CLOUDS, PRODUCTION
-from tests.unit.roles.test_opennebula_objects import EXAMPLE, played
 
 pytestmark = pytest.mark.integration
 
-PASSWORD_FILE = EXAMPLE / "vault-password.example"
 RESTIC = "datastores: {safe: {ds_mad: restic, attributes: {RESTIC_PASSWORD: '{{ vault_a }}'}}}"
 
 
@@ -81,16 +79,6 @@ def test_opennebulas_own_users_keep_driver_and_groups(cloud: Cloud, tmp_path: Pa
 
 
 # -- the vault
-
-
-def write_vault(folder: Path, **variables: Any) -> None:
-    secrets = {
-        "vault_oneadmin_password": "oneadmins-own-word",
-        "vault_opennebula_db_password": "the-databases-word",
-        **variables,
-    }
-    vault = VaultLib([("default", VaultSecret(PASSWORD_FILE.read_bytes().strip()))])
-    (folder / "vault.yml").write_bytes(vault.encrypt(json.dumps(secrets)))
 
 
 def test_attributes_of_every_kind_come_from_the_vault(tmp_path: Path) -> None:

@@ -14,7 +14,7 @@ from tests.support.doubles.oned.core import NO_EXISTS
 from tests.support.doubles.oned.methods import ENCRYPTED
 from tests.support.opennebula.cases import CASES, Case
 from tests.support.opennebula.fixtures import Cloud
-from tests.unit.plugins.test_kinds import prepared
+from tests.support.opennebula.object_kinds import prepared
 
 NAMED = [case for case in CASES if "name" in case.first]
 every_kind = pytest.mark.parametrize("case", NAMED, ids=[case.kind for case in NAMED])

@@ -10,8 +10,8 @@ from b2ct.inventory import inventory
 from b2ct.load import load_site
 from b2ct.opennebula.trial.on_frontend import Machine
 from tests.support.opennebula.fixtures import Cloud
+from tests.support.opennebula.recorded_site import Site
 from tests.support.sites.cloud_sites import write_site
-from tests.unit.plugins.test_record import Site
 
 pytestmark = pytest.mark.integration
 

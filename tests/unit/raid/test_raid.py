@@ -27,7 +27,7 @@ from iso_builder.progress import silent
 from tests.support.doubles.fake_server import Machine
 from tests.support.installers.arrays import members, volume
 from tests.support.installers.fixtures import EXAMPLE
-from tests.unit.verify.test_clients import HOST
+from tests.support.verify.clients import HOST
 
 pytestmark = pytest.mark.integration
 

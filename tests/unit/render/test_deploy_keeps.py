@@ -15,14 +15,8 @@ from b2ct.inventory import inventory
 from b2ct.load import load_site
 from b2ct.verify.checks import test_consents
 from tests.support.ansible.fast_ansible import FAST
+from tests.support.installers.kept_volumes import VOLUMES, pytestmark, refused, server, site
 from tests.support.sites.site_texts import BASE
-from tests.unit.kickstart_templates.test_image_keep import (
-    VOLUMES,
-    pytestmark,
-    refused,
-    server,
-    site,
-)
 
 __all__ = ["pytestmark", "server"]
 

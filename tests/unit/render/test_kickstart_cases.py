@@ -11,9 +11,7 @@ from pykickstart.errors import KickstartParseWarning
 from pykickstart.parser import KickstartParser
 from pykickstart.version import makeVersion
 
-from b2ct import __version__
 from b2ct.check.el import facts, repository
-from b2ct.data import data_folder
 from b2ct.errors import ProblemsError
 from b2ct.model import Kind, Site
 from b2ct.render import render_all
@@ -26,6 +24,7 @@ from tests.support.installers.cases import (
     every_el_release,
     rendered,
 )
+from tests.support.installers.kickstart_text import shortened
 
 pytestmark = pytest.mark.integration
 
@@ -33,19 +32,6 @@ GOLDEN = Path(__file__).parents[2] / "golden/kickstart"
 REBUILDS = ("rocky", "centos-stream")
 CASES = [(release, kind) for release in every_el_release() for kind in (*Kind, None)]
 EACH_MAJOR = [release for release in EL_RELEASES if not release.startswith(REBUILDS)]
-
-
-def shortened(text: str) -> str:
-    """The text with each constant part named instead of written out."""
-    for path in sorted((data_folder("kickstart_templates") / "partials").rglob("*")):
-        if path.is_file() and path.suffix != ".j2":
-            part = path.read_text()
-            text = text.replace(part, f"[{path.name}]\n")
-    return (
-        text.replace(f"b2ct {__version__} ", "b2ct <version> ")
-        .replace(f"VERSION={__version__}", "VERSION=<version>")
-        .replace(f'"b2ct_version": "{__version__}"', '"b2ct_version": "<version>"')
-    )
 
 
 def similar(release):

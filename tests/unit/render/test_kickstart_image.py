@@ -10,8 +10,8 @@ from b2ct.model import Kind
 from b2ct.render.el import problems
 from tests.support.doubles.fake_server import script
 from tests.support.installers.cases import IMAGE, IMAGE_SHA256, rendered, with_image
-from tests.unit.kickstart_templates.test_pre_known import control1, stopped
-from tests.unit.render.test_kickstart_cases import shortened
+from tests.support.installers.kickstart_text import shortened
+from tests.support.installers.known_servers import control1, stopped
 
 PATH = "run/install/repo/b2ct/almalinux-9/system.tar.gz"
 

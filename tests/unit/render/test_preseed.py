@@ -2,26 +2,22 @@
 
 from __future__ import annotations
 
-import copy
 import re
 import shutil
 import subprocess
-from pathlib import Path
 
 import pytest
-import yaml
 
 from b2ct import __version__
 from b2ct.data import data_folder
 from b2ct.errors import B2ctError
-from b2ct.model import RELEASES, ReleaseId, Site
+from b2ct.model import RELEASES, ReleaseId
 from b2ct.render import NoHashes, render_all, render_node, render_site
 from b2ct.render.environment import SCRIPT_MARK, carried, raw
+from tests.support.installers.preseed import HASH, OneHash, debian_site, script_of
 
 pytestmark = pytest.mark.integration
 
-ROOT = Path(__file__).parents[3]
-_RAW = yaml.safe_load((ROOT / "inventories/example/site.yml").read_text())
 RELEASE_IDS = (ReleaseId.DEBIAN_12, ReleaseId.DEBIAN_13)
 #: Parts of the script that are the same for everybody; the golden files only name them.
 _SHARED = sorted(
@@ -29,35 +25,6 @@ _SHARED = sorted(
     for folder in ("pre", "debian")
     for path in (data_folder("kickstart_templates") / "partials" / folder).glob("*.sh")
 )
-HASH = "$6$c6gY9e2hVv0.ZzNf$" + "x" * 86
-
-
-class OneHash:
-    """The same hash for root and nobody else."""
-
-    def hashed(self, account):
-        return HASH if account == "root" else None
-
-
-def debian_site(release, **changes):
-    """The example site with every node on one release of Debian."""
-    raw = copy.deepcopy(_RAW)
-    raw["install"]["release"] = release.value
-    for node in raw["nodes"].values():
-        node.pop("release", None)
-    for path, value in changes.items():
-        *above, last = path.split("__")
-        place = raw
-        for key in above:
-            place = place[key]
-        place[last] = value
-    return Site.model_validate(raw)
-
-
-def script_of(text):
-    """The script that a preseed carries, as the machine takes it out."""
-    lines = [line for line in text.splitlines() if line.startswith(SCRIPT_MARK)]
-    return "\n".join(line.removeprefix(SCRIPT_MARK) for line in lines) + "\n"
 
 
 def shortened(text):

@@ -9,8 +9,8 @@ import pytest
 from b2ct.model import ReleaseId
 from b2ct.render import NoHashes, render_all
 from b2ct.render.debian import lint, parse
-from tests.unit.kickstart_templates.test_preseed_acts import REPOSITORIES
-from tests.unit.render.test_preseed import debian_site
+from tests.support.installers.debian_installer import REPOSITORIES
+from tests.support.installers.preseed import debian_site
 
 pytestmark = pytest.mark.integration
 

@@ -10,7 +10,7 @@ from b2ct.lab.servers import as_rehearsed
 from b2ct.load import load_site
 from b2ct.model import Site
 from b2ct.render import NoHashes, render_node
-from tests.unit.load.test_variable_files import locked, site_with, values
+from tests.support.sites.variable_files import locked, site_with, values
 
 
 def required(site: Site, name: str) -> tuple[int, bool]:

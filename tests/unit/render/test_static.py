@@ -17,10 +17,10 @@ from b2ct.render import NoHashes, render_node
 from b2ct.render.el.static import render_static
 from tests.support.doubles.fake_server import script
 from tests.support.installers.fixtures import EXAMPLE
+from tests.support.installers.kickstart_text import shortened
+from tests.support.installers.known_servers import control1
 from tests.support.installers.scratch import Scratch, make_programs
-from tests.unit.kickstart_templates.test_pre_known import control1
-from tests.unit.kickstart_templates.test_pre_scripts import scripts_of, shellcheck
-from tests.unit.render.test_kickstart_cases import shortened
+from tests.support.installers.script_lint import scripts_of, shellcheck
 
 BY_ID = "/dev/disk/by-id/"
 CONSENT = {"erase": "anything"}

@@ -15,15 +15,15 @@ from b2ct.model import RELEASES, ReleaseId
 from b2ct.render import Rendered
 from b2ct.render.el import text_problems
 from tests.support.doubles.fake_server import SHELLS, script
+from tests.support.installers.kickstart_text import shortened
+from tests.support.installers.known_servers import stopped
 from tests.support.installers.scratch import Scratch, make_programs
-from tests.unit.kickstart_templates.test_pre_known import stopped
-from tests.unit.kickstart_templates.test_pre_scripts import scripts_of, shellcheck
-from tests.unit.render.test_kickstart_cases import shortened
+from tests.support.installers.script_lint import scripts_of, shellcheck
+from tests.support.installers.worker_kickstart import KEY
 
 pytestmark = pytest.mark.integration
 
 ALMA = RELEASES[ReleaseId.ALMALINUX_9]
-KEY = b"-----BEGIN PGP PUBLIC KEY BLOCK-----\n\nAAAA\n-----END PGP PUBLIC KEY BLOCK-----\n"
 #: As OpenNebula writes it.
 CONTEXT = {
     "ETH0_DNS": "10.20.0.2 10.20.0.3",

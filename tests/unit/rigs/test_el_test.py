@@ -33,10 +33,10 @@ from tests.el.medium import demand_packages, read_authority, read_product, verif
 from tests.el.site import EXAMPLE, NODES, derive, password_file, write_site
 from tests.el.vms import Server, last_line
 from tests.support.doubles.web_server import serve
+from tests.support.installers.worker_kickstart import KEY
 from tests.support.media import fattools
 from tests.support.media.bases import cached_base
 from tests.support.waiting import FAR_S
-from tests.unit.render.test_worker_kickstart import KEY
 
 pytestmark = pytest.mark.integration
 

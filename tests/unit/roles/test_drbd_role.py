@@ -11,11 +11,10 @@ from pathlib import Path
 
 import pytest
 import yaml
-from jinja2 import Environment
 
+from tests.support.clusters.drbd import ROLE, rendered
 from tests.support.waiting import until
 
-ROLE = Path(__file__).parents[3] / "roles/drbd"
 PLUGIN = ROLE.parent / "pair_heartbeat/templates/usr/lib/stonith/plugins/external/b2ct.j2"
 AGENT = ROLE.parent / "pair_heartbeat/templates/etc/ha.d/resource.d/b2ct-agent.j2"
 ALONE = ROLE.parent / "pair_heartbeat/templates/usr/local/sbin/b2ct-ha-alone.j2"
@@ -32,13 +31,6 @@ ASKED = """\
 echo "$(uname -n) ${DRBD_NODE_ID_0-} ${DRBD_NODE_ID_1-} ${DRBD_PEER-} $(uname -s)"
 exit 4
 """
-
-
-def rendered(template: Path, variables: dict[str, object]) -> str:
-    """Render a template as Ansible's module does."""
-    environment = Environment(trim_blocks=True, keep_trailing_newline=True)
-    environment.filters |= {"quote": shlex.quote, "comment": "# {}".format}
-    return environment.from_string(template.read_text()).render(variables)
 
 
 def test_the_volumes_start_after_their_backing_devices() -> None:

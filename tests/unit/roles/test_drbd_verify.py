@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from tests.support.clusters.drbd import ROLE, rendered
 from tests.support.doubles.node_commands import answered
-from tests.unit.roles.test_drbd_role import ROLE, rendered
 
 #: As DRBD 9, whose connection is Connected during a verification. Each sleep is a step of time.
 DRBDADM = """time=$(cat "${0%%/*}/time")

@@ -11,7 +11,7 @@ import pytest
 from b2ct.render.debian import view
 from b2ct.verify.checks.test_base import _no_other_table_drops
 from b2ct.verify.openings import beyond
-from tests.unit.roles.test_lvs import alone, write_firewall
+from tests.support.network.lvs_rules import alone, write_firewall
 
 
 @dataclass(frozen=True)

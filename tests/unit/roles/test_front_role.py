@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import json
 import os
 import shutil
 import subprocess
-import sys
 from pathlib import Path
 
 import pytest
@@ -16,82 +14,12 @@ from b2ct.inventory import inventory
 from b2ct.load import load_site
 from b2ct.node.programs.uploads import LINK
 from plugins.module_utils.oned_conf import parse
-from tests.support.ansible.fast_ansible import FAST
-from tests.support.checkout import keeping_checkout
 from tests.support.opennebula.front import ROOT
+from tests.support.opennebula.frontend_role import played
+from tests.support.sites.ha import SITE as PAIR
 from tests.support.sites.site_texts import BASE, SSH_KEY
-from tests.unit.check.clusters.test_check_ha import SITE as PAIR
 
-#: /etc/one and /var/lib/one are folders of the test, and oneadmin is the caller.
-ALONE = f"""\
-set -eu
-cd "$1"
-shift
-ip link set lo up
-mount --rbind /etc real
-mount -t tmpfs none /etc
-ln -s "$PWD"/real/* /etc
-rm -f /etc/one /etc/passwd /etc/group /etc/sudoers.d /etc/sysctl.d
-ln -s "$PWD/one" "$PWD/sudoers.d" "$PWD/sysctl.d" /etc
-{{ cat real/passwd; echo oneadmin:x:0:0::/var/lib/one:/bin/sh; }} >/etc/passwd
-{{ cat real/group; echo oneadmin:x:0:; }} >/etc/group
-{keeping_checkout("mount -t tmpfs none /var/lib")}
-mkdir -p /var/lib/one
-mount --bind home /var/lib/one
-cd "$OLDPWD"
-exec "$@"
-"""
-PLAY = """\
-- hosts: control1
-  gather_facts: false
-  tasks:
-    - ansible.builtin.include_role: {name: b2ct.cloud.opennebula_frontend, tasks_from: "{{ file }}"}
-      loop: "{{ files }}"
-      loop_control: {loop_var: file}
-"""
 GATE = ":host: 0.0.0.0\n:restricted_actions:\n  #- deploy\n  #- hold\n"
-
-
-def played(folder: Path, *files: str) -> bool:
-    """Run task files of the role; return whether they changed something."""
-    for name in ("real", "one", "home", "sudoers.d", "sysctl.d"):
-        (folder / name).mkdir(exist_ok=True)
-    (folder / "play.yml").write_text(PLAY)
-    variables = {
-        "files": files,
-        "ansible_connection": "local",
-        "ansible_become": False,
-        "ansible_python_interpreter": sys.executable,
-        "ansible_facts": {"hostname": "control1"},
-        "opennebula_frontend_peers": [],
-        "opennebula_frontend_db_backend": "sqlite",
-        "opennebula_frontend_db_password": "",
-        "opennebula_frontend_password": "",
-        "__opennebula_frontend_installed": {"stat": {"exists": True}},
-        "__opennebula_frontend_running": [],
-    }
-    done = subprocess.run(
-        [
-            *("unshare", "--map-root-user", "--mount", "--net"),
-            *("sh", "-c", ALONE, "sh", str(folder)),
-            str(Path(sys.executable).with_name("ansible-playbook")),
-            *("-i", str(folder / "site.yml"), "-e", json.dumps(variables)),
-            str(folder / "play.yml"),
-        ],
-        cwd=ROOT,
-        env={
-            **os.environ,
-            **FAST,
-            "ANSIBLE_STDOUT_CALLBACK": "ansible.builtin.default",
-            "ANSIBLE_LOCAL_TEMP": str(folder / "local"),
-            "ANSIBLE_REMOTE_TEMP": str(folder / "remote"),
-        },
-        capture_output=True,
-        text=True,
-        check=False,
-    )
-    assert done.returncode == 0, done.stdout + done.stderr
-    return "changed=0" not in done.stdout
 
 
 @pytest.mark.parametrize(

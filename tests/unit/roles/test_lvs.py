@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import json
-import re
-import subprocess
 from pathlib import Path
 from typing import Any
 
@@ -12,12 +10,10 @@ import pytest
 import yaml
 from jinja2 import Environment
 
-from b2ct.inventory import Inventory, inventory
-from b2ct.load import load_site
 from b2ct.verify.checks.test_base import _of_rule, _rules
-from tests.unit.check.networks.test_check_lvs import PORTAL, SITE
+from tests.support.network.lvs_rules import ROLE, alone, described, write_firewall
+from tests.support.sites.lvs import PORTAL, SITE
 
-ROLE = Path(__file__).parents[3] / "roles/lvs"
 MARK = "/usr/libexec/keepalived/b2ct-lvs-mark"
 #: node1 directs and answers.
 BOTH = SITE.replace("directors: [control1, control2]", "directors: [control1, node1]")
@@ -29,11 +25,6 @@ ip link add eno1 type veth peer name other
 ip address add 10.20.0.11/24 dev eno1
 ip link set eno1 up
 """
-
-
-def described(folder: Path, text: str = SITE) -> Inventory:
-    (folder / "site.yml").write_text(text)
-    return inventory(load_site(folder))
 
 
 def rendered(folder: Path, host: str, name: str, text: str = SITE) -> str:
@@ -55,17 +46,6 @@ def rendered(folder: Path, host: str, name: str, text: str = SITE) -> str:
     environment.filters |= {"comment": "# {}".format}
     source = (ROLE / "templates" / f"{name}.j2").read_text()
     return environment.from_string(source).render(variables)
-
-
-def alone(script: str) -> subprocess.CompletedProcess[str]:
-    """Run a script as root of a network of its own."""
-    return subprocess.run(
-        ["unshare", "--map-root-user", "--net", "sh", "-c", script],
-        capture_output=True,
-        text=True,
-        check=False,
-        env={"PATH": "/usr/sbin:/usr/bin:/sbin:/bin"},
-    )
 
 
 # -- what the inventory tells
@@ -167,19 +147,6 @@ def test_a_node_without_a_part_is_told_nothing(tmp_path: Path) -> None:
     text = SITE.replace("servers: [cache, node1]", "servers: [cache]")
     variables = described(tmp_path, text).host_variables["node1"]
     assert not [name for name in variables if name.startswith("lvs")]
-
-
-def write_firewall(folder: Path, host: str, text: str = SITE) -> Path:
-    """Write the firewall of the role ``base`` to a file for nft."""
-    rules = described(folder, text).host_variables[host]["base_firewall_rules"]
-    environment = Environment(trim_blocks=True, keep_trailing_newline=True)
-    environment.filters |= {"comment": "# {}".format}
-    environment.tests |= {"search": lambda value, pattern: re.search(pattern, value) is not None}
-    source = (ROLE.parent / "base/templates/etc/nftables.conf.j2").read_text()
-    variables = {"__base_rules": rules, "__base_ssh_ports": [22], "ansible_managed": "managed"}
-    file = folder / "nftables.conf"
-    file.write_text(environment.from_string(source).render(variables))
-    return file
 
 
 def load_firewall(folder: Path, host: str) -> set[tuple[str, str, str]]:

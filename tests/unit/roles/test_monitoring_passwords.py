@@ -20,7 +20,7 @@ from typing import Any
 import bcrypt
 import pytest
 
-from tests.unit.node.test_monitoring import status
+from b2ct.node.programs import status
 
 ROOT = Path(__file__).parents[3]
 TEMPLATES = ROOT / "roles/monitoring/templates/etc"

@@ -17,9 +17,9 @@ from b2ct.inventory import inventory
 from b2ct.model.networks.bonding import OPTIONS
 from b2ct.verify.checks import test_network as checks
 from tests.support.installers.network_manager import refused
+from tests.support.network.role_files import role_files
 from tests.support.sites.network_sites import site_of
 from tests.support.waiting import until
-from tests.unit.roles.test_network_role import role_files
 
 #: With a read-only /sys, networkd does not wait for udev.
 _NETWORKD = """

@@ -12,7 +12,7 @@ import yaml
 from b2ct.inventory import inventory
 from b2ct.load import check_text
 from tests.support.deploy.workstation import SITE
-from tests.unit.roles.test_opennebula_node import ROOT, inside, machine, played  # noqa: F401 - a fixture
+from tests.support.opennebula.node_role import ROOT, inside, machine, played  # noqa: F401 - a fixture
 
 ROLE = ROOT / "roles/opennebula_node"
 FIRMWARE_UUID = "03000200-0400-0500-0006-000700080009"

@@ -14,10 +14,10 @@ import yaml
 from b2ct.inventory.roles.san import host_variables
 from b2ct.load import load_site
 from b2ct.verify.checks import test_san
+from tests.support.clusters.drbd import rendered
 from tests.support.debs import unpack_with_needs
+from tests.support.sites.san_cluster import GOOD
 from tests.support.sites.site_texts import told
-from tests.unit.check.clusters.test_check_san import GOOD
-from tests.unit.roles.test_drbd_role import rendered
 
 ROLE = Path(__file__).parents[3] / "roles/san"
 EVERYTHING = """{no_path_retry: 30, path_selector: round-robin 0, path_grouping_policy: multibus,

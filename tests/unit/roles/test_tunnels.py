@@ -2,24 +2,19 @@
 
 from __future__ import annotations
 
-import re
 import subprocess
 
 import pytest
 import yaml
 
 from tests.support.doubles.remote_clouds import KEYS, SITE, rendered, variables, worker_files
+from tests.support.network.tunnel_site import PADOVA
 from tests.support.network.tunnels import ECHO, Machines
+from tests.support.network.vm_network import unit_commands
 from tests.support.waiting import until
-from tests.unit.roles.test_vm_network import unit_commands
 
 #: What a server that is not reached is waited for, in seconds.
 SHORT = 1
-_SWAP = {"10.20.": "10.21.", "10.213.": "10.214.", KEYS["padova"][1]: KEYS["torino"][1]}
-_SWAP |= {new: old for old, new in _SWAP.items()}
-PADOVA = re.sub("|".join(map(re.escape, _SWAP)), lambda found: _SWAP[found[0]], SITE).replace(
-    "[{to: 10.214.0.20, ports: [2049]}]", "[]"
-)
 
 
 @pytest.fixture

@@ -13,9 +13,9 @@ import pytest
 from b2ct.inventory import inventory
 from b2ct.verify.checks.test_base import _of_rule
 from b2ct.verify.checks.test_security_groups import RULES
+from tests.support.network.vm_network import Namespaces, ping, unit_commands
+from tests.support.sites.virtual_networks import OVERLAY, loaded
 from tests.support.waiting import until
-from tests.unit.check.networks.test_check_virtual_networks import OVERLAY, loaded
-from tests.unit.roles.test_vm_network import Namespaces, ping, unit_commands
 
 BASE = Path(__file__).parents[3] / "roles/base"
 

@@ -15,10 +15,10 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.network_files import De
 
 from b2ct.inventory import inventory
 from tests.support.network import frames
+from tests.support.network.vm_network import Namespaces
+from tests.support.network.vm_network_guard import guard
+from tests.support.sites.virtual_networks import loaded
 from tests.support.waiting import until
-from tests.unit.check.networks.test_check_virtual_networks import loaded
-from tests.unit.roles.test_vm_network import Namespaces
-from tests.unit.roles.test_vm_network_reach import guard
 
 SENT = (*frames.tags(0), *frames.tags(30), *frames.tags(41), frames.UNTAGGED)
 #: Their ports in the bridge are one-eth0, like a VM's, and lan-eth0.

@@ -14,18 +14,13 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-import yaml
 
 from b2ct.derived.equipment import equipment
 from b2ct.derived.reach import closed_subnets, spare_address
 from b2ct.load import load_site
 from b2ct.model import Site
 from b2ct.verify.reach import reaches
-from tests.support.sites.site_texts import BASE, altered, notes, told
-from tests.support.waiting import until
-from tests.unit.check.clusters.test_check_san import GOOD as WITH_SAN
-from tests.unit.roles.test_vm_network import (
-    ROLE,
+from tests.support.network.vm_network import (
     SITE,
     Namespaces,
     ping,
@@ -34,6 +29,10 @@ from tests.unit.roles.test_vm_network import (
     unit_commands,
     variables,
 )
+from tests.support.network.vm_network_guard import guard
+from tests.support.sites.san_cluster import GOOD as WITH_SAN
+from tests.support.sites.site_texts import BASE, altered, notes, told
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.integration
 
@@ -163,14 +162,6 @@ def test_a_failed_start_ends_forwarding(hosts: dict[str, dict[str, Any]]) -> Non
     unit = rendered("etc/systemd/system/b2ct-vm-gateway.service", hosts["control1"])
     assert "ip_forward=0" in unit_commands(unit, "ExecStopPost")
     assert unit_commands(unit, "ExecStart").startswith("/usr/sbin/nft --file")
-
-
-def guard(site: Namespaces, name: str, values: dict[str, Any], folder: Path) -> None:
-    """Load the rules of the role ``base`` for virtual machines."""
-    defaults = yaml.safe_load((ROLE.parent / "base/defaults/main.yml").read_text())
-    rules = rendered("../../base/templates/etc/b2ct/guests.nft", defaults | values)
-    (folder / "guests.nft").write_text(rules)
-    site.run(name, f"nft --file {folder}/guests.nft")
 
 
 def datagram(site: Namespaces, source: str, sender: str, address: str) -> None:

@@ -4,17 +4,11 @@ from __future__ import annotations
 
 import contextlib
 import getpass
-import socketserver
-import ssl
-import threading
-from collections.abc import Callable, Iterator
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
 import pytest
-import testinfra
 import trustme
 
 from b2ct.load import load_site
@@ -29,64 +23,15 @@ from b2ct.verify.checks import (
     test_tls,
 )
 from b2ct.verify.failure import CheckError
-from tests.unit.roles.test_lvs import alone
+from tests.support.network.lvs_rules import alone
+from tests.support.verify.clients import HOST, Answer, Program, program, server
+
+__all__ = ["program"]  # for pytest
 
 pytestmark = pytest.mark.integration
 
-HOST = testinfra.get_host("local://")
-Program = Callable[[str, str], None]
-Answer = tuple[int, dict[str, str], str]
 DENIED: Answer = (403, {"X-Squid-Error": "ERR_ACCESS_DENIED 0"}, "")
 BLOCKED: Answer = (503, {"X-Squid-Error": "ERR_CONNECT_FAIL 111"}, "")
-
-
-@pytest.fixture
-def program(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Program:
-    """Put a shell script in the place of a program."""
-    monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
-
-    def write(name: str, script: str) -> None:
-        (tmp_path / name).write_text(f"#!/bin/sh\n{script}\n")
-        (tmp_path / name).chmod(0o755)
-
-    return write
-
-
-@contextlib.contextmanager
-def server(
-    answer: Callable[[Any], Answer], tls: trustme.LeafCert | None = None, socket: str = ""
-) -> Iterator[int]:
-    """Serve HTTP on loopback or on a Unix socket, and return the port."""
-
-    class Handler(BaseHTTPRequestHandler):
-        def do_GET(self) -> None:
-            status, headers, body = answer(self)
-            self.send_response(status)
-            for name, value in headers.items():
-                self.send_header(name, value)
-            self.end_headers()
-            self.wfile.write(body.encode())
-
-        do_HEAD = do_POST = do_GET  # noqa: N815
-
-        def log_message(self, format: str, *args: object) -> None:
-            """Say nothing."""
-
-    one: Any = (
-        socketserver.UnixStreamServer(socket, Handler)
-        if socket
-        else ThreadingHTTPServer(("127.0.0.1", 0), Handler)
-    )
-    if tls:
-        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-        tls.configure_cert(context)
-        one.socket = context.wrap_socket(one.socket, server_side=True)
-    threading.Thread(target=one.serve_forever, args=(0.01,), daemon=True).start()
-    try:
-        yield 0 if socket else one.server_port
-    finally:
-        one.shutdown()
-        one.server_close()
 
 
 @pytest.mark.parametrize(

@@ -19,9 +19,9 @@ from b2ct.remote.connection import NodeBackend
 from b2ct.remote.fleet import Fleet, fleet
 from b2ct.remote.hosts import Hosts
 from b2ct.verify import Limits, find_areas, html, json_text, junit, text, verify
-from tests.unit.check.clusters.test_check_ha import SITE as PAIR
-from tests.unit.check.clusters.test_check_sbd import GOOD as CLUSTER
-from tests.unit.clusters import test_pair, test_sbd_status, test_storage
+from tests.support.clusters import pair_answers, san_answers, sbd_answers
+from tests.support.sites.ha import SITE as PAIR
+from tests.support.sites.sbd import GOOD as CLUSTER
 
 pytestmark = pytest.mark.integration
 
@@ -34,18 +34,18 @@ def pair_reply(address: str, line: str) -> str:
     if "@@volume" not in line:
         return ""
     if address == "10.20.0.11":
-        return test_pair.ACTIVE.text
-    return test_pair.answer(False, volume_database="Secondary Connected Outdated/UpToDate").text
+        return pair_answers.ACTIVE.text
+    return pair_answers.answer(False, volume_database="Secondary Connected Outdated/UpToDate").text
 
 
 def cluster_reply(address: str, line: str) -> str:
     """A path is lost, a pill lies on the disk, and fencing is switched off."""
     if line.startswith("crm_mon"):
-        return test_storage.WHOLE
+        return san_answers.WHOLE
     if "@@held" in line:
-        return test_sbd_status.member(slots="0\tnode1\tclear\t\n1\tnode2\treset\tnode1\n").text
+        return sbd_answers.member(slots="0\tnode1\tclear\t\n1\tnode2\treset\tnode1\n").text
     if "@@group" in line:
-        return test_storage.member(second="").text
+        return san_answers.member(second="").text
     return "false" if "stonith-enabled" in line else ""
 
 

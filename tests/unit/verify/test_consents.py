@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from b2ct.verify.checks import test_consents
-from tests.unit.verify.test_clients import HOST, Program, program
+from tests.support.verify.clients import HOST, Program, program
 
 __all__ = ["program"]
 

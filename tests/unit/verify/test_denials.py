@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from b2ct.verify.checks import test_base
-from tests.unit.verify.test_clients import HOST, program  # noqa: F401 - a fixture
+from tests.support.verify.clients import HOST, program  # noqa: F401 - a fixture
 
 NODE = SimpleNamespace(
     file=lambda _: SimpleNamespace(exists=True), run=HOST.run, run_expect=HOST.run_expect

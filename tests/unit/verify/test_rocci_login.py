@@ -19,7 +19,7 @@ from b2ct.opennebula.frontend import client_with
 from b2ct.verify.checks import test_rocci
 from tests.containers.places import SCENARIOS
 from tests.support.doubles.oned import Oned
-from tests.unit.verify.test_clients import HOST, server
+from tests.support.verify.clients import HOST, server
 
 pytestmark = pytest.mark.integration
 

@@ -4,21 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
 
 import pytest
 
 from b2ct import verify
-from b2ct.model import Site
 from b2ct.opennebula.trial.machine import STEPS, try_machine
-from b2ct.remote.connection import Connection
-from b2ct.remote.fleet import Fleet, Target
 from tests.support.doubles.oned import Fate
 from tests.support.doubles.ssh_vms import Cloud, small_cloud, ssh_server
+from tests.support.verify.vm_report import report
 
 pytestmark = pytest.mark.slow
-
-VARIABLES = {"opennebula_frontend_failover_address": "", "opennebula_objects_ca_file": ""}
 
 
 @pytest.fixture
@@ -26,24 +21,6 @@ def cloud(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Cloud]:
     with small_cloud(ssh_server(tmp_path), tmp_path) as one:
         monkeypatch.setitem(try_machine.__kwdefaults__, "port", one.ssh.port)
         yield one
-
-
-def report(
-    cloud: Cloud, template: str | None, area: str = "vm", **variables: Any
-) -> tuple[verify.Report, Site]:
-    site = cloud.hosts.site
-    objects = site.opennebula.model_copy(update={"test_template": template})
-    site = site.model_copy(update={"opennebula": objects})
-    here = Connection("front", local=True, become=False)
-    found = VARIABLES | {
-        "opennebula_frontend_active": True,
-        "opennebula_objects_endpoint": cloud.frontend.endpoint,
-        "opennebula_objects_auth_file": cloud.frontend.auth_file,
-        **variables,
-    }
-    target = Target("control1", ("control",), found, here)
-    fleet = Fleet((target,), {"control": ("control1",)}, lambda name: here)
-    return verify.verify(site, fleet, verify.find_areas(Path("none"), [area])), site
 
 
 def test_the_reports_show_the_steps(cloud: Cloud) -> None:

@@ -9,7 +9,7 @@ import pytest
 from b2ct import verify
 from tests.support.doubles.oned.stage import Stage
 from tests.support.doubles.ssh_vms import small_cloud, ssh_server
-from tests.unit.verify.test_vm import report
+from tests.support.verify.vm_report import report
 
 pytestmark = pytest.mark.slow
 

@@ -1,4 +1,7 @@
-"""Run the double of oned as a daemon: ``python -m tests.support.doubles.oned --auth-file FILE --port 2633``."""
+"""Run the double of oned as a daemon.
+
+Usage: python -m tests.support.doubles.oned --auth-file FILE --port 2633
+"""
 
 from __future__ import annotations
 

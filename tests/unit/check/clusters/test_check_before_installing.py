@@ -11,8 +11,8 @@ from b2ct.cli import main
 from b2ct.errors import Fault
 from b2ct.inventory.roles.fence import passwords
 from b2ct.load import load_site, read_site
+from tests.support.sites.san_cluster import AGENT, GOOD
 from tests.support.sites.site_texts import altered
-from tests.unit.check.clusters.test_check_san import AGENT, GOOD
 
 STORAGE = "  storage: {purpose: private, ipv4: {subnet: 10.40.0.0/24}}\n"
 ON_STORAGE = (

@@ -7,7 +7,7 @@ import yaml
 
 from b2ct.errors import Fault
 from b2ct.load import read_site
-from tests.unit.check.clusters.test_check_san import GOOD
+from tests.support.sites.san_cluster import GOOD
 
 
 def faults(tmp_path, first, second, nodes=("node1", "node2")):

@@ -8,20 +8,11 @@ import pytest
 
 from b2ct.inventory import inventory
 from b2ct.load import load_site
+from tests.support.sites.san_cluster import AGENT
+from tests.support.sites.san_cluster import GOOD as GOOD_SAN
+from tests.support.sites.sbd import GOOD, SBD
 from tests.support.sites.site_texts import Apple, altered, notes, told
-from tests.unit.check.clusters.test_check_san import AGENT, CLUSTER
-from tests.unit.check.clusters.test_check_san import GOOD as GOOD_SAN
 
-SBD = """\
-  sbd:
-    disks:
-      sbd1: {wwid: "3600508b400105e2100009000004b0000"}
-"""
-#: The site with a SAN, where a board is asked first and SBD where that is silent.
-GOOD = GOOD_SAN.replace(CLUSTER, CLUSTER + SBD).replace(
-    f"    fence: [{{{AGENT}}}]\n",
-    f"    fence:\n      - {{{AGENT}}}\n      - {{agent: fence_sbd}}\n",
-)
 _WWID = '"3600508b400105e2100009000004b0000"'
 
 APPLES = [

@@ -14,7 +14,7 @@ from b2ct.errors import Fault
 from b2ct.inventory import inventory
 from b2ct.load import load_site, read_site
 from tests.support.sites.site_texts import BASE, altered, told
-from tests.unit.check.services.test_check_workers import HERE, workers
+from tests.support.sites.workers import HERE, workers
 
 DEBIAN = BASE.replace("almalinux-9", "debian-12")
 #: Workers that need no gateway.

@@ -10,88 +10,23 @@ import pytest
 from b2ct.derived.interfaces import interfaces
 from b2ct.derived.wiring import hypervisors_of
 from b2ct.inventory import inventory
-from b2ct.inventory.roles.opennebula_objects import site_variables
 from b2ct.load import load_site
-from b2ct.model import Site
 from b2ct.render.debian.network import network_files
-from tests.support.sites.site_texts import HEAD, notes, told
+from tests.support.sites.site_texts import notes, told
+from tests.support.sites.virtual_networks import (
+    BRIDGED,
+    NO_EDIT,
+    OVERLAY,
+    Edit,
+    loaded,
+    text,
+    variable,
+    vlan,
+    vxlan,
+)
 
-SITE = f"""\
-{HEAD}networks:
-  service:
-    purpose: service
-    ipv4:
-      subnet: 192.0.2.0/24
-      gateway: 192.0.2.1
-      vm_ranges: [{{first: 192.0.2.200, last: 192.0.2.247}}]
-    ipv6: {{subnet: "2001:db8:2::/64", gateway: "2001:db8:2::1"}}
-    service_addresses: {{control: 192.0.2.5}}
-  external:
-    purpose: public
-    vlan: 74
-    ipv4: {{subnet: 198.51.100.0/24, gateway: 198.51.100.1}}
-install: {{release: debian-12}}
-hardware:
-  server:
-    nics: [eno1, eno2, eno3, eno4, eno5]
-    bonds:
-      bond1: {{members: [eno3, eno4]}}
-    attach:
-      service: {{device: eno1, bridge: br0}}
-      external: {{device: eno2}}
-    disk: {{rule: {{type: ssd, min_size: 400GB, max_size: 500GB}}, size: 480GB}}
-    volumes:
-      root: {{size: 20GiB, mount: /}}
-      images: {{purpose: datastore, size: rest, mount: /var/lib/one}}
-nodes:
-  front:
-    roles: [control]
-    hardware: server
-    serial: S0
-    addresses: {{service: 192.0.2.10}}
-  kvm1:
-    roles: [hypervisor]
-    hardware: server
-    macs: {{eno1: "52:54:00:00:00:21"}}
-    addresses: {{service: 192.0.2.21}}
-    fence: [{{agent: fence_ipmilan, options: {{ip: 192.0.2.121, username: b2ct}}}}]
-  kvm2:
-    roles: [hypervisor]
-    hardware: server
-    serial: S2
-    addresses: {{service: 192.0.2.22}}
-opennebula:
-  version: "7.4"
-  security_groups:
-    ssh:
-      rules:
-        - {{protocol: tcp, direction: inbound, ports: "22"}}
-        - {{protocol: all, direction: outbound}}
-  virtual_networks:
-"""
-OVERLAY = "overlay: {vn_mad: vxlan, ranges: [{type: IP4, ip: 10.86.0.10, size: 48}]}"
 KEEP = "keep_empty_bridge=true"
 VALIDATE = "validate_vlan_id=true"
-Edit = tuple[str, str]
-NO_EDIT = ("", "")
-BRIDGED = ("{device: eno2}", "{device: eno2, bridge: br-ext}")
-
-
-def text(networks: str, edit: Edit = NO_EDIT) -> str:
-    """Return the site with virtual networks, one for each line."""
-    assert edit[0] in SITE
-    return SITE.replace(*edit) + "".join(f"    {line}\n" for line in networks.splitlines())
-
-
-def loaded(folder: Path, networks: str, edit: Edit = NO_EDIT) -> Site:
-    """Return a site about whose virtual networks `b2ct check` says nothing."""
-    assert not [note for note in notes(folder, text(networks, edit)) if "virtual_networks" in note]
-    return load_site(folder / "site.yml")
-
-
-def variable(site: Site, name: str) -> dict[str, Any]:
-    found = site_variables(site)["opennebula_objects_networks"]
-    return next(one for one in found if one["name"] == name)
 
 
 @pytest.mark.parametrize(
@@ -208,14 +143,6 @@ def test_which_hypervisors_carry_a_network(tmp_path: Path) -> None:
         (),
         ("kvm1", "kvm2"),
     ]
-
-
-def vlan(attributes: str, name: str = "t") -> str:
-    return f"{name}: {{vn_mad: 802.1Q, attributes: {{{attributes}}}}}"
-
-
-def vxlan(attributes: str, name: str = "o") -> str:
-    return f"{name}: {{vn_mad: vxlan, attributes: {{{attributes}}}}}"
 
 
 def pool(words: str, name: str = "service") -> str:

@@ -10,7 +10,7 @@ import pytest
 from b2ct.inventory import inventory
 from b2ct.model import Site
 from tests.support.sites.site_texts import notes, told
-from tests.unit.check.networks.test_check_virtual_networks import (
+from tests.support.sites.virtual_networks import (
     BRIDGED,
     OVERLAY,
     Edit,

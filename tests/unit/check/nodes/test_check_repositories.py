@@ -9,7 +9,7 @@ import pytest
 from b2ct.errors import Fault
 from b2ct.inventory import inventory
 from b2ct.load import read_site
-from tests.unit.derived.test_sources import load, media, text
+from tests.support.sites.package_sources import load, media, text
 
 SERVER = "https://m.example.org"
 EL = "centos-stream-9"

@@ -9,8 +9,8 @@ import pytest
 from b2ct.check.opennebula.frontend import attributes
 from b2ct.model.opennebula.lines import LINES
 from plugins.module_utils.oned_conf import merged
+from tests.support.sites.ha import SITE as PAIR
 from tests.support.sites.site_texts import BASE, notes, told
-from tests.unit.check.clusters.test_check_ha import SITE as PAIR
 
 LINE = BASE.count("\n") + 3
 

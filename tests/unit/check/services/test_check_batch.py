@@ -10,7 +10,7 @@ from b2ct.image.workers.debian import worker_recipe
 from b2ct.inventory import inventory
 from b2ct.load import load_site
 from tests.support.sites.site_texts import BASE, SSH_KEY, Apple, altered, notes, told
-from tests.unit.check.services.test_check_workers import HERE, workers
+from tests.support.sites.workers import HERE, workers
 
 #: The small site, with Debian.
 DEBIAN = BASE.replace("almalinux-9", "debian-12")

@@ -12,7 +12,7 @@ from b2ct.opennebula.workers.access import Access
 from b2ct.opennebula.workers.handover import Handover
 from tests.support.ansible.templates import evaluate, load
 from tests.support.sites.site_texts import BASE, altered, told
-from tests.unit.check.services.test_check_workers import HERE, workers
+from tests.support.sites.workers import HERE, workers
 
 ACCOUNT = "{name: vo, issuer: 'https://iam.example.org/', group: /vo, partition: belle}"
 

@@ -15,8 +15,8 @@ from b2ct.inventory import inventory
 from b2ct.lab.outside import cut_off
 from b2ct.load import load_site
 from tests.support.doubles.remote_clouds import KEYS, SITE
+from tests.support.network.tunnel_site import PADOVA
 from tests.support.sites.site_texts import altered, told
-from tests.unit.roles.test_tunnels import PADOVA
 
 THEIRS = "subnets: [10.214.0.0/22]\n      gateway: 10.214.0.1"
 OURS = "  endpoint: 10.20.0.11\n"

@@ -8,11 +8,8 @@ import pytest
 from b2ct.node.programs import apel
 from tests.support.ansible import role_settings
 from tests.support.doubles.oned.year import DAY, END, MONTHS, START, Machine, Past, Run, year
+from tests.support.node.apel import SETTINGS
 
-SETTINGS = {
-    "site": "EXAMPLE", "server": "localhost", "since": "2025-01", "certificate": "/c", "key": "/k",
-    "organisations": {"belle": "belle", "alice": "alice"},
-}  # fmt: skip
 SSMSEND = """
 import configparser, pathlib
 config = configparser.ConfigParser()

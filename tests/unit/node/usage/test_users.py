@@ -13,9 +13,9 @@ from tests.support.doubles.oned import attributes as at
 from tests.support.doubles.oned.accounting import monitor
 from tests.support.doubles.oned.direct import Direct
 from tests.support.doubles.oned.year import DAY
+from tests.support.node.apel import SETTINGS
 from tests.support.node.odd_values import ODD, ON_ONE_SITE
 from tests.support.waiting import until
-from tests.unit.node.usage.test_apel import SETTINGS
 
 LIMIT = 50000
 

@@ -14,9 +14,9 @@ from b2ct.derived.stratum_ones import BY_DOMAIN, BY_REPOSITORY
 from b2ct.inventory import inventory
 from b2ct.load import load_site
 from b2ct.model.ports import SQUID_DESTINATION_PORTS
+from tests.support.sites.cache import HERE, SITE, section
 from tests.support.sites.site_texts import altered, notes, told
-from tests.unit.check.services.test_check_cache import HERE, SITE, section
-from tests.unit.check.services.test_check_workers import workers
+from tests.support.sites.workers import workers
 
 #: From etc/cvmfs/domain.d of cvmfs-contrib/config-repo.
 EESSI = {

@@ -1,0 +1,32 @@
+"""Answers of cluster members that fence with SBD."""
+
+from __future__ import annotations
+
+from b2ct.remote.hosts import CommandResult
+
+DISK = "/dev/mapper/sbd1"
+HEADER = """\
+==Dumping header on disk /dev/mapper/sbd1
+Header version     : 2.1
+Timeout (watchdog) : {watchdog}
+Timeout (allocate) : 2
+Timeout (loop)     : 1
+Timeout (msgwait)  : 60
+==Header on disk /dev/mapper/sbd1 is dumped
+"""
+SLOTS = "0\tnode1\tclear\t\n1\tnode2\tclear\t\n"
+DOG = "watchdog0|active|30|i6300ESB timer\n"
+
+
+def member(
+    state: str = "active",
+    held: str = "/dev/watchdog",
+    dogs: str = DOG,
+    header: str = HEADER.format(watchdog=30),
+    slots: str = SLOTS,
+    disk: str = f"@@disk {DISK}\n",
+) -> CommandResult:
+    body = f"{header}{slots}" if disk else ""
+    text = f"@@state\n{state}\n@@held\n{held}\n@@watchdogs\n{dogs}{disk}{body}"
+    # As Members.run gives it: without blanks at the end, the tab of the last slot among them.
+    return CommandResult(0, text.strip())

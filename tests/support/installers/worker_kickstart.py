@@ -1,0 +1,5 @@
+"""The SSH key in the tests of a worker's kickstart file."""
+
+from __future__ import annotations
+
+KEY = b"-----BEGIN PGP PUBLIC KEY BLOCK-----\n\nAAAA\n-----END PGP PUBLIC KEY BLOCK-----\n"

@@ -1,0 +1,25 @@
+"""A site from which nodes are removed."""
+
+from __future__ import annotations
+
+import pytest
+
+from b2ct.load import read_site
+from b2ct.maintain.site import RunningSite
+from tests.support.maintain.keys import with_own_folders
+
+SYSTEMCTL = '#!/bin/sh\ncase $1 in is-*) exit 1 ;; esac; echo "$(cat $NODE/name) $*" >>$NODES/log\n'
+
+
+@pytest.fixture
+def site(bench, failing_checks, monkeypatch):
+    bench.known = with_own_folders(bench)
+    bench.program(bench.nodes / "bin/systemctl", SYSTEMCTL)
+    bench.deployed = []
+
+    def deploy(running):
+        bench.deployed.append(tuple(read_site(running.loaded.path).site.nodes))
+        return []
+
+    monkeypatch.setattr(RunningSite, "deploy", deploy)
+    return bench

@@ -1,0 +1,44 @@
+"""Build a USB key that installs an image."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from b2ct.image.build import digest
+from b2ct.image.recipe import recipe
+from b2ct.image.store import SYSTEM, Manifest, images_folder, write_manifest
+from b2ct.load import load_site
+from b2ct.media import image_key as image_module
+from b2ct.model import RELEASES, ReleaseId
+from b2ct.vendor.checksums import sha256_of
+from tests.support.media.starters import STARTERS
+
+EXAMPLE = Path(__file__).resolve().parents[3] / "inventories/example"
+KEY = b"-----BEGIN PGP PUBLIC KEY BLOCK-----"
+
+
+@pytest.fixture(autouse=True)
+def store(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """An empty store, and package repositories whose keys can be downloaded."""
+    monkeypatch.setenv("B2CT_BASE_DIR", str(tmp_path / "store"))
+    monkeypatch.setattr(image_module.Client, "get_small_file", lambda *_: KEY)
+
+
+def build(release: ReleaseId, site: Path = EXAMPLE) -> None:
+    """Put an image for a site into the store; its files are short texts."""
+    folder = images_folder() / release
+    folder.mkdir(parents=True)
+    for name in (SYSTEM, *STARTERS):
+        (folder / name).write_text(f"{name} of {release}")
+    manifest = Manifest(
+        release=release.value,
+        recipe=digest(recipe(load_site(site), RELEASES[release])),
+        inputs="",
+        date="2026-01-02T00:00:00Z",
+        size=1,
+        unpacked=1000,
+        files={name: sha256_of(folder / name) for name in (SYSTEM, *STARTERS)},
+    )
+    write_manifest(folder, manifest)

@@ -1,0 +1,122 @@
+"""A network of VMs with NAT, in namespaces."""
+
+from __future__ import annotations
+
+import subprocess
+from pathlib import Path
+from typing import Any
+
+import jinja2
+import yaml
+
+from b2ct.inventory import inventory
+from b2ct.load import load_site
+from tests.support.sites.site_texts import BASE
+
+ROLE = Path(__file__).parents[3] / "roles/vm_network"
+NETWORK = """\
+  machines:
+    purpose: private
+    nat: true
+    ipv4:
+      subnet: 10.213.0.0/22
+      gateway: 10.213.0.1
+      vm_ranges: [{first: 10.213.0.10, last: 10.213.3.254}]
+"""
+CARDS = "  box:\n    nics: [eno1, ens1f0, ens1f1]\n"
+SITE = BASE.replace("install:\n", f"{NETWORK}install:\n").replace("  box:\n", CARDS) + (
+    "  node2:\n    roles: [hypervisor]\n    hardware: box\n    serial: SN0003\n"
+    "    addresses: {service: 10.20.0.22}\n"
+    "  cache1:\n    roles: [cache]\n    hardware: box\n    serial: SN0004\n"
+    "    addresses: {service: 10.20.0.31}\n"
+)
+
+
+def variables(folder: Path, text: str = SITE) -> dict[str, dict[str, Any]]:
+    """Return the role's variables on each node, with its defaults."""
+    (folder / "site.yml").write_text(text)
+    defaults = yaml.safe_load((ROLE / "defaults/main.yml").read_text())
+    hosts = inventory(load_site(folder / "site.yml")).host_variables
+    return {name: {**defaults, **values} for name, values in hosts.items()}
+
+
+def rendered(name: str, values: dict[str, Any]) -> str:
+    environment = jinja2.Environment(
+        trim_blocks=True, undefined=jinja2.StrictUndefined, keep_trailing_newline=True
+    )
+    environment.filters |= {
+        "comment": lambda text: f"# {text}",
+        "difference": lambda one, other: [value for value in one if value not in other],
+    }
+    text = (ROLE / "templates" / f"{name}.j2").read_text()
+    return environment.from_string(text).render(ansible_managed="managed", **values)
+
+
+class Namespaces:
+    """Network namespaces, which end with the test. ``lan`` has the switch of the site."""
+
+    def __init__(self) -> None:
+        self._holders: dict[str, subprocess.Popen[bytes]] = {}
+
+    def add(self, name: str) -> None:
+        holder = subprocess.Popen(
+            ["unshare", "--net", "--kill-child", "--fork", "sh", "-c", "echo; exec sleep 900"],
+            stdout=subprocess.PIPE,
+        )
+        assert holder.stdout is not None
+        holder.stdout.readline()
+        self._holders[name] = holder
+        self.run(name, "ip link set lo up")
+
+    def plug(self, name: str, card: str, into: str, bridge: str, *addresses: str) -> None:
+        """Connect a namespace with a bridge of another one."""
+        port = f"{name}-{card}"[:15]
+        inside = f"/proc/{self.pid(name)}/ns/net"
+        self.run(into, f"ip link add {port} type veth peer name {card} netns {self.pid(name)}")
+        assert Path(inside).exists()
+        self.run(into, f"ip link set {port} master {bridge} up")
+        self.run(name, f"ip link set {card} up")
+        for address in addresses:
+            self.run(name, f"ip address add {address} dev {card}")
+
+    def pid(self, name: str) -> int:
+        (child,) = (
+            Path(f"/proc/{self._holders[name].pid}/task/{self._holders[name].pid}/children")
+            .read_text()
+            .split()
+        )
+        return int(child)
+
+    def run(self, name: str, script: str, *, check: bool = True) -> str:
+        done = subprocess.run(
+            ["nsenter", f"--net=/proc/{self.pid(name)}/ns/net", "sh", "-euc", script],
+            capture_output=True,
+            text=True,
+            check=False,
+        )
+        assert not check or done.returncode == 0, (script, done.stdout, done.stderr)
+        return done.stdout.strip()
+
+    def close(self) -> None:
+        for holder in self._holders.values():
+            holder.kill()
+            holder.wait()
+
+
+def unit_commands(text: str, key: str) -> str:
+    """Return what a unit starts or stops, as a script."""
+    lines = [line.partition("=")[2] for line in text.splitlines() if line.startswith(f"{key}=")]
+    return "\n".join(f"{line[1:]} || true" if line[0] == "-" else line for line in lines)
+
+
+def start_gateway(spaces: Namespaces, folder: Path, values: dict[str, Any]) -> None:
+    rules = folder / "vm-gateway.nft"
+    rules.write_text(rendered("etc/b2ct/vm-gateway.nft", values))
+    unit = rendered("etc/systemd/system/b2ct-vm-gateway.service", values)
+    commands = unit_commands(unit, "ExecStart").replace("/etc/b2ct/vm-gateway.nft", str(rules))
+    spaces.run("control1", commands)
+
+
+def ping(site: Namespaces, source: str, address: str) -> bool:
+    script = f"ping -c2 -i0.2 -W1 {address} >&2 && echo reached"
+    return "reached" in site.run(source, script, check=False)

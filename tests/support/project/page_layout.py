@@ -1,0 +1,23 @@
+"""The pages of the docs, and their lines outside code blocks."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[3]
+GENERATED = {f"docs/reference/{name}.md" for name in ("commands", "old-names", "site")}
+PAGES = [
+    name
+    for page in sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md")])
+    if (name := str(page.relative_to(ROOT))) not in GENERATED
+]
+
+
+def lines_outside_code(text: str) -> Iterator[tuple[int, str]]:
+    in_code = False
+    for number, line in enumerate(text.splitlines(), 1):
+        if line.lstrip().startswith("```"):
+            in_code = not in_code
+        elif not in_code:
+            yield number, line

@@ -1,0 +1,13 @@
+"""Run `b2ct discover`."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from click.testing import CliRunner, Result
+
+from b2ct.cli import main
+
+
+def discover(*words: str | Path) -> Result:
+    return CliRunner().invoke(main, ["discover", *map(str, words)])

@@ -1,0 +1,12 @@
+"""Encrypt the text of a vault."""
+
+from __future__ import annotations
+
+from ansible.parsing.vault import VaultLib, VaultSecret
+
+PASSWORD = "correct horse"
+
+
+def encrypted(text: str, password: str = PASSWORD, vault_id: str | None = None) -> bytes:
+    secret = VaultSecret(password.encode())
+    return VaultLib([("default", secret)]).encrypt(text, secret, vault_id)

@@ -1,0 +1,32 @@
+"""Lay out the folder of a lab."""
+
+from __future__ import annotations
+
+import tempfile
+from pathlib import Path
+
+from b2ct.lab import running
+from b2ct.lab.lab import Lab
+from b2ct.lab.make import free_ports
+from b2ct.lab.running import Running, RunningGuest
+
+
+def lay_out(folder: Path, argv: tuple[str, ...] = ("sleep", "1000")) -> Lab:
+    sockets = Path(tempfile.mkdtemp(prefix="b2ct-lab-"))
+    guests = []
+    for name in ("node1", "node2"):
+        (folder / name).mkdir(parents=True)
+        guests.append(RunningGuest(name, argv, sockets / name, folder / name, 1, 1))
+    made = Running(
+        name="x",
+        site_file=folder / "site.yml",
+        user="ada",
+        accel="tcg",
+        sockets=sockets,
+        power_port=free_ports(1)[0],
+        token="the-token",
+        segments=(("service",),),
+        guests=tuple(guests),
+    )
+    running.write(folder, made)
+    return Lab(folder, made)

@@ -1,0 +1,35 @@
+"""Run `b2ct new` in a folder of the test."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner, Result
+
+from b2ct.cli import main
+from b2ct.load import LoadedSite
+from tests.support.sites.site_texts import SSH_KEY
+
+
+@pytest.fixture(autouse=True)
+def surroundings(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """An admin's machine of which nothing is known."""
+    for name in ("B2CT_VAULT_PASSWORD_FILE", "ANSIBLE_VAULT_PASSWORD_FILE", "SUDO_USER", "LANG"):
+        monkeypatch.delenv(name, raising=False)
+    monkeypatch.setenv("HOME", str(tmp_path))
+    monkeypatch.setenv("USER", "root")
+    monkeypatch.setattr("socket.gethostname", lambda: "laptop")
+    monkeypatch.chdir(tmp_path)
+    return tmp_path
+
+
+def new(*arguments: str) -> Result:
+    return CliRunner().invoke(main, ["new", *arguments])
+
+
+NEEDED = ("--domain", "cloud.example.org", "--ssh-key", SSH_KEY, "--disk", "only")
+
+
+def other_hints(loaded: LoadedSite) -> list[str]:
+    return [note.hint for note in loaded.notes if not note.hint.startswith("add macs:")]

@@ -1,0 +1,82 @@
+"""Sites with several OpenNebula clusters."""
+
+from __future__ import annotations
+
+PRODUCTION = "clusters: {production: {}}"
+THERE = "{clusters: [production]}"
+NODE1 = "hosts: {node1: {cluster: production}}"
+MOVED = f"{{datastores: {{default: {THERE}}}, virtual_networks: {{private: {THERE}}}}}"
+CEPH = "{ds_mad: ceph, attributes: {DISK_TYPE: RBD, BRIDGE_LIST: node1}}"
+
+
+def more(attributes: str) -> str:
+    return f"templates: {{small: {{attributes: {attributes}}}}}"
+
+
+#: By name: parts of the section opennebula, and the reason; None where a machine starts.
+CLOUDS: dict[str, tuple[list[str], str | None]] = {
+    "nothing_said": ([], None),
+    "one_host_elsewhere": ([NODE1], None),
+    "all_in_one_cluster": ([NODE1, MOVED, f"datastores: {{system: {THERE}}}"], None),
+    "network_elsewhere": (
+        [NODE1, f"datastores: {{default: {THERE}, system: {THERE}}}"],
+        "no common cluster (datastore 'default' is in 'production', virtual network 'private' is"
+        " in 'default')",
+    ),
+    "network_nowhere": (["virtual_networks: {private: {clusters: []}}"], "'private' is in none"),
+    "kernel_elsewhere": (
+        [
+            f"datastores: {{files: {THERE}}}",
+            "images: {linux: {type: kernel, datastore: files, path: /var/tmp/linux}}",
+            more("{OS: {KERNEL_DS: '$FILE[IMAGE=linux]'}}"),
+        ],
+        "datastore 'files' is in 'production'",
+    ),
+    "no_host_there": ([MOVED], "are in cluster 'production', but no host is"),
+    "all_hosts_elsewhere": (
+        [NODE1, "hosts: {node2: {cluster: production}}"],
+        "are in cluster 'default', but no host is",
+    ),
+    "no_system_datastore": ([NODE1, MOVED], "cluster 'production' has no system datastore"),
+    "hosts_out_of_service": (
+        ["hosts: {node1: {status: disabled}, node2: {status: offline}}"],
+        "it needs a disabled or offline host: node1 and node2",
+    ),
+    "one_host_disabled": (["hosts: {node1: {status: disabled}}"], None),
+    "shared_images_on_local": (
+        ["datastores: {default: {tm_mad: shared}}"],
+        "needs a system datastore with tm_mad shared or ssh",
+    ),
+    "shared_images_on_ssh": (
+        ["datastores: {default: {tm_mad: shared}, system: {tm_mad: ssh}}"],
+        None,
+    ),
+    "shared_images_with_6_10": (
+        ["version: '6.10'", "datastores: {default: {tm_mad: qcow2}}"],
+        None,
+    ),
+    "local_images_on_ssh": (["datastores: {system: {tm_mad: ssh}}"], "and 'system' has ssh"),
+    "ceph_on_shared": (
+        [f"datastores: {{default: {CEPH}, system: {{tm_mad: shared}}}}"],
+        "and 'system' has shared",
+    ),
+    "ceph_on_shared_with_7_0": (
+        ["version: '7.0'", f"datastores: {{default: {CEPH}, system: {{tm_mad: shared}}}}"],
+        None,
+    ),
+    "images_of_two_drivers": (
+        [
+            "datastores: {other: {ds_mad: fs, tm_mad: qcow2}}",
+            "images: {data: {size: 1GiB, datastore: other}}",
+            more("{DISK: [{IMAGE: os}, {IMAGE: data}]}"),
+        ],
+        "no system datastore can take images of both 'default' and 'other'",
+    ),
+    "asks_for_another_driver": ([more("{TM_MAD_SYSTEM: ssh}")], "with tm_mad ssh, and"),
+    "pinned_machine": ([more("{TOPOLOGY: {PIN_POLICY: CORE}}")], "it is pinned to processors"),
+    "pinning_hosts": (
+        ["clusters: {default: {attributes: {PIN_POLICY: PINNED}}}"],
+        "it is not pinned to processors",
+    ),
+    "objects_made_by_hand": ([NODE1, more("{DISK: {IMAGE: old}, NIC: {NETWORK: old}}")], None),
+}

@@ -1,0 +1,71 @@
+"""Lists of servers, as text and as a workbook."""
+
+from __future__ import annotations
+
+import io
+from typing import Any
+
+import openpyxl
+
+SITE = """\
+plugin: b2ct.cloud.site
+site:
+  name: first
+  domain: cloud.example.org
+  label: FIRST
+  admins:
+    - name: ada
+      ssh_keys:
+        - ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIJ1mnM5oQ7XkqYbYlZTz9Hk7Vj0x2bq1mY0mWJ3l5m8a
+  dns: {servers: [192.0.2.53]}
+  time_servers: [ntp.example.org]
+networks:
+  service:
+    purpose: service
+    ipv4: {subnet: 10.20.0.0/24, gateway: 10.20.0.1}
+install: {release: debian-12}
+hardware:
+  server:
+    nics: [eno1, eno2]
+    attach:
+      service: {device: eno1}
+    disk:
+      rule: {type: any, min_size: 100GB}
+    volumes:
+      root: {size: 20GiB, mount: /}
+      images: {purpose: datastore, size: rest, mount: /var/lib/one}
+nodes:
+  control1:
+    roles: [control]
+    hardware: server
+    macs: {eno1: "52:54:00:20:00:11"}
+    addresses: {service: 10.20.0.11}
+  node1:
+    roles: [hypervisor]
+    hardware: server
+    macs: {eno1: "52:54:00:20:00:21"}
+    addresses: {service: 10.20.0.21}
+"""
+
+A, B, C, D = (f"52:54:00:20:01:{end}" for end in ("4a", "4b", "5a", "5b"))
+
+HEAD = "node,serial,rack,eno1,eno2\n"
+LIST = f"{HEAD}node4,CZ4,München,{A},{B}\nnode5,CZ5,R3,{C},{D}\n"
+ROWS = [line.split(",") for line in LIST.splitlines()]
+
+
+def workbook(*merged: str, formats: dict[str, str] | None = None, **sheets: list[Any]) -> bytes:
+    book = openpyxl.Workbook()
+    book.remove(book.active)
+    for title, rows in sheets.items():
+        sheet = book.create_sheet(title)
+        sheet.sheet_state = "hidden" if title == "hidden" else "visible"
+        for row in rows:
+            sheet.append(row)
+        for cells in merged:
+            sheet.merge_cells(cells)
+        for cell, number_format in (formats or {}).items():
+            sheet[cell].number_format = number_format
+    content = io.BytesIO()
+    book.save(content)
+    return content.getvalue()
