@@ -6,8 +6,11 @@ import pytest
 
 from b2ct.inventory.roles import opennebula, opennebula_objects
 from b2ct.load import read_site
+from tests.support.opennebula.fixtures import cloud
 from tests.support.sites.san_cluster import AGENT, GOOD, SAN
 from tests.support.sites.site_texts import notes
+
+__all__ = ["cloud"]  # for pytest
 
 OWN_HOOK = "  hooks:\n    mine: {resource: HOST, state: ERROR, command: ft/host_error.rb}\n"
 HOOK = {

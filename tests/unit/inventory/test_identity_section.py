@@ -11,11 +11,13 @@ from b2ct.inventory import inventory
 from b2ct.load import load_site, read_site
 from plugins.module_utils.oned_conf import only
 from tests.support.doubles.oned import Oned
-from tests.support.opennebula.fixtures import Cloud
+from tests.support.opennebula.fixtures import Cloud, cloud
 from tests.support.opennebula.front import ROOT
 from tests.support.opennebula.recorded_site import Site
 from tests.support.pki import Holder, authority
 from tests.support.sites.cloud_sites import checked, write_site
+
+__all__ = ["cloud"]  # for pytest
 
 LDAP = {"servers": ["ldaps://ldap.example.org"], "base": "o=lab", "groups": {"cn=a,o=lab": "users"}}
 ADA = "users: {ada: {subject: /O=Lab/CN=Ada King}}"

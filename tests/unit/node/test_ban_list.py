@@ -15,6 +15,9 @@ from b2ct.node.bans import Bans, Keeper
 from b2ct.node.programs.ban_list import BanList, download, parse
 from b2ct.node.programs.guard.values import check_text
 from tests.support.node.ban_lists import NOW, OTHERS, SUBJECT, Site
+from tests.support.opennebula.fixtures import make_oned
+
+__all__ = ["make_oned"]  # for pytest
 
 DAY = 86400
 

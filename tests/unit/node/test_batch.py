@@ -20,7 +20,10 @@ from tests.support.ansible import role_settings
 from tests.support.doubles.oned import Fault, Oned
 from tests.support.node.node_programs import installed
 from tests.support.opennebula.client import Client
+from tests.support.opennebula.fixtures import make_oned
 from tests.support.waiting import until
+
+__all__ = ["make_oned"]  # for pytest
 
 PASSWORD = "the-password-of-belle"
 KEY = "the-key-of-the-queue"

@@ -14,7 +14,10 @@ from b2ct.node.room import needs_of
 from b2ct.node.user_text import read_xml
 from tests.support.doubles.oned import Fate
 from tests.support.opennebula.client import LOGIN, Client
+from tests.support.opennebula.fixtures import make_oned
 from tests.support.waiting import until
+
+__all__ = ["make_oned"]  # for pytest
 
 pytestmark = pytest.mark.integration
 

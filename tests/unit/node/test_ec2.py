@@ -34,7 +34,10 @@ from tests.support.doubles.oned import attributes as at
 from tests.support.node.ec2_gateway import ONE, PASSWORD, SECRETS, Site
 from tests.support.node.ec2_images import image_owners, make_image
 from tests.support.opennebula.client import Client
+from tests.support.opennebula.fixtures import make_oned
 from tests.support.sites.site_texts import BASE, SSH_KEY
+
+__all__ = ["make_oned"]  # for pytest
 
 pytestmark = pytest.mark.integration
 

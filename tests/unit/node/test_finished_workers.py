@@ -13,7 +13,10 @@ from tests.support.doubles.oned import Fate, Fault, Oned
 from tests.support.node.node_programs import at_oned, installed
 from tests.support.node.odd_values import garble
 from tests.support.opennebula.client import Client
+from tests.support.opennebula.fixtures import make_oned
 from tests.support.waiting import until
+
+__all__ = ["make_oned"]  # for pytest
 
 pytestmark = pytest.mark.integration
 

@@ -18,7 +18,10 @@ from b2ct.node.programs.jail import gate, script, warden
 from b2ct.node.programs.jail.warden import NOTE
 from b2ct.node.user_text import read_xml
 from tests.support.node.quarantine import DAY, Site
+from tests.support.opennebula.fixtures import make_oned
 from tests.support.pages import section
+
+__all__ = ["make_oned"]  # for pytest
 
 pytestmark = pytest.mark.integration
 

@@ -29,8 +29,11 @@ from b2ct.node.programs.machine_secrets import Courier, archive, on_host
 from tests.support.ansible import role_settings
 from tests.support.debs import unpack_with_needs
 from tests.support.opennebula.client import Client
+from tests.support.opennebula.fixtures import make_oned
 from tests.support.pages import section
 from tests.support.waiting import until
+
+__all__ = ["make_oned"]  # for pytest
 
 BINARY = bytes(range(256))
 GRANT = {

@@ -35,7 +35,10 @@ from tests.support.ansible import role_settings
 from tests.support.doubles.oned import Fault
 from tests.support.node.ec2_gateway import PASSWORD, SECRETS, Site
 from tests.support.opennebula.client import Client
+from tests.support.opennebula.fixtures import make_oned
 from tests.support.waiting import until
+
+__all__ = ["make_oned"]  # for pytest
 
 pytestmark = pytest.mark.integration
 

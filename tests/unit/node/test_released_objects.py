@@ -16,6 +16,9 @@ from tests.releases.stored import since, stored  # noqa: F401 - a fixture
 from tests.support.node import ban_lists, ec2_images, quarantine
 from tests.support.node import ec2_gateway as ec2
 from tests.support.opennebula.client import Client
+from tests.support.opennebula.fixtures import make_oned
+
+__all__ = ["make_oned"]  # for pytest
 
 # ruff: noqa: F811 - the fixture is imported
 

@@ -11,6 +11,9 @@ from b2ct.node.storage_drivers import disks_left_behind
 from b2ct.node.user_text import read_xml
 from tests.storage.lvm_double import EXTENT
 from tests.support.node.storage_site import Site
+from tests.support.opennebula.fixtures import cloud
+
+__all__ = ["cloud"]  # for pytest
 
 pytestmark = pytest.mark.integration
 

@@ -9,6 +9,9 @@ from xml.etree import ElementTree
 import pytest
 
 from tests.support.node.storage_site import DOUBLES, FILES, Site
+from tests.support.opennebula.fixtures import cloud
+
+__all__ = ["cloud"]  # for pytest
 
 pytestmark = pytest.mark.integration
 

@@ -15,8 +15,10 @@ from b2ct.node.pools import RECORD_TYPE, read_pools
 from b2ct.node.user_text import read_xml, text_of
 from tests.support.doubles.oned.attributes import cdata
 from tests.support.node.odd_values import garble
-from tests.support.opennebula.fixtures import Cloud
+from tests.support.opennebula.fixtures import Cloud, cloud
 from tests.support.opennebula.recorded_site import Site
+
+__all__ = ["cloud"]  # for pytest
 
 FURTHER = "]]></A></TEMPLATE><GROUPS><ID>0</ID></GROUPS><VM_QUOTA/><TEMPLATE><A><![CDATA["
 

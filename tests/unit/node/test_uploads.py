@@ -16,7 +16,10 @@ from b2ct.node.programs.uploads import ABANDONED_S, LINK
 from tests.support.doubles.oned import Oned
 from tests.support.node.node_programs import at_oned, installed
 from tests.support.opennebula.client import Client
+from tests.support.opennebula.fixtures import make_oned
 from tests.support.waiting import until
+
+__all__ = ["make_oned"]  # for pytest
 
 pytestmark = pytest.mark.integration
 

@@ -14,8 +14,10 @@ from b2ct.node.user_text import read_xml, write_xml
 from b2ct.opennebula.objects import compare
 from tests.support.doubles.oned import Fault
 from tests.support.opennebula.client import Client
-from tests.support.opennebula.fixtures import Cloud
+from tests.support.opennebula.fixtures import Cloud, cloud
 from tests.support.opennebula.recorded_site import Site
+
+__all__ = ["cloud"]  # for pytest
 
 
 def test_a_large_pool_is_read_in_parts_and_a_large_machine_is_named(

@@ -11,7 +11,10 @@ from ansible_collections.b2ct.cloud.plugins.modules import opennebula_backup_job
 
 from tests.support.doubles.oned.stage import Stage
 from tests.support.opennebula.deployed import deploy, failures
+from tests.support.opennebula.fixtures import cloud
 from tests.support.sites.cloud_sites import checked, write_site
+
+__all__ = ["cloud"]  # for pytest
 
 STORE = "datastores: {safe: {ds_mad: rsync, attributes: {RSYNC_HOST: a.org, RSYNC_USER: b}}}"
 JOB = "backup_jobs: {night: {datastore: safe, machines: [1, 0], keep: 7%s}}"

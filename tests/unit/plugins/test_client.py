@@ -26,7 +26,9 @@ from hypothesis import strategies as st
 
 from tests.support.doubles.oned import Fault
 from tests.support.doubles.oned.attributes import parse as oneds_reading
-from tests.support.opennebula.fixtures import PASSWORD, Cloud
+from tests.support.opennebula.fixtures import PASSWORD, Cloud, cloud
+
+__all__ = ["cloud"]  # for pytest
 
 pytestmark = pytest.mark.integration
 

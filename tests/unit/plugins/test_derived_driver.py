@@ -3,6 +3,9 @@
 import pytest
 
 from tests.support.doubles.oned.stage import Stage
+from tests.support.opennebula.fixtures import cloud
+
+__all__ = ["cloud"]  # for pytest
 
 BRIDGES = {"BRIDGE_LIST": "node1 node2"}
 

@@ -9,8 +9,10 @@ from typing import Any
 import pytest
 
 from tests.support.doubles.oned import Oned, people
-from tests.support.opennebula.fixtures import Cloud
+from tests.support.opennebula.fixtures import Cloud, cloud, make_oned
 from tests.support.opennebula.recorded_site import Site
+
+__all__ = ["cloud", "make_oned"]  # for pytest
 
 pytestmark = pytest.mark.integration
 

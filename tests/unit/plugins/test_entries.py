@@ -23,7 +23,9 @@ from b2ct.text import debug
 from b2ct.text.redact import Redactor
 from tests.support.doubles.oned.faults import Fault
 from tests.support.opennebula.cases import CASES, Case
-from tests.support.opennebula.fixtures import Cloud
+from tests.support.opennebula.fixtures import Cloud, cloud
+
+__all__ = ["cloud"]  # for pytest
 
 ROOT = Path(__file__).parents[3]
 KINDS = ("group", "user", "template", "quota", "acl")

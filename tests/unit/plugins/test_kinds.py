@@ -9,8 +9,10 @@ import pytest
 
 from tests.support.doubles.oned import Fault
 from tests.support.opennebula.cases import CASES, Case
-from tests.support.opennebula.fixtures import PASSWORD, Cloud
+from tests.support.opennebula.fixtures import PASSWORD, Cloud, cloud
 from tests.support.opennebula.object_kinds import prepared
+
+__all__ = ["cloud"]  # for pytest
 
 pytestmark = [
     pytest.mark.integration,

@@ -11,7 +11,9 @@ import pytest
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import Client
 from ansible_collections.b2ct.cloud.plugins.modules import opennebula_login
 
-from tests.support.opennebula.fixtures import PASSWORD, Cloud
+from tests.support.opennebula.fixtures import PASSWORD, Cloud, cloud
+
+__all__ = ["cloud"]  # for pytest
 
 
 def good(cloud: Cloud, password: str) -> bool:

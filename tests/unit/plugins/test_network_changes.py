@@ -13,7 +13,9 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.pools import
     read_pools,
 )
 
-from tests.support.opennebula.fixtures import Cloud
+from tests.support.opennebula.fixtures import Cloud, cloud
+
+__all__ = ["cloud"]  # for pytest
 
 pytestmark = pytest.mark.integration
 

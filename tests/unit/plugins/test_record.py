@@ -18,11 +18,13 @@ from b2ct.leftovers.model import Unknown
 from b2ct.leftovers.sources import Found
 from tests.support.doubles.oned.faults import Fault
 from tests.support.opennebula.deployed import deploy, password_of
-from tests.support.opennebula.fixtures import Cloud
+from tests.support.opennebula.fixtures import Cloud, cloud
 from tests.support.opennebula.objects_role import played
 from tests.support.opennebula.recorded_site import Site
 from tests.support.opennebula.site_vault import write_vault
 from tests.support.sites.cloud_sites import IMAGE, SMALL
+
+__all__ = ["cloud"]  # for pytest
 
 pytestmark = pytest.mark.integration
 

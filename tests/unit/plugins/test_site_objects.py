@@ -13,12 +13,14 @@ from b2ct.load import load_site
 from b2ct.verify.objects import TAGS
 from tests.support.doubles.oned import Oned
 from tests.support.opennebula.deployed import deploy, failures, variables_of
-from tests.support.opennebula.fixtures import Cloud
+from tests.support.opennebula.fixtures import Cloud, cloud, make_oned
 from tests.support.opennebula.objects_role import played
 from tests.support.opennebula.site_vault import PASSWORD_FILE, write_vault
 from tests.support.sites.cloud_sites import IMAGE, SMALL, checked, write_site
 from tests.support.sites.placement import CLOUDS, PRODUCTION
 from tests.support.waiting import until
+
+__all__ = ["cloud", "make_oned"]  # for pytest
 
 pytestmark = pytest.mark.integration
 

@@ -13,8 +13,10 @@ from tests.support.doubles.oned import Fault, Oned
 from tests.support.doubles.oned.core import NO_EXISTS
 from tests.support.doubles.oned.methods import ENCRYPTED
 from tests.support.opennebula.cases import CASES, Case
-from tests.support.opennebula.fixtures import Cloud
+from tests.support.opennebula.fixtures import Cloud, cloud, make_oned
 from tests.support.opennebula.object_kinds import prepared
+
+__all__ = ["cloud", "make_oned"]  # for pytest
 
 NAMED = [case for case in CASES if "name" in case.first]
 every_kind = pytest.mark.parametrize("case", NAMED, ids=[case.kind for case in NAMED])

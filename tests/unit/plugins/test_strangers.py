@@ -9,9 +9,11 @@ import pytest
 from b2ct.inventory import inventory
 from b2ct.load import load_site
 from b2ct.opennebula.trial.on_frontend import Machine
-from tests.support.opennebula.fixtures import Cloud
+from tests.support.opennebula.fixtures import Cloud, cloud
 from tests.support.opennebula.recorded_site import Site
 from tests.support.sites.cloud_sites import write_site
+
+__all__ = ["cloud"]  # for pytest
 
 pytestmark = pytest.mark.integration
 

@@ -17,8 +17,10 @@ from pyone import bindings
 
 from tests.support.doubles.oned.methods import METHODS
 from tests.support.doubles.oned.stage import Stage
-from tests.support.opennebula.fixtures import PASSWORD, Cloud
+from tests.support.opennebula.fixtures import PASSWORD, Cloud, cloud
 from tests.support.waiting import until
+
+__all__ = ["cloud"]  # for pytest
 
 #: Elements that the schemas allow to be missing (minOccurs="0"), where the simulation omits them.
 OPTIONAL = {

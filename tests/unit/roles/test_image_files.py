@@ -15,7 +15,9 @@ import pytest
 
 from b2ct.opennebula.images import NAMES
 from tests.support.ansible.fast_ansible import FAST
-from tests.support.opennebula.fixtures import Cloud
+from tests.support.opennebula.fixtures import Cloud, cloud
+
+__all__ = ["cloud"]  # for pytest
 
 ROOT = Path(__file__).parents[3]
 PLAY = "- {hosts: all, gather_facts: false, roles: [b2ct.cloud.opennebula_objects]}\n"

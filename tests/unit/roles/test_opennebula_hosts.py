@@ -11,7 +11,9 @@ from typing import Any
 import pytest
 import yaml
 
-from tests.support.opennebula.fixtures import Cloud
+from tests.support.opennebula.fixtures import Cloud, cloud
+
+__all__ = ["cloud"]  # for pytest
 
 pytestmark = pytest.mark.slow
 

@@ -7,8 +7,10 @@ from pathlib import Path
 import pytest
 
 from tests.support.doubles.oned import Oned
-from tests.support.opennebula.fixtures import Cloud
+from tests.support.opennebula.fixtures import Cloud, cloud
 from tests.support.opennebula.objects_role import BELLE, played
+
+__all__ = ["cloud"]  # for pytest
 
 
 @pytest.mark.slow

@@ -82,7 +82,7 @@ def test_a_site_is_described_without_linux(tmp_path: Path) -> None:
     done = subprocess.run(
         [
             sys.executable,
-            Path(__file__).parents[2] / "support/without_linux.py",
+            Path(__file__).parents[2] / "support/deploy/without_linux.py",
             *map("\t".join, commands),
         ],
         cwd=tmp_path,
