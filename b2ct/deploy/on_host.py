@@ -170,5 +170,6 @@ def write(file: Path, receipts: dict[str, Any]) -> None:
     part.replace(file)
 
 
-if __name__ == "__main__":
+def main() -> None:
+    """Print the answer to the request."""
     print(json.dumps(answer(json.loads(sys.argv[1]))))

@@ -31,6 +31,7 @@ from b2ct.errors import B2ctError
 from b2ct.inventory import LOCAL_FILES
 from b2ct.inventory.shared import SITE_FILE, Shared
 from b2ct.model.opennebula.lines import TABLE
+from b2ct.node.packing import script_of
 from b2ct.remote.fleet import Fleet
 from b2ct.remote.hosts import ANSWER_S, CommandResult, RemoteHosts
 from iso_builder.formats import refuse_newer
@@ -432,7 +433,7 @@ class Receipts:
     ) -> tuple[dict[str, dict[str, Any]], dict[str, CommandResult]]:
         """Return the answers to requests by host, and why the other hosts gave none."""
         commands = {}
-        source = inspect.getsource(on_host)
+        source = script_of(Path(on_host.__file__))
         for name, request in requests.items():
             python = str(self._targets[name].variables.get("ansible_python_interpreter", ""))
             program = python if python.startswith("/") else "python3"

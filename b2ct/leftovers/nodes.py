@@ -9,7 +9,6 @@ from __future__ import annotations
 import json
 import shlex
 from collections.abc import Iterator, Mapping
-from functools import cache
 from typing import Any, Final
 
 from b2ct.compat.old_names import Kind, renamed
@@ -17,21 +16,10 @@ from b2ct.data import collection_folder
 from b2ct.derived.sources import PINNED
 from b2ct.errors import B2ctError
 from b2ct.leftovers.model import Leftover, Unknown
+from b2ct.node.packing import script_of
 from b2ct.remote.fleet import Fleet, Target
 from b2ct.remote.hosts import CommandResult, RemoteHosts
 
-#: Each of them imports only those before it.
-_FILES: Final = ("node", "accounts", "services", "storage", "search")
-_PROGRAM: Final = """
-import json, sys, types
-files, request = json.loads(sys.argv[1])
-sys.modules["leftovers"] = types.ModuleType("leftovers")
-for name, text in files:
-    module = sys.modules["leftovers." + name] = types.ModuleType("leftovers." + name)
-    module.__package__ = "leftovers"
-    exec(text, vars(module))
-print(json.dumps(module.answer(request)))
-"""
 #: The variables that tell what belongs on a node.
 VARIABLES: Final = (
     *("base_admins", "batch_users", "vm_network_gateway", "rocci_enabled", "base_packages"),
@@ -80,8 +68,9 @@ def command(target: Target, fleet: Fleet, remove: list[str] | None = None) -> st
         old = [old for old, new in renamed(Kind.VARIABLE).items() if new == f"{role}_units"]
         site["pair_units"] = target.variables.get(old[0], target.variables.get(f"{role}_units"))
     python = str(target.variables.get("ansible_python_interpreter", ""))
-    text = json.dumps([_files(), {"site": site, "remove": remove}])
-    return shlex.join([python if python.startswith("/") else "python3", "-c", _PROGRAM, text])
+    program = script_of(collection_folder("plugins") / "module_utils/leftovers/search.py")
+    text = json.dumps({"site": site, "remove": remove})
+    return shlex.join([python if python.startswith("/") else "python3", "-c", program, text])
 
 
 def read_answer(node: str, done: CommandResult) -> list[Leftover | Unknown]:
@@ -94,9 +83,3 @@ def read_answer(node: str, done: CommandResult) -> list[Leftover | Unknown]:
     if "error" in answer:
         return [Unknown(node, answer["error"])]
     return [Leftover(node, **fields) for fields in answer["leftovers"]]
-
-
-@cache
-def _files() -> list[tuple[str, str]]:
-    folder = collection_folder("plugins") / "module_utils/leftovers"
-    return [(name, (folder / f"{name}.py").read_text(encoding="utf-8")) for name in _FILES]

@@ -72,7 +72,7 @@ def _image(source: str, driver: str, number: str, description: str) -> "Iterator
         raise OSError(f"OpenNebula's downloader.sh has not delivered all of image {number}")
 
 
-def main(auth_file: str, place: str, name: str) -> None:
+def _serve(auth_file: str, place: str, name: str) -> None:
     """Answer whether this is the only run of that name, and then the requests."""
     requests = sys.stdin.buffer
     answers = sys.stdout.buffer
@@ -109,6 +109,7 @@ def _explain(_: object, error: BaseException, __: object) -> None:
     print(error, *output.split(), file=sys.stderr)
 
 
-if __name__ == "__main__":
+def main() -> None:
+    """Serve requests, and report an error as one line."""
     sys.excepthook = _explain
-    main(*sys.argv[1:])
+    _serve(*sys.argv[1:])

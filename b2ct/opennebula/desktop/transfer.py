@@ -7,7 +7,6 @@ at a time, so it can remove the images that a killed run has left.
 from __future__ import annotations
 
 import contextlib
-import inspect
 import json
 import re
 import shlex
@@ -16,6 +15,7 @@ import tempfile
 import time
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
+from pathlib import Path
 from typing import IO, Final
 from xml.etree.ElementTree import Element
 
@@ -23,6 +23,7 @@ from b2ct.errors import B2ctError
 from b2ct.image.desktop.scratch import blocks, size_of
 from b2ct.model.paths import ONEADMIN_HOME
 from b2ct.node.machines import MINE
+from b2ct.node.packing import script_of
 from b2ct.node.user_text import printable, write_xml
 from b2ct.opennebula.desktop import courier
 from b2ct.opennebula.frontend import Frontend
@@ -168,7 +169,8 @@ def open_transfer(
     # With a wrong password, sudo would wait for another one on the program's input.
     if (login := hosts.run(front.name, "true")).code:
         raise B2ctError(f"{front.name}: {login.reason}")
-    words = ["python3", "-c", inspect.getsource(courier), front.auth_file, front.copy_folder]
+    source = script_of(Path(courier.__file__))
+    words = ["python3", "-c", source, front.auth_file, front.copy_folder]
     backend = NodeBackend(hosts.connections[front.name], hosts.sockets, 0)
     argv, typed = backend.call(f"exec {shlex.join([*words, name])}")
     with (

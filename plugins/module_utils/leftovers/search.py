@@ -6,6 +6,8 @@ The module ``b2ct.cloud.withdraw`` imports the files of this folder, and
 
 from __future__ import annotations
 
+import json
+import sys
 from typing import Any
 
 from .accounts import former_accounts
@@ -36,3 +38,9 @@ def answer(request: dict[str, Any]) -> dict[str, Any]:
         return {"error": str(error)}
     fields = [field for field in Item._fields if field != "remove"]
     return {"leftovers": [{field: getattr(item, field) for field in fields} for item in found]}
+
+
+def main() -> None:
+    """Print the answer to the request in the program's argument; both are JSON."""
+    request = json.loads(sys.argv[1])
+    print(json.dumps(answer(request)))

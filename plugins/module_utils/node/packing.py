@@ -69,19 +69,20 @@ def entry_point(program: str, interpreter: str, archive_path: str = ARCHIVE) -> 
 
 
 @lru_cache(maxsize=None)
-def inline(*modules: str) -> str:
+def inline(*modules: str, folder: Path = _FOLDER) -> str:
     """Return Python code after which these modules of ``b2ct_node`` can be imported.
 
     So a command of b2ct works whichever release has deployed the node.
 
     :param modules: such as ``client``; those that they import come with them.
+    :param folder: of another package, whose modules are then below ``b2ct_`` and its name.
     """
     ordered: dict[str, tuple[str, str, str]] = {}  # novermin
 
     def add(module: str, waiting: "tuple[str, ...]") -> None:
         if module in ordered or module in waiting:
             return
-        file = _file(module)
+        file = _file(module, folder)
         text = file.read_text(encoding="utf-8")
         parent = module.rpartition(".")[0]
         package = module if file.name == "__init__.py" else parent
@@ -90,7 +91,7 @@ def inline(*modules: str) -> str:
         ordered[module] = (module, package, text)
 
     for one in modules:
-        add(f"{NAME}.{one}", ())
+        add(f"b2ct_{folder.name}.{one}", ())
     return _LOADER.format(list(ordered.values()))
 
 
@@ -100,8 +101,14 @@ def script(program: str) -> str:
     return f"{inline(f'programs.{program}', 'start')}{imports}\nstart(main)\n"
 
 
-def _file(module: str) -> Path:
-    path = _FOLDER.joinpath(*module.split(".")[1:])
+def script_of(file: Path) -> str:
+    """Return :func:`script` for a module of another package. It has ``main``, too."""
+    imports = f"from b2ct_{file.parent.name}.{file.stem} import main"
+    return f"{inline(file.stem, folder=file.parent)}{imports}\nmain()\n"
+
+
+def _file(module: str, folder: Path = _FOLDER) -> Path:
+    path = folder.joinpath(*module.split(".")[1:])
     for file in (path / "__init__.py", path.with_suffix(".py")):
         if file.is_file():
             return file
