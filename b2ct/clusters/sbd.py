@@ -6,29 +6,23 @@
 from __future__ import annotations
 
 import re
+import shlex
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Final
 
 from b2ct.clusters.cluster import ClusterMembers
 from b2ct.model import Sbd, Site
 from b2ct.remote.hosts import SECTION, CommandResult, in_sections, sections
 
-#: Reads the watchdogs from /sys, because `sbd query-watchdog` would arm them.
+_LIST_DEVICES: Final = Path(__file__).with_name("sbd_devices.sh").read_text("utf-8")
 _QUESTION: Final = in_sections(
     {
         "state": "systemctl is-active sbd",
         "held": "readlink /proc/$(systemctl show --value --property MainPID sbd)/fd/* |"
         " grep watchdog",
-        "watchdogs": """\
-for place in /sys/class/watchdog/watchdog*; do
-    [ ! -e "$place" ] ||
-        (cd $place && echo "${place##*/}|$(cat state)|$(cat timeout)|$(cat identity)")
-done
-for device in $(cat /etc/default/sbd /etc/sysconfig/sbd |
-    sed -n 's/^SBD_DEVICE="\\(.*\\)"$/\\1/p' | tr ';' ' '); do
-"""
-        f"    echo {SECTION}disk $device; sbd -d $device dump 2>&1; sbd -d $device list 2>&1\ndone",
+        "watchdogs": shlex.join(["sh", "-c", _LIST_DEVICES, "sh", SECTION]),
     }
 )
 

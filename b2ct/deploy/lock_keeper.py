@@ -19,41 +19,11 @@ import sys
 import time
 import uuid
 from collections.abc import Iterator
+from pathlib import Path
 from typing import Any, Final, TypedDict
 
-#: Runs on a node, as root, with the lock's file as argument. A fresh server may have no Python.
-#: Times are the node's seconds since its start, so no two clocks are ever compared.
-#: The end of its input releases nothing: the holder may only have lost the connection.
-ON_NODE: Final = r"""
-umask 077
-exec 9>>"$1"
-flock -w 10 9 && flock -u 9 || exit
-echo "b2ct-lock ready"
-while read -r mark verb token owner state lease age who; do
-    [ "$mark" = b2ct-lock ] || continue
-    flock -w 10 9 || exit
-    IFS=. read -r now _ </proc/uptime
-    read -r its_token its_owner its_state end begun its_who <"$1"
-    case $end:$begun in :* | *: | *[!0-9:-]*) its_token= end=0 begun=0 ;; esac
-    answer=free
-    if [ "$its_token" = "$token" ]; then
-        # A renewal that was delayed must not take a released lock again.
-        [ "$end" != 0 ] || verb=look
-    elif [ "$verb" = release ]; then
-        verb=look
-    elif [ "$now" -lt "$end" ] && [ "$verb $its_owner" != "take $owner" ] ||
-        [ "$verb $its_state" = "renew running" -a -n "$its_token" ]; then
-        answer="other $its_state $((now - begun)) $((end - now)) $its_who" verb=look
-    fi
-    if [ "$verb" != look ]; then
-        if [ "$verb" = release ]; then end=0; else end=$((now + lease)); fi
-        printf '%s\n' "$token $owner $state $end $((now - age)) $who" >"$1" || exit
-        answer=granted
-    fi
-    flock -u 9
-    printf '%s\n' "b2ct-lock $answer"
-done
-"""
+#: Runs on a node, as root, with the lock's file as argument.
+ON_NODE: Final = Path(__file__).with_name("lock_on_node.sh").read_text("utf-8")
 _MARK: Final = "b2ct-lock"
 #: To repeat such a login could lock the account.
 _REFUSED_LOGIN: Final = re.compile(r"sudo|Sorry, try again|Permission denied|Host key|Too many")

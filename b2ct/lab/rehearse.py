@@ -44,26 +44,8 @@ _FAILED: Final = re.compile(
 _SILENCE_LIMIT_S: Final = 1800.0
 _LOOK_EVERY_S: Final = 0.5
 _SHOWN_LINES: Final = 12
-#: Shell functions for :func:`equip`. A file is replaced in one step, because a pair that is
-#: deployed already may fence at any moment. The cards of a bond share an address, and show their
-#: own as permaddr.
-_EQUIP: Final = r"""
-put() {
-    printf %s "$3" | install -D -m "$1" /dev/stdin "$2.new"
-    mv "$2.new" "$2"
-}
-name_card() {
-    for device in /sys/class/net/*/device; do
-        old=$(basename "${device%/device}")
-        mac=$(ip -o link show dev "$old" | sed -E 's/.*(ether|permaddr) ([0-9a-f:]+).*/\2/')
-        if [ "$mac" = "$2" ] && [ "$old" != "$1" ]; then
-            ip link property del dev "$old" altname "$1" 2>/dev/null || true
-            ip link set dev "$old" down
-            ip link set dev "$old" name "$1" up || { ip link set dev "$old" up; exit 1; }
-        fi
-    done
-}
-"""
+#: Shell functions for :func:`equip`.
+_EQUIP: Final = Path(__file__).with_name("equip.sh").read_text("utf-8")
 
 
 def lock_rehearsal(site: Path) -> contextlib.AbstractContextManager[None]:
@@ -158,7 +140,7 @@ def equip(lab: Lab) -> None:
     for name in (guest.name for guest in running.guests if guest.name in site.nodes):
         calls: list[tuple[str, ...]] = [*fencing]
         for card, mac in guest_macs(site, site.resolved[name]).items():
-            calls += [("put", "644", *link_file(card, mac)), ("name_card", card, mac.lower())]
+            calls += [("put", "644", *link_file(card, mac)), ("name_nic", card, mac.lower())]
         # The shell reads all of a block before it runs it, and so before a card goes down.
         script = "\n".join([_EQUIP, "{", *map(shlex.join, calls), "}"])
         done = lab.run(name, "sh -e", stdin=script)

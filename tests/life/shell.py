@@ -260,8 +260,8 @@ _SCRIPTS = {
     r"^stat --format=%Y (\S+)": lambda it, file: it.files.get(file),
     r"^\. /etc/os-release": lambda _: "debian 12",
     r"^if .* dpkg-query --show": lambda it: it.node.line and f"{it.node.line}.0-1",
-    r"^sh -c 'place=": lambda _: "1 1000000 4096",
-    r"^\nneed\(\)": lambda _: "1 1000000 4096 1 /usr",
+    r"(?m)^existing=\$0$": lambda _: "1 1000000 4096",
+    r"(?m)^need\(\)": lambda _: "1 1000000 4096 1 /usr",
     # Nothing of these is simulated: full disks, RAID, certificates, survivors, keys, host names.
     r"list-units --failed|^df |/md/degraded|openssl x509|\.kept\.part|^read -r key|awk -v name=": (
         lambda _: ""

@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from itertools import chain
+from pathlib import Path
 from typing import Final
 
 from b2ct.errors import B2ctError
@@ -37,11 +38,7 @@ _WRITTEN: Final = "/var/lib/b2ct/restored-files"
 _DATA: Final = "b2ct: data"
 _NAMED: Final = 100
 #: Prints the ID, the free blocks and their size for each file system at a folder, and what it has.
-_ROOM: Final = """place=$0; until [ -e "$place" ]; do place=$(dirname "$place"); done
-stat -f -c '%i %a %S' "$place"
-[ "$place" = "$0" ] || exit 0
-for one in "$0"/*/; do [ ! -d "$one" ] || stat -f -c '%i %a %S' "$one"; done
-[ -z "$1" ] || $1 sh -c 'du -csDB1 "$0"/*' "$0" 2>/dev/null | tail -n 1 | cut -f 1"""
+_ROOM: Final = Path(__file__).with_name("free_space.sh").read_text("utf-8")
 
 
 def program(name: str, *words: str) -> str:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import shlex
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
+from pathlib import Path
 from typing import Final
 
 from b2ct.maintain.site import RunningSite
@@ -15,16 +16,7 @@ from b2ct.text.console import human_size
 #: For logs, marks and the packages' own database, on each file system.
 _RESERVE: Final = 100 * 2**20
 #: ``need FOLDER KIB`` prints device, free blocks, their size, KiB and folder.
-_NEED: Final = r"""
-need() { at=$1; until [ -e "$at" ]; do at=$(dirname "$at"); done
-    echo "$(stat -L -c %d "$at") $(stat -f -c '%a %S' "$at") $2 $1"; }
-kib() { du -sLk "$1" 2>/dev/null | awk '{ sum += $1 } END { print sum + 0 }'; }
-size=$(if [ -e /etc/debian_version ]
-    then dpkg-query --show --showformat='${Installed-Size}\n' 'opennebula*' | sed 's/$/*1024/'
-    else rpm -qa --qf '%{SIZE}\n' 'opennebula*'; fi |
-    awk -F '*' '{ sum += $1 * ($2 ? $2 : 1) } END { printf "%d", sum / 1024 }')
-need /usr $size; need /var/cache $((size / 2))
-"""
+_NEED: Final = Path(__file__).with_name("upgrade_space.sh").read_text("utf-8")
 _OLD_PACKAGES: Final = "need /var/backups/b2ct $((size / 2))"
 #: A migration copies tables. A roll-back keeps the database that it replaces.
 _SQLITE: Final = (

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+
 import pytest
 from testinfra.host import Host
 
@@ -13,16 +15,8 @@ from b2ct.verify.plain import has_site
 GROUPS = ("hypervisor",)
 ROLES = ("opennebula_node",)
 
-#: Each kind of rule that the driver makes, in a network namespace that ends with the script. The
-#: kernel loads its modules for them, and br_netfilter for the match physdev.
-RULES = """
-ipset create addresses hash:ip
-for program in iptables ip6tables; do
-    $program -w 3 -A FORWARD -m physdev --physdev-is-bridged -m mac ! --mac-source 02:00:00:00:00:01
-    $program -w 3 -A FORWARD -p tcp -m multiport --dports 22,80 -m state --state ESTABLISHED
-done
-iptables -w 3 -A FORWARD -m set ! --match-set addresses src
-"""
+#: Each kind of rule that the driver makes, in a network namespace that ends with the script.
+RULES = Path(__file__).with_name("security_group_rules.sh").read_text("utf-8")
 
 
 @pytest.fixture(autouse=True)
