@@ -19,70 +19,18 @@ from typing import IO, Final
 
 from b2ct.clusters.pair_nodes import PairNodes
 from b2ct.errors import B2ctError
+from b2ct.node.packing import script
+from b2ct.node.programs import drill_writer
 from b2ct.remote.connection import Connection, NodeBackend
 from b2ct.text import debug
 
 #: Runs on the active node, and refuses to write unless the volume is mounted.
-_PROGRAM: Final = """
-import os, sys
-mount, name = sys.argv[1:3]
-if not os.path.ismount(mount):
-    sys.exit(mount + " is not mounted here")
-folder = os.path.join(mount, ".b2ct-drill")
-os.makedirs(folder, mode=0o700, exist_ok=True)
-file = os.open(os.path.join(folder, name), os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o600)
-held = os.open(folder, os.O_RDONLY)
-os.fsync(held)
-os.close(held)
-print("ready", flush=True)
-for line in iter(sys.stdin.readline, ""):
-    os.write(file, line.encode())
-    os.fsync(file)
-    print(line.strip(), flush=True)
-"""
+_PROGRAM: Final = script("drill_writer")
 #: The relay prints this to its standard error when ssh answers at the address.
 _ANSWERS: Final = "b2ct: the address answers\n"
-#: A ProxyCommand for ssh that connects as soon as a node has the address: it gives up connections
-#: that hang after a second, much earlier than TCP. It reports when ssh answers there, and ends with
-#: its own ssh, or when the other side stops sending.
-_RELAY: Final = """
-import os, select, socket, sys, time
-address, port, silence = sys.argv[1], int(sys.argv[2]), float(sys.argv[3])
-typed = b""
-def read():
-    data = os.read(0, 65536)
-    if not data:
-        sys.exit()
-    return data
-while True:
-    if select.select([0], [], [], 0.2)[0]:
-        typed += read()
-    try:
-        link = socket.create_connection((address, port), 1)
-        link.settimeout(silence)
-        banner = link.recv(4096)
-        if banner:
-            break
-        link.close()
-    except OSError:
-        pass
-os.write(2, sys.argv[4].encode())
-os.write(1, banner)
-link.sendall(typed)
-heard = time.monotonic()
-while time.monotonic() - heard < silence:
-    ready = select.select([0, link], [], [], 1)[0]
-    if link in ready:
-        data = link.recv(65536)
-        if not data:
-            break
-        heard = time.monotonic()
-        while data:
-            data = data[os.write(1, data):]
-    if 0 in ready:
-        link.sendall(read())
-"""
-FOLDER: Final = ".b2ct-drill"
+#: A ProxyCommand for ssh that connects as soon as a node has the address.
+_RELAY: Final = script("drill_relay")
+FOLDER: Final = drill_writer.FOLDER
 _REACH_S: Final = 3
 _AGAIN_S: Final = 0.5
 #: ssh notices a dead connection after twice this time: before the other node takes over.

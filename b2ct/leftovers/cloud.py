@@ -10,8 +10,10 @@ from typing import TYPE_CHECKING, Final
 from b2ct.derived.pair import address_query
 from b2ct.errors import B2ctError
 from b2ct.leftovers.model import Leftover, Unknown
+from b2ct.node import packing
+from b2ct.node.programs.oned_remove import DELETION_S
 from b2ct.node.user_text import printable
-from b2ct.opennebula.frontend import ASK_ONED, Frontend
+from b2ct.opennebula.frontend import Frontend
 from b2ct.opennebula.objects import compare, probe, read_answer
 from b2ct.remote.fleet import Fleet, Target
 from b2ct.remote.hosts import RemoteHosts
@@ -20,24 +22,7 @@ if TYPE_CHECKING:
     from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.lost import Lost
 
 _STANDBY: Final = "standby"
-_DELETION_S: Final = 300
-#: Makes calls. oned deletes images and networks in the background, where that can fail.
-_CALL: Final = f"""{ASK_ONED}
-import time
-for method, arguments in json.loads(words[0]):
-    oned.call(method, *arguments)
-    end = time.monotonic() + {_DELETION_S}
-    while method.endswith(".delete"):
-        try:
-            one = ask(method.replace(".delete", ".info"), arguments[0])
-        except RefusedError as error:
-            if error.code == NO_EXISTS:
-                break
-            raise
-        if one.findtext("STATE") == "5" or time.monotonic() > end:  # ERROR
-            sys.exit(one.findtext("TEMPLATE/ERROR") or "it still exists")
-        time.sleep(0.2)
-"""
+_CALL: Final = packing.script("oned_remove")
 
 
 def find(hosts: RemoteHosts, fleet: Fleet) -> Iterator[Leftover | Unknown]:
@@ -76,7 +61,7 @@ def remove(hosts: RemoteHosts, fleet: Fleet, leftover: Leftover) -> None:
         if present.detail != leftover.detail:
             raise B2ctError(f"{label} has changed since it was shown", "run this again")
         calls = json.dumps([(step.method, step.arguments) for step in lost.steps])
-        done = hosts.run(target.name, _python(target, _CALL, calls), timeout_s=_DELETION_S + 60)
+        done = hosts.run(target.name, _python(target, _CALL, calls), timeout_s=DELETION_S + 60)
         if done.code != 0:
             raise B2ctError(f"{label} was not removed: {_last_line(done.reason)}")
 

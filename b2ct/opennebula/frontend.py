@@ -6,58 +6,16 @@ import contextlib
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, Final
+from typing import Any
 
 from b2ct.derived.pair import address_query
 from b2ct.errors import B2ctError
 from b2ct.load import LoadedSite, VaultOptions
 from b2ct.model import Role
-from b2ct.node.packing import inline
 from b2ct.remote.connection import socket_folder
 from b2ct.remote.fleet import Login, Target, fleet
 from b2ct.remote.hosts import RemoteHosts
 from b2ct.remote.life import no_answer
-
-_NAMES: Final = """
-from b2ct_node.client import *
-from b2ct_node.ours import Ours
-from b2ct_node.pools import RECORD_TYPE, read_pool, read_pools
-from b2ct_node.user_text import *
-"""
-
-
-def client_with(*modules: str) -> str:
-    """Return :data:`CLIENT` with further modules of ``b2ct_node``."""
-    return inline("ours", *modules) + _NAMES
-
-
-#: The client of oned and the reader of its answers. b2ct sends them with its programs, so they need
-#: nothing on a node.
-CLIENT: Final = client_with()
-
-
-def with_oned(*modules: str) -> str:
-    """Return the beginning of a Python program that asks oned on its machine.
-
-    ``ask`` calls a method of the XML-RPC interface as oneadmin, and returns the answer's root
-    element. ``every`` returns the objects of a pool, and adds a sentence to ``left_out`` for each
-    that is too large. The program's arguments are endpoint, login file and CA file of the
-    :class:`Frontend`, then ``words``.
-
-    :param modules: further modules of ``b2ct_node`` that it imports.
-    """
-    return f"""{client_with(*modules)}
-import json, sys
-from xml.etree import ElementTree
-sys.excepthook = lambda _, error, __: print(getattr(error, "reason", repr(error)), file=sys.stderr)
-oned, words = Client(*sys.argv[1:4]), sys.argv[4:]
-ask, left_out = oned.info, []
-def every(method):
-    return read_pool(ask, method, lambda _, why: left_out.append(why))
-"""
-
-
-ASK_ONED: Final = with_oned()
 
 
 @dataclass(frozen=True)

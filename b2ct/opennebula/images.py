@@ -12,18 +12,15 @@ from b2ct.image.local import local_files
 from b2ct.load import LoadedSite, VaultOptions
 from b2ct.model import Site
 from b2ct.model.opennebula.cloud import is_published
-from b2ct.opennebula.frontend import ASK_ONED, open_cloud
+from b2ct.node.packing import script
+from b2ct.opennebula.frontend import open_cloud
 from b2ct.remote.fleet import Login
 from b2ct.vendor.catalogue import load_catalogue
 from b2ct.vendor.store import Store
 from iso_builder.progress import Progress
 
-#: Prints the names of the site's images, on the machine of oned. Its word has their owners.
-NAMES: Final = f"""{ASK_ONED}
-images, ours = list(every("one.imagepool.info")), Ours.read(ask, oned.user)
-owners = json.loads(words[0]) if words else dict((text_of(one, "NAME"), "") for one in images)
-print(json.dumps([it for it in owners if ours.find("image", images, it, owners[it]) is not None]))
-"""
+#: Prints the names of the site's images.
+NAMES: Final = script("oned_images")
 
 
 def missing_images(site: Site, in_cloud: Callable[[], set[str]]) -> tuple[str, ...]:

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Any
 from xml.etree.ElementTree import Element
 
 from b2ct.errors import B2ctError
+from b2ct.node.packing import script
 from b2ct.node.user_text import read_xml
-from b2ct.opennebula.frontend import ASK_ONED
 
 if TYPE_CHECKING:
     from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.record import Comparison
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 def probe() -> str:
     """Return a program that asks oned for its pools, and prints them without what may be secret."""
-    return f"{ASK_ONED}\nprint(json.dumps(write_xml(read_pools(ask, oned.user, RECORD_TYPE))))\n"
+    return script("oned_pools")
 
 
 def read_answer(text: str) -> Element:

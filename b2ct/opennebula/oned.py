@@ -12,27 +12,17 @@ from xml.etree.ElementTree import Element
 from b2ct.errors import B2ctError
 from b2ct.node import client
 from b2ct.node.machines import ALL, NOT_DONE
+from b2ct.node.packing import script
 from b2ct.node.pools import read_pool
 from b2ct.node.user_text import UnreadableError, read_xml
-from b2ct.opennebula.frontend import ASK_ONED, Frontend
+from b2ct.opennebula.frontend import Frontend
 from b2ct.remote.connection import LineProgram, NodeBackend
 from b2ct.remote.hosts import RemoteHosts
 from b2ct.remote.life import answer_of
 from b2ct.text import debug
 from b2ct.text.console import say
 
-_RELAY: Final = f"""{ASK_ONED}
-for line in sys.stdin:
-    try:
-        answer = ["done", oned.call(*json.loads(line))]
-    except RefusedError as error:
-        answer = ["refused", error.message]
-    except TooLargeError as error:
-        answer = ["too large", error.message]
-    except OneError as error:
-        answer = ["failed", error.message]
-    print(json.dumps(answer), flush=True)
-"""
+_RELAY: Final = script("oned_relay")
 #: The client waits a minute, and repeats a call that only reads.
 _ANSWER_S: Final = 180.0
 

@@ -8,34 +8,13 @@ from dataclasses import dataclass
 from typing import Any, Final
 from uuid import uuid4
 
+from b2ct.node import packing
 from b2ct.node.storage_drivers import NEED_SHARED_FOLDER
-from b2ct.opennebula.frontend import ASK_ONED
 from b2ct.remote.hosts import RemoteHosts
 
 #: Prints oned's enabled datastores, each with the hosts of its clusters that run real machines and
 #: are not offline.
-DATASTORES: Final = f"""{ASK_ONED}
-hosts = [
-    host for host in ask("one.hostpool.info").findall("HOST")
-    if host.findtext("STATE") != "8" and host.findtext("VM_MAD") != "dummy"
-]
-print(json.dumps([
-    {{
-        "id": one.findtext("ID"),
-        "name": one.findtext("NAME"),
-        "folder": one.findtext("BASE_PATH"),
-        "driver": one.findtext("TM_MAD"),
-        "system": one.findtext("TYPE") == "1",
-        "bridges": (one.findtext("TEMPLATE/BRIDGE_LIST") or "").split(),
-        "on_demand": (one.findtext("TEMPLATE/NFS_AUTO_ENABLE") or "").upper() == "YES",
-        "hosts": [
-            host.findtext("NAME") for host in hosts
-            if host.findtext("CLUSTER_ID") in [id.text for id in one.findall("CLUSTERS/ID")]
-        ],
-    }}
-    for one in ask("one.datastorepool.info").findall("DATASTORE") if one.findtext("STATE") == "0"
-]))
-"""
+DATASTORES: Final = packing.script("oned_datastores")
 #: The drivers make the folder of a system datastore when its first machine starts.
 _WRITE: Final = '{ test -d "$1" || { mkdir "$1" && echo made; }; } && echo "$2" >"$1/$2"'
 #: NFS may remember that a name did not exist; reading the folder makes it ask again.

@@ -24,6 +24,7 @@ from typing import Any, Final
 
 from testinfra.backend.base import BaseBackend, CommandResult
 
+from b2ct.node import packing
 from b2ct.node.ssh_errors import HINT, explain
 from b2ct.remote.sudo import sudo, sudo_reader, sudo_refusal
 from b2ct.system.workstation import socket_place
@@ -167,16 +168,7 @@ def _with_call_log(script: str) -> str:
 
 
 #: For the host: reads a shell command in JSON a line, and answers with its code, output and errors.
-_SESSION: Final = """
-import json, subprocess, sys
-for line in sys.stdin:
-    done = subprocess.run(
-        json.loads(line), shell=True, stdin=subprocess.DEVNULL,
-        stdout=subprocess.PIPE, stderr=subprocess.PIPE,
-    )
-    texts = [text.decode(errors="replace") for text in (done.stdout, done.stderr)]
-    print(json.dumps([done.returncode, *texts]), flush=True)
-"""
+_SESSION: Final = packing.script("shell_session")
 #: How long the login and the start of that program may take.
 _START_S: Final = 30.0
 

@@ -9,30 +9,11 @@ from testinfra.host import Host
 
 from b2ct.model.ports import TUNNEL_ECHO_PORT
 from b2ct.node.causes import Cause, Problem
+from b2ct.node.packing import script
 from b2ct.verify.failure import assert_none
 
 #: Prints a fault, or nothing. The far end says whether it finds our ssh port closed, then echoes.
-TRIAL: Final = r"""
-import os, socket, sys, threading
-address, port, limit_s = sys.argv[1], int(sys.argv[2]), float(sys.argv[3])
-data = os.urandom(4 << 20)
-try:
-    link = socket.create_connection((address, port), limit_s)
-    stream = link.makefile("rb")
-    word = stream.readline(99)
-except OSError as error:
-    sys.exit(print("it does not answer through the tunnel (%s)" % error))
-if word != b"closed\n":
-    print("it reaches this node's ssh port through the tunnel" if word == b"open\n" else
-          "it gives an unknown answer")
-threading.Thread(target=link.sendall, args=(data,), daemon=True).start()
-try:
-    is_whole = stream.read(len(data)) == data
-except OSError:
-    is_whole = False
-if not is_whole:
-    print("small packets cross the tunnel, but a large transfer does not; lower vpn.mtu")
-"""
+TRIAL: Final = script("probe_tunnel")
 _LIMIT_S: Final = 20
 #: How the faults begin that are the far end's.
 _OF_FAR_END: Final = ("it does not answer", "it gives an unknown answer")

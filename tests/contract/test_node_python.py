@@ -91,7 +91,7 @@ def too_new(text: str, oldest: tuple[int, int]) -> str:
     ("programs", "example"),
     [
         (role_scripts, "roles/usage/files/b2ct-cpu-probe"),
-        (sent_programs, "b2ct/opennebula/trial/on_frontend.py"),
+        (sent_programs, "b2ct/opennebula/desktop/courier.py"),
         (shell_programs, "roles/network/files/network-transaction"),
         (ansible_programs, "plugins/modules/network_stage.py"),
     ],

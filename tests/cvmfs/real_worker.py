@@ -18,7 +18,7 @@ import yaml
 from b2ct.image.workers.debian import worker_image
 from b2ct.inventory import inventory
 from b2ct.load import load_site
-from b2ct.opennebula.trial.on_hypervisor import run_script
+from b2ct.node.programs.trial_hypervisor import run_script
 from b2ct.opennebula.workers import software
 from tests.boot.qemu import Drive, Machine, MachineSpec
 from tests.boot.test_worker_image import MAC, context

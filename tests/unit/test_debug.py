@@ -12,7 +12,8 @@ from pathlib import Path
 import pytest
 
 from b2ct.errors import B2ctError
-from b2ct.opennebula.frontend import ASK_ONED, Frontend
+from b2ct.node.packing import inline
+from b2ct.opennebula.frontend import Frontend
 from b2ct.opennebula.oned import RefusedError, open_oned
 from b2ct.remote.connection import Connection, NodeBackend, SessionBackend, TooSlowError
 from b2ct.remote.hosts import RemoteHosts
@@ -89,7 +90,10 @@ def test_calls_of_oned_are_logged_without_arguments(front, tmp_path, capsys):
 
 @pytest.mark.parametrize("kind", [NodeBackend, SessionBackend])
 def test_calls_inside_a_remote_program_are_logged(front, tmp_path, capsys, kind):
-    program = f"{ASK_ONED}\nask('one.hostpool.info')\nsys.exit('its own error')"
+    program = inline("oned_session") + (
+        "from b2ct_node.oned_session import OnedSession\n"
+        "OnedSession().client.info('one.hostpool.info')\nraise SystemExit('its own error')"
+    )
     words = (sys.executable, program, front.endpoint, front.auth_file)
     with debug.enabled():
         result = kind(LOCAL, tmp_path, 60).run("%s -c %s %s %s", *words)

@@ -13,19 +13,9 @@ from typing import Final
 from b2ct.maintain.site import RunningSite
 from b2ct.maintain.work import Step, Work
 from b2ct.node import packing
-from b2ct.opennebula.frontend import with_oned
 
-#: With the word "new" it changes the password in oned, and prints it; else it reads it. A site that
-#: an earlier release has deployed has the driver server_cipher.
-_PROGRAM: Final = f"""{with_oned("serveradmin")}
-from b2ct_node import serveradmin
-if not words:
-    serveradmin.write_password(Path(oned.auth_file).parent, input())
-elif text_of(ask("one.user.info", 1), "AUTH_DRIVER") in (serveradmin.DRIVER, "server_cipher"):
-    print(serveradmin.replace_password(oned))
-else:
-    sys.exit("serveradmin has a driver without a password; b2ct deploy gives it the guard's")
-"""
+#: With the argument "new" it changes the password in oned, and prints it; else it reads it.
+_PROGRAM: Final = packing.script("oned_serveradmin")
 _LIMIT_S: Final = 300.0
 
 

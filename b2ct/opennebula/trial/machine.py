@@ -1,7 +1,7 @@
 """Start a test machine in the cloud, measure how long it takes until ssh works, and remove it.
 
-Two programs do the work on the hosts: ``on_frontend.py`` on the front-end, which has OpenNebula's
-login, and ``on_hypervisor.py`` on a host that reaches the machine. That is the front-end if it is
+Two programs do the work on the hosts: ``trial_frontend`` on the front-end, which has OpenNebula's
+login, and ``trial_hypervisor`` on a host that reaches the machine. That is the front-end if it is
 in the machine's network. Else it is the hypervisor: it has the network's bridge, though often no
 address there. The same host then tries a port that the machine's security groups do not open.
 """
@@ -12,18 +12,18 @@ import contextlib
 import json
 import time
 from collections.abc import Iterator
-from pathlib import Path
 from typing import Any, Final
 from xml.etree import ElementTree
 
 from b2ct.errors import B2ctError
 from b2ct.model import Role
 from b2ct.model.opennebula.cloud import FILTERING
+from b2ct.node import packing
 from b2ct.node.machines import Machine
+from b2ct.node.programs.trial_frontend import address_of
+from b2ct.node.programs.trial_hypervisor import SCRIPT_S
 from b2ct.node.user_text import printable, read_xml
-from b2ct.opennebula.frontend import CLIENT, Frontend
-from b2ct.opennebula.trial.on_frontend import address_of
-from b2ct.opennebula.trial.on_hypervisor import SCRIPT_S
+from b2ct.opennebula.frontend import Frontend
 from b2ct.opennebula.trial.report import MachineReport, Step
 from b2ct.remote.connection import LineProgram, NodeBackend
 from b2ct.remote.hosts import RemoteHosts
@@ -114,8 +114,7 @@ class _Cloud:
     def __init__(self, hosts: RemoteHosts, frontend: Frontend) -> None:
         backend = NodeBackend(hosts.connections[frontend.name], hosts.sockets, _ANSWER_S)
         where = (frontend.endpoint, frontend.auth_file, frontend.ca_file)
-        program = CLIENT + _source("on_frontend").replace("from b2ct.node.", "from b2ct_node.")
-        self._program = LineProgram(backend, program, *where)
+        self._program = LineProgram(backend, packing.script("trial_frontend"), *where)
         self._hosts = hosts
         self._name = frontend.name
 
@@ -356,7 +355,8 @@ class _Trial:
             **self._ports,
         }
         backend = NodeBackend(self._hosts.connections[self.client], self._hosts.sockets, _ANSWER_S)
-        with contextlib.closing(LineProgram(backend, _source("on_hypervisor"))) as program:
+        source = packing.script("trial_hypervisor")
+        with contextlib.closing(LineProgram(backend, source)) as program:
             program.write(json.dumps(wanted))
             reason = self._follow(program)
             if not reason and self._ports["closed"]:
@@ -392,10 +392,6 @@ class _Trial:
 
 def _message(machine: ElementTree.Element, name: str) -> str:
     return printable(" ".join(Machine(machine).attribute(name).split()))
-
-
-def _source(name: str) -> str:
-    return Path(__file__).with_name(f"{name}.py").read_text("utf-8")
 
 
 def _events(program: LineProgram, end: float) -> Iterator[dict[str, str]]:

@@ -11,15 +11,13 @@ from typing import Final
 from b2ct.errors import B2ctError
 from b2ct.load import LoadedSite, VaultOptions
 from b2ct.model.services.workers import Workers
-from b2ct.opennebula.frontend import ASK_ONED, open_cloud
+from b2ct.node.packing import script
+from b2ct.opennebula.frontend import open_cloud
 from b2ct.remote.fleet import Login
 
 #: Prints what virtual machines may use of each host: hundredths of a processor, and KiB of memory.
 #: Users of OpenNebula cannot see this.
-SIZES: Final = f"""{ASK_ONED}
-shares = ask("one.hostpool.info").findall("HOST/HOST_SHARE")
-print(json.dumps([[int(one.findtext(key)) for key in ("MAX_CPU", "MAX_MEM")] for one in shares]))
-"""
+SIZES: Final = script("oned_host_sizes")
 
 
 @dataclass(frozen=True)

@@ -14,6 +14,7 @@ from testinfra.host import Host
 from b2ct.data import role_program
 from b2ct.inventory.roles.base import UPDATE_WINDOWS
 from b2ct.node.causes import Cause
+from b2ct.node.packing import script
 from b2ct.render.package_access import library
 from b2ct.verify.denials import ASK_DENIALS, read_denials
 from b2ct.verify.failure import CheckError
@@ -65,17 +66,7 @@ def test_host_name(host: Host, variables: Variables) -> None:
 
 
 #: One program for all names: a large site has a thousand.
-RESOLVE = """
-import socket, sys
-for name, address in (pair.split("=") for pair in sys.argv[1:]):
-    family = socket.AF_INET6 if ":" in address else socket.AF_INET
-    try:
-        found = {one[4][0] for one in socket.getaddrinfo(name.encode(), None, family)}
-    except OSError:
-        found = set()
-    if address not in found:
-        print(name, "resolves to", ", ".join(sorted(found)) or "nothing")
-"""
+RESOLVE = script("probe_names")
 
 
 def test_names_of_the_site(host: Host, variables: Variables) -> None:

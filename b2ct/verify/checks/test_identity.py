@@ -11,9 +11,10 @@ from testinfra.host import Host
 
 from b2ct.model.opennebula.cloud import CERTIFICATE_DRIVER
 from b2ct.model.services.identity import FIRST_LOGIN_DRIVER
+from b2ct.node.packing import script
 from b2ct.node.programs.ldap_login import NAME
 from b2ct.node.user_text import printable
-from b2ct.opennebula.frontend import ASK_ONED, Frontend, is_active
+from b2ct.opennebula.frontend import Frontend, is_active
 from b2ct.verify import clients
 from b2ct.verify.failure import outside
 from b2ct.verify.objects import AGAIN
@@ -27,20 +28,7 @@ ALSO = (
 OUTSIDE = ("test_the_directory_answers",)
 
 MAPPING = "/var/lib/one/b2ct-ldap-groups.yaml"
-_ASK = f"""{ASK_ONED}
-config = ask("one.system.config")
-groups = ask("one.grouppool.info").findall("GROUP")
-try:
-    users = ask("one.userpool.info").findall("USER[AUTH_DRIVER='ldap'][ENABLED='1']")
-except TooLargeError:  # they are needed only for a warning
-    users = []
-print(json.dumps(dict(
-    people=[text_of(one, "NAME") for one in users],
-    default=text_of(config, "DEFAULT_AUTH"),
-    drivers=text_of(config, "AUTH_MAD/AUTHN").split(","),
-    groups=dict((text_of(one, "NAME"), text_of(one, "ID")) for one in groups),
-)))
-"""
+_ASK = script("oned_identity")
 
 
 @pytest.fixture(scope="module")

@@ -11,6 +11,7 @@ from testinfra.host import Host
 
 from b2ct.model.paths import MARIADB_DATA
 from b2ct.model.ports import GALERA_PORTS
+from b2ct.node.packing import script
 from b2ct.verify import clients
 from b2ct.verify.files import age_s
 
@@ -23,23 +24,7 @@ NOT_NEEDED = ("test_dumps_are_made",)
 OLDEST_S = 26 * 3600
 ONED_CONF = "/etc/one/oned.conf"
 #: Runs MariaDB's client with the login of oned.conf. The password is in no list of arguments.
-AS_ONED = r"""
-import os, re, sys
-with open(sys.argv[1]) as file:
-    text = re.sub(r"(?m)^\s*#.*", "", file.read())
-quoted = r'"(?:\\"|[^"])*"'
-block = re.search(r"(?m)^\s*DB\s*=\s*\[((?:%s|[^]\"])*)" % quoted, text).group(1)
-db = {
-    key: value[1:-1].replace('\\"', '"') if value[0] == '"' else value
-    for key, value in re.findall(r"(\w+)\s*=\s*(%s|[^\s,]+)" % quoted, block)
-}
-if db["BACKEND"] != "mysql":
-    sys.exit()
-os.environ["MYSQL_PWD"] = db["PASSWD"]
-os.execvp("mariadb", [
-    "mariadb", "--no-defaults", "--skip-column-names", "--host", db["SERVER"], "--user", db["USER"],
-    "--execute", "SELECT 'logged in'", db["DB_NAME"]])
-"""
+AS_ONED = script("client_mariadb")
 
 
 @pytest.fixture(autouse=True)

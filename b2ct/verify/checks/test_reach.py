@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import inspect
 import json
 from collections.abc import Callable, Iterator, Mapping
 from ipaddress import IPv4Address, IPv4Network
@@ -14,8 +13,8 @@ from testinfra.host import Host
 from b2ct.derived.equipment import SSH_PORT, Endpoint, equipment, ipv4
 from b2ct.derived.reach import spare_address
 from b2ct.model import Site
+from b2ct.node.packing import script
 from b2ct.opennebula.frontend import is_active
-from b2ct.opennebula.trial import on_hypervisor
 from b2ct.verify.job import TRIAL, Job
 from b2ct.verify.model import Trial
 
@@ -24,47 +23,8 @@ UNITS = ("b2ct-vm-gateway",)
 # It takes seconds, so `b2ct deploy` does not run it.
 ROLES = ()
 
-#: Plays a machine on the bridge, and prints the targets that answer, be it with a refusal. The
-#: gateway itself rejects with an ICMP error. The kernel removes the machine when the program ends.
-KNOCK = (
-    "import ctypes, errno, json, os, select, signal, socket, subprocess, sys, time\n"
-    "_CLONE_NEWNET = 0x40000000\n"
-    + inspect.getsource(on_hypervisor.join)
-    + r"""
-signal.alarm(25)
-bridge, own, gateway = sys.argv[1:4]
-join(bridge, own, gateway)
-subprocess.run(["ip", "route", "add", "default", "via", gateway], check=True)
-echo = socket.socket(socket.AF_INET, socket.SOCK_RAW, socket.IPPROTO_ICMP)
-for _ in range(5):
-    echo.sendto(bytes.fromhex("0800 f7ff 0000 0000"), (gateway, 0))
-    if select.select([echo], [], [], 1)[0] and echo.recv(99)[20] == 0:
-        break
-else:
-    sys.exit("the gateway does not answer")
-targets, answered = sys.argv[4:], []
-for start in range(0, len(targets), 500):
-    waiting, end = {}, time.monotonic() + 2.5
-    for target in targets[start : start + 500]:
-        link = socket.socket()
-        link.setblocking(False)
-        address, port = target.split(":")
-        code = link.connect_ex((address, int(port)))
-        if code == errno.EINPROGRESS:
-            waiting[link] = target
-        elif code in (0, errno.ECONNREFUSED):
-            answered.append(target)
-    while waiting and time.monotonic() < end:
-        for link in select.select([], list(waiting), [], 0.1)[1]:
-            target = waiting.pop(link)
-            if link.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR) in (0, errno.ECONNREFUSED):
-                answered.append(target)
-            link.close()
-    for link in waiting:
-        link.close()
-print(json.dumps(answered))
-"""
-)
+#: Acts as a VM on the bridge, and prints the targets that answer.
+KNOCK = script("probe_reach")
 #: Two runs at once would use the same address. A lock on the node's namespace leaves no file.
 _LOCK = "/proc/self/ns/net"
 

@@ -11,7 +11,8 @@ from testinfra.host import Host
 
 from b2ct.image.revocations import revocations
 from b2ct.image.sharing.import_disks import refresh
-from b2ct.opennebula.frontend import ASK_ONED, Frontend, is_active
+from b2ct.node.packing import script
+from b2ct.opennebula.frontend import Frontend, is_active
 from b2ct.text.console import human_count
 from b2ct.verify.job import Job
 
@@ -22,26 +23,7 @@ ROLES = ()
 NOT_NEEDED = ("test_no_image_is_revoked",)
 
 #: Prints the images whose SHA256 is among the arguments, each with the machines that run from it.
-USED = (
-    ASK_ONED
-    + r"""
-ours = Ours.read(ask, oned.user)
-images = {
-    one.findtext("ID"): {
-        "name": one.findtext("NAME"), "sha256": one.findtext("TEMPLATE/B2CT_SHA256"),
-        "id": one.findtext("ID"), "machines": [], "owner": one.findtext("UNAME"),
-        "ours": ours.find("image", [one], text_of(one, "NAME")) is not None,
-    }
-    for one in every("one.imagepool.info")
-    if one.findtext("TEMPLATE/B2CT_SHA256") in words
-}
-for machine in every("one.vmpool.infoextended") if images else ():
-    for number in {disk.findtext("IMAGE_ID") for disk in machine.findall("TEMPLATE/DISK")}:
-        if number in images:
-            images[number]["machines"].append(machine.findtext("ID"))
-print(json.dumps([list(images.values()), left_out]))
-"""
-)
+USED = script("oned_image_use")
 _MOST_NUMBERS = 10
 
 

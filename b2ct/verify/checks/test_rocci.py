@@ -9,6 +9,7 @@ import pytest
 from testinfra.host import Host
 
 from b2ct.model.paths import ONEADMIN_HOME
+from b2ct.node.packing import script
 from b2ct.opennebula.frontend import is_active
 from b2ct.verify import clients
 
@@ -20,14 +21,7 @@ GATE_SOCKET = "/run/b2ct-rocci-gate/socket"
 DISK_SIZE_PATCH = "/opt/rocci/server/config/initializers/disk_size.rb"
 
 #: Asks at a socket that nginx uses, and prints the status.
-ASK = r"""
-import socket, sys
-connection = socket.socket(socket.AF_UNIX)
-connection.settimeout(20)
-connection.connect(sys.argv[1])
-connection.sendall(b"GET / HTTP/1.0\r\nX-Forwarded-Proto: https\r\n\r\n")
-print(connection.recv(12).decode().partition(" ")[2])
-"""
+ASK = script("probe_socket")
 
 
 def test_asks_for_a_login(host: Host, variables: Mapping[str, Any]) -> None:

@@ -12,6 +12,7 @@ from testinfra.host import Host
 from b2ct.model import Rocci
 from b2ct.model.paths import CA_FOLDER, CONFIGURATION, TLS_FOLDER
 from b2ct.model.ports import HTTPS_PORT, STATUS_PAGE_PORT
+from b2ct.node.packing import script
 from b2ct.verify.job import Job
 
 GROUPS = ("all",)
@@ -22,38 +23,8 @@ DAY = 86400
 #: Where nginx speaks TLS: the cloud, the status page, rOCCI-server.
 PORTS = (HTTPS_PORT, STATUS_PAGE_PORT, Rocci().port)
 
-#: Asks a port for one protocol version with a ClientHello written by hand, so that no policy of
-#: this machine's own openssl decides what is offered. Prints "accepted" or "refused".
-PROBE = r"""
-import os, socket, struct, sys
-version, host, port = int(sys.argv[1], 16), sys.argv[2], int(sys.argv[3])
-name = b"localhost"
-suites = bytes.fromhex("c02bc02fc00ac014c009c0130035002f000a003dc030c02c")
-def extension(kind, body):
-    return struct.pack("!HH", kind, len(body)) + body
-extensions = (
-    extension(0, struct.pack("!HBH", len(name) + 3, 0, len(name)) + name)
-    + extension(10, bytes.fromhex("0006001d00170018"))
-    + extension(11, bytes.fromhex("0100"))
-    + extension(13, bytes.fromhex("000e0403050306030401050106010201"))
-)
-body = (
-    struct.pack("!H", version) + os.urandom(32) + b"\0"
-    + struct.pack("!H", len(suites)) + suites + b"\1\0"
-    + struct.pack("!H", len(extensions)) + extensions
-)
-hello = b"\1" + struct.pack("!I", len(body))[1:] + body
-with socket.create_connection((host, port), timeout=10) as connection:
-    connection.settimeout(10)
-    connection.sendall(b"\x16" + struct.pack("!HH", min(version, 0x0301), len(hello)) + hello)
-    try:
-        answer = connection.recv(11)
-    except ConnectionResetError:
-        answer = b""
-accepted = len(answer) > 10 and answer[0] == 22 and answer[5] == 2
-chosen = struct.unpack("!H", answer[9:11])[0] if accepted else 0
-print("accepted" if accepted and chosen == version else "refused")
-"""
+#: Asks a port for one protocol version, and prints "accepted" or "refused".
+PROBE = script("probe_tls")
 
 
 #: A certificate of the host: what the role wrote down on the host itself, ``name`` and ``folder``.

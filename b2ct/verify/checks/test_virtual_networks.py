@@ -15,7 +15,8 @@ from testinfra.host import Host
 
 from b2ct.model.opennebula.cloud import FILTERING
 from b2ct.node.network_drivers import BRIDGING
-from b2ct.opennebula.frontend import ASK_ONED, Frontend, is_active
+from b2ct.node.packing import script
+from b2ct.opennebula.frontend import Frontend, is_active
 
 GROUPS = ("control",)
 UNITS = ("opennebula",)
@@ -23,36 +24,7 @@ ROLES = ("opennebula_objects",)
 #: The machines must be started anew.
 LATER = ("test_machines_are_filtered", "test_networks_are_apart")
 
-PROBE = (
-    ASK_ONED
-    + r"""
-groups = {one.findtext("ID"): one.findtext("NAME") for one in every("one.secgrouppool.info")}
-pool, ours = list(every("one.vnpool.info")), Ours.read(ask, oned.user)
-networks = {}
-for name, owner in json.loads(words[0]).items():
-    network = ours.find("network", pool, name, owner)
-    networks[name] = None if network is None else {
-        **{key: network.findtext(key) for key in ("ID", "VN_MAD", "BRIDGE", "PHYDEV", "VLAN_ID")},
-        "attributes": {part.tag: part.text for part in network.findall("TEMPLATE/*")},
-        "groups": [
-            groups.get(number, number)
-            for number in text_of(network, "TEMPLATE/SECURITY_GROUPS").split(",") if number
-        ],
-        "clusters": [part.text for part in network.findall("CLUSTERS/ID")],
-    }
-cards = [
-    [
-        vm.findtext("ID"),
-        card.findtext("PARENT_NETWORK_ID") or card.findtext("NETWORK_ID"),
-        card.findtext("VN_MAD"),
-        card.findtext("BRIDGE"),
-    ]
-    for vm in every("one.vmpool.infoextended")
-    for card in vm.findall("TEMPLATE/NIC")
-]
-print(json.dumps({"networks": networks, "cards": cards, "left_out": left_out}))
-"""
-)
+PROBE = script("oned_networks")
 
 Record = Mapping[str, Any]
 

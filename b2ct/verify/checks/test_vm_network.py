@@ -10,6 +10,7 @@ from testinfra.host import Host
 
 from b2ct.derived.cloud_resolved import nat_network
 from b2ct.model.ports import VXLAN_PORT
+from b2ct.node.packing import script
 from b2ct.opennebula.frontend import is_active
 from b2ct.verify.job import Job
 
@@ -18,21 +19,7 @@ UNITS = ("b2ct-vm-network", "b2ct-vm-gateway")
 OF_OTHERS = ("test_gateway_answers",)
 
 #: Asks on a bridge who has an address, without having one itself (ARP probe, RFC 5227).
-WHO_HAS = r"""
-import select, socket, sys, time
-link = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(0x806))
-link.bind((sys.argv[1], 0x806))
-mac, wanted = link.getsockname()[4], socket.inet_aton(sys.argv[2])
-head = bytes.fromhex("0806 0001 0800 06 04 0001")
-for _ in range(5):
-    link.send(b"\xff" * 6 + mac + head + mac + bytes(10) + wanted)
-    end = time.monotonic() + 1
-    while select.select([link], [], [], max(end - time.monotonic(), 0))[0]:
-        frame = link.recv(64)
-        if frame[21] == 2 and frame[28:32] == wanted:
-            sys.exit(0)
-sys.exit("no answer")
-"""
+WHO_HAS = script("probe_arp")
 
 
 def test_bridge_is_connected(host: Host, variables: Mapping[str, Any]) -> None:

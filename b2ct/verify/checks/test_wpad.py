@@ -8,18 +8,13 @@ from typing import Any
 import pytest
 from testinfra.host import Host
 
+from b2ct.node.packing import script
+
 GROUPS = ("control",)
 UNITS = ("nginx",)
 
 #: Asks the web server on the same machine under a name, and prints status, type and text.
-ASK = """\
-import http.client, sys
-connection = http.client.HTTPConnection("127.0.0.1", 80, timeout=20)
-connection.request("GET", sys.argv[2], headers={"Host": sys.argv[1]})
-answer = connection.getresponse()
-print(answer.status, answer.headers.get("Content-Type", "-"))
-print(answer.read().decode())
-"""
+ASK = script("client_wpad")
 
 
 def _ask(host: Host, name: str, path: str) -> tuple[str, str]:

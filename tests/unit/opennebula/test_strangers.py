@@ -8,7 +8,7 @@ import pytest
 
 from b2ct.inventory import inventory
 from b2ct.load import load_site
-from b2ct.opennebula.trial.on_frontend import Machine
+from b2ct.node.programs.trial_frontend import Machine
 from tests.unit.cloud_sites import write_site
 from tests.unit.opennebula.conftest import Cloud
 from tests.unit.opennebula.test_record import Site

@@ -6,6 +6,7 @@ import ast
 import contextlib
 import json
 import os
+import shlex
 import signal
 import socket
 import subprocess
@@ -21,7 +22,7 @@ from click.testing import CliRunner, Result
 
 from b2ct.cli import main
 from b2ct.errors import B2ctError
-from b2ct.opennebula.trial import machine
+from b2ct.node import packing
 from b2ct.opennebula.trial.machine import STEPS, try_machine
 from b2ct.opennebula.trial.report import MachineReport
 from b2ct.system.ssh_keys import new_key
@@ -33,7 +34,7 @@ from tests.waiting import FAR_S, until
 
 pytestmark = pytest.mark.slow
 
-PROGRAM = Path(machine.__file__).with_name("on_hypervisor.py")
+PROGRAM = Path(packing.__file__).parent / "programs/trial_hypervisor.py"
 EXAMPLE = Path(__file__).parents[3] / "inventories/example"
 
 
@@ -341,7 +342,7 @@ def test_ssh_from_a_bridge_without_an_address(sshd: Path, tmp_path: Path) -> Non
             ip address add 10.30.1.5/24 dev eth0
             ip link set eth0 up
             {sshd} -D -f {tmp_path}/sshd.conf' & server=$!
-        {sys.executable} "{PROGRAM}" < {tmp_path}/wanted
+        {sys.executable} -c {shlex.quote(packing.script(PROGRAM.stem))} < {tmp_path}/wanted
         kill $server $machine
         sleep 0.5
         ip -oneline link show master br-vms
@@ -370,7 +371,7 @@ def test_ssh_from_a_bridge_without_an_address(sshd: Path, tmp_path: Path) -> Non
     assert "b2ct" not in done.stdout
 
 
-@pytest.mark.parametrize("program", ["on_frontend.py", "on_hypervisor.py"])
+@pytest.mark.parametrize("program", ["trial_frontend.py", "trial_hypervisor.py"])
 def test_the_programs_are_those_of_an_old_python(program: str) -> None:
     """Enterprise Linux 8 has Python 3.6."""
     ast.parse(PROGRAM.with_name(program).read_text(), feature_version=(3, 6))

@@ -87,7 +87,7 @@ def test_a_program_that_does_not_run_is_the_sites_fault():
     ],
 )
 def test_the_faults_of_a_tunnel(fault, expected):
-    assert fault in tunnels.TRIAL
+    assert fault in tunnels.TRIAL.replace("\\'", "'")
     assert cause(tunnels.assert_sound, host_that_says(fault), {"b": "192.0.2.1"}) is expected
 
 

@@ -14,8 +14,8 @@ import pytest
 import trustme
 
 from b2ct.node.client import Client, RefusedError
+from b2ct.node.packing import inline
 from b2ct.node.temporary_user import temporary_user
-from b2ct.opennebula.frontend import client_with
 from b2ct.verify.checks import test_rocci
 from tests.containers.places import SCENARIOS
 from tests.oned import Oned
@@ -144,7 +144,8 @@ def test_the_user_is_ordinary_and_may_run_no_vms(oned):
 
 def test_the_next_run_deletes_only_the_user_of_a_killed_run(oned):
     oned.call("one.user.allocate", "b2ct-verify-mine", "secret", "core", [1])
-    program = client_with("temporary_user") + (
+    program = inline("temporary_user") + (
+        "from b2ct_node.client import Client\n"
         "import os, sys\nfrom b2ct_node.temporary_user import temporary_user\n"
         "with temporary_user(Client(*sys.argv[1:])): os._exit(0)"
     )

@@ -95,7 +95,7 @@ def run_script(address: str, port: int, user: str, key: str, script: str) -> str
     shell = 'if [ "$(id -u)" = 0 ]; then sh; else sudo -n sh; fi'
     for _ in range(2):
         try:
-            done = subprocess.run(  # noqa: UP022 - Python 3.6
+            done = subprocess.run(
                 [*_ssh(address, port, user, key, _BUSY_S), shell],
                 input=script.encode(),
                 stdout=subprocess.PIPE,
@@ -182,6 +182,9 @@ def _stop(*_: Any) -> None:  # noqa: ANN401
 
 def main() -> None:
     """Do what the line of JSON says."""
+    for signal_number in (signal.SIGTERM, signal.SIGHUP, signal.SIGINT):
+        signal.signal(signal_number, _stop)
+    signal.signal(signal.SIGALRM, _on_alarm)
     wanted = json.loads(sys.stdin.readline())
     address = wanted["address"]
     port = wanted["port"]
@@ -212,10 +215,3 @@ def main() -> None:
                 return
             tell("refused", reason=reason)
             time.sleep(_PAUSE_S)
-
-
-if __name__ == "__main__":
-    for _number in (signal.SIGTERM, signal.SIGHUP, signal.SIGINT):
-        signal.signal(_number, _stop)
-    signal.signal(signal.SIGALRM, _on_alarm)
-    main()

@@ -20,11 +20,11 @@ from pathlib import Path
 from typing import Any
 from xml.etree import ElementTree
 
-from b2ct.node.client import Client, OneError, RefusedError
-from b2ct.node.machines import MINE, read_machines
-from b2ct.node.ours import Ours, find_own
-from b2ct.node.pools import read_pool
-from b2ct.node.user_text import number_of, numbers_in, printable, text_of, write_xml
+from ..client import Client, OneError, RefusedError
+from ..machines import MINE, read_machines
+from ..ours import Ours, find_own
+from ..pools import read_pool
+from ..user_text import number_of, numbers_in, printable, text_of, write_xml
 
 #: The attribute of a test machine: host, process and start time of the program that started it.
 MARK = "B2CT_TEST_MACHINE"
@@ -357,7 +357,8 @@ def _stop(*_: Any) -> None:  # noqa: ANN401 - the handler of a signal
     raise SystemExit(1)
 
 
-if __name__ == "__main__":
-    for _number in (signal.SIGTERM, signal.SIGHUP, signal.SIGINT):
-        signal.signal(_number, _stop)
+def main() -> None:
+    """Serve requests; a signal ends them, so that the VM is still removed."""
+    for signal_number in (signal.SIGTERM, signal.SIGHUP, signal.SIGINT):
+        signal.signal(signal_number, _stop)
     serve(Machine(*sys.argv[1:4]))

@@ -1,0 +1,71 @@
+"""Use OneGate as guests do; none of them verifies the certificate.
+
+Arguments: those of ``WebClient``, with the guests' endpoint as URL; then oned's own endpoint.
+"""
+
+import ssl
+import sys
+from pathlib import Path
+
+from ..client import Client, OneError
+from ..pools import read_pool
+from ..user_text import text_of
+from ..web_client import WebClient
+
+_ACTIVE = 3
+#: So many of the oldest VMs are tried, and so many of the newest.
+_SAMPLE = 5
+
+
+def _token_file(web: WebClient, vm_id: int) -> Path:
+    return Path(f"{web.home}/vms/{vm_id}/token.txt")
+
+
+def _vms_with_tokens(web: WebClient, endpoint: str) -> "list[int]":
+    """Return the IDs of some active VMs that have a token, in ascending order."""
+    oned = Client(endpoint, login=web.login)
+    try:
+        vms = list(read_pool(oned.info, "one.vmpool.info", lambda *_skipped: None, state=_ACTIVE))
+    except OneError as error:
+        sys.exit(error.reason)
+    active_ids = sorted(int(text_of(vm, "ID")) for vm in vms)
+    vm_ids = [vm_id for vm_id in active_ids if _token_file(web, vm_id).is_file()]
+    older_ids = vm_ids[:-_SAMPLE]
+    return older_ids[:_SAMPLE] + vm_ids[-_SAMPLE:]
+
+
+def _check_wrong_token(web: WebClient, path: str) -> None:
+    headers = {"X-ONEGATE-TOKEN": "wrong", "X-ONEGATE-VMID": "0"}
+    response = web.request("GET", path, (401,), headers=headers)
+    if response.text != "Not authorized":
+        response.reject()
+
+
+def _check_real_token(web: WebClient, path: str, vm_ids: "list[int]") -> None:
+    """Check that OneGate describes one of the VMs to itself; drop refused ones from the list.
+
+    A ban makes a VM's token useless, and so can its owner. So only the last refusal is a failure.
+    """
+    while vm_ids:
+        vm_id = vm_ids[-1]
+        token = _token_file(web, vm_id).read_text().strip()
+        headers = {"X-ONEGATE-TOKEN": token, "X-ONEGATE-VMID": str(vm_id)}
+        expected = (200, 401) if len(vm_ids) > 1 else (200,)
+        response = web.request("GET", path, expected, headers=headers)
+        if response.status == 200:
+            if str(response.json_at("VM", "ID")) != str(vm_id):
+                response.reject()
+            return
+        vm_ids.pop()
+
+
+def main() -> None:
+    """Check that OneGate refuses a wrong token, and accepts that of a VM."""
+    web = WebClient()
+    web.tls.check_hostname = False
+    web.tls.verify_mode = ssl.CERT_NONE
+    vm_ids = _vms_with_tokens(web, sys.argv[4])
+    # The onegate command leaves out the endpoint's path; Windows and old context packages keep it.
+    for path in sorted({"/vm", web.url.path + "/vm"}):
+        _check_wrong_token(web, path)
+        _check_real_token(web, path, vm_ids)
