@@ -24,7 +24,7 @@ FAULTS = [
     ("b2ct/image/age.py", "def late():\n    import b2ct.deploy", "image.age -> b2ct.deploy"),
     ("b2ct/errors.py", "if TYPE_CHECKING:\n    import b2ct.model", "b2ct.errors -> b2ct.model"),
     ("b2ct/render/run.py", "from ..inventory import facts", "render.run -> b2ct.inventory.facts"),
-    ("b2ct/model/clusters/san.py", "import b2ct.model.site", "No circles BROKEN"),
+    ("b2ct/model/clusters/san.py", "import b2ct.model.site", "No import cycles BROKEN"),
     ("b2ct/attic.py", "", "- b2ct.attic"),
     ("b2ct/deploy/run.py", "import click", "b2ct.deploy.run -> click"),
     ("iso_builder/pe.py", "from b2ct import errors", "iso_builder.pe -> b2ct.errors"),
