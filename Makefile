@@ -1,4 +1,4 @@
-# `make demo` installs b2ct and makes the example site's media; `make test` installs it and runs the quick gate.
+# `make demo` installs b2ct and builds the example site's media; `make test` installs it and runs the quick gate.
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 # The distribution's Python is built with optimisations; one that pyenv has built is often a third slower.
@@ -14,7 +14,7 @@ TEST_STAMP := $(VENV)/.b2ct-test-stamp
 WORKERS ?= $(shell nproc 2>/dev/null || getconf _NPROCESSORS_ONLN)
 # Python would compile b2ct again for each of the thousand commands that the tests start.
 unexport PYTHONDONTWRITEBYTECODE
-# Many tests wait for something, so one more than there are processors can run at a time.
+# Many tests wait for something, so there is one worker more than there are CPUs.
 PYTEST_WORKERS ?= $(shell expr $(WORKERS) + 1)
 QUICK_PYTHON := PYTHONPATH='$(CURDIR)/tests/python'
 PYTEST := $(QUICK_PYTHON) $(BIN)/python -m pytest -q
@@ -27,7 +27,7 @@ JOBS ?= 2
 SIDE_BY_SIDE := --jobs=$(JOBS) --output-sync=target
 MOLECULE := $(QUICK_PYTHON) WORKERS=$(WORKERS) tools/molecule test
 
-# `make test` must take at most 25 minutes on a slow machine: it has one short scenario and one boot.
+# `make test` must take at most 25 minutes on a slow host: it has one short scenario and one boot.
 GATE_SCENARIO := mariadb
 QUICK_SCENARIOS := base
 QUICK_BOOT := tests/boot/test_site_boot.py::test_key_of_the_example_site
@@ -54,7 +54,7 @@ CHOSEN_SLOW := tests/contract/test_targets.py tests/unit/test_galera_guard.py \
 	tests/unit/precheck/test_precheck.py::test_all_problems_of_all_hosts_are_told_at_once \
 	tests/unit/verify/test_plain_inventory.py::test_checks_run_against_a_plain_inventory
 
-# The tests of the failover pair that are in `make lab-quick-test`.
+# The HA pair's tests that are in `make lab-quick-test`.
 QUICK_PAIR := the_roles_make_a_pair the_active_node_s_plug_is_pulled_under_load the_checks_of_verify_hold
 QUICK_LAB := $(foreach name,$(QUICK_PAIR),'tests/lab/test_ha.py::test_$(name)[heartbeat]')
 LAB_TEST := B2CT_LAB_CACHE=$${B2CT_LAB_CACHE:-$(CURDIR)/build/lab} $(PYTEST) --durations=10 --durations-min=20 -m lab
@@ -62,8 +62,18 @@ REAL_CLOUD := B2CT_LAB_CACHE=$${B2CT_LAB_CACHE:-$(CURDIR)/build/lab} $(QUICK_PYT
 
 .PHONY: help system setup setup-test update demo demo-server check workflow-test fuzz test integration-test one-boot-test coverage test-all real-test real-year-test real-services-test real-growth-test real-grid-test real-sites-test real-starts-test real-filter-test real-showback-test real-san-test real-datastore-test real-networks-test real-pair-test reference-site-test real-cvmfs-test real-rocci-test boot-test slow-test chosen-slow-test rehearsal-test role-test side-by-side-test lab-own-test lab-quick-test install-test el-test selinux-test lab-test molecule bench docs docs-serve pictures collection format clean
 
+# `make help` lists each target that has a ## comment, in the first group that matches it (% is a wildcard).
+HELP_GROUPS := \
+	Everyday targets: setup demo test check test-changed format molecule docs clean help; \
+	Setup and demo: setup-% update demo-%; \
+	Documentation and packaging: docs-% pictures collection sanity; \
+	Tests with other ansible-core releases: %-oldest %-newest; \
+	Tests with the real software: real-% reference-site-test el-test selinux-test; \
+	Tests in VMs: boot-test rehearsal-test install-test lab-%; \
+	Other tests and measurements: %-test test-% fuzz coverage bench
+
 help: ## Show this list
-	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
+	@awk -v groups='$(HELP_GROUPS)' -f tools/make-help.awk $(MAKEFILE_LIST)
 
 WHICH_PYTHON := -c 'import sys; print(sys.base_prefix, sys.version)'
 
@@ -110,10 +120,10 @@ update: setup-test ## Lock the newest Python packages that pyproject.toml allows
 	tools/lock --upgrade
 	$(MAKE) check
 
-demo: setup ## Check the example site, and make its install media (about 2 minutes)
+demo: setup ## Check the example site, and build its install media (about 2 minutes)
 	@PATH="$(CURDIR)/$(BIN):$$PATH" tools/demo
 
-demo-server: setup ## Install a virtual server from the example site's key, and log in to it (about 4.5 minutes)
+demo-server: setup ## Install a VM from the example site's USB key, and log in to it (about 4.5 minutes)
 	@tools/setup-system tools/apt-lab.txt
 	@PATH="$(CURDIR)/$(BIN):$$PATH" tools/demo-server
 
@@ -156,7 +166,7 @@ setup-newest:
 ANSIBLE_TESTS := -m pytest -q -n $(PYTEST_WORKERS) \
 	-m "ansible_release or not (boot or slow or fuzz or install or lab)"
 
-check-oldest: setup-oldest ## Run the quick tests with the oldest ansible-core, in an environment of its own
+check-oldest: setup-oldest ## Run the quick tests with the oldest ansible-core, in a separate environment
 	$(QUICK_PYTHON) $(OLDEST_VENV)/bin/python $(ANSIBLE_TESTS)
 
 # A released target: it installs the oldest ansible-core into VENV.
@@ -164,7 +174,7 @@ check-oldest: setup-oldest ## Run the quick tests with the oldest ansible-core, 
 oldest-tests:
 	$(MAKE) OLDEST_VENV=$(VENV) check-oldest
 
-check-newest: setup-newest ## Run the quick tests with the newest ansible-core, in an environment of its own
+check-newest: setup-newest ## Run the quick tests with the newest ansible-core, in a separate environment
 	$(QUICK_PYTHON) $(NEWEST_VENV)/bin/python $(ANSIBLE_TESTS)
 
 molecule-oldest: setup-oldest ## Run site and companions, or SCENARIO=squid, with the oldest ansible-core
@@ -179,7 +189,7 @@ boot-test: setup-test ## Boot each layout of install media once with each firmwa
 slow-test: setup-test ## Run the tests that are too slow for make check: Ansible, LVM, the installers' scripts
 	$(SLOW_TESTS)
 
-# In one process, which leaves a processor to the rehearsal beside it.
+# In one process, which leaves a CPU for the rehearsal beside it.
 chosen-slow-test: setup-test
 	$(SLOW_TESTS) -n 0 $(CHOSEN_SLOW)
 
@@ -194,27 +204,27 @@ one-boot-test: setup-test
 	$(PYTEST) $(QUICK_BOOT)
 
 # It has a lower priority, so that it does not delay the heartbeats of a failover test beside it.
-rehearsal-test: setup-test ## Take a server that is control node and hypervisor from the install key to b2ct verify
+rehearsal-test: setup-test ## Take a server that is control node and hypervisor from the USB key to b2ct verify
 	$(QUICK_PYTHON) nice -n 5 $(BIN)/python -m pytest -q -s tests/boot/test_rehearse.py::test_one_server_becomes_a_cloud
 
-role-test: setup-test ## Test the role base in containers, with plain ssh
+role-test: setup-test ## Test the base role in containers, with plain SSH
 	ANSIBLE_STRATEGY=linear $(MOLECULE) $(QUICK_SCENARIOS)
 
-# The failover pair tests fencing and restarts, too. `make lab-test` runs all tests of the lab.
-lab-own-test: setup-test ## Test the lab
+# The HA pair's tests cover fencing and reboots, too. `make lab-test` runs all tests of the lab.
+lab-own-test: setup-test ## Test the lab's own tooling
 	$(LAB_TEST) tests/lab/test_lab.py -k 'not fences and not reboot'
 
 side-by-side-test: setup-test
 	$(MAKE) $(SIDE_BY_SIDE) rehearsal-test check role-test boot-test ansible-lint chosen-slow-test
 
-lab-quick-test: setup-test ## Test the failover pair on virtual machines
+lab-quick-test: setup-test ## Test a failover of the HA pair on VMs
 	$(LAB_TEST) $(QUICK_LAB)
 
 test: setup-test ## Run the quick gate: lint, types, the main unit tests, one boot of a USB key, one molecule scenario
 	$(MAKE) $(SIDE_BY_SIDE) one-scenario-test gate-check one-boot-test
 
-# The rehearsal takes twice as long as the failover, and mostly needs one processor. Slow tests fill the other.
-# The last target can use all processors, so none is idle at the end.
+# The rehearsal takes twice as long as the failover, and mostly needs one CPU. Slow tests fill the other.
+# The last target can use all CPUs, so none is idle at the end.
 integration-test: setup-test ## Run the rest of CI: the rehearsal and the failover in QEMU, ansible-lint, the other quick tests, some slow ones
 	$(MAKE) $(SIDE_BY_SIDE) rehearsal-test lab-quick-test chosen-slow-test ansible-lint integration-check
 
@@ -224,14 +234,14 @@ coverage: setup-test ## List the CPU time of each slow test file, and the lines 
 test-all: check slow-test boot-test install-test lab-test molecule ## Run all tests that need nothing from you
 
 # tests/opennebula/README.md describes its variables.
-real-test: setup-test ## Take a new site to a running virtual machine, with OpenNebula's real packages
+real-test: setup-test ## Take a new site to a running VM, with OpenNebula's real packages
 	@tools/setup-system tools/apt-browser.txt
 	$(MOLECULE) first_cloud
 
 real-year-test: setup-test ## Follow "Your first year", and restore across its upgrade, with the same packages
 	$(MOLECULE) first_year
 
-real-services-test: setup-test ## Try EC2 with HTCondor, secrets, the jail and the list of bans, with the same packages
+real-services-test: setup-test ## Try EC2 with HTCondor, VM secrets, quarantine and the ban list, with the same packages
 	$(MOLECULE) first_services
 
 .PHONY: real-appliances-test
@@ -244,17 +254,17 @@ real-growth-test: setup-test ## Move the front-end and convert its database to G
 real-grid-test: setup-test ## Let a grid job start a worker VM through ARC and Slurm, with the same packages
 	$(MOLECULE) grid_cloud
 
-real-sites-test: setup-test ## Join two sites, and let the queue of one overflow into the other, with the same packages
+real-sites-test: setup-test ## Connect two sites by VPN, and burst jobs from one to the other, with the same packages
 	$(MOLECULE) two_sites
 
 .PHONY: real-all-features-test
 real-all-features-test: setup-test ## Update, back up, restore, rotate and prune a site with all features that containers can hold
 	$(MOLECULE) all_features
 
-real-starts-test: setup-test ## Let workers give way, and fill a cache of images, with the real oned; as root
+real-starts-test: setup-test ## Preempt workers, and fill an image cache, with the real oned; as root
 	$(QUICK_PYTHON) $(BIN)/python -m tests.opennebula.real_starts
 
-real-filter-test: setup-test ## Send generated calls through the guard's filter to the real oned; as root
+real-filter-test: setup-test ## Send generated calls through the API filter to the real oned; as root
 	$(QUICK_PYTHON) $(BIN)/python -m tests.opennebula.real_filter
 
 .PHONY: real-user-test
@@ -305,10 +315,10 @@ el-test: setup-test ## Install and check two servers from your ISO of Enterprise
 selinux-test: setup-test ## Run the roles for Enterprise Linux in guests that enforce its policy: POLICY=FOLDER
 	@$(QUICK_PYTHON) $(BIN)/python -m tests.selinux $(POLICY)
 
-lab-test: setup-test ## Test all clusters on virtual machines: power cuts, pulled cables, failing disks
+lab-test: setup-test ## Test all clusters on VMs: power cuts, pulled cables, failing disks
 	$(LAB_TEST) -s
 
-molecule: setup-test ## Run all scenarios of the roles in containers, or one with SCENARIO=squid
+molecule: setup-test ## Run all Molecule scenarios in containers, or one with SCENARIO=squid
 	$(MOLECULE) $(SCENARIO)
 
 .PHONY: setup-molecule plain-molecule-test
@@ -321,7 +331,7 @@ plain-molecule-test: setup-test ## Run plain molecule as an ordinary user, with 
 fuzz: setup-test ## Run the property tests and the simulated lives with new random input
 	B2CT_HYPOTHESIS=fuzz $(PYTEST) -n $(WORKERS) -m "not boot and not install and not lab" $$(grep -rl "^from hypothesis" tests/unit) tests/life
 
-bench: setup-test ## Measure the speed of loading, the inventory, rendering and making media
+bench: setup-test ## Measure the speed of loading, the inventory, rendering and building media
 	$(BIN)/python benchmarks/load.py
 	$(BIN)/python benchmarks/inventory.py
 	$(BIN)/python benchmarks/media.py
