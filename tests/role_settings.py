@@ -6,6 +6,7 @@ The installed ansible-core does the rendering, because the types of values depen
 from __future__ import annotations
 
 import json
+import re
 from functools import cache
 from pathlib import Path
 from typing import Any
@@ -16,10 +17,8 @@ ROLES = Path(__file__).parents[1] / "roles"
 #: For each file in /etc/b2ct, the role and the file of tasks that write it.
 WRITERS = {
     "apel": ("usage", "apel"),
-    "ban-list": ("ban_list", "main"),
     "batch/pools": ("batch", "machines"),
     "batch/shares": ("batch", "shares"),
-    "ec2": ("ec2", "main"),
     "fence/{{ item.key }}": ("fence", "devices"),
     "grid-bans": ("grid", "ban_list"),
     "grid/gate": ("grid", "gate"),
@@ -27,13 +26,16 @@ WRITERS = {
     "identity/x509": ("identity", "x509"),
     "idle": ("idle", "main"),
     "image-cache": ("opennebula_frontend", "image_cache"),
-    "jail": ("jail", "main"),
     "jail-gate": ("jail", "gate"),
-    "machine-secrets": ("machine_secrets", "main"),
-    "marketplace": ("marketplace", "main"),
     "metrics": ("monitoring", "node"),
     "overflow": ("batch", "overflow"),
     "tls/{{ item.name }}/service": ("tls", "authority_certificates"),
+}
+# The settings file of a helper service is named after its companion_name.
+WRITERS |= {
+    name: (tasks.parents[1].name, tasks.stem)
+    for tasks in sorted(ROLES.glob("*/tasks/*.yml"))
+    for name in re.findall(r"^ +companion_name: (\S+)$", tasks.read_text(), re.MULTILINE)
 }
 
 

@@ -4,8 +4,8 @@ argument_specs:
     short_description: A b2ct helper service that runs alongside oned
     description:
       - >-
-        Installs the service with its settings and systemd unit, and waits for its first cycle. Used by the C(ec2),
-        C(machine_secrets), C(jail), C(marketplace) and C(ban_list) roles.
+        Installs the service with its settings and systemd unit, and waits for its first cycle. Other roles,
+        such as C(ban_list), include it.
     examples: |
       # Run the role opennebula_frontend first.
       - name: Run a helper service beside oned, as the role ban_list does
