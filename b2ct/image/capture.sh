@@ -1,6 +1,6 @@
 # shellcheck shell=sh
-# Runs on an installed node as root, in a service of systemd for which the node's file systems are read-only, and
-# which has a /var/tmp of its own that ends with it (see capture.py).
+# Runs on an installed node as root, in a systemd service that sees the node's file systems read-only and
+# has a private, temporary /var/tmp (see capture.py).
 #
 # It installs the packages of the node once more, into a new folder, and writes lines about that system to standard
 # output, then the line `b2ct archive SIZE`, then the system as a tar archive. No file of the node is copied, so the
@@ -45,8 +45,8 @@ dnf install --assumeyes --nobest --noplugins --installroot="$new" --releasever=/
     --setopt='*.module_hotfixes=1' --setopt='*.gpgcheck=1' $(cat /var/tmp/packages) </dev/null
 umount "$new/dev" "$new/proc"
 
-# What scripts of packages have created, and each server must have of its own. Anaconda creates the initrd and the
-# boot entries.
+# Remove what package scripts have created and must be unique to each server. Anaconda creates the initrd
+# and the boot entries.
 cd "$new"
 rm -rf etc/machine-id etc/iscsi/initiatorname.iscsi etc/nvme/hostid etc/nvme/hostnqn etc/ssh/ssh_host_* \
     var/lib/systemd/random-seed var/cache/dnf var/cache/ldconfig boot/initramfs-* boot/*-rescue-* \

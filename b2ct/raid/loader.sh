@@ -1,10 +1,10 @@
-# Let a new member of the system's mirror start the server, on Debian and Enterprise Linux.
-# $NEW is that disk, $MEMBERS are all that work, and $ESP is the number of the EFI system partition.
+# Make a new member of the system's mirror bootable, on Debian and Enterprise Linux.
+# $NEW is that disk, $MEMBERS are all working members, and $ESP is the number of the EFI system partition.
 # shellcheck shell=sh disable=SC2154 # set by the caller
 set -eu
 R=${B2CT_ROOT-}
 
-# The array has copied the loader. The firmware needs an entry for it, and none for disks that are gone.
+# Add a UEFI boot entry for the new disk, and remove those of disks that are gone. The array has copied the loader.
 for_uefi() {
     for shim in "$R"/boot/efi/EFI/*/shimx64.efi; do break; done
     [ -e "$shim" ] || { echo 'there is no /boot/efi/EFI/*/shimx64.efi' && exit 1; }
@@ -19,6 +19,7 @@ for_uefi() {
         efibootmgr --quiet --create --disk "/dev/$NEW" --part "$ESP" --label "$vendor" --loader "\\EFI\\$vendor\\shimx64.efi"
 }
 
+# Install GRUB on the new disk.
 for_bios() {
     if command -v grub2-install >/dev/null; then
         grub2-install --target=i386-pc "/dev/$NEW"

@@ -1,21 +1,22 @@
 # Print what `b2ct disk replace` must know about the disks of a running node; change nothing.
-# This follows the installers' own functions, which choose and judge the disks.
+# This is appended to the installers' own functions, which choose and check the disks.
 # shellcheck shell=sh disable=SC2034,SC2154 # they share their variables
 trap 'rm -rf "$W"' EXIT
 medium_disks=''
 kickstart_short=none
 
+# Print the arguments as a tab-separated line.
 row() {
     printf '%s\t' "$@"
     echo
 }
 
-# select_disk has found its disks before it refuses them.
+# Replaces the installers' stop. select_disk has set $hits before it refuses a disk.
 stop() {
     exit 1
 }
 
-# Why the disk NAME is in use, other than by an array, in $busy; the arrays that hold it, in $held_by.
+# find_use DISK: set $busy to why it is in use, other than by an array, and $held_by to the arrays that hold it.
 find_use() {
     busy=''
     held_by=''
@@ -34,8 +35,9 @@ find_use() {
     done
 }
 
+# Print a row for each selector of site.yml, disk, LVM physical volume and mounted EFI system partition.
 look() {
-    # A virtual machine can use a disk without the kernel's claim on it. These daemons only watch disks.
+    # List the open devices: a VM can use a disk without an exclusive claim. These daemons only watch disks.
     for process in "$R"/proc/[0-9]*; do
         read_value "$process/comm"
         case $value in '' | multipathd | smartd | *udev*) ;; *) echo "$process/fd" ;; esac
@@ -67,14 +69,14 @@ look() {
     done
 }
 
-# is_still_empty DISK PARTITION: whether a marked disk has no data. A run that was cut right after it had added the
-# disk has left the mark on a member with data, and somebody may have used the disk since.
+# is_still_empty DISK PARTITION: whether a marked disk has no data. A run that was interrupted right after
+# adding the disk leaves the mark on a member with data, and somebody may have used the disk since.
 is_still_empty() {
     read_lvm "$R/dev/$2"
     [ -z "$array_uuid$lvm_group" ] && ! has_signature "$R/dev/$2" && ! has_foreign_partition "$1" "$1/$2"
 }
 
-# examine GROUP DISK: what is on a disk that could join the group.
+# examine GROUP DISK: print a row that says what is on a disk that could join the group.
 examine() {
     GROUP=$1
     list_disks

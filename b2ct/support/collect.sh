@@ -9,10 +9,11 @@
 # shellcheck disable=SC2016 # the commands are expanded by the shell that runs them
 export LC_ALL=C PATH="$PATH:/usr/local/sbin:/usr/sbin:/sbin"
 
-# Pass on the last $1 bytes, without a line that was cut: the rest of a secret is not recognisable.
+# Pass on the last $1 bytes, without a line that was cut: the filter cannot recognise the rest of a secret.
 last() { { echo; cat; } | tail -c "$1" | sed 1d; }
 
-# A command that hangs on a lost disk survives its signal, and keeps the pipe open.
+# Run a shell command for at most 20 s. The reader has a timeout too: a command that hangs on a lost disk
+# survives its signal, and keeps the pipe open.
 limited() {
     {
         timeout -s KILL 20 sh -c "$@" </dev/null 2>&1
@@ -20,14 +21,16 @@ limited() {
     } | timeout 22 cat
 }
 
+# part KIND FILE COMMAND: print a part with the command's output.
 part() {
     echo "$1 $2"
     { limited "$3"; echo; } | last 200000 | sed 's/^/|/'
 }
 
+# Like part, but only if the command's program is installed.
 optional() { if command -v "${3%% *}" >/dev/null; then part "$@"; fi; }
 
-# With a pattern as $2, only matching lines are taken, and no debug messages.
+# log FILE [PATTERN]: print a part with the end of a log: only matching lines, and no debug messages.
 log() {
     [ -f "$1" ] || return 0
     echo "text ${1#/var/}"

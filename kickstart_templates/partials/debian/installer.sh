@@ -1,16 +1,16 @@
-# --- What is special to Debian's installer ---------------------------------------------------------
-# Its system has no Python, but busybox with stty, and LVM's own programs before the partitioner asks
+# --- Functions specific to Debian's installer -----------------------------------------------------
+# Its environment has no Python, but busybox with stty. The LVM tools are there before the partitioner asks
 # for a disk.
 
-# Discard the keys that were typed before a question. Status 1: that failed.
+# Discard the keystrokes that were typed before a question. Status 1: that failed.
 flush_input() {
     saved_terminal=$(stty -g <&3) && stty -icanon min 0 time 0 <&3 || return 1
     dd bs=4096 count=1 <&3 >/dev/null 2>&1
     stty "$saved_terminal" <&3
 }
 
-# The volume group of an LVM physical volume, in $lvm_group, $lvm_id and $lvm_tags, and on how many disks it
-# lies, in $lvm_disks.
+# read_lvm DEVICE: set $lvm_group, $lvm_id and $lvm_tags for the volume group of an LVM physical volume, and
+# $lvm_disks to the number of disks that it spans.
 read_lvm() {
     ! read_array "$1" || return 0
     lvm_group=''
@@ -26,8 +26,8 @@ read_lvm() {
     lvm_disks=$(pvs --noheadings -o pv_count "$1" 2>/dev/null | tr -d ' ')
 }
 
-# The disk's name for the installer, in $disk_name. It uses a single path: multipath is off unless the
-# preseed answers a question about it.
+# Set $disk_name to the installer's name for the chosen disk. It uses a single path: multipath is off unless
+# the preseed answers a question about it.
 name_disk() {
     disk_name=$chosen_disk
 }

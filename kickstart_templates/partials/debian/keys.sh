@@ -1,6 +1,7 @@
-# --- Keys of further repositories --------------------------------------------------------------
-# dnf fetches a repository's key from its address by itself; apt needs it as a file. A repository
-# whose key cannot be had stays disabled. A key with a system image carries them: it needs no network.
+# --- Signing keys of additional repositories ------------------------------------------------------
+# dnf fetches a repository's key from its URL by itself; apt needs it as a file.
+
+# get_key NAME URL: put the key into $W/key. A USB key with a system image carries the keys, and needs no network.
 get_key() {
     if [ -d "$R/b2ct/keys" ]; then
         cp "$R/b2ct/keys/$1" "$W/key" 2>/dev/null
@@ -9,6 +10,7 @@ get_key() {
     fi
 }
 
+# Install the keys of $REPOSITORY_KEYS in the new system. A repository whose key is unavailable is disabled.
 fetch_keys() {
     mkdir -p "$T/etc/apt/keyrings"
     for key_pair in $REPOSITORY_KEYS; do

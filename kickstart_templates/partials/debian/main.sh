@@ -5,8 +5,8 @@
 # base:  the base system is installed: copy the site's certificate authorities into it.
 # late:  all packages are installed: write files and accounts, and tag the volume group.
 # last:  the installer has copied its logs: check that no copy of the preseed is left.
-# A key with system images runs two steps instead:
-# nodes: in the initrd: print which nodes of this release the machine can be.
+# A USB key with system images runs two steps instead:
+# nodes: in the initrd: print the nodes of this release that the server matches.
 # image: in the system image: do all of the installation, and call the last two steps above.
 
 # The installer writes its questions to descriptor 3 and reads the answers from 0. Our dialog uses 3
@@ -30,12 +30,13 @@ recall() {
     . "$W/state"
 }
 
+# Set $kickstart_sha256 and $kickstart_short from the preseed, as hash_kickstart does from a kickstart.
 hash_preseed() {
     kickstart_sha256=$(sha256sum "$R/preseed.cfg" | cut -d' ' -f1)
     kickstart_short=$(printf '%s' "$kickstart_sha256" | cut -c1-16)
 }
 
-# Write all files and answers for this machine, with the disk $chosen_disk.
+# Write all files and debconf answers for this server, with the disk $chosen_disk.
 write_down() {
     : >"$W/names.sed"
     : >"$W/keep.sed"
@@ -43,7 +44,7 @@ write_down() {
     fill_in_machine
     common_files
     if [ "$known" = yes ]; then
-        # shellcheck disable=SC2086 # one word a card
+        # shellcheck disable=SC2086 # one word per NIC
         resolve_cards $NODE_CARDS
         node_files "$NODE"
         return 0
@@ -70,7 +71,7 @@ protect_medium() {
     udevadm trigger --subsystem-match=block --action=change >/dev/null 2>&1
 }
 
-# Find out which node this is. An unknown machine is recorded on the key.
+# Find out which node this is, and set $known to yes or no. An unknown server is recorded on the USB key.
 identify_machine() {
     read_machine
     choose_node
@@ -126,13 +127,14 @@ early() {
     finished=yes
 }
 
-# Whether this server's date is outside those of the mirror's certificate. The installer only says "Bad archive mirror".
+# Whether the mirror's certificate is invalid at this server's date. The installer only says "Bad archive mirror".
 mirror_has_date_error() {
     case $MIRROR in https://*) ;; *) return 1 ;; esac
     is_date_error "$(wget -T 10 -t 1 -O /dev/null "$MIRROR/" 2>&1)"
 }
 
-# Only a warning: an installer that has its components on the medium asks a time server before it needs the mirror.
+# Warn that the clock may be wrong, but continue: an installer that has its components on the medium asks a
+# time server before it needs the mirror.
 warn_of_clock() {
     open_consoles
     say "b2ct: the certificate of $MIRROR is not valid at this date."
@@ -142,8 +144,8 @@ warn_of_clock() {
     close_consoles
 }
 
-# Like `stop`, for errors after the disk has been changed. If the step `disk` fails, the machine
-# restarts; after the others the installer shows its own message about a failed command.
+# Like `stop`, for errors after the disk has been changed. If the step `disk` fails, the server restarts;
+# after the others the installer shows its own message about a failed command.
 fail() {
     announce "*** $*"
     [ "$step" != disk ] || sleep 120
@@ -174,7 +176,7 @@ clear_disk() {
 }
 
 # clear_ends DEVICE SYSFS_FOLDER: overwrite the first and the last 4 MiB, which hold partition tables
-# and the marks of file systems, LVM and every version of RAID.
+# and the signatures of file systems, LVM and every version of RAID.
 clear_ends() {
     read_value "$2/size"
     ends_tail=$((${value:-0} - 8192))
@@ -240,14 +242,14 @@ base() {
         fail 'update-ca-certificates failed in the new system'
 }
 
-# The node's own kernel arguments must be in the new system before GRUB's menu is written.
+# Copy the node's kernel arguments into the new system, which must happen before GRUB's menu is written.
 place_kernel_arguments() {
     [ -d "$W/root/etc/default/grub.d" ] || return 0
     { mkdir -p "$T/etc/default/grub.d" && cp "$W"/root/etc/default/grub.d/* "$T/etc/default/grub.d/"; } ||
         fail 'the kernel arguments could not be written'
 }
 
-# Run the site's script in the new system. Debian's installer has not mounted all that programs expect there.
+# Run install.script in the new system, with /dev, /proc and /sys: Debian's installer has not mounted all of them.
 run_own_script() {
     announce 'the script of the site runs'
     mounted=''

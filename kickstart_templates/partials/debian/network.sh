@@ -2,13 +2,14 @@
 # The installer's netcfg supports neither bonds nor VLANs, but its kernel does: so this script brings up
 # the network. $W/network lists the steps, one directive per line.
 
+# no_network REASON: stop the installation because the network cannot be brought up.
 no_network() {
     stop "The network of the installation could not be brought up: $1." \
         "The planned steps: $(tr '\n' ';' <"$W/network")" \
         'Check cable, switch port and VLAN, or correct networks: and nics: in site.yml.'
 }
 
-# Run a command that stays in the background, without the open pipes of the installer's questions.
+# Run a command that leaves a daemon behind, without passing on the installer's debconf pipes.
 in_background() {
     (
         for handle in 3 4 5 6 7 8 9; do eval "exec $handle>&-"; done
@@ -16,6 +17,7 @@ in_background() {
     )
 }
 
+# wait_carrier DEVICE: wait up to 45 seconds for a link, or stop.
 wait_carrier() {
     carrier_left=45
     while :; do
@@ -27,8 +29,8 @@ wait_carrier() {
     done
 }
 
-# Bring a card up. Router advertisements are accepted only if site.yml says so: any other router would
-# add a second default route.
+# Bring the interface $1 up. Router advertisements are accepted only if site.yml says so: any other router
+# would add a second default route.
 raise() {
     grep -q "^auto " "$W/network" || {
         echo 0 >"$R/proc/sys/net/ipv6/conf/$1/accept_ra"
@@ -36,7 +38,7 @@ raise() {
     ip link set dev "$1" up || no_network "$1 cannot be brought up"
 }
 
-# set_bond_option NAME VALUE, of the bond $bond. The kernel takes ARP targets one by one, with a plus.
+# set_bond_option NAME VALUE: set an option of $bond. The kernel takes ARP targets one by one, with a plus.
 set_bond_option() {
     option_values=$2
     [ "$1" != arp_ip_target ] || option_values=$(printf '+%s\n' "$2" | sed 's/,/ +/g')
@@ -45,6 +47,7 @@ set_bond_option() {
     done
 }
 
+# make_bond NAME MODE [MEMBER | OPTION=VALUE]...: create a bond, and wait for its link.
 make_bond() {
     bond=$1
     bonding=$R/sys/class/net
@@ -66,6 +69,7 @@ make_bond() {
     wait_carrier "$bond"
 }
 
+# make_vlan DEVICE TAG: create the VLAN interface, and bring it up.
 make_vlan() {
     [ -e "$R/proc/net/vlan/config" ] || modprobe 8021q || no_network 'this kernel does not support VLANs'
     vlan_name=$1.$2 vlan_naming=DEV_PLUS_VID_NO_PAD
@@ -77,12 +81,14 @@ make_vlan() {
     raise "$vlan_name"
 }
 
+# add_address DEVICE ADDRESS
 add_address() {
     ip addr add "$2" dev "$1" || no_network "address $2 cannot be set on $1"
-    # The kernel first checks whether another machine has this IPv6 address.
+    # Wait for IPv6 duplicate address detection.
     case $2 in *:*) sleep 3 ;; esac
 }
 
+# add_gateway ROUTER DEVICE
 add_gateway() {
     case $1 in
     *:*) ip -6 route add default via "$1" dev "$2" ;;
@@ -103,6 +109,7 @@ request_dhcp() {
         no_network "no DHCP server answers on $1"
 }
 
+# await_router DEVICE: wait up to 30 seconds for a global IPv6 address from a router advertisement, or stop.
 await_router() {
     router_left=30
     while :; do
@@ -127,11 +134,12 @@ replace_netcfg() {
     done
 }
 
-# ifupdown keeps the loopback only.
+# write_interfaces FILE: configure only the loopback interface for ifupdown.
 write_interfaces() {
     printf '%s\n' '# See /etc/systemd/network' 'auto lo' 'iface lo inet loopback' >"$1"
 }
 
+# Write $W/resolv, in the format of resolv.conf, from the dns and search directives.
 write_resolv() {
     : >"$W/resolv"
     while read -r directive one two; do
@@ -142,6 +150,7 @@ write_resolv() {
     done <"$W/network"
 }
 
+# Carry out the directives in $W/network, and set the host name.
 bring_up_network() {
     write_resolv
     raise lo

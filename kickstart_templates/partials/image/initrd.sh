@@ -1,11 +1,13 @@
-# Read by the initrd's own init because of boot=b2ct (initramfs-tools(7)). Instead of a root file system it
-# mounts a system image of the key, and starts the installation in it.
+# The initrd's init sources this file because of boot=b2ct (initramfs-tools(7)). Instead of a root file
+# system it mounts a system image from the USB key, and starts the installation in it.
 #
-# /b2ct has a folder for each release on the key, with the preseed and the facts of its image. The script in a
-# preseed knows the nodes of its release. It also runs in this initrd, to find out which image the machine gets.
+# /b2ct has a folder for each release on the USB key, with the preseed and the facts of its image. The
+# script in a preseed knows the nodes of its release. It also runs in this initrd, to find out which image
+# the server gets.
 
 b2ct_remedy='Write the USB key again (b2ct usb write), or use another one. For an ISO, rebuild it and insert it again.'
 
+# b2ct_say LINE...: print on every active console.
 b2ct_say() {
     # shellcheck disable=SC2013 # words, not lines
     for console in $(cat /sys/class/tty/console/active); do
@@ -13,13 +15,15 @@ b2ct_say() {
     done
 }
 
+# b2ct_stop LINE...: show an error, wait for Enter, and reboot.
 b2ct_stop() {
     b2ct_say '' '*** This medium cannot install. No disk has been changed. ***' "$@" 'Press Enter to restart.'
     read -r _ </dev/console
     reboot -f
 }
 
-# The device with the label of this medium, in $device. The initrd's udev does not read the labels of CDs.
+# Set $device to the device with the label $LABEL. Status 1: there is none. The initrd's udev does not read
+# the labels of CDs.
 b2ct_look_for_key() {
     for device in "/dev/disk/by-label/$LABEL" /dev/sr*; do
         [ "$(blkid -p -s LABEL -o value "$device" 2>/dev/null)" != "$LABEL" ] || return 0
@@ -27,7 +31,8 @@ b2ct_look_for_key() {
     return 1
 }
 
-# The medium is a key with FAT, or an ISO: on a CD, on the virtual CD of a management board, or on a stick.
+# Wait up to 60 seconds for the medium, and mount it on /run/b2ct/key. It is a USB key with FAT, or an ISO:
+# on a CD, on a BMC's virtual CD, or on a USB key.
 b2ct_find_key() {
     modprobe -q -a usb_storage uas sr_mod isofs vfat nls_cp437 nls_ascii nls_iso8859-1 loop squashfs overlay
     left=60
@@ -43,14 +48,15 @@ b2ct_find_key() {
         b2ct_stop 'It cannot be read.' "$b2ct_remedy"
 }
 
+# b2ct_write_script RELEASE ROOT: extract the script from that release's preseed to ROOT/tmp/b2ct/script.
 b2ct_write_script() {
     mkdir -p "$2/tmp/b2ct"
     sed -n 's/^#b2ct|//p' "/b2ct/$1/preseed.cfg" >"$2/tmp/b2ct/script"
 }
 
-# Set $release to that of the node which this machine is.
+# Set $release to that of the node which this server matches, or else to $USUAL_RELEASE.
 b2ct_choose_release() {
-    # With many disks it can take minutes until the network cards are there. Without them the machine is unknown.
+    # With many disks it can take minutes until the NICs appear. Without them the server is not recognised.
     udevadm settle --timeout=600
     release=$USUAL_RELEASE
     matched=''
@@ -66,7 +72,7 @@ b2ct_choose_release() {
     done
 }
 
-# No program of the image runs, and no disk is touched, before the image is known to be the right one.
+# Verify the image's checksum. No program of the image runs, and no disk is touched, before that.
 b2ct_check_image() {
     b2ct_say 'checking the system image on this medium'
     sha256=$(sha256sum "$IMAGE")
@@ -76,6 +82,7 @@ b2ct_check_image() {
         "$b2ct_remedy"
 }
 
+# Mount the image on $rootmnt, with a writable overlay in memory.
 b2ct_mount_image() {
     loop=$(losetup -f)
     layers=lowerdir=/run/b2ct/system,upperdir=/run/b2ct/memory/new,workdir=/run/b2ct/memory/work
@@ -90,6 +97,7 @@ b2ct_mount_image() {
     done
 }
 
+# The entry point that initramfs-tools calls. It installs and reboots, and never returns.
 mountroot() {
     # shellcheck source=/dev/null
     . /b2ct/key

@@ -1,6 +1,6 @@
-# --- Installation from the system image on the key ----------------------------------------------
-# The initrd has verified the image and mounted it at $SYSTEM. This script runs inside it, with a layer
-# in memory for changes: so it has every program of an installed system, and needs no network.
+# --- Installation from the system image on the USB key --------------------------------------------
+# The initrd has verified the image and mounted it at $SYSTEM. This script runs inside it, on an overlay in
+# memory: so it has every program of an installed system, and needs no network.
 KEY=$R/run/b2ct/key
 SYSTEM=$R/run/b2ct/system
 ARCHIVES=/usr/lib/b2ct/archives
@@ -25,7 +25,7 @@ progress() {
     announce "$1 % done, about $minutes_left min left"
 }
 
-# find_partition NUMBER DISK: its device, in $partition.
+# find_partition NUMBER DISK: set $partition to its device, or fail.
 find_partition() {
     partition=''
     for part_path in "$R/sys/block/$2/$2"*; do
@@ -35,8 +35,9 @@ find_partition() {
     [ -e "$partition" ] || fail "partition $1 of $2 is missing"
 }
 
-# The number of the partition for the current group, in $group_number. It is the last one. Before it the system has
-# one for the firmware and one for /boot; a mirror has those for both firmwares, BIOS first.
+# Set $group_number to the number of the current volume group's partition, which is the last one. On a
+# system disk it follows the firmware's partition and /boot; a mirror has partitions for both firmwares,
+# BIOS first.
 find_group_number() {
     case $GROUP,$RAID in
     "$SYSTEM_GROUP",none) group_number=3 ;;
@@ -45,16 +46,16 @@ find_group_number() {
     esac
 }
 
-# release_disk NAME: the initrd activates all LVM volumes that it finds. On this disk they are in the way.
-# (sed reverses the lines: what is built upon another volume comes first.)
+# release_disk NAME: remove the LVM mappings on this disk; the initrd activates all volumes that it finds.
+# (sed reverses the lines, so that stacked volumes are removed first.)
 release_disk() {
     lsblk -nro NAME "$R/dev/$1" | sed '1!G;h;$!d' | while read -r volume_name; do
         [ ! -e "$R/dev/mapper/$volume_name" ] || dmsetup remove --noudevsync "$volume_name"
     done
 }
 
-# LVM refuses to change a volume group that it sees twice, so the installation uses one path of a SCSI disk.
-# The kernel forgets the others until the restart. $multipath_disks are the disks that had any.
+# Remove all but one path of each chosen SCSI disk until the restart: LVM refuses to change a volume group
+# that it sees twice. Sets $multipath_disks to the disks that had other paths.
 drop_other_paths() {
     multipath_disks=''
     for member in $chosen_disks; do
@@ -69,13 +70,13 @@ drop_other_paths() {
     done
 }
 
-# The initrd of the new system must join the paths, before LVM takes one of them. The package builds it again.
+# Set up multipath in the new system's initrd, before LVM can claim a single path. The package rebuilds the initrd.
 install_multipath() {
     chroot "$T" /bin/sh -eu -c "for disk in $multipath_disks; do multipath -a /dev/\$disk; done
         dpkg -i /usr/lib/b2ct/multipath-tools-boot_*.deb" || fail 'multipath could not be set up'
 }
 
-# LVM creates the device files itself, which is faster than to wait for udev.
+# Let LVM create the device files itself, which is faster than waiting for udev.
 configure_lvm() {
     mkdir -p "$R/etc/lvm"
     echo 'activation { udev_sync=0 udev_rules=0 }' >"$R/etc/lvm/lvmlocal.conf"
@@ -100,11 +101,10 @@ make_partitions() {
     done
 }
 
-# Create an empty volume group. It has the mark of an unfinished installation from its first moment on. Then the
-# partitions need it no more: so no partition table changes while there is something on its disk that a power cut
-# at this moment could take away.
+# Create an empty volume group, tagged as unfinished from the start. Its partitions then no longer need that
+# mark, and are renamed at once: a power cut during a later change of the partition table could lose data.
 make_group() {
-    # With a bitmap, a power cut does not cause a comparison of whole disks.
+    # With a bitmap, a power cut does not cause a full resync.
     bitmap=internal
     [ "$RAID" != 0 ] || bitmap=none
     make_device "$GROUP" "$group_number" --metadata=1.2 --bitmap="$bitmap"
@@ -116,8 +116,8 @@ make_group() {
     done
 }
 
-# make_device NAME NUMBER OPTION...: $device is the partition NUMBER of the current group's disk, or a new array
-# of those of its members.
+# make_device NAME NUMBER OPTION...: set $device to partition NUMBER of the current group's disk or, for a
+# RAID, to a new array of that partition of each member.
 make_device() {
     if [ "$RAID" = none ]; then
         find_partition "$2" "$members"
@@ -130,6 +130,7 @@ make_device() {
     fi
 }
 
+# Create the partitions, arrays, volume groups, volumes and file systems on all chosen disks.
 make_volumes() {
     # After each change of a disk that is not locked, udev reads its partition table again. Until there are volumes,
     # this takes the partitions away for a moment.
@@ -142,7 +143,7 @@ make_volumes() {
         lock=$((lock + 1))
     done
     configure_lvm
-    # All old groups go first: one of them can have the name that a new one gets on another disk.
+    # Remove all old groups first: one of them can have the name that a new one gets on another disk.
     for group in $VOLUME_GROUPS; do
         open_group "$group"
         if [ -n "$kept" ]; then empty_group; else make_partitions; fi
@@ -158,7 +159,7 @@ make_volumes() {
     boot_device=$device
     make_file_system ext4 "$boot_device"
     if [ -d "$R/sys/firmware/efi" ]; then
-        # This metadata lies at the end, so that the firmware sees a plain file system on each member.
+        # Metadata 1.0 is at the end of a member, so that the firmware sees a plain file system on each.
         make_device efi $((group_number - 2)) --metadata=1.0 --bitmap=none
         efi_device=$device
         make_file_system vfat "$efi_device"
@@ -180,6 +181,7 @@ fill_group() {
     done <"$volumes"
 }
 
+# make_file_system TYPE DEVICE
 make_file_system() {
     case $1 in
     none) ;;
@@ -200,14 +202,14 @@ mount_new() {
     printf '%s %s %s %s 0 %s\n' "$1" "$2" "$3" "$4${5:+,$5}" "$pass" >>"$W/fstab"
 }
 
-# Mount a partition or an array. Its name may change, its UUID does not.
+# mount_by_uuid DEVICE FOLDER TYPE OPTIONS: like mount_new, for a partition or an array, whose name may change.
 mount_by_uuid() {
     uuid=$(blkid -s UUID -o value "$1")
     shift
     mount_new "UUID=$uuid" "$@"
 }
 
-# The mount options that site.yml has for $volume, in $options. A wrong one would stop the first start.
+# Set $options to the mount options of $volume in site.yml, and test them: a wrong one would stop the first boot.
 try_options() {
     options=$(sed -n "s/^$volume //p" "$W/options" 2>/dev/null)
     [ -n "$options" ] && [ "$format" != swap ] || return 0
@@ -217,6 +219,7 @@ try_options() {
     umount "$W/mounted"
 }
 
+# Mount the new volumes and /boot below $T, and write $W/fstab.
 mount_volumes() {
     : >"$W/fstab"
     # A folder comes before those below it.
@@ -226,7 +229,7 @@ mount_volumes() {
         try_options
         case $state,$format,$folder in
         kept,*)
-            # The new system mounts it. Now it stays away, so that no file of the image replaces one on it.
+            # Only the new system mounts a kept volume, so that no file of the image replaces one on it.
             mkdir -p "$T$folder"
             echo "$device $folder $format defaults${options:+,$options} 0 2" >>"$W/fstab"
             ;;
@@ -239,8 +242,9 @@ mount_volumes() {
     done <"$W/mounts.sorted"
 }
 
+# Copy the image to $T, showing progress, and generate the SSH host keys.
 copy_system() {
-    # The keys of ssh need a processor, copying waits for the disks.
+    # Both run in parallel: generating keys needs the CPU, and copying waits for the disks.
     mkdir -p "$W/own/etc/ssh"
     ssh-keygen -q -A -f "$W/own" &
     making_keys=$!
@@ -272,7 +276,7 @@ copy_archives() {
     done
 }
 
-# Configure what Debian's installer would ask for, and what every machine needs for itself.
+# Configure what Debian's installer would ask for, and create the identifiers that must be unique to each server.
 personalise() {
     cp "$W/fstab" "$T/etc/fstab"
     cp "$W"/own/etc/ssh/ssh_host_* "$T/etc/ssh/"
@@ -299,7 +303,7 @@ systemd-machine-id-setup >/dev/null 2>&1
     umask 077
     echo "InitiatorName=$(iscsi-iname)" >/etc/iscsi/initiatorname.iscsi
 )
-# On a mainboard without a UUID, the program of Debian 12 prints zeros, the same for every server.
+# On a mainboard without a UUID, Debian 12's nvme prints zeros, the same for every server.
 nvme gen-hostnqn | sed "s/:[0-]*$/:$(cat /proc/sys/kernel/random/uuid)/" >/etc/nvme/hostnqn
 sed 's/.*uuid://' /etc/nvme/hostnqn >/etc/nvme/hostid
 # The image is up to date, so the first start can leave out what follows an update.
@@ -307,7 +311,7 @@ touch -r /usr /etc/.updated /var/.updated
 B2CT_OWN_END
 }
 
-# A name of the disk NAME that stays when disks are added, in $stable_name; its kernel name if it has none.
+# find_stable_name DISK: set $stable_name to a path that survives adding disks, or else to its kernel name.
 find_stable_name() {
     for stable_name in "$R"/dev/disk/by-id/* "$R"/dev/disk/by-path/* "$R/dev/$1"; do
         [ "$(readlink -f "$stable_name")" != "$R/dev/$1" ] || break
@@ -352,7 +356,7 @@ $loader grub2/update_nvram boolean false"
         update-grub" || fail 'the boot loader could not be installed'
 }
 
-# Show a failure until somebody has read it, and leave the log on the key.
+# EXIT trap: after a failure, save the log on the USB key, show the last messages, and wait for Enter.
 explain_failure() {
     [ "$complete" = no ] || return 0
     complete=failed
@@ -377,6 +381,7 @@ explain_failure() {
     wait_enter 0
 }
 
+# The step `image`: check the server and its disks, then install the system.
 image() {
     trap unexpected_end EXIT
     # shellcheck source=/dev/null

@@ -1,6 +1,6 @@
 # --- Volumes that keep their data (keep: true in site.yml) -------------------------------------------
-# If a disk or RAID has such a volume, its partitions and its volume group stay. LVM writes every change of a
-# group in one step, so a power cut leaves the old state or the new one. The tags say what may be removed:
+# If a disk or RAID has such a volume, its partitions and its volume group stay. LVM changes a group
+# atomically, so a power cut leaves the old state or the new one. The tags say what may be removed:
 #   group:  b2ct-unfinished   an installation has begun, and has not ended
 #           b2ct-keep-VOLUME  no medium may erase this volume (see refuse_kept)
 #   volume: b2ct-new          created by an installation that has not copied the system yet: it holds no data
@@ -9,14 +9,14 @@ NEW=b2ct-new
 # LVM would complain about the open consoles, among its real errors.
 export LVM_SUPPRESS_FD_WARNINGS=1
 
-# Media that erase the whole disk stop here. This one looks at each volume: see check_volumes, which need not read
-# a blank disk again.
+# This overrides refuse_kept of content.sh, which stops installers that erase the whole disk. Here
+# check_volumes looks at each volume instead; blank disks are noted so that it need not read them again.
 blank_disks=''
 refuse_kept() {
     [ "$content" != blank ] || blank_disks="$blank_disks $chosen_disk"
 }
 
-# The file with the volumes of the current group, in $volumes, and those that site.yml keeps, in $to_keep.
+# Set $volumes to the file that lists the current group's volumes, and $to_keep to those with keep: true.
 read_to_keep() {
     volumes=$W/volumes
     [ "$GROUP" = "$SYSTEM_GROUP" ] || volumes=$W/volumes.$GROUP
@@ -26,8 +26,8 @@ read_to_keep() {
     done <"$volumes"
 }
 
-# The current group on the chosen disk: its partition, in $group_part, its tags, in $group_tags, and how it is laid
-# out, in $group_layout. A partition in which it could be, but which cannot be read, is in $unreadable.
+# Find the current volume group on the chosen disk, and set $group_part (its partition), $group_tags and
+# $group_layout. $unreadable describes an encrypted or damaged partition that could hold it.
 find_group() {
     group_part=''
     group_tags=''
@@ -50,8 +50,8 @@ find_group() {
     done
 }
 
-# Whether an installation on the chosen disk was interrupted, for example by a power cut. The key may install
-# again, whatever erase: in site.yml says: it has been allowed before. Its partition is in $marked_part.
+# Whether an installation on the chosen disk was interrupted, for example by a power cut; sets $marked_part
+# to its partition. It may be repeated whatever erase: in site.yml says, because it was allowed before.
 is_unfinished() {
     read_to_keep
     find_group
@@ -64,7 +64,8 @@ is_unfinished() {
     return 1
 }
 
-# While a partition has this name, the installer has put no volume on it. Somebody else may have used it since.
+# Whether the partition $1 is named $UNFINISHED and is still unused. While it has this name, the installer
+# has put no volume on it, but somebody else may have used it since.
 is_unused_partition() (
     grep -qsx "PARTNAME=$UNFINISHED" "$R/sys/block/$1/uevent" || exit 1
     read_lvm "$R/dev/${1##*/}"
@@ -77,7 +78,8 @@ is_unused_partition() (
     esac
 )
 
-# The consent of an interrupted installation covers only what that one wrote. Call this after is_unfinished.
+# Check a disk with an interrupted installation, whose consent covers only what it wrote. Call this after
+# is_unfinished.
 guard_unfinished() {
     if has_foreign_partition "$chosen_disk" "$marked_part"; then
         guard_disk
@@ -92,8 +94,8 @@ guard_unfinished() {
     refuse_extended_group
 }
 
-# The server may start from its disk although the last step did not run. From then on it can have data, and no key
-# may take it for unfinished.
+# Install a unit that removes the "unfinished" tag at first boot. The server may boot from its disk although
+# the last step did not run. From then on it can hold data, and no installer may treat it as unfinished.
 finish_at_first_start() {
     units=$T/etc/systemd/system
     mkdir -p "$units/sysinit.target.wants"
@@ -113,12 +115,12 @@ UNIT
     ln -sf ../b2ct-finish.service "$units/sysinit.target.wants/" || fail 'the first start could not be prepared'
 }
 
-# Volumes are kept only in the group of b2ct. Stop if the disk has anything else in which they could be.
+# Stop if volumes to keep could be anywhere on the disk but in b2ct's volume group: only there can they be kept.
 refuse_other_content() {
     [ -n "$to_keep" ] && ! is_unfinished && [ -z "$unreadable" ] || return 0
     examine_disk "$chosen_disk"
     [ "$content" = other ] || return 0
-    # Beside the group of another site, there may be only its partitions for starting.
+    # Beside the volume group of another site, there may be only its boot partitions.
     if [ -n "$group_part" ] && ! has_foreign_partition "$chosen_disk" "$group_part"; then return 0; fi
     stop "site.yml keeps $to_keep on $host_name, but b2ct can keep volumes only in its volume group $GROUP." \
         "The disk is $chosen_disk: $d_model, serial $d_serial, $d_size." "On it: $content_text" \
@@ -133,7 +135,7 @@ refuse_volume() {
     stop "$@" "The disk is $chosen_disk: $d_model, serial $d_serial, $d_size."
 }
 
-# Judge all disks before the first is changed, and note for open_group what stays on them.
+# Check all disks before the first is changed, and save in $W/plan.GROUP what stays on them, for open_group.
 check_disks() {
     : >"$W/arrays"
     for GROUP in $VOLUME_GROUPS; do
@@ -159,7 +161,7 @@ check_disks() {
     chosen_disks=$replaced_disks stop_arrays
 }
 
-# Make NAME the current group, with what check_volumes has found out about it.
+# open_group NAME: make it the current volume group, and load what check_volumes has found out about it.
 open_group() {
     GROUP=$1
     {
@@ -170,8 +172,8 @@ open_group() {
     find_group_number
 }
 
-# Look for the current group on all its disks. $holding are the partitions that have it; $all_blank says whether
-# all are blank; $doubtful is a disk that cannot be read. The rest is as after find_group.
+# Look for the current group on all its disks. Sets $holding to the partitions that have it, $all_blank to
+# whether all disks are blank, and $doubtful to a disk that cannot be read. The rest is as after find_group.
 find_holding() {
     holding=''
     doubtful=''
@@ -188,7 +190,7 @@ find_holding() {
     [ $# -eq 0 ] || { use_disk "${1%/*}" && find_group; }
 }
 
-# Start the group that find_holding has found, and list its volumes.
+# Activate the volume group that find_holding has found, and list its volumes in $W/found.GROUP.
 activate_group() {
     if [ "$group_layout" != 'one disk' ]; then
         set --
@@ -199,8 +201,9 @@ activate_group() {
         lvs --noheadings --units m --nosuffix -o lv_name,lv_size,lv_tags "$GROUP" >"$W/found.$GROUP"
 }
 
-# Find out which volumes of the current group stay, in $kept, and on which disks it is installed, in $members. The
-# installation stops before the first change if it cannot keep one, and if it would remove one that somebody may need.
+# Set $kept to the volumes of the current group that stay, and $members to the disks it is installed on.
+# Stop before the first change if a volume cannot be kept, or if one that somebody may need would be
+# removed.
 check_volumes() {
     kept=''
     larger=''
@@ -215,7 +218,7 @@ check_volumes() {
     fi
     lvm_tags=$group_tags
     read_kept
-    # The role that was chosen for an unknown machine may not be the one that it had.
+    # The role that was chosen for an unknown server may not be the one that it had.
     [ "$known" = yes ] || kept_names="$kept_names${kept_names:+ }$KEPT_BY_SITE"
     [ -n "$to_keep$kept_names" ] || return 0
     configure_lvm
@@ -250,7 +253,7 @@ check_volumes() {
     check_room
 }
 
-# What site.yml says of the volume NAME: $wanted_size and $wanted_format; both are empty if it has none.
+# find_wanted VOLUME: set $wanted_size and $wanted_format from site.yml; both are empty if it has no such volume.
 find_wanted() {
     wanted_size=''
     wanted_format=''
@@ -259,7 +262,8 @@ find_wanted() {
     done <"$volumes"
 }
 
-# Whether $volume, with $mib MiB, can stay. It is mounted without its journal, because that would change it.
+# Stop unless $volume, of $mib MiB, can be kept, and add its size to $needed_mib. The test mount skips the
+# journal, because replaying it would change the volume.
 check_kept() {
     device=$R/dev/$GROUP/$volume
     found=$(blkid -p -s TYPE -o value "$device" 2>"$W/error")
@@ -285,7 +289,7 @@ check_kept() {
     needed_mib=$((needed_mib + mib))
 }
 
-# Whether the group lies on its disks as site.yml says. A RAID may lack disks, if blank ones are in their places.
+# Stop unless the group's layout on its disks matches site.yml. A RAID may lack disks if blank ones replace them.
 check_members() {
     : >"$W/error"
     # shellcheck disable=SC2086 # one word a disk
@@ -313,7 +317,7 @@ check_members() {
     done
 }
 
-# Whether the system's partitions are large enough, and right for this firmware.
+# Stop unless the system's partitions are large enough, and right for this firmware.
 check_partitions() {
     firmware=BIOS
     first_type=$BIOS_BOOT
@@ -335,7 +339,7 @@ check_partitions() {
     done
 }
 
-# Whether the volume group is large enough.
+# Stop unless the volume group is large enough for the kept and the new volumes.
 check_room() {
     while read -r volume size _ folder _; do
         ! has_word "$kept" "$volume" || continue
@@ -354,7 +358,7 @@ check_room() {
     announce "the data stay on: $kept"
 }
 
-# Remove all volumes that do not stay. The first change of the disk is the mark of an unfinished installation.
+# Remove all volumes that are not kept. The first change to the disk tags the group as unfinished.
 empty_group() {
     set -- --addtag "$UNFINISHED"
     for tag in $group_tags; do
@@ -371,8 +375,8 @@ empty_group() {
     done <"$W/found.$GROUP"
 }
 
-# extend_volume NAME SIZE FORMAT: give a kept volume the size of site.yml. The file system is extended each time,
-# because the power may have failed after its volume had been.
+# extend_volume NAME SIZE FORMAT: grow a kept volume to its size in site.yml. The file system is always
+# extended, because the power may have failed between the two steps of an earlier attempt.
 extend_volume() {
     case $2 in
     -L*) ! has_word "$larger" "$1" || lvextend -q "$2" "$GROUP/$1" ;;
@@ -386,7 +390,8 @@ extend_volume() {
     umount "$W/mounted"
 }
 
-# The system is copied: from now on the server could start and store data on its volumes.
+# Tag the volumes to keep, and remove the tag $NEW. The system has been copied, so from now on the server
+# could boot and store data on them.
 protect_volumes() {
     for group in $VOLUME_GROUPS; do
         open_group "$group"

@@ -1,13 +1,14 @@
 # --- Software RAID ----------------------------------------------------------------------------------
-# The key's initrd assembles no array, so that those of other disks stay as they are. The image's mdadm.conf
-# gives each new array the home host by which the initrd of the new system knows it. $W/arrays has a line
-# "NAME DEVICE" for each array of the installation.
+# The USB key's initrd assembles no array, so that those of other disks stay as they are. The image's
+# mdadm.conf gives each new array the homehost by which the new system's initrd recognises it. $W/arrays has
+# a line "NAME DEVICE" for each array of the installation.
 
-# The device of the array NAME, in $md_device.
+# find_array NAME: set $md_device to the device of that array.
 find_array() {
     md_device=$(sed -n "s/^$1 //p" "$W/arrays")
 }
 
+# Set $md_device to the first unused /dev/mdN.
 find_free_array() {
     md_number=0
     while [ -e "$R/sys/block/md$md_number" ]; do md_number=$((md_number + 1)); done
@@ -36,13 +37,13 @@ create_array() {
         set -- "$@" "$partition"
     done
     case $md_level,$all_blank in
-    # Blank disks are equal already. Parity must be right for every block, and only their ends were read.
+    # Blank mirrors need no resync. Parity RAID does: it must be right for every block, and only the ends were read.
     1,yes | 10,yes) set -- --assume-clean "$@" ;;
     # Otherwise mdadm would create it degraded.
     5,*) set -- --force "$@" ;;
     esac
     find_free_array
-    # The members are brought into line in the new system: now that would only slow the installation down.
+    # Leave the resync to the new system: now it would only slow the installation down.
     echo 100 >"$R/proc/sys/dev/raid/speed_limit_max"
     mdadm --create "$md_device" --quiet --run --name="$md_name" --level="$md_level" --raid-devices="$md_count" "$@" ||
         fail "the array $md_name could not be created on $members"

@@ -1,5 +1,5 @@
 # Anaconda merges equal kernel arguments and adds the installer's consoles, and its kdump add-on replaces
-# crashkernel. So set them again, as b2ct deploy does, and note for it what they replace.
+# crashkernel. So set them again, as b2ct deploy does, and record for it which arguments they replace.
 record=/etc/b2ct/kernel-arguments
 arguments=''
 [ ! -f "$record" ] || arguments=$(sed -n 's/^set: *//p' "$record")

@@ -1,6 +1,6 @@
 # Runs in the installer, outside of the new system: copy the files that %pre wrote for this node, create
 # the volumes without a file system, and tag the volume groups with the site's name.
-# R is the root folder (empty on a real machine), W our working folder, T the new system's root.
+# R is the root directory (empty on a real server), W the working directory, T the new system's root.
 R=${B2CT_ROOT-}
 W=$R/tmp/b2ct
 
@@ -56,7 +56,7 @@ done <"$W/created"
 # The installer has left out the groups that keep their data. From EL 9 on, LVM sees only the devices in its list.
 if [ -f "$W/staying" ]; then
     while read -r group array; do
-        # This fails if the array runs already; the next command says whether it does.
+        # This fails if the array is running already; the next command detects a real failure.
         [ -z "$array" ] || mdadm --assemble --scan --uuid="$array" </dev/null
         chroot "$T" lvm vgs "$group" </dev/null || chroot "$T" lvm vgimportdevices "$group" </dev/null ||
             fail "the new system does not see the volume group $group; its data have not been touched"

@@ -1,6 +1,8 @@
-# --- What is special to Anaconda -------------------------------------------------------
-# Its system lacks stty, and on EL 6 od; but Anaconda is a Python program, so there is an interpreter:
-# Python 2 on EL 6 and 7, and on EL 8 one that is not in PATH.
+# --- Functions specific to Anaconda ---------------------------------------------------------------
+# Its environment lacks stty, and on EL 6 od, but it has Python: version 2 on EL 6 and 7, and on EL 8 one
+# that is not in PATH.
+
+# Set $python to the installer's Python interpreter.
 find_python() {
     for python in python3 "$R/usr/libexec/platform-python" python; do
         ! command -v "$python" >/dev/null 2>&1 || return 0
@@ -8,14 +10,14 @@ find_python() {
     stop 'This installer has no Python: please report it.'
 }
 
-# Discard the keys that were typed before a question. Status 1: that failed.
+# Discard the keystrokes that were typed before a question. Status 1: that failed.
 flush_input() {
     "$python" -ES -c 'import termios; termios.tcflush(3, termios.TCIFLUSH)'
 }
 
-# The volume group of an LVM physical volume, in $lvm_group, $lvm_id and $lvm_tags, from its metadata:
-# label in sector 1, metadata area at 4096, whose first location says where the current text
-# is (on-disk format of LVM2). No program of LVM is needed, and no other disk is touched.
+# read_lvm DEVICE: set $lvm_group, $lvm_id and $lvm_tags from the metadata of an LVM physical volume. In
+# LVM2's on-disk format the label is in sector 1, and the header at byte 4096 points to the current metadata
+# text. Reading it directly needs no LVM tools, and touches no other disk.
 read_lvm() {
     ! read_array "$1" || return 0
     lvm_group=''
@@ -29,9 +31,9 @@ os.write(1, device.read(8192))' "$1" 2>/dev/null >"$W/sector"
     parse_lvm_metadata
 }
 
-# Anaconda's name for the chosen disk, in $disk_name. If multipath has joined several paths, Anaconda
-# uses the joined device, and refuses a boot loader on a single path. EL 6 has no multipathd in the
-# installer: Anaconda joins the paths later by itself, and accepts the name of any of them.
+# Set $disk_name to Anaconda's name for the chosen disk. For a multipath disk, Anaconda uses the multipath
+# device, and refuses a boot loader on a single path. EL 6 has no multipathd in the installer: Anaconda sets
+# up multipath later by itself, and accepts the name of any path.
 name_disk() {
     disk_name=$chosen_disk
     find_joined "$chosen_disk"
@@ -51,8 +53,8 @@ name_disk() {
     esac
 }
 
-# Which switch and port each network card is connected to, in the files $W/switch-CARD and $W/port-CARD.
-# A switch that speaks LLDP (IEEE 802.1AB) sends both every 30 seconds.
+# Write the switch and port that each NIC is connected to into $W/switch-NIC and $W/port-NIC. A switch with
+# LLDP (IEEE 802.1AB) sends both every 30 seconds.
 hear_switches() {
     set --
     while read -r card_name _; do
@@ -75,7 +77,7 @@ listening, end = {}, time.time() + 32
 for card, index in [word.split("=") for word in sys.argv[2:]]:
     link = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(0x88CC))
     link.bind((card, 0x88CC))
-    # SOL_PACKET, PACKET_ADD_MEMBERSHIP: the card drops frames to this address otherwise.
+    # SOL_PACKET, PACKET_ADD_MEMBERSHIP: the NIC drops frames to this address otherwise.
     group = struct.pack("iHH8s", int(index), 0, 6, b"\x01\x80\xc2\x00\x00\x0e")
     link.setsockopt(263, 1, group)
     listening[link] = card

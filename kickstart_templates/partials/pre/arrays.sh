@@ -1,4 +1,4 @@
-# --- Software RAID that is on the disks already ---------------------------------------------------
+# --- Existing software RAID on the disks ----------------------------------------------------------
 # An array is read from its members, because assembling it could start a rebuild before anybody has
 # consented to a change. The offsets are those of struct mdp_superblock_1 (linux/raid/md_p.h); with
 # metadata 1.2 it begins at byte 4096.
@@ -20,14 +20,14 @@ bytes_of() {
     done
 }
 
-# number_in FILE OFFSET: the little-endian number of four bytes, in $value.
+# number_in FILE OFFSET: set $value to the 32-bit little-endian number at that offset.
 number_in() {
     # shellcheck disable=SC2046 # one word a byte
     set -- $(bytes_of "$1" "$2" 4) 0 0 0 0
     value=$(($1 + $2 * 256 + $3 * 65536 + $4 * 16777216))
 }
 
-# Print the UUID of the array that DEVICE is a member of. Status 1: it has no such superblock.
+# array_of DEVICE: print the UUID of the array that it is a member of. Status 1: it has no such superblock.
 array_of() {
     case $(dd if="$1" bs=8 skip=512 count=1 2>/dev/null | sha256sum) in
     975c560fc64f92d84ab7d5cf6f02ab941d1d6b9168210b70c5cbcbf4a45469c2*) ;; # the magic number, and version 1
@@ -37,7 +37,7 @@ array_of() {
     printf '%02x' $(bytes_of "$1" 4112 16)
 }
 
-# A line "UUID EVENTS ROLE DATA_OFFSET DEVICE" for each member on the machine's disks, in $W/members.
+# Write a line "UUID EVENTS ROLE DATA_OFFSET DEVICE" to $W/members for each array member on the server's disks.
 list_members() {
     [ "$members_listed" = no ] || return 0
     members_listed=yes
@@ -63,8 +63,8 @@ list_members() {
     ) >"$W/members"
 }
 
-# Print the sector NUMBER of the array. Status 1: no member that is up to date has it. The layouts are
-# mdadm's defaults: left-symmetric for RAID 5 and 6, two near copies for RAID 10.
+# array_sector NUMBER: print that sector of the array $array_uuid. Status 1: no up-to-date member has it.
+# The layouts are mdadm's defaults: left-symmetric for RAID 5 and 6, two near copies for RAID 10.
 array_sector() {
     chunk=$(($1 / array_chunk))
     case $array_level/$array_layout in
@@ -94,8 +94,8 @@ array_sector() {
     return 1
 }
 
-# Like read_lvm, for the volume group on the array that DEVICE is a member of. Also sets $array_uuid,
-# $array_level and $array_disks (how many it should have). Status 1: DEVICE is no member.
+# read_array DEVICE: like read_lvm, for the volume group on the array that DEVICE is a member of. Also sets
+# $array_uuid, $array_level and $array_disks (how many it should have). Status 1: DEVICE is not a member.
 read_array() {
     lvm_disks=''
     lvm_id=''
@@ -113,12 +113,12 @@ read_array() {
     lvm_group=''
     lvm_tags=''
     read_array_lvm && return 0
-    # The name of the array says whether it is ours.
+    # The array's name shows whether b2ct created it.
     ! dd if="$1" bs=32 skip=129 count=1 2>/dev/null | grep b2ct >/dev/null || lvm_group=unreadable
 }
 
-# LVM has its label in sector 1, and from sector 8 on a ring of texts, with a header that says where the
-# current one is. Status 1: a sector cannot be read.
+# Read the LVM metadata on the current array into the $lvm_* variables. The label is in sector 1. Sector 8
+# points to the current text in the ring buffer that follows it. Status 1: a sector cannot be read.
 read_array_lvm() {
     [ "$array_disks" -gt 0 ] && array_sector 1 >"$W/sector" || return 1
     grep LABELONE "$W/sector" >/dev/null || return 0
@@ -154,7 +154,7 @@ stop_arrays() {
     done
 }
 
-# Stop the array or mapped device NAME, after all that is built upon it.
+# release_device NAME: stop an array or device-mapper device, after the devices stacked on it.
 release_device() {
     for upper in "$R/sys/block/$1"/holders/* "$R/sys/block/$1/$1"*/holders/*; do
         [ ! -e "$upper" ] || release_device "${upper##*/}" || return 1

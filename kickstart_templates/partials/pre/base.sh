@@ -1,8 +1,8 @@
 # --- Paths, messages and the end of the script -------------------------------------------------
-# POSIX sh for bash, dash and busybox: no local, no arrays. Installers lack programs that every other
-# system has, tr and od among them: tests/data/installer-programs.yml lists them. Functions hand results
-# over in variables, because `stop` must be able to end the script anywhere.
-# R is the root folder (empty on a real machine, a folder of files in tests), W our working folder.
+# POSIX sh for bash, dash and busybox: no local, no arrays. Installers lack common programs, tr and od among
+# them: see tests/data/installer-programs.yml. Functions return results in variables, because `stop` could
+# not end the script from a subshell.
+# R is the root directory (empty on a real server, a fake tree in tests), W the working directory.
 R=${B2CT_ROOT-}
 W=$R/tmp/b2ct
 LC_ALL=C
@@ -16,6 +16,7 @@ dialog_open=no
 screen_switched=no
 finished=no
 
+# Write a line to standard output and to $W/log.
 log() {
     printf '%s\n' "$*"
     printf '%s\n' "$*" >>"$W/log"
@@ -54,6 +55,7 @@ stop() {
     exit 1
 }
 
+# EXIT trap: report an error if the script ends before it has set $finished.
 unexpected_end() {
     [ "$finished" = yes ] || {
         finished=yes
@@ -66,12 +68,12 @@ printable() {
     printf '%s' "$1" | sed 's/[^ -~]/?/g'
 }
 
-# Print the lines of a file as one line, each followed by a semicolon.
+# one_line FILE: print its lines as one line, each followed by a semicolon.
 one_line() {
     while read -r joined_line; do printf '%s;' "$joined_line"; done <"$1"
 }
 
-# The first line of a file without the blanks around it, in $value; empty if there is none.
+# read_value FILE: set $value to its first line, trimmed; empty if there is none.
 read_value() {
     value=''
     [ -r "$1" ] || return 0
@@ -81,7 +83,7 @@ read_value() {
     esac
 }
 
-# The value of the kernel argument NAME=, in $value; the last one counts.
+# kernel_argument NAME: set $value to the value of the last NAME= on the kernel command line.
 kernel_argument() {
     value=''
     set -f
@@ -92,6 +94,7 @@ kernel_argument() {
     set +f
 }
 
+# has_word LIST WORD: whether the space-separated list contains the word.
 has_word() {
     case " $1 " in *" $2 "*) return 0 ;; esac
     return 1

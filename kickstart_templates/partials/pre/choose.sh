@@ -1,6 +1,6 @@
 # --- Which node this is ----------------------------------------------------------------------
 
-# Find the node of site.yml that this machine becomes: $NODE. Empty if the dialog has to ask.
+# Set $NODE to the node of site.yml that this server is installed as; empty if the dialog has to ask.
 choose_node() {
     match_machine
     kernel_argument b2ct.ask
@@ -27,7 +27,7 @@ choose_node() {
     [ -z "$NODE" ] || node_facts "$NODE"
 }
 
-# The boot entry names a node, but neither a MAC address nor the serial number confirms it.
+# Ask for consent if the boot entry names a node that neither a MAC address nor the serial number confirms.
 confirm_mismatch() {
     if [ -z "$NODE_SERIAL$NODE_MACS" ]; then
         log "$NODE has neither macs nor serial in site.yml: nothing to compare with"
@@ -44,7 +44,7 @@ confirm_mismatch() {
     log "install as $NODE anyway: $reply"
     [ "$reply" = yes ] || stop "This server is not $NODE." "$machine_lines" \
         'Correct macs: or serial: of the node in site.yml, or use another USB key or ISO.'
-    # Its cards have other MAC addresses than those of site.yml, so they are found by name.
+    # Its NICs have other MAC addresses than those in site.yml, so they are found by name.
     for card_pair in $NODE_CARDS; do
         renamed="${renamed-}${renamed:+ }${card_pair%%=*}="
     done

@@ -1,9 +1,9 @@
 # --- Consoles: where questions and messages appear ------------------------------
-# These are the consoles of the kernel command line, or the screen if it names none. On the last
-# one, Anaconda's tmux reads the keys, so we open a tmux window of our own there; on a screen
-# without tmux we use terminal 6.
+# These are the consoles of the kernel command line, or the screen if it names none. On the last one,
+# Anaconda's tmux reads the keyboard, so the script opens its own tmux window there. On a screen without
+# tmux it uses virtual terminal 6.
 
-# The consoles that the kernel command line names, in $console_names; the screen if none.
+# Set $console_names to the consoles on the kernel command line, or to the screen if there are none.
 find_console_names() {
     console_names=''
     set -f
@@ -22,8 +22,8 @@ find_console_names() {
     console_names=${console_names:-tty0}
 }
 
-# Find the consoles, $consoles, and open three at most on descriptors 4 to 6, $console_fds:
-# keys typed into a terminal that no program holds open are lost. (A caller may use 7 and 8.)
+# Open up to three of $consoles on descriptors 4 to 6, and list those in $console_fds. Input to a terminal
+# that no program holds open is lost. (A caller may use 7 and 8.)
 open_consoles() {
     [ -z "$console_fds" ] || return 0
     [ -n "$consoles" ] || find_consoles
@@ -38,6 +38,7 @@ open_consoles() {
     done
 }
 
+# Set $consoles to the terminal device to use for each console.
 find_consoles() {
     find_console_names
     for console_name in $console_names; do
@@ -56,7 +57,7 @@ find_consoles() {
     consoles=${consoles:-$R/dev/console}
 }
 
-# Open a window in Anaconda's tmux; its terminal is $console_device.
+# Open a window in Anaconda's tmux, if that is running, and set $console_device to its terminal.
 tmux_window() {
     command -v tmux >/dev/null 2>&1 || return 0
     tmux has-session -t anaconda 2>/dev/null || return 0
@@ -71,6 +72,7 @@ tmux_window() {
     console_device=$value
 }
 
+# Set $console_device to a virtual terminal: tty6 if the screen can be switched to it, else tty1.
 screen_terminal() {
     console_device=$R/dev/tty1
     if [ -c "$R/dev/tty6" ] && command -v chvt >/dev/null 2>&1 && chvt 6 2>/dev/null; then
@@ -79,6 +81,7 @@ screen_terminal() {
     fi
 }
 
+# Give the screen and tmux back to the installer.
 close_consoles() {
     [ "$screen_switched" = no ] || chvt 1 2>/dev/null
     if [ -f "$W/tmux-tty" ]; then
@@ -115,7 +118,7 @@ read_line() {
     IFS= read -r typed <"$W/typed"
 }
 
-# Wait for Enter on any console, SECONDS at most (0: for ever). $entered is its descriptor.
+# wait_enter SECONDS: wait for Enter on any console (0: no timeout), and set $entered to its descriptor.
 wait_enter() {
     entered=''
     waited=0
@@ -136,8 +139,8 @@ wait_enter() {
     done
 }
 
-# Open the console of the dialog, $dialog, as descriptor 3: the one on which somebody presses Enter,
-# or the last one.
+# Open the console for questions, $dialog, as descriptor 3: the one on which somebody presses Enter, or else
+# the last one.
 open_dialog() {
     [ "$dialog_open" = no ] || return 0
     if [ -z "$dialog" ]; then
@@ -164,7 +167,7 @@ tell() {
     printf '%s\n' "$*" >&3
 }
 
-# Read a line from the dialog into $reply within SECONDS (0: for ever); status 1 on time-out.
+# read_reply SECONDS: read a line from the dialog into $reply (0: no timeout). Status 1 on timeout.
 read_reply() {
     exec 9<&3
     while :; do
@@ -186,8 +189,8 @@ EOF_REPLY
     return 1
 }
 
-# ask_consent QUESTION SECONDS: like read_reply, for an answer that may cost data. Keys typed before the
-# question must not count as an answer: if they cannot be discarded, the installation stops.
+# ask_consent QUESTION SECONDS: like read_reply, for an answer that may destroy data. Input typed before the
+# question must not count as an answer: if it cannot be discarded, the installation stops.
 ask_consent() {
     flush_input || stop 'Keys that were typed before the question cannot be discarded on this console.' \
         'The answer could be one of them, so it would not be a consent. Please report this.'
@@ -195,7 +198,7 @@ ask_consent() {
     read_reply "$2"
 }
 
-# ask TEXT DEFAULT: $reply is what was typed; the default for an empty line and on time-out.
+# ask TEXT DEFAULT: set $reply to the answer, or to the default after an empty line or a timeout ($timed_out).
 ask() {
     printf '%s [%s]: ' "$1" "$2" >&3
     if read_reply "$ASK_TIMEOUT"; then

@@ -1,7 +1,7 @@
 # --- The content of a disk, and the consent to erase it ----------------------------------------
 
-# Whether the MiB from sector $2 on holds only 0x00 or only 0xff: these are the SHA-256 of both. If
-# reading fails, the sum is another one, so that the disk counts as used.
+# is_empty_mib DEVICE SECTOR: whether the MiB from that sector on is all 0x00 or all 0xff, by its SHA-256. A
+# read error gives another checksum, so the disk counts as used.
 is_empty_mib() {
     case $(dd if="$1" bs=512 skip="$2" count=2048 2>/dev/null | sha256sum) in
     30e14955ebf1352266dc2ff8067e68104607e750abb9d3b36582b8af909fcb58*) ;;
@@ -10,6 +10,7 @@ is_empty_mib() {
     esac
 }
 
+# file_system_text DEVICE: set $fs_text to its type and label according to blkid, and $fs_label to the label.
 file_system_text() {
     fs_text=$(blkid "$1" 2>/dev/null | sed -n 's/.* TYPE="\([^"]*\)".*/\1/p')
     fs_label=$(blkid "$1" 2>/dev/null | sed -n 's/.* LABEL="\([^"]*\)".*/\1/p')
@@ -21,9 +22,9 @@ has_signature() {
     blkid "$1" 2>/dev/null | grep 'TYPE="' >/dev/null
 }
 
-# examine_disk NAME: $content is blank, own (an installation of this site) or other;
-# $content_text describes it; $same_medium is yes if this same kickstart or preseed installed it.
-# $own_unfinished is yes if that installation was interrupted.
+# examine_disk NAME: set $content to blank, own (an installation of this site) or other, and $content_text
+# to a description. $same_medium is yes if this same kickstart or preseed installed it. $own_unfinished is
+# yes if that installation was interrupted.
 examine_disk() {
     content=blank
     content_text=''
@@ -58,8 +59,8 @@ examine_disk() {
     [ "$content" != blank ] || content_text='nothing: it is blank'
 }
 
-# has_foreign_partition DISK PARTITION: whether the disk has more than boot partitions beside this one, which is for
-# the current group. It runs in a subshell, so that the caller keeps what it has read.
+# has_foreign_partition DISK PARTITION: whether the disk has anything but boot partitions beside PARTITION,
+# which belongs to the current volume group. It runs in a subshell to preserve the caller's variables.
 has_foreign_partition() (
     read_partition_number "$2"
     own_number=$value
@@ -70,7 +71,8 @@ has_foreign_partition() (
     exit 1
 )
 
-# is_boot_partition PARTITION NUMBER: it is on a system disk, before partition NUMBER, and has up to 4 GiB and no LVM.
+# is_boot_partition PARTITION NUMBER: whether it is on a system disk, precedes partition NUMBER, has at most
+# 4 GiB, and holds no LVM.
 is_boot_partition() {
     [ "$GROUP" = "$SYSTEM_GROUP" ] || return 1
     read_value "$R/sys/block/$1/size"
@@ -81,7 +83,7 @@ is_boot_partition() {
     [ "$value" -lt "$2" ]
 }
 
-# The number of a partition, in $value. On a multipath disk, it is in the UUID: part3-mpath-...
+# read_partition_number PARTITION: set $value to its number. On a multipath disk, that is in the UUID: part3-mpath-...
 read_partition_number() {
     read_value "$R/sys/block/$1/partition"
     [ -n "$value" ] || read_value "$R/sys/block/$1/dm/uuid"
@@ -89,6 +91,8 @@ read_partition_number() {
     value=${value%%-*}
 }
 
+# examine_volume DEVICE: describe a partition or whole disk in $part_text, and set $part_own to yes if it
+# holds this site's current volume group. Also updates the results of examine_disk.
 examine_volume() {
     part_own=no
     read_lvm "$1"
@@ -119,7 +123,7 @@ examine_volume() {
     :
 }
 
-# The volumes with keep: true of the group that read_lvm has found, in $kept_names: its tags name them.
+# Set $kept_names to the volumes with keep: true, from the tags of the volume group that read_lvm has found.
 read_kept() {
     kept_names=''
     for lvm_tag in $lvm_tags; do
@@ -127,7 +131,7 @@ read_kept() {
     done
 }
 
-# Stop if the disk that examine_disk has read has volumes with keep: true. This medium would erase them.
+# Stop if the disk that examine_disk has read has volumes with keep: true. This installer would erase them.
 refuse_kept() {
     [ -n "$disk_keeps" ] || return 0
     stop "Disk $chosen_disk has data to keep on: $disk_keeps. This installer would erase them." \
@@ -137,7 +141,8 @@ refuse_kept() {
         "vgchange --deltag b2ct-keep-VOLUME $GROUP"
 }
 
-# Stop if the disk that examine_disk has read has volumes with keep: true in another group than it is chosen for.
+# Stop if the disk that examine_disk has read has volumes with keep: true in a volume group other than the
+# one it is chosen for.
 refuse_misplaced() {
     [ -n "$other_keeps" ] || return 0
     stop "Disk $chosen_disk is chosen for the volume group $GROUP, but it holds $other_group, with data to keep on: $other_keeps." \
@@ -147,7 +152,7 @@ refuse_misplaced() {
         "vgchange --deltag b2ct-keep-VOLUME $other_group"
 }
 
-# refuse_several_disks [ADVICE]: stop if the volume group that read_lvm has found lies on several disks.
+# refuse_several_disks [ADVICE]: stop if the volume group that read_lvm has found spans several disks.
 refuse_several_disks() {
     case ${lvm_disks-} in
     '' | 1 | *[!0-9]*) ;;
@@ -159,8 +164,8 @@ refuse_several_disks() {
     esac
 }
 
-# Two volume groups of one machine cannot have the same name. If an old disk with such a group is still
-# in the machine, the installer would fail after it has erased the chosen disk: so stop before.
+# Stop if another disk has a volume group named $GROUP. The name must be unique on a server, so the
+# installer would fail, but only after it has erased the chosen disk.
 refuse_second_group() {
     find_same_disk "$chosen_disk"
     for other_disk in $disks; do
@@ -181,8 +186,9 @@ refuse_second_group() {
     done
 }
 
-# Stop if a volume group on the chosen disk also lies on a disk that is not chosen: the consent is for one disk, and
-# the volumes of both would be lost. Members of the same array hold one physical volume: see warn_of_old_mirror.
+# Stop if a volume group on the chosen disk extends to a disk that is not chosen: the consent is for one
+# disk, and the volumes of both would be lost. Members of the same array hold one physical volume: see
+# warn_of_old_mirror.
 refuse_spanning_group() {
     erased_groups=''
     erased_members=''
@@ -219,7 +225,7 @@ refuse_extended_group() {
     refuse_several_disks 'If nobody needs the data, allow  erase: anything  once, and rebuild the USB key or ISO.'
 }
 
-# The UUIDs of the software RAIDs of which the disk NAME has a part, in $arrays.
+# find_arrays DISK: set $arrays to the UUIDs of the software RAIDs that have a member on it.
 find_arrays() {
     arrays=''
     find_partitions "$1"
@@ -230,7 +236,8 @@ find_arrays() {
     done
 }
 
-# warn_of_old_mirror COMMAND DISK...: these disks are erased. Say with COMMAND which others share an array with them.
+# warn_of_old_mirror COMMAND DISK...: warn, using COMMAND to print, of other disks that share an array with
+# these disks, which are about to be erased.
 warn_of_old_mirror() {
     warn_with=$1
     shift
@@ -266,7 +273,7 @@ guard_disk() {
     refuse_misplaced
     refuse_kept
     [ "$content" != blank ] || return 0
-    # The consent of an interrupted installation still holds: the disk has nothing but what that one wrote.
+    # The consent for an interrupted installation still holds: the disk has only what that installation wrote.
     if [ "$content/$own_unfinished" = own/yes ]; then
         refuse_spanning_group
         refuse_extended_group
@@ -297,7 +304,7 @@ guard_disk() {
         "$advice"
 }
 
-# A USB key that stays in the machine must not install it again at every start.
+# Ask before the same installer runs again: a USB key left in the server must not reinstall it at every boot.
 guard_against_repetition() {
     [ "$same_medium" = yes ] && [ -z "${reinstall_asked-}" ] || return 0
     reinstall_asked=yes

@@ -1,5 +1,6 @@
-# --- The questions on a machine that is not in site.yml ----------------------------
+# --- The dialog on a server that is not in site.yml -----------------------------------------------
 
+# Ask all questions, and start over until the summary is confirmed.
 run_dialog() {
     begin_dialog
     while :; do
@@ -14,6 +15,7 @@ run_dialog() {
     done
 }
 
+# Open the dialog, or stop if install.ask allows no questions.
 begin_dialog() {
     [ -n "$ASK" ] || {
         describe_lines
@@ -30,6 +32,7 @@ introduce_machine() {
     tell "Press Enter to take the answer in brackets. It is also taken after $ASK_TIMEOUT seconds without an answer."
 }
 
+# Set $kind to control or hypervisor. Ask only if install.ask allows it and there is a choice.
 choose_role() {
     kind=${PROFILES##* }
     has_word "$ASK" role && [ "$kind" != "$PROFILES" ] || return 0
@@ -39,6 +42,7 @@ choose_role() {
     [ "$choice" -eq 1 ] || kind=hypervisor
 }
 
+# Set $host_name. The default is the role, followed by the end of the first NIC's MAC address.
 choose_host_name() {
     read -r _ card_mac <"$W/fixed" || read -r _ card_mac <"$W/cards" || card_mac=00:00:00:00:00:00
     host_name=$kind-$(printf '%s' "$card_mac" | cut -d: -f4-6 | sed 's/://g')
@@ -61,8 +65,8 @@ choose_host_name() {
     done
 }
 
-# The disks that are possible, in $eligible, and the default answer, in $suggested_disk. A disk that
-# other machines may be using is never the default: only a person can know that it is free.
+# Set $eligible to the disks that can be installed on, and $suggested_disk to the default answer. A disk
+# that other servers may be using is never the default: only a person can know that it is free.
 find_eligible() {
     list_disks
     eligible=''
@@ -91,6 +95,7 @@ find_eligible() {
     done
 }
 
+# Print the warning for a disk that read_disk has found to be shared or removable.
 risk_text() {
     case $d_risk in
     Other*) printf 'OTHER SERVERS MAY USE IT: %s' "$d_shared" ;;
@@ -98,6 +103,7 @@ risk_text() {
     esac
 }
 
+# Set $chosen_disk, by asking if install.ask allows it. Stop if that disk must not be erased.
 choose_disk() {
     find_eligible
     if has_word "$ASK" disk; then

@@ -1,7 +1,7 @@
 # --- Disks: find the one to install on ----------------------------------------------
 
-# The disk that the device PATH is or lies on, in $disk; empty if there is none. $is_whole says whether
-# PATH is all of it. multipath makes one device of a disk's paths: $disk is then the first path.
+# disk_of PATH: set $disk to the disk that this device is or is part of; empty if there is none. $is_whole
+# says whether PATH is the whole disk. For a multipath device, $disk is its first path.
 disk_of() {
     disk=''
     is_whole=yes
@@ -24,7 +24,7 @@ disk_of() {
     done
 }
 
-# The device that multipath has made of the paths of the disk NAME, in $joined; empty if it has not.
+# find_joined DISK: set $joined to the multipath device that this disk is a path of; empty if there is none.
 find_joined() {
     joined=''
     for holder in "$R/sys/block/$1"/holders/dm-*; do
@@ -33,8 +33,8 @@ find_joined() {
     done
 }
 
-# The partitions of the disk NAME, in $partitions, as paths below /sys/block. multipath takes them off
-# the paths and makes devices of its own.
+# find_partitions DISK: set $partitions to its partitions, as paths below /sys/block. Those of a multipath
+# disk are device-mapper devices: multipath removes them from the single paths.
 find_partitions() {
     partitions=''
     find_joined "$1"
@@ -48,8 +48,8 @@ find_partitions() {
     done
 }
 
-# Every disk that holds the install medium, in $medium_disks: found by label, by the kernel command
-# line and by the mounts.
+# Set $medium_disks to every disk that holds the installer, according to labels, the kernel command line and
+# the mounts.
 find_medium() {
     medium_disks=''
     medium_paths="$R/dev/disk/by-label/$LABEL $R/dev/disk/by-label/OEMDRV"
@@ -86,6 +86,7 @@ find_medium() {
     done <"$R/proc/mounts"
 }
 
+# udev_value DISK PROPERTY: set $value to that udev property.
 udev_value() {
     read_value "$R/sys/block/$1/dev"
     value=$(sed -n "s/^E:$2=//p" "$R/run/udev/data/b$value" 2>/dev/null | sed -n 1p)
@@ -94,13 +95,14 @@ udev_value() {
     fi
 }
 
+# size_text BYTES: set $readable_size to the size in GiB and GB.
 size_text() {
     size_tenths=$(($1 * 10 / 1073741824))
     readable_size="$((size_tenths / 10)).$((size_tenths % 10)) GiB ($(($1 / 1000000000)) GB)"
 }
 
-# The WWIDs of a disk, in $wwids, written as in site.yml, which is as multipath writes them. They
-# are the same on every path and on every machine.
+# read_wwids DISK: set $wwids to its WWIDs, in the notation of multipath and site.yml. They are the same on
+# every path and on every server.
 read_wwids() {
     read_value "$R/sys/block/$1/wwid" # NVMe
     wwids=$value
@@ -119,7 +121,7 @@ read_wwids() {
     esac
 }
 
-# All kernel names of the disk NAME, in $same_disk: more than one if it is seen on several paths.
+# find_same_disk DISK: set $same_disk to all its kernel names, one for each path.
 find_same_disk() {
     same_disk=$1
     wwids=$(sed -n "s/^$1 //p" "$W/wwids")
@@ -132,8 +134,8 @@ find_same_disk() {
     done <"$W/wwids"
 }
 
-# Why the disk NAME may not be this machine's own, in $d_shared, and what it may be instead, in $d_risk.
-# Only a person, by_id or serial chooses such a disk.
+# find_sharing DISK: if it may be shared or removable, set $d_shared to the evidence and $d_risk to a
+# warning. Such a disk can be chosen only in the dialog, with by_id or with serial.
 find_sharing() {
     d_shared=''
     d_risk='Other servers may be using it'
@@ -155,14 +157,14 @@ find_sharing() {
     */session[0-9]*) d_shared='it is seen over iSCSI' ;;
     */expander-*) d_shared='it is seen over a SAS expander' ;;
     esac
-    # So do the volumes of some RAID controllers (aacraid).
+    # Some RAID controllers (aacraid) report their volumes as removable too.
     read_value "$R/sys/block/$1/removable"
     [ "$value$d_shared" != 1 ] || { d_shared='it calls itself removable' && d_risk='It may be a memory card or a cartridge'; }
 }
 
-# read_disk NAME: sets d_bytes, d_size, d_type, d_model, d_serials, d_serial, d_refusal (why it
-# can never be installed on; empty if it can), d_remedy (for that, if there is one), d_fixed (no: it is
-# not a disk of the server at all) and d_shared (see above). `list_disks` comes first.
+# read_disk NAME: set d_bytes, d_size, d_type, d_model, d_serials, d_serial, d_refusal (why it can never be
+# installed on; empty if it can), d_remedy (how to fix that, if possible), d_fixed (no: it is not one of the
+# server's fixed disks) and d_shared (see above). Call `list_disks` first.
 read_disk() {
     read_value "$R/sys/block/$1/size"
     d_bytes=$((${value:-0} * 512))
@@ -208,8 +210,9 @@ read_disk() {
     [ -n "$d_refusal" ] || find_firmware_raid "$1"
 }
 
-# Refuse the disk NAME if it is a member of Intel's VROC or RST, of DDF or the like, active or not. The firmware
-# would start from either member, or copy the other one over the new system.
+# find_firmware_raid DISK: set $d_refusal and $d_remedy if it is a member of a firmware RAID (Intel VROC or
+# RST, DDF or the like), active or not. The firmware would boot from either member, or copy the other one
+# over the new system.
 find_firmware_raid() {
     file_system_text "$R/dev/$1"
     case ${fs_text%% *} in
@@ -224,8 +227,8 @@ find_firmware_raid() {
     esac
 }
 
-# All disks of the machine, in $disks; a disk on several paths is listed once, by its first path. (Virtual
-# disks have one path: two with the same serial number are two disks.)
+# Set $disks to all disks of the server; a multipath disk is listed once, by its first path. (Virtual disks
+# have one path: two with the same serial number are two disks.)
 list_disks() {
     disks=''
     : >"$W/wwids"
@@ -245,7 +248,7 @@ list_disks() {
     done
 }
 
-# For the message of `stop`: a line about each disk, in $disk_lines, and in $disk_advice what to do if no
+# For an error message: set $disk_lines to a line about each disk, and $disk_advice to what to do if no
 # change of site.yml can help.
 list_of_disks() {
     disk_lines=''
@@ -266,6 +269,7 @@ list_of_disks() {
     [ "$fixed_seen" = yes ] || explain_no_disk
 }
 
+# Set $disk_advice to the usual reasons why no disk is seen, and list the controllers without a driver.
 explain_no_disk() {
     disk_advice='The installer sees no fixed disk. Usually one of these is the cause:
     - The controller has no RAID volume yet: create one in its setup, or set the disks to JBOD.
@@ -282,8 +286,7 @@ explain_no_disk() {
     done
 }
 
-# The disk that the node's selector in site.yml names, in $chosen_disk. The installation stops unless
-# exactly one disk matches.
+# Set $chosen_disk to the disk that the node's selector in site.yml names. Stop unless exactly one disk matches.
 select_disk() {
     list_disks
     hits=''
@@ -313,7 +316,7 @@ select_disk() {
         [ "$DISK_MAX" -eq 0 ] || selector_text="$selector_text, at most $readable_size"
         for candidate in $disks; do
             read_disk "$candidate"
-            # The rule may mean the array: then it must not take another disk in its place.
+            # The rule may be meant for a firmware RAID: then it must not select another disk instead.
             if [ -n "$d_remedy" ] && [ -z "$d_shared" ] && disk_has_type_and_size; then
                 hits=$candidate
                 break
@@ -351,8 +354,8 @@ select_disk() {
     check_disk_size
 }
 
-# Whether the disk that read_disk has read matches the rule. A rule never selects a disk that other
-# machines may be using.
+# Whether the disk that read_disk has read matches the rule. A rule never selects a disk that other servers
+# may be using.
 disk_fits_rule() {
     [ -z "$d_refusal" ] && [ -z "$d_shared" ] && disk_has_type_and_size
 }
@@ -363,6 +366,7 @@ disk_has_type_and_size() {
     [ "$DISK_MAX" -eq 0 ] || [ "$d_bytes" -le "$DISK_MAX" ]
 }
 
+# Stop if the disk that read_disk has read is too small for the volumes.
 check_disk_size() {
     [ $((d_bytes / 1048576)) -ge "$DISK_NEED_MIB" ] && return 0
     size_text $((DISK_NEED_MIB * 1048576))

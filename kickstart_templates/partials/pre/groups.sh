@@ -1,10 +1,12 @@
 # --- Several disks: the members of a mirror, and further disks -------------------------------------
-# Each volume group lies on one disk or one RAID. All disks are chosen and judged before the first is
-# changed. A node with several disks has a word in $DISK_ROWS for each selector of site.yml: see use_row.
+# Each volume group is on one disk or one RAID. All disks are chosen and checked before the first is
+# changed. For a node with several disks, $DISK_ROWS has a comma-separated row for each selector of
+# site.yml: see use_row.
 DISK_ROWS=''
 chosen_paths=''
 staying_groups=''
 
+# use_row ROW: set $GROUP, $RAID and the DISK_* variables from it, and $disk_key to its setting in site.yml.
 use_row() {
     IFS=, read -r GROUP RAID DISK_ERASE DISK_NEED_MIB DISK_KEEPS DISK_COUNT DISK_KIND DISK_TYPE DISK_MIN DISK_MAX DISK_VALUE <<B2CT_ROW
 $1
@@ -13,8 +15,8 @@ B2CT_ROW
     [ "$GROUP" = "$SYSTEM_GROUP" ] || disk_key=disks.${GROUP#"$SYSTEM_GROUP"_}
 }
 
-# Choose all disks of a known node: $VOLUME_GROUPS, the system's first, $chosen_disks, and a line
-# "GROUP LEVEL DISK..." for each group in $W/groups.
+# Choose all disks of a known node. Set $VOLUME_GROUPS (the system's group first) and $chosen_disks, and
+# write a line "GROUP LEVEL DISK..." for each group to $W/groups.
 select_disks() {
     if [ -z "$DISK_ROWS" ]; then
         select_disk
@@ -47,7 +49,7 @@ select_disks() {
     use_group "$SYSTEM_GROUP"
 }
 
-# The same for a machine that is installed on $chosen_disk alone.
+# Set the same results for a server that is installed on $chosen_disk alone.
 use_one_disk() {
     VOLUME_GROUPS=$GROUP
     RAID=none
@@ -56,7 +58,8 @@ use_one_disk() {
     echo "$GROUP none $chosen_disk" >"$W/groups"
 }
 
-# Make NAME the current group: $GROUP, $RAID, $group_disks, its consent, and its first disk as $chosen_disk.
+# use_group NAME: make it the current volume group. Sets $GROUP, $RAID, $group_disks, its DISK_* settings,
+# and $chosen_disk to its first disk.
 use_group() {
     for row in $DISK_ROWS; do
         [ "${row%%,*}" != "$1" ] || use_row "$row"
@@ -73,7 +76,7 @@ use_disk() {
     read_disk "$1"
 }
 
-# Add $chosen_disk to the current group, unless another selector has chosen it, under whichever name.
+# Add $chosen_disk to the current group. Stop if another selector has chosen it, by any of its paths.
 take_disk() {
     find_same_disk "$chosen_disk"
     case $chosen_disk in v*) same_disk=$chosen_disk ;; esac # see list_disks
@@ -88,13 +91,14 @@ take_disk() {
     chosen_paths="$chosen_paths $same_disk"
 }
 
-# A rule must match exactly its number of disks, among those that no other selector names.
+# Add the disks that match the current rule, among those that no other selector names. Stop unless there are
+# exactly $DISK_COUNT.
 select_by_rule() {
     set --
     for candidate in $disks; do
         read_disk "$candidate"
         if has_word "$named_paths" "$candidate" || [ -n "$d_shared" ] || ! disk_has_type_and_size; then continue; fi
-        # The rule may mean the array of the firmware: then it must not take other disks in its place.
+        # The rule may be meant for a firmware RAID: then it must not select other disks instead.
         [ -z "$d_remedy" ] || stop "The rule of $disk_key of $NODE matches $candidate: $d_refusal." "$d_remedy"
         [ -n "$d_refusal" ] || set -- "$@" "$candidate"
     done
@@ -133,13 +137,14 @@ guard_disks() {
     use_group "$SYSTEM_GROUP"
 }
 
-# Only a key with a system image marks its unfinished installations, and replaces this function (keep.sh).
+# A default that keep.sh overrides: only a USB key with a system image marks unfinished installations this way.
 is_unfinished() {
     return 1
 }
 
-# Whether the current group is left out of the installation, because it is there and keeps all its volumes
-# ($DISK_KEEPS, only for Anaconda). On blank disks it is created. Anything else may be data, whatever erase: says.
+# Whether the installation skips the current group, because it exists and keeps all its volumes
+# ($DISK_KEEPS, only for Anaconda). On blank disks it is created. Any other content may be data: stop,
+# whatever erase: says.
 group_stays() {
     [ -n "${DISK_KEEPS-}" ] || return 1
     refuse_second_group
@@ -175,7 +180,7 @@ group_stays() {
         'If nobody needs the data, fill the first and last MiB of these disks with zeros in a rescue system.'
 }
 
-# Give the placeholders of Anaconda's disks their values: @{disk:GROUP-NUMBER}, and @{disk:erased} for the list.
+# Set the placeholders for Anaconda's disks: @{disk:GROUP-NUMBER}, and @{disk:erased} for the list.
 fill_in_disks() {
     erased_names=''
     chosen_disks=''

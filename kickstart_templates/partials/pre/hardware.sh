@@ -26,6 +26,7 @@ check_hardware() {
         'For one installation, boot with the kernel argument b2ct.VARIABLE=VALUE.'
 }
 
+# Whether the CPU has VT-x or AMD-V. It is assumed to if its flags cannot be read.
 has_virtualization() {
     cpu_flags=$(sed -n '/^flags/{p;q;}' "$R/proc/cpuinfo" 2>/dev/null)
     [ -z "$cpu_flags" ] || has_word "$cpu_flags" vmx || has_word "$cpu_flags" svm
@@ -42,7 +43,7 @@ check_boot_disks() {
     done
 }
 
-# Whether curl or wget has refused a certificate for its dates, by their messages in TEXT.
+# is_date_error TEXT: whether this output of curl or wget says that a certificate is expired or not yet valid.
 is_date_error() {
     case $1 in *'not yet valid'* | *'not yet been activated'* | *'certificate has expired'*) return 0 ;; esac
     return 1

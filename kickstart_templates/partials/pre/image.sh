@@ -1,4 +1,4 @@
-# --- The system image on the key ------------------------------------------------------------------
+# --- Verify the system image on the USB key -------------------------------------------------------
 # Anaconda compares its checksum as well, but only when the disk has already been erased.
 announce 'checking the system image on this USB key'
 image_sum=$(sha256sum "$R$IMAGE") || :

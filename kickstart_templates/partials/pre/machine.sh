@@ -1,5 +1,6 @@
-# --- The machine: model, serial number, network cards --------------------------------------------------------------
+# --- The server: model, serial number, NICs -------------------------------------------------------
 
+# Set $machine_serial and $machine_model, and write a line "NAME MAC" for each NIC to $W/cards.
 read_machine() {
     read_value "$R/sys/class/dmi/id/product_serial"
     machine_serial=$value
@@ -17,6 +18,7 @@ read_machine() {
     done
 }
 
+# Set $machine_lines to the server's model, serial number and NICs, for messages.
 describe_lines() {
     machine_lines="It is: $machine_model, serial number ${machine_serial:-unknown};"
     while read -r card_name card_mac; do
@@ -24,7 +26,7 @@ describe_lines() {
     done <"$W/cards"
 }
 
-# Which nodes of the site this machine is, by MAC address and by serial number: $matched.
+# Set $matched to the nodes of site.yml that have this server's serial number or one of its MAC addresses.
 match_machine() {
     matched=''
     if [ -n "$machine_serial" ]; then
@@ -39,8 +41,8 @@ match_machine() {
     done <"$W/cards"
 }
 
-# resolve_card NAME MAC: find a card of site.yml on this machine, by MAC address if it is known, else
-# by name. Sets $kernel_name and $kernel_mac; $kernel_name is empty if there is no such card.
+# resolve_card NAME MAC: find a NIC of site.yml on this server, by MAC address if that is known, else by
+# name. Sets $kernel_name and $kernel_mac; $kernel_name is empty if there is no such NIC.
 resolve_card() {
     kernel_name=''
     while read -r card_name card_mac; do

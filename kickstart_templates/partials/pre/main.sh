@@ -1,10 +1,11 @@
 # --- The steps of %pre ----------------------------------------------------------------------------
 
+# Check the hardware and disks of a node of site.yml, and write its kickstart fragments and files.
 prepare_known() {
     kind=$NODE_KIND
     announce "this server is $NODE of site $SITE"
-    # The cards come first: a machine that only has the serial number of this node is recorded there.
-    # shellcheck disable=SC2086 # one word a card
+    # The NICs come first: that step records a server that matches this node only by its serial number.
+    # shellcheck disable=SC2086 # one word per NIC
     resolve_cards $NODE_CARDS
     check_hardware
     select_disks
@@ -25,8 +26,8 @@ check_fragments() {
     grep '^clearpart' "$W/storage.ks" >/dev/null || stop 'The kickstart has no disk configuration: please report this.'
 }
 
-# A kickstart cannot name static routes. NetworkManager runs this script before it reports a device as
-# connected, which the installer waits for.
+# Install the static routes as a NetworkManager dispatcher script, because a kickstart cannot express them.
+# It runs before a device is reported as connected, which the installer waits for.
 hand_over_routes() {
     [ -f "$W/routes.sh" ] || return 0
     hook=$R/etc/NetworkManager/dispatcher.d/pre-up.d/50-b2ct-routes

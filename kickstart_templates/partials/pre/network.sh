@@ -1,4 +1,4 @@
-# --- The network of a machine that is not in site.yml ---------------------------------
+# --- The network of a server that is not in site.yml ----------------------------------------------
 
 is_ipv4() {
     case $1 in *[!0-9.]* | .* | *. | *..* | '') return 1 ;; esac
@@ -16,7 +16,7 @@ is_ipv4() {
     done
 }
 
-# The IPv4 address $1 as a number, in $number.
+# Set $number to the IPv4 address $1 as an integer.
 number_of() {
     old_ifs=$IFS
     IFS=.
@@ -26,12 +26,12 @@ number_of() {
     number=$(($1 * 16777216 + $2 * 65536 + $3 * 256 + $4))
 }
 
-# The number $1 as an IPv4 address, in $address.
+# Set $address to the integer $1 as an IPv4 address.
 address_of() {
     address="$(($1 / 16777216)).$(($1 / 65536 % 256)).$(($1 / 256 % 256)).$(($1 % 256))"
 }
 
-# Whether site.yml uses the address with the number $1: NET_TAKEN is a list of ranges FIRST-LAST.
+# Whether site.yml uses the address $1, given as an integer. NET_TAKEN is a list of ranges FIRST-LAST.
 is_taken() {
     for range in $NET_TAKEN; do
         [ "$1" -lt "${range%-*}" ] || [ "$1" -gt "${range#*-}" ] || return 0
@@ -39,7 +39,7 @@ is_taken() {
     return 1
 }
 
-# The next address of the subnet that site.yml does not use, in $address; empty if there is none.
+# Set $address to the subnet's next address after $suggested that site.yml does not use; empty if there is none.
 free_address() {
     free_number=$((NET_FIRST + 1))
     [ "$free_number" -gt "$suggested" ] || free_number=$((suggested + 1))
@@ -58,7 +58,7 @@ free_address() {
     done
 }
 
-# probe_address ADDRESS CARD: whether another machine uses it. $probe is free, taken or unknown.
+# probe_address ADDRESS NIC: check whether another host uses it. Sets $probe to free, taken or unknown.
 probe_address() {
     probe=unknown
     if [ "$NET_VLAN" != 0 ]; then
@@ -79,6 +79,8 @@ probe_address() {
     log "probe of $1 on $2: $probe"
 }
 
+# Set $install_card and $install_mac, by asking if install.ask allows it. The default is the first fixed NIC
+# with a link, or else the first fixed NIC.
 choose_card() {
     raise_cards
     card_default=''
@@ -107,6 +109,7 @@ choose_card() {
     install_mac=$(sed -n "${choice}s/.* //p" "$W/cards")
 }
 
+# Choose the NIC and the addressing $method; sets $address, $gateway and $dns too.
 choose_network() {
     card_link_seen=no
     choose_card
@@ -120,6 +123,7 @@ choose_network() {
     fi
 }
 
+# Ask for a static $address, the $gateway and the name servers, $dns.
 choose_address() {
     method=static
     suggested=0
@@ -154,6 +158,7 @@ choose_address() {
     done
 }
 
+# check_address ADDRESS: whether it is a free host address of the subnet. If not, print why in the dialog.
 check_address() {
     is_ipv4 "$1" || {
         tell "$1 is not an IPv4 address."

@@ -1,4 +1,4 @@
-# --- The kickstart of one node asks no questions about other machines ----------------------------
+# --- The kickstart of a single node has no dialog for other servers -------------------------------
 
 prepare_unknown() {
     stop "This installer is only for $ONLY_NODE, so it has no questions for b2ct.ask=1." \

@@ -1,4 +1,4 @@
-# --- After %pre: the mark of an unfinished installation, its result, and its failure ---------------
+# --- After %pre: mark an unfinished installation, record its result, report its failure -----------
 # %pre leaves a copy of itself, $W/script, which the later sections run with the name of a step.
 UNFINISHED=b2ct-unfinished
 # The new system's root; Anaconda mounts it here before %pre-install.
@@ -28,8 +28,8 @@ begin_installation() {
     record_result started
 }
 
-# The server may start from its disk although the last step did not run. From then on it can have data, and no
-# installer may take it for unfinished.
+# Install a unit that removes the "unfinished" tag at first boot. The server may boot from its disk although
+# the last step did not run. From then on it can hold data, and no installer may treat it as unfinished.
 unmark_at_first_start() (
     umask 022
     mkdir -p "${FINISH_DROP_IN%/*}" || exit 1
@@ -42,6 +42,7 @@ unmark_at_first_start() (
     } >"$FINISH_UNIT" && printf '%s\n' '[Unit]' 'Wants=b2ct-finish.service' >"$FINISH_DROP_IN" && sync
 )
 
+# Remove the "unfinished" tag and its first-boot unit, and record the success.
 finish_installation() {
     sync
     # shellcheck disable=SC2046 # one word a group
@@ -51,21 +52,22 @@ finish_installation() {
     record_result installed
 }
 
-# Copy the input without password hashes, passwords, and the credentials of addresses.
+# Copy standard input without password hashes, passwords, and the credentials in URLs.
 without_secrets() {
     # shellcheck disable=SC2016 # the dollar signs of a hash
     sed -e 's|\$[0-9a-z]\{1,2\}\$[A-Za-z0-9./$=]*|[removed]|g' -e 's|grub\.pbkdf2\.[A-Za-z0-9.]*|[removed]|g' \
         -e 's|://[^/ ]*@|://[removed]@|g' -e 's/\([Pp]ass\(word\|phrase\)["'\'']* *[=:] *\).*/\1[removed]/'
 }
 
-# record_result STATE: write it to the key for `b2ct usb inspect`, with the lines of $W/cause. $on_key says
-# whether that has worked.
+# record_result STATE: write it and $W/cause to the USB key, for `b2ct usb inspect`. Sets $on_key to yes if
+# that has worked.
 record_result() {
     state=$1
     on_key=yes
     { write_on "$LABEL" save_result || write_on OEMDRV save_result; } 2>>"$W/log" || on_key=no
 }
 
+# save_result MOUNT_POINT: write $state, the time and the cause to the USB key; after a failure, the logs too.
 save_result() {
     result=$1/b2ct/results/$NODE
     logs=$1/b2ct/logs/$NODE
@@ -76,8 +78,8 @@ save_result() {
     [ "$state" != failed ] || save_logs || { rm -rf "$logs" && sync && return 1; }
 }
 
-# The logs are cut, because a key has 16 MiB of free space for all servers. Anaconda's own report, anaconda-tb-*,
-# is left out: it holds the kickstart.
+# Copy the logs to $logs. They are truncated, because a USB key has 16 MiB of free space for all servers.
+# Anaconda's own report, anaconda-tb-*, is left out: it contains the kickstart.
 save_logs() {
     mkdir -p "$logs" || return 1
     without_secrets <"$W/log" >"$logs/b2ct.log" || return 1

@@ -1,14 +1,15 @@
-# --- Record an unknown machine on the install key ----------------------------------------
-# A record is a JSON file below b2ct/servers on the key, from which `b2ct discover` adds the machine to
-# site.yml. The key may be pulled at any moment: a record gets its name when it is complete.
+# --- Record an unknown server on the USB key ------------------------------------------------------
+# A record is a JSON file below b2ct/servers on the USB key, from which `b2ct discover` adds the server to
+# site.yml. The USB key may be pulled at any moment, so a record gets its final name only when it is
+# complete.
 
 # Print a text as a JSON string. (read_value has replaced the characters that are not printable.)
 json() {
     printf '"%s"' "$(printf '%s' "$1" | sed 's/[\\"]/\\&/g')"
 }
 
-# The network cards that belong to this machine, in $W/fixed: without USB adapters, which move from one
-# machine to the next, and without the virtual USB cards of management boards.
+# List the server's fixed NICs in $W/fixed. That excludes USB adapters, which move between servers, and the
+# virtual USB NICs of BMCs.
 find_fixed_cards() {
     while read -r card_name card_mac; do
         case $card_mac$(readlink -f "$R/sys/class/net/$card_name/device") in
@@ -18,11 +19,12 @@ find_fixed_cards() {
     done <"$W/cards" >"$W/fixed"
 }
 
-# Whether the card NAME can be the default. The USB card of a management board always has a link, but only to the board.
+# Whether the NIC $1 can be the default. A BMC's USB NIC always has a link, but only to the BMC.
 is_usual_card() {
     [ ! -s "$W/fixed" ] || grep "^$1 " "$W/fixed" >/dev/null
 }
 
+# Bring all NICs up, and wait up to 5 seconds for a link on one that can be the default.
 raise_cards() {
     while read -r card_name _; do
         ip link set dev "$card_name" up >/dev/null 2>&1
@@ -35,7 +37,7 @@ raise_cards() {
     done
 }
 
-# The address of the management board, in $board; empty where the installer has no ipmitool.
+# Set $board to the IP address of the BMC; empty if the installer has no ipmitool.
 find_board() {
     board=''
     command -v ipmitool >/dev/null 2>&1 || return 0
@@ -44,6 +46,7 @@ find_board() {
     [ "$board" != 0.0.0.0 ] || board=''
 }
 
+# Print the fixed NICs as the elements of a JSON array.
 record_cards() {
     separator=''
     while read -r card_name card_mac; do
@@ -59,6 +62,7 @@ record_cards() {
     done <"$W/fixed"
 }
 
+# Print the disks that can be installed on as the elements of a JSON array.
 record_disks() {
     separator=''
     for candidate in $disks; do
@@ -75,7 +79,7 @@ record_disks() {
     done
 }
 
-# print_record NUMBER
+# print_record NUMBER: print this server's record as JSON.
 print_record() {
     printf '{\n  "b2ct_server": 1,\n  "number": %s,\n' "$1"
     printf '  "model": %s,\n  "serial": %s,\n' "$(json "$machine_model")" "$(json "$machine_serial")"
@@ -92,8 +96,8 @@ print_record() {
     printf '  "cards": [%s\n  ],\n  "disks": [%s\n  ]\n}\n' "$(record_cards)" "$(record_disks)"
 }
 
-# Write the record to the key that is mounted on $1, and set $number. A machine that has a record there, which is found
-# by its MAC addresses, keeps the number.
+# save_record MOUNT_POINT: write the record to the USB key, and set $number. A server that has a record
+# there already, found by its MAC addresses, keeps its number.
 save_record() {
     set -- "$1/b2ct/servers"
     mkdir -p "$1" || return 1
@@ -118,8 +122,9 @@ save_record() {
         mv -f "$record.new" "$record" && sync
 }
 
-# write_on LABEL COMMAND: run COMMAND with the folder of that FAT volume, which the installer may have mounted.
-# Status 1: there is none, or it cannot be written to. It is read-only afterwards, as Debian's installer needs it.
+# write_on LABEL COMMAND: mount that FAT volume read-write, or remount it if the installer has mounted it,
+# and run COMMAND with the mount point. Status 1: there is no such volume, or it cannot be written to. It is
+# read-only afterwards, as Debian's installer needs it.
 write_on() {
     key_device=$(readlink -f "$R/dev/disk/by-label/$1") && [ -e "$key_device" ] || return 1
     blockdev --setrw "$key_device" 2>/dev/null
@@ -141,7 +146,8 @@ write_on() {
     return "$record_status"
 }
 
-# Debian's installer does not need the key, and may be here before the kernel has found it.
+# Wait up to 10 seconds for the USB key. Debian's installer does not need it, and may get here before the
+# kernel has found it.
 wait_for_key() {
     for _ in 1 2 3 4 5 6 7 8 9 10; do
         for key_label in "$LABEL" OEMDRV; do
@@ -151,6 +157,7 @@ wait_for_key() {
     done
 }
 
+# Collect the server's NICs, disks and BMC address, and save them on the USB key if it is writable.
 record_machine() {
     wait_for_key
     find_medium

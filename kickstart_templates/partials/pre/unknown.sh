@@ -1,5 +1,6 @@
-# --- The steps of %pre on a machine that is not in site.yml --------------------------------------
+# --- The steps of %pre on a server that is not in site.yml ----------------------------------------
 
+# Record the server, ask for its settings, and write its kickstart fragments and files.
 prepare_unknown() {
     NODE=''
     record_machine

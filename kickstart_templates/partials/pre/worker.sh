@@ -1,12 +1,13 @@
-# --- A virtual machine whose disk becomes the image of workers -----------------------------------
+# --- A VM whose disk becomes the worker image -----------------------------------------------------
 LABEL=OEMDRV
 
-# No disk of a virtual machine is shared in site.yml.
+# site.yml lists no disk of a VM as shared.
 shared_by_site() {
     shared_place=''
 }
 
-# OpenNebula has no DHCP. It describes the machine's network on a CD, in lines such as ETH0_IP='10.0.0.5'.
+# Set the network placeholders from the VM's context CD, which has lines such as ETH0_IP='10.0.0.5'.
+# OpenNebula has no DHCP.
 read_context() {
     mkdir -p "$W/context"
     mount -o ro "$R/dev/disk/by-label/CONTEXT" "$W/context" ||
@@ -27,7 +28,7 @@ read_context() {
     umount "$W/context"
 }
 
-# The disk of the machine, in $disks. This medium erases nothing: the disk must be blank.
+# Set $disks to the VM's only disk. It must be blank, because this ISO erases nothing.
 find_empty_disk() {
     find_medium
     list_disks
@@ -40,6 +41,7 @@ find_empty_disk() {
         'If this VM was installed already, let it start from its disk. Otherwise give it a new, empty one.'
 }
 
+# Write the kickstart fragments for the network and the disk.
 worker_files() {
     put network.ks \
         'network --device=@{card} --bootproto=static --ip=@{address} --netmask=@{netmask} --gateway=@{gateway} --nameserver=@{dns} --mtu=@{mtu} --noipv6 --onboot=yes --activate'

@@ -1,8 +1,8 @@
 # --- Write the files of this installation ---------------------------------------------------------
-# Kickstart fragments that the main text includes, and files for the installed system below
-# root/. In all of them @{NAME} is a placeholder for a value of this machine, and a line that
-# begins with @WORD is kept only after `keep WORD`. @<CARD.TAG> is a VLAN's device: CARD.TAG, or vlanTAG
-# if that is longer than the kernel's 15 characters.
+# These are the kickstart fragments that the main text includes, and files for the installed system below
+# root/. In all of them @{NAME} is a placeholder for a value of this server, and a line that begins with
+# @WORD is kept only after `keep WORD`. @<NIC.TAG> is a VLAN's device: NIC.TAG, or vlanTAG if that is longer
+# than the kernel's 15 characters.
 
 # fill_in NAME VALUE: set the value of the placeholder @{NAME}.
 fill_in() {
@@ -41,7 +41,8 @@ put_file() {
     printf '%s %s\n' "$put_mode" "${put_name#"$W/root"}" >>"$W/files"
 }
 
-# The SHA-256 of the kickstart that the installer has read, in $kickstart_sha256.
+# Set $kickstart_sha256 to the SHA-256 of the kickstart that the installer has read, and $kickstart_short to
+# its first 16 digits.
 hash_kickstart() {
     kickstart_sha256=unknown
     for kickstart in "$R/run/install/ks.cfg" "$R/tmp/ks.cfg"; do
@@ -53,6 +54,7 @@ hash_kickstart() {
     kickstart_short=$(printf '%s' "$kickstart_sha256" | cut -c1-16)
 }
 
+# Set the placeholders for the disk and the kickstart's hash, and select the lines for UEFI or BIOS.
 fill_in_machine() {
     name_disk
     fill_in disk "$disk_name"
