@@ -1,4 +1,4 @@
 ---
-# Real Slurm; the double of oned starts a container for each virtual machine, in which cloud-init reads the machine's context.
+# Real Slurm; the mock oned starts a container for each VM, in which cloud-init reads the VM's context.
 driver:
   name: default

@@ -1,5 +1,5 @@
 ---
-# Neither the vendor nor a stratum-1 can be reached from the test machines: see tests/cvmfs/README.md.
+# Neither the vendor nor a stratum-1 can be reached from the test containers: see tests/cvmfs/README.md.
 - name: Create the test packages and repositories
   hosts: localhost
   gather_facts: false

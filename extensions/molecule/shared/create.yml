@@ -1,5 +1,5 @@
 ---
-# One container for each host of the scenario's inventory, as the installer leaves a machine:
+# One container for each host of the scenario's inventory, as the installer leaves a node:
 # on the service network with its address, with the admins' accounts, keys and sudo.
 - name: Create the containers
   hosts: all
@@ -104,6 +104,6 @@
         argv: ["{{ engine.stdout }}", exec, "{{ inventory_hostname }}", systemctl, is-system-running, --wait]
       register: state
       changed_when: false
-      # "degraded" is for the roles' checks to judge; here the machine is up.
+      # "degraded" is left to the roles' checks; here it means that the container is up.
       failed_when: state.stdout not in ['running', 'degraded']
       delegate_to: localhost

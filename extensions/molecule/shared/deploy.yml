@@ -1,5 +1,5 @@
 ---
-# Not an import of playbooks/site.yml: the inventory of the scenario has a machine outside of the site.
+# Not an import of playbooks/site.yml: the inventory of the scenario has a host outside of the site.
 - name: Deploy the site
   hosts: localhost
   gather_facts: false

@@ -1,5 +1,5 @@
 ---
-# A tunnel between two sites, and a queue that overflows, with the real OpenNebula: see tests/opennebula/README.md.
+# A tunnel between two sites, and a queue with cloud bursting, with the real OpenNebula: see tests/opennebula/README.md.
 # The inventory only describes the containers; the sites are those that `b2ct new` writes in tests/test_two_sites.py.
 driver:
   name: default

@@ -1,4 +1,4 @@
 ---
-# Role vm_network: a gateway with firewalld, two hypervisors with nftables, and a machine outside of the site.
+# Role vm_network: a gateway with firewalld, two hypervisors with nftables, and a host outside of the site.
 driver:
   name: default

@@ -1,5 +1,5 @@
 ---
-# A time server, and a machine that tries what the firewall lets in.
+# A time server, and a host that probes which ports the firewall opens.
 all:
   children:
     outside:

@@ -31,7 +31,7 @@ hardware:
     disk: {rule: {type: ssd, min_size: 50GB, max_size: 200GB}}
     volumes:
       root: {size: 20GiB, mount: /}
-    # Two power supplies behind a board that is asked first.
+    # Two power supplies behind a BMC that is tried first.
     fence:
       - agent: fence_test
         options: {ip: board.example.org, username: b2ct}

@@ -28,7 +28,7 @@ opennebula:
   names: [cloud.scenario.example.org]
   clusters:
     trial: {}
-  # node1 has drivers that pretend, for many machines. On node2 QEMU emulates a processor: KVM is not
+  # node1 has dummy drivers, for many VMs. On node2 QEMU emulates a processor: KVM is not
   # in every container.
   hosts:
     node1: {drivers: dummy, cluster: trial}

@@ -1,6 +1,6 @@
 ---
 # Two control nodes whose pair moves the real OpenNebula. tests/lab/test_ha_opennebula.py adds the repositories of
-# packages and of backups, and starts the machines: those of `b2ct lab up` have Debian 12.
+# packages and of backups, and starts the VMs: those of `b2ct lab up` have Debian 12.
 plugin: b2ct.cloud.site
 
 site:

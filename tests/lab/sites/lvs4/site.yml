@@ -29,7 +29,7 @@ install:
 lvs:
   directors: [lvs1, lvs2]
   services:
-    # Directors and servers are different machines.
+    # Directors and servers are different nodes.
     plain: {kind: http, address: web, port: 8080, servers: [cache]}
     sealed: {kind: https, address: web, port: 8443, servers: [cache]}
     # Directors that answer themselves.

@@ -71,7 +71,7 @@ nodes:
     roles: [control]
     hardware: machine
     addresses: {service: 10.77.0.12, private: 10.78.0.12}
-  # It gets no role: it is the other site, and a worker abroad.
+  # It gets no role: it is the other site, and a remote worker.
   far:
     roles: [cache]
     hardware: plain

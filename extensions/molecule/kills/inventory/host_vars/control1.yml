@@ -1,5 +1,5 @@
 ---
-# Containers take packages from where their image does, and see this machine's CPU.
+# Containers take packages from where their image does, and see the host's CPU.
 precheck_repositories: []
 precheck_names: []
 precheck_virtualization: false

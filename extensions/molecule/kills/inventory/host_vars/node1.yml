@@ -1,5 +1,5 @@
 ---
-# Containers take packages from where their image does, and see this machine's CPU.
+# Containers take packages from where their image does, and see the host's CPU.
 precheck_repositories: []
 precheck_names: []
 precheck_virtualization: false
@@ -9,6 +9,6 @@ opennebula_node_gpg_key: "{{ lookup('ansible.builtin.pipe', 'python -m tests.ope
 opennebula_node_gpg_fingerprint: "{{ lookup('ansible.builtin.pipe', 'python -m tests.opennebula.which fingerprint') }}"
 # The EL-shaped repository has no EPEL.
 opennebula_repository_epel: false
-# Containers see the CPU of whatever machine they run on.
+# Containers see the CPU of the host they run on.
 opennebula_node_emulation: true
 test_options: [--security-opt=unmask=/proc/sys]

@@ -10,7 +10,7 @@ base_sysctl:
   net.ipv4.conf.all.accept_redirects: 0
   net.ipv4.conf.all.send_redirects: 0
   net.ipv4.tcp_syncookies: 1
-# Containers take packages from where their image does, and see this machine's CPU.
+# Containers take packages from where their image does, and see the host's CPU.
 precheck_repositories: []
 precheck_names: []
 precheck_virtualization: false

@@ -1,5 +1,5 @@
 ---
-# Containers take packages from where their image does, and see this machine's CPU.
+# Containers take packages from where their image does, and see the host's CPU.
 precheck_repositories: []
 precheck_names: []
 precheck_virtualization: false
@@ -7,6 +7,6 @@ precheck_virtualization: false
 opennebula_node_repository: "{{ lookup('ansible.builtin.pipe', 'python -m tests.opennebula.which address') }}/7.0/Debian/12"
 opennebula_node_gpg_key: "{{ lookup('ansible.builtin.pipe', 'python -m tests.opennebula.which key') }}"
 opennebula_node_gpg_fingerprint: "{{ lookup('ansible.builtin.pipe', 'python -m tests.opennebula.which fingerprint') }}"
-# Containers see the CPU of whatever machine they run on.
+# Containers see the CPU of the host they run on.
 opennebula_node_emulation: true
 test_options: [--security-opt=unmask=/proc/sys]
