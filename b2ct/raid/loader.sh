@@ -5,7 +5,7 @@ set -eu
 R=${B2CT_ROOT-}
 
 # Add a UEFI boot entry for the new disk, and remove those of disks that are gone. The array has copied the loader.
-for_uefi() {
+update_uefi_entries() {
     for shim in "$R"/boot/efi/EFI/*/shimx64.efi; do break; done
     [ -e "$shim" ] || { echo 'there is no /boot/efi/EFI/*/shimx64.efi' && exit 1; }
     vendor=${shim%/*}
@@ -20,7 +20,7 @@ for_uefi() {
 }
 
 # Install GRUB on the new disk.
-for_bios() {
+install_bios_loader() {
     if command -v grub2-install >/dev/null; then
         grub2-install --target=i386-pc "/dev/$NEW"
         return
@@ -37,4 +37,4 @@ for_bios() {
     echo "grub-pc grub-pc/install_devices multiselect $names" | debconf-set-selections
 }
 
-if [ -d "$R/sys/firmware/efi" ]; then for_uefi; else for_bios; fi
+if [ -d "$R/sys/firmware/efi" ]; then update_uefi_entries; else install_bios_loader; fi

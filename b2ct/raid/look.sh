@@ -16,8 +16,8 @@ stop() {
     exit 1
 }
 
-# find_use DISK: set $busy to why it is in use, other than by an array, and $held_by to the arrays that hold it.
-find_use() {
+# find_disk_users DISK: set $busy to why it is in use, other than by an array, and $held_by to the arrays that hold it.
+find_disk_users() {
     busy=''
     held_by=''
     for folder in "$R/sys/block/$1" "$R/sys/block/$1/$1"*; do
@@ -53,11 +53,11 @@ look() {
     done
 
     list_disks
-    for name_of_disk in $disks; do
-        read_disk "$name_of_disk"
-        find_use "$name_of_disk"
-        read_value "$R/sys/block/$name_of_disk/queue/logical_block_size"
-        row disk "$name_of_disk" "$d_bytes" "${value:-512}" "$d_model" "$d_serial" "$d_refusal" "$d_shared" "$busy" "$held_by"
+    for listed_disk in $disks; do
+        read_disk "$listed_disk"
+        find_disk_users "$listed_disk"
+        read_value "$R/sys/block/$listed_disk/queue/logical_block_size"
+        row disk "$listed_disk" "$d_bytes" "${value:-512}" "$d_model" "$d_serial" "$d_refusal" "$d_shared" "$busy" "$held_by"
     done
     pvs --noheadings --options vg_name,pv_name 2>/dev/null | while read -r group device; do
         device=$(readlink -f "$device")

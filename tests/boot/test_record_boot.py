@@ -50,7 +50,7 @@ def test_a_server_is_recorded_on_a_real_key(tmp_path: Path) -> None:
     build_oemdrv(key, {"/ks.cfg": b"#"}, kind="stick")
     pre = script(rendered("almalinux-9", None), "%pre")
     assert pre.endswith("\nmain\n")
-    pre = pre.removesuffix("main\n") + "python=false\nread_machine\nrecord_machine\n"
+    pre = pre.removesuffix("main\n") + "python=false\nread_server_identity\nrecord_server\n"
     initrd = tmp_path / "initrd"
     files = {"record-init": _INIT.encode(), "pre": pre.encode()}
     begin = probe_initrd().read_bytes()

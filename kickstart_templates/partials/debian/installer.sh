@@ -28,11 +28,11 @@ read_lvm() {
 
 # Set $disk_name to the installer's name for the chosen disk. It uses a single path: multipath is off unless
 # the preseed answers a question about it.
-name_disk() {
+find_disk_name() {
     disk_name=$chosen_disk
 }
 
 # Nothing in this installer can receive LLDP frames.
-hear_switches() {
+listen_for_lldp() {
     :
 }

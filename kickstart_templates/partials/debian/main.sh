@@ -14,17 +14,17 @@
 exec 7<&0 8>/dev/null </dev/null
 if (: >&3) 2>/dev/null; then exec 8>&3 3>&-; fi
 
-# remember NAME...: save variables for the following steps.
-remember() {
-    for remembered; do
-        eval "value=\${$remembered-}"
+# save_state NAME...: save variables for the following steps.
+save_state() {
+    for variable_name; do
+        eval "value=\${$variable_name-}"
         value=$(printf '%s' "$value" | sed "s/'/'\\\\''/g")
-        printf "%s='%s'\n" "$remembered" "$value" >>"$W/state"
+        printf "%s='%s'\n" "$variable_name" "$value" >>"$W/state"
     done
 }
 
 # Load the variables that earlier steps have saved.
-recall() {
+load_state() {
     [ -f "$W/state" ] || stop 'The first part of this script has not run: please report this.'
     # shellcheck source=/dev/null
     . "$W/state"
@@ -37,20 +37,20 @@ hash_preseed() {
 }
 
 # Write all files and debconf answers for this server, with the disk $chosen_disk.
-write_down() {
+write_server_config() {
     : >"$W/names.sed"
     : >"$W/keep.sed"
     : >"$W/files"
-    fill_in_machine
+    fill_in_server
     common_files
     if [ "$known" = yes ]; then
         # shellcheck disable=SC2086 # one word per NIC
-        resolve_cards $NODE_CARDS
+        resolve_nics $NODE_CARDS
         node_files "$NODE"
         return 0
     fi
     fill_in hostname "$host_name"
-    fill_in card "$install_card"
+    fill_in card "$install_nic"
     fill_in mac "$install_mac"
     fill_in address "$address"
     fill_in gateway "$gateway"
@@ -72,8 +72,8 @@ protect_medium() {
 }
 
 # Find out which node this is, and set $known to yes or no. An unknown server is recorded on the USB key.
-identify_machine() {
-    read_machine
+identify_server() {
+    read_server_identity
     choose_node
     if [ -n "$NODE" ]; then
         known=yes
@@ -82,7 +82,7 @@ identify_machine() {
         announce "this server is $NODE of site $SITE"
     else
         known=no
-        record_machine
+        record_server
     fi
 }
 
@@ -94,8 +94,8 @@ nodes() {
         ! has_word "$NODES" "$value" || printf '%s\n' "$value"
         return 0
     fi
-    read_machine
-    match_machine
+    read_server_identity
+    match_nodes
     printf '%s\n' "$matched"
 }
 
@@ -106,23 +106,23 @@ early() {
     hash_preseed
     protect_medium
     udevadm settle >/dev/null 2>&1
-    identify_machine
+    identify_server
     if [ "$known" = no ]; then
         begin_dialog
-        introduce_machine
+        introduce_server
         choose_role
         profile_facts "$kind"
         choose_host_name
         choose_network
-        tell "The question about the disk follows in some minutes, when the installer has found the disks."
+        print_dialog "The question about the disk follows in some minutes, when the installer has found the disks."
     fi
     chosen_disk=not-yet-known
-    write_down
+    write_server_config
     [ "$known" = no ] || check_hardware
     bring_up_network
-    remember kickstart_sha256 kickstart_short known kind host_name NODE NODE_CARDS
-    remember install_card install_mac method address gateway dns
-    remember machine_model machine_serial consoles dialog
+    save_state kickstart_sha256 kickstart_short known kind host_name NODE NODE_CARDS
+    save_state install_nic install_mac method address gateway dns
+    save_state server_model server_serial consoles dialog
     ! mirror_has_date_error || warn_of_clock
     finished=yes
 }
@@ -137,9 +137,9 @@ mirror_has_date_error() {
 # time server before it needs the mirror.
 warn_of_clock() {
     open_consoles
-    say "b2ct: the certificate of $MIRROR is not valid at this date."
-    say "    $(clock_advice)"
-    say "    Press Enter to go on, or wait $ASK_TIMEOUT seconds."
+    print_consoles "b2ct: the certificate of $MIRROR is not valid at this date."
+    print_consoles "    $(clock_advice)"
+    print_consoles "    Press Enter to go on, or wait $ASK_TIMEOUT seconds."
     wait_enter "$ASK_TIMEOUT"
     close_consoles
 }
@@ -188,13 +188,13 @@ clear_ends() {
 
 disk() {
     trap unexpected_end EXIT
-    recall
+    load_state
     ! mirror_has_date_error || stop "The certificate of $MIRROR is not valid at this date." "$(clock_advice)"
     find_medium
     if [ "$known" = yes ]; then
-        cards=$NODE_CARDS
+        saved_nics=$NODE_CARDS
         node_facts "$NODE"
-        NODE_CARDS=$cards
+        NODE_CARDS=$saved_nics
         if [ -n "$DISK_ROWS" ] || [ -e "$W/options" ]; then
             stop "Debian's installer cannot install $NODE: site.yml has raid:, disks: or mount options: for it." \
                 "Use a USB key or ISO with a system image: b2ct usb image $SITE --all --from image"
@@ -205,7 +205,7 @@ disk() {
     else
         profile_facts "$kind"
         # Its disks were not known yet when it was recorded.
-        record_machine
+        record_server
         check_hardware
         open_dialog
         while :; do
@@ -213,12 +213,12 @@ disk() {
             last_screen && break
         done
     fi
-    write_down
+    write_server_config
     finished=yes
     clear_disk
     debconf-set-selections "$W/answers.cfg" <&7 3>&8 ||
         fail 'the installer does not take the answers about the disk: please report it'
-    remember chosen_disk
+    save_state chosen_disk
     hook "$R/usr/lib/post-base-installer.d/02b2ct" base
     # The installer's script save-logs copies its logs after all late commands, and ours must run after
     # it. It is written now, because the installer lists its last scripts before it runs the first.
@@ -232,11 +232,11 @@ base() {
     umask 022
     T=$R/target
     place_kernel_arguments
-    for authority in "$R"/etc/ssl/certs/*.crt; do
-        [ -f "$authority" ] || continue
+    for ca_file in "$R"/etc/ssl/certs/*.crt; do
+        [ -f "$ca_file" ] || continue
         mkdir -p "$T/usr/local/share/ca-certificates"
-        cp "$authority" "$T/usr/local/share/ca-certificates/" || fail "$authority could not be copied"
-        log "the new system trusts ${authority##*/}"
+        cp "$ca_file" "$T/usr/local/share/ca-certificates/" || fail "$ca_file could not be copied"
+        log "the new system trusts ${ca_file##*/}"
     done
     [ ! -d "$T/usr/local/share/ca-certificates" ] || chroot "$T" update-ca-certificates ||
         fail 'update-ca-certificates failed in the new system'
@@ -265,7 +265,7 @@ run_own_script() {
 }
 
 late() {
-    recall
+    load_state
     umask 022
     T=$R/target
     while read -r mode path; do
@@ -294,7 +294,7 @@ late() {
 }
 
 last() {
-    recall
+    load_state
     umask 022
     T=$R/target
     rm -rf "$T/var/log/installer/cdebconf"

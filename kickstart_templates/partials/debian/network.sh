@@ -2,8 +2,8 @@
 # The installer's netcfg supports neither bonds nor VLANs, but its kernel does: so this script brings up
 # the network. $W/network lists the steps, one directive per line.
 
-# no_network REASON: stop the installation because the network cannot be brought up.
-no_network() {
+# stop_network_setup REASON: stop the installation because the network cannot be brought up.
+stop_network_setup() {
     stop "The network of the installation could not be brought up: $1." \
         "The planned steps: $(tr '\n' ';' <"$W/network")" \
         'Check cable, switch port and VLAN, or correct networks: and nics: in site.yml.'
@@ -24,18 +24,18 @@ wait_carrier() {
         read_value "$R/sys/class/net/$1/carrier"
         [ "$value" != 1 ] || return 0
         carrier_left=$((carrier_left - 1))
-        [ "$carrier_left" -gt 0 ] || no_network "$1 has no link"
+        [ "$carrier_left" -gt 0 ] || stop_network_setup "$1 has no link"
         sleep 1
     done
 }
 
 # Bring the interface $1 up. Router advertisements are accepted only if site.yml says so: any other router
 # would add a second default route.
-raise() {
+set_link_up() {
     grep -q "^auto " "$W/network" || {
         echo 0 >"$R/proc/sys/net/ipv6/conf/$1/accept_ra"
     } 2>/dev/null
-    ip link set dev "$1" up || no_network "$1 cannot be brought up"
+    ip link set dev "$1" up || stop_network_setup "$1 cannot be brought up"
 }
 
 # set_bond_option NAME VALUE: set an option of $bond. The kernel takes ARP targets one by one, with a plus.
@@ -43,7 +43,7 @@ set_bond_option() {
     option_values=$2
     [ "$1" != arp_ip_target ] || option_values=$(printf '+%s\n' "$2" | sed 's/,/ +/g')
     for option_value in $option_values; do
-        echo "$option_value" >"$bonding/$bond/bonding/$1" || no_network "$bond does not take $1=$2"
+        echo "$option_value" >"$bonding/$bond/bonding/$1" || stop_network_setup "$bond does not take $1=$2"
     done
 }
 
@@ -52,7 +52,7 @@ make_bond() {
     bond=$1
     bonding=$R/sys/class/net
     [ -e "$bonding/bonding_masters" ] || modprobe bonding max_bonds=0 ||
-        no_network 'this kernel does not support bonds'
+        stop_network_setup 'this kernel does not support bonds'
     has_word "$(cat "$bonding/bonding_masters")" "$bond" || echo "+$bond" >"$bonding/bonding_masters"
     echo "$2" >"$bonding/$bond/bonding/mode"
     echo 100 >"$bonding/$bond/bonding/miimon"
@@ -63,27 +63,27 @@ make_bond() {
     for member; do
         case $member in *=*) set_bond_option "${member%%=*}" "${member#*=}" && continue ;; esac
         ip link set dev "$member" down
-        echo "+$member" >"$bonding/$bond/bonding/slaves" || no_network "$member cannot join $bond"
+        echo "+$member" >"$bonding/$bond/bonding/slaves" || stop_network_setup "$member cannot join $bond"
     done
-    raise "$bond"
+    set_link_up "$bond"
     wait_carrier "$bond"
 }
 
 # make_vlan DEVICE TAG: create the VLAN interface, and bring it up.
 make_vlan() {
-    [ -e "$R/proc/net/vlan/config" ] || modprobe 8021q || no_network 'this kernel does not support VLANs'
+    [ -e "$R/proc/net/vlan/config" ] || modprobe 8021q || stop_network_setup 'this kernel does not support VLANs'
     vlan_name=$1.$2 vlan_naming=DEV_PLUS_VID_NO_PAD
     [ ${#vlan_name} -le 15 ] || vlan_name=vlan$2 vlan_naming=VLAN_PLUS_VID_NO_PAD
     [ -e "$R/sys/class/net/$vlan_name" ] || {
         vconfig set_name_type "$vlan_naming" >/dev/null 2>&1
-        vconfig add "$1" "$2" >/dev/null || no_network "VLAN $2 cannot be created on $1"
+        vconfig add "$1" "$2" >/dev/null || stop_network_setup "VLAN $2 cannot be created on $1"
     }
-    raise "$vlan_name"
+    set_link_up "$vlan_name"
 }
 
 # add_address DEVICE ADDRESS
 add_address() {
-    ip addr add "$2" dev "$1" || no_network "address $2 cannot be set on $1"
+    ip addr add "$2" dev "$1" || stop_network_setup "address $2 cannot be set on $1"
     # Wait for IPv6 duplicate address detection.
     case $2 in *:*) sleep 3 ;; esac
 }
@@ -93,7 +93,7 @@ add_gateway() {
     case $1 in
     *:*) ip -6 route add default via "$1" dev "$2" ;;
     *) ip route add default via "$1" dev "$2" ;;
-    esac || no_network "gateway $1 cannot be set on $2"
+    esac || stop_network_setup "gateway $1 cannot be set on $2"
 }
 
 # add_route DESTINATION ROUTER DEVICE
@@ -101,12 +101,12 @@ add_route() {
     case $1 in
     *:*) ip -6 route add "$1" via "$2" dev "$3" ;;
     *) ip route add "$1" via "$2" dev "$3" ;;
-    esac || no_network "the route to $1 over $2 cannot be set on $3"
+    esac || stop_network_setup "the route to $1 over $2 cannot be set on $3"
 }
 
 request_dhcp() {
     in_background udhcpc -i "$1" -t 10 -T 3 -n -p "/var/run/udhcpc.$1.pid" ||
-        no_network "no DHCP server answers on $1"
+        stop_network_setup "no DHCP server answers on $1"
 }
 
 # await_router DEVICE: wait up to 30 seconds for a global IPv6 address from a router advertisement, or stop.
@@ -115,7 +115,7 @@ await_router() {
     while :; do
         ip -6 addr show dev "$1" 2>/dev/null | grep 'inet6.*scope global' >/dev/null && return 0
         router_left=$((router_left - 1))
-        [ "$router_left" -gt 0 ] || no_network "no router answers on $1"
+        [ "$router_left" -gt 0 ] || stop_network_setup "no router answers on $1"
         sleep 1
     done
 }
@@ -142,10 +142,10 @@ write_interfaces() {
 # Write $W/resolv, in the format of resolv.conf, from the dns and search directives.
 write_resolv() {
     : >"$W/resolv"
-    while read -r directive one two; do
+    while read -r directive first_arg other_args; do
         case $directive in
-        dns) printf '%s\n' "$one" | tr ',' '\n' | sed 's/^/nameserver /' >>"$W/resolv" ;;
-        search) printf 'search %s\n' "$one${two:+ $two}" >>"$W/resolv" ;;
+        dns) printf '%s\n' "$first_arg" | tr ',' '\n' | sed 's/^/nameserver /' >>"$W/resolv" ;;
+        search) printf 'search %s\n' "$first_arg${other_args:+ $other_args}" >>"$W/resolv" ;;
         esac
     done <"$W/network"
 }
@@ -153,18 +153,18 @@ write_resolv() {
 # Carry out the directives in $W/network, and set the host name.
 bring_up_network() {
     write_resolv
-    raise lo
+    set_link_up lo
     # shellcheck disable=SC2086 # the rest of a bond's or route's line is several words
-    while read -r directive one two; do
+    while read -r directive first_arg other_args; do
         case $directive in
-        card) raise "$one" && wait_carrier "$one" ;;
-        bond) make_bond "$one" $two ;;
-        vlan) make_vlan "$one" "$two" ;;
-        address) add_address "$one" "$two" ;;
-        gateway) add_gateway "$one" "$two" ;;
-        route) add_route "$one" $two ;;
-        dhcp) request_dhcp "$one" ;;
-        auto) await_router "$one" ;;
+        card) set_link_up "$first_arg" && wait_carrier "$first_arg" ;;
+        bond) make_bond "$first_arg" $other_args ;;
+        vlan) make_vlan "$first_arg" "$other_args" ;;
+        address) add_address "$first_arg" "$other_args" ;;
+        gateway) add_gateway "$first_arg" "$other_args" ;;
+        route) add_route "$first_arg" $other_args ;;
+        dhcp) request_dhcp "$first_arg" ;;
+        auto) await_router "$first_arg" ;;
         dns | search) ;;
         *) stop "Unknown directive $directive for the network: please report it." ;;
         esac

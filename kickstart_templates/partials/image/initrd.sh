@@ -7,8 +7,8 @@
 
 b2ct_remedy='Write the USB key again (b2ct usb write), or use another one. For an ISO, rebuild it and insert it again.'
 
-# b2ct_say LINE...: print on every active console.
-b2ct_say() {
+# b2ct_print LINE...: print on every active console.
+b2ct_print() {
     # shellcheck disable=SC2013 # words, not lines
     for console in $(cat /sys/class/tty/console/active); do
         printf 'b2ct: %s\r\n' "$@" >"/dev/$console"
@@ -17,14 +17,14 @@ b2ct_say() {
 
 # b2ct_stop LINE...: show an error, wait for Enter, and reboot.
 b2ct_stop() {
-    b2ct_say '' '*** This medium cannot install. No disk has been changed. ***' "$@" 'Press Enter to restart.'
+    b2ct_print '' '*** This medium cannot install. No disk has been changed. ***' "$@" 'Press Enter to restart.'
     read -r _ </dev/console
     reboot -f
 }
 
 # Set $device to the device with the label $LABEL. Status 1: there is none. The initrd's udev does not read
 # the labels of CDs.
-b2ct_look_for_key() {
+b2ct_find_medium() {
     for device in "/dev/disk/by-label/$LABEL" /dev/sr*; do
         [ "$(blkid -p -s LABEL -o value "$device" 2>/dev/null)" != "$LABEL" ] || return 0
     done
@@ -33,13 +33,13 @@ b2ct_look_for_key() {
 
 # Wait up to 60 seconds for the medium, and mount it on /run/b2ct/key. It is a USB key with FAT, or an ISO:
 # on a CD, on a BMC's virtual CD, or on a USB key.
-b2ct_find_key() {
+b2ct_mount_medium() {
     modprobe -q -a usb_storage uas sr_mod isofs vfat nls_cp437 nls_ascii nls_iso8859-1 loop squashfs overlay
-    left=60
-    until b2ct_look_for_key; do
-        [ "$left" -gt 0 ] || b2ct_stop "The USB key or ISO with the label $LABEL is not found." \
+    seconds_left=60
+    until b2ct_find_medium; do
+        [ "$seconds_left" -gt 0 ] || b2ct_stop "The USB key or ISO with the label $LABEL is not found." \
             'Plug the USB key into another port. Check that a virtual CD is still connected.'
-        left=$((left - 1))
+        seconds_left=$((seconds_left - 1))
         sleep 1
     done
     mkdir -p /run/b2ct/key /run/b2ct/system /run/b2ct/memory
@@ -74,7 +74,7 @@ b2ct_choose_release() {
 
 # Verify the image's checksum. No program of the image runs, and no disk is touched, before that.
 b2ct_check_image() {
-    b2ct_say 'checking the system image on this medium'
+    b2ct_print 'checking the system image on this medium'
     sha256=$(sha256sum "$IMAGE")
     [ "${sha256%% *}" = "$IMAGE_SHA256" ] || b2ct_stop \
         'Its system image is damaged, or not the one that belongs to it.' \
@@ -101,7 +101,7 @@ b2ct_mount_image() {
 mountroot() {
     # shellcheck source=/dev/null
     . /b2ct/key
-    b2ct_find_key
+    b2ct_mount_medium
     b2ct_choose_release
     # shellcheck source=/dev/null
     . "/b2ct/$release/image"

@@ -59,8 +59,8 @@ release_disk() {
 drop_other_paths() {
     multipath_disks=''
     for member in $chosen_disks; do
-        find_same_disk "$member"
-        for other_path in $same_disk; do
+        find_path_names "$member"
+        for other_path in $path_names; do
             if [ "$other_path" != "$member" ] && [ -e "$R/sys/block/$other_path/device/delete" ]; then
                 has_word "$multipath_disks" "$member" || multipath_disks="$multipath_disks $member"
                 release_disk "$other_path"
@@ -145,16 +145,16 @@ make_volumes() {
     configure_lvm
     # Remove all old groups first: one of them can have the name that a new one gets on another disk.
     for group in $VOLUME_GROUPS; do
-        open_group "$group"
+        load_group_plan "$group"
         if [ -n "$kept" ]; then empty_group; else make_partitions; fi
     done
     : >"$W/mounts"
     for group in $VOLUME_GROUPS; do
-        open_group "$group"
+        load_group_plan "$group"
         [ -n "$kept" ] || make_group
         fill_group
     done
-    open_group "$SYSTEM_GROUP"
+    load_group_plan "$SYSTEM_GROUP"
     make_device boot $((group_number - 1)) --metadata=1.2 --bitmap=none
     boot_device=$device
     make_file_system ext4 "$boot_device"
@@ -247,23 +247,23 @@ copy_system() {
     # Both run in parallel: generating keys needs the CPU, and copying waits for the disks.
     mkdir -p "$W/own/etc/ssh"
     ssh-keygen -q -A -f "$W/own" &
-    making_keys=$!
+    keygen_pid=$!
     # Leave out the packages of services: copy_archives takes those that this server needs.
     [ ! -d "$SYSTEM$ARCHIVES" ] || mount -t tmpfs tmpfs "$SYSTEM$ARCHIVES" || fail 'the image could not be prepared'
     cp -a "$SYSTEM/." "$T/" &
-    copying=$!
-    shown=0
-    while sleep 1 && kill -0 "$copying" 2>/dev/null; do
+    copy_pid=$!
+    shown_percent=0
+    while sleep 1 && kill -0 "$copy_pid" 2>/dev/null; do
         # The second line has the bytes that were written.
-        { read -r _ && read -r _ copied; } 2>/dev/null <"$R/proc/$copying/io"
-        share=$((${copied:-0} * 60 / IMAGE_BYTES))
-        if [ "$share" -ge $((shown + 6)) ] && [ "$share" -lt 60 ]; then
-            shown=$share
-            progress $((8 + share)) 'copying the system'
+        { read -r _ && read -r _ copied; } 2>/dev/null <"$R/proc/$copy_pid/io"
+        copied_percent=$((${copied:-0} * 60 / IMAGE_BYTES))
+        if [ "$copied_percent" -ge $((shown_percent + 6)) ] && [ "$copied_percent" -lt 60 ]; then
+            shown_percent=$copied_percent
+            progress $((8 + copied_percent)) 'copying the system'
         fi
     done
-    wait "$copying" || fail 'the system could not be copied: the disk or the USB key may be defective'
-    wait "$making_keys" || fail 'the ssh host keys could not be created'
+    wait "$copy_pid" || fail 'the system could not be copied: the disk or the USB key may be defective'
+    wait "$keygen_pid" || fail 'the ssh host keys could not be created'
 }
 
 # Copy the packages that b2ct deploy will install on a server with these roles into apt's cache.
@@ -277,7 +277,7 @@ copy_archives() {
 }
 
 # Configure what Debian's installer would ask for, and create the identifiers that must be unique to each server.
-personalise() {
+configure_new_system() {
     cp "$W/fstab" "$T/etc/fstab"
     cp "$W"/own/etc/ssh/ssh_host_* "$T/etc/ssh/"
     write_resolv
@@ -367,17 +367,17 @@ explain_failure() {
     fi
     mount -o remount,ro "$KEY"
     open_consoles
-    say ''
-    say "*** The installation of $host_name has failed. The last messages were: ***"
+    print_consoles ''
+    print_consoles "*** The installation of $host_name has failed. The last messages were: ***"
     tail -n 6 "$W/output" >"$W/last-lines"
-    while read -r last_line; do say "    $last_line"; done <"$W/last-lines"
+    while read -r last_line; do print_consoles "    $last_line"; done <"$W/last-lines"
     case $chosen_disks in
-    *' '*) say "    Disks $chosen_disks were being installed and are not usable; no other disk has been changed." ;;
-    *) say "    Disk $chosen_disks was being installed and is not usable; no other disk has been changed." ;;
+    *' '*) print_consoles "    Disks $chosen_disks were being installed and are not usable; no other disk has been changed." ;;
+    *) print_consoles "    Disk $chosen_disks was being installed and is not usable; no other disk has been changed." ;;
     esac
-    [ -z "$all_kept" ] || say "    The data are still on: $all_kept"
-    say '    Press Enter to restart, and install again from this USB key. If it fails again, try another'
-    say "    USB key or disk. The log is $log_place."
+    [ -z "$all_kept" ] || print_consoles "    The data are still on: $all_kept"
+    print_consoles '    Press Enter to restart, and install again from this USB key. If it fails again, try another'
+    print_consoles "    USB key or disk. The log is $log_place."
     wait_enter 0
 }
 
@@ -390,7 +390,7 @@ image() {
     setfont -C "$R/dev/tty1" Lat15-TerminusBold32x16 >/dev/null 2>&1 || log 'the screen keeps its letters'
     hash_preseed
     find_medium
-    identify_machine
+    identify_server
     to_keep=''
     if [ "$known" = no ]; then
         run_dialog
@@ -401,7 +401,7 @@ image() {
         # shellcheck disable=SC2086 # one word a disk
         check_boot_disks $group_disks
     fi
-    write_down
+    write_server_config
     drop_other_paths
     check_disks
     finished=yes
@@ -421,7 +421,7 @@ image() {
     protect_volumes
     copy_archives
     progress 68 'configuring the system'
-    personalise
+    configure_new_system
     configure_arrays
     finish_at_first_start
     progress 72 'installing the boot loader'
@@ -429,7 +429,7 @@ image() {
     place_kernel_arguments
     install_loader
     progress 92 'creating accounts'
-    remember kickstart_sha256 kickstart_short known kind host_name chosen_disk VOLUME_GROUPS
+    save_state kickstart_sha256 kickstart_short known kind host_name chosen_disk VOLUME_GROUPS
     for next in late last; do
         image_follows=yes sh "$W/script" "$next" || fail "step $next of the configuration failed"
     done

@@ -35,7 +35,7 @@ find_group() {
     find_partitions "$chosen_disk"
     for part_path in "$chosen_disk" $partitions; do
         read_lvm "$R/dev/${part_path##*/}"
-        file_system_text "$R/dev/${part_path##*/}"
+        describe_file_system "$R/dev/${part_path##*/}"
         if [ "$lvm_group" = "$GROUP" ]; then
             group_part=$part_path
             group_tags=$lvm_tags
@@ -70,7 +70,7 @@ is_unused_partition() (
     grep -qsx "PARTNAME=$UNFINISHED" "$R/sys/block/$1/uevent" || exit 1
     read_lvm "$R/dev/${1##*/}"
     has_word "$GROUP unreadable" "${lvm_group:-unreadable}" || exit 1
-    file_system_text "$R/dev/${1##*/}"
+    describe_file_system "$R/dev/${1##*/}"
     case $fs_text in
     LVM2_member) ;;
     linux_raid_member*) [ "${fs_label##*:}" = "$GROUP" ] ;;
@@ -135,7 +135,7 @@ refuse_volume() {
     stop "$@" "The disk is $chosen_disk: $d_model, serial $d_serial, $d_size."
 }
 
-# Check all disks before the first is changed, and save in $W/plan.GROUP what stays on them, for open_group.
+# Check all disks before the first is changed, and save in $W/plan.GROUP what stays on them, for load_group_plan.
 check_disks() {
     : >"$W/arrays"
     for GROUP in $VOLUME_GROUPS; do
@@ -156,45 +156,45 @@ check_disks() {
         check_volumes
         all_kept="$all_kept${all_kept:+${kept:+ }}$kept"
         [ -n "$kept" ] || replaced_disks="$replaced_disks $members"
-        printf '%s\n' "$RAID $group_disks" "$all_blank $members" "$kept" "$larger" "${group_tags-}" >"$W/plan.$GROUP"
+        printf '%s\n' "$RAID $group_disks" "$all_blank $members" "$kept" "$volumes_to_grow" "${group_tags-}" >"$W/plan.$GROUP"
     done
     chosen_disks=$replaced_disks stop_arrays
 }
 
-# open_group NAME: make it the current volume group, and load what check_volumes has found out about it.
-open_group() {
+# load_group_plan NAME: make it the current volume group, and load what check_volumes has found out about it.
+load_group_plan() {
     GROUP=$1
     {
-        read -r RAID group_disks && read -r all_blank members && read -r kept && read -r larger && read -r group_tags
+        read -r RAID group_disks && read -r all_blank members && read -r kept && read -r volumes_to_grow && read -r group_tags
     } <"$W/plan.$GROUP"
     chosen_disk=${members%% *}
     read_to_keep
     find_group_number
 }
 
-# Look for the current group on all its disks. Sets $holding to the partitions that have it, $all_blank to
-# whether all disks are blank, and $doubtful to a disk that cannot be read. The rest is as after find_group.
-find_holding() {
-    holding=''
-    doubtful=''
+# Look for the current group on all its disks. Sets $group_partitions to the partitions that have it, $all_blank to
+# whether all disks are blank, and $unreadable_disk to a disk that cannot be read. The rest is as after find_group.
+find_group_partitions() {
+    group_partitions=''
+    unreadable_disk=''
     all_blank=yes
     for member in $group_disks; do
         ! has_word "$blank_disks" "$member" || continue
         all_blank=no
         chosen_disk=$member
-        is_unfinished || [ -z "$unreadable" ] || doubtful=$member
-        [ -z "$group_part" ] || holding="$holding $group_part"
+        is_unfinished || [ -z "$unreadable" ] || unreadable_disk=$member
+        [ -z "$group_part" ] || group_partitions="$group_partitions $group_part"
     done
     # shellcheck disable=SC2086 # one word a disk or partition
-    set -- $holding $doubtful
+    set -- $group_partitions $unreadable_disk
     [ $# -eq 0 ] || { use_disk "${1%/*}" && find_group; }
 }
 
-# Activate the volume group that find_holding has found, and list its volumes in $W/found.GROUP.
+# Activate the volume group that find_group_partitions has found, and list its volumes in $W/found.GROUP.
 activate_group() {
     if [ "$group_layout" != 'one disk' ]; then
         set --
-        for part_path in $holding; do set -- "$@" "$R/dev/${part_path##*/}"; done
+        for part_path in $group_partitions; do set -- "$@" "$R/dev/${part_path##*/}"; done
         assemble_array "$@" || return 1
     fi
     vgck "$GROUP" && vgchange -q -ay "$GROUP" &&
@@ -206,12 +206,12 @@ activate_group() {
 # removed.
 check_volumes() {
     kept=''
-    larger=''
+    volumes_to_grow=''
     members=$group_disks
     : >"$W/error"
-    find_holding
-    if [ -z "$holding" ]; then
-        [ -z "$to_keep" ] || [ -z "$doubtful" ] ||
+    find_group_partitions
+    if [ -z "$group_partitions" ]; then
+        [ -z "$to_keep" ] || [ -z "$unreadable_disk" ] ||
             refuse_volume "Partition $unreadable. It may have volumes that site.yml keeps: $to_keep." \
                 'Repair it, or erase it (wipefs --all) in a rescue system if nobody needs its data.'
         return 0
@@ -228,7 +228,7 @@ check_volumes() {
     needed_mib=0
     while read -r volume mib tags; do
         mib=${mib%.*}
-        find_wanted "$volume"
+        find_volume_settings "$volume"
         case ,$tags, in *,"$NEW",*) continue ;; esac
         if has_word "$to_keep" "$volume"; then
             check_kept
@@ -250,11 +250,11 @@ check_volumes() {
     [ -n "$kept" ] || return 0
     check_members
     [ "$GROUP" != "$SYSTEM_GROUP" ] || check_partitions
-    check_room
+    check_group_size
 }
 
-# find_wanted VOLUME: set $wanted_size and $wanted_format from site.yml; both are empty if it has no such volume.
-find_wanted() {
+# find_volume_settings VOLUME: set $wanted_size and $wanted_format from site.yml; both are empty if it has no such volume.
+find_volume_settings() {
     wanted_size=''
     wanted_format=''
     while read -r wanted_name size format _; do
@@ -282,7 +282,7 @@ check_kept() {
         [ "$mib" -le "$wanted_mib" ] ||
             refuse_volume "Volume $volume has $mib MiB, but site.yml says $wanted_mib MiB. It cannot be made smaller." \
                 "Write  size: ${mib}MiB  in site.yml, and rebuild the USB key or ISO."
-        [ "$mib" -eq "$wanted_mib" ] || larger="$larger $volume"
+        [ "$mib" -eq "$wanted_mib" ] || volumes_to_grow="$volumes_to_grow $volume"
         mib=$wanted_mib
         ;;
     esac
@@ -304,7 +304,7 @@ check_members() {
     find_array "$GROUP"
     members=''
     for member; do
-        for part_path in $holding; do
+        for part_path in $group_partitions; do
             [ "${part_path%/*}" != "$member" ] || [ ! -e "$R/sys/block/${md_device##*/}/md/dev-${part_path##*/}" ] ||
                 members="$members${members:+ }$member"
         done
@@ -324,7 +324,7 @@ check_partitions() {
     [ ! -d "$R/sys/firmware/efi" ] || firmware=UEFI
     [ "$firmware/$RAID" != UEFI/none ] || first_type=C12A7328-F81F-11D2-BA4B-00A0C93EC93B
     find_group_number
-    for part_path in $holding; do
+    for part_path in $group_partitions; do
         member=${part_path%/*}
         read_value "$R/sys/block/$part_path/partition"
         {
@@ -340,7 +340,7 @@ check_partitions() {
 }
 
 # Stop unless the volume group is large enough for the kept and the new volumes.
-check_room() {
+check_group_size() {
     while read -r volume size _ folder _; do
         ! has_word "$kept" "$volume" || continue
         # What `b2ct check` demands for a volume that takes the rest.
@@ -379,7 +379,7 @@ empty_group() {
 # extended, because the power may have failed between the two steps of an earlier attempt.
 extend_volume() {
     case $2 in
-    -L*) ! has_word "$larger" "$1" || lvextend -q "$2" "$GROUP/$1" ;;
+    -L*) ! has_word "$volumes_to_grow" "$1" || lvextend -q "$2" "$GROUP/$1" ;;
     *) [ "$(vgs --noheadings -o vg_free_count "$GROUP" | sed 's/ //g')" = 0 ] || lvextend -q -l+100%FREE "$GROUP/$1" ;;
     esac || fail "volume $1 could not be extended"
     mount -t "$3" "$R/dev/$GROUP/$1" "$W/mounted" || fail "volume $1 could not be mounted"
@@ -394,11 +394,11 @@ extend_volume() {
 # could boot and store data on them.
 protect_volumes() {
     for group in $VOLUME_GROUPS; do
-        open_group "$group"
+        load_group_plan "$group"
         set --
         for volume in $to_keep; do set -- "$@" --addtag "b2ct-keep-$volume"; done
         { { [ $# -eq 0 ] || vgchange -q "$@" "$GROUP"; } && lvchange -q --deltag "$NEW" "$GROUP"; } ||
             fail "the volume group $GROUP could not be changed"
     done
-    open_group "$SYSTEM_GROUP"
+    load_group_plan "$SYSTEM_GROUP"
 }

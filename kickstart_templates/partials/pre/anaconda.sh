@@ -34,19 +34,19 @@ os.write(1, device.read(8192))' "$1" 2>/dev/null >"$W/sector"
 # Set $disk_name to Anaconda's name for the chosen disk. For a multipath disk, Anaconda uses the multipath
 # device, and refuses a boot loader on a single path. EL 6 has no multipathd in the installer: Anaconda sets
 # up multipath later by itself, and accepts the name of any path.
-name_disk() {
+find_disk_name() {
     disk_name=$chosen_disk
-    find_joined "$chosen_disk"
-    if [ -n "$joined" ]; then
-        read_value "$R/sys/block/$joined/dm/name"
+    find_multipath_device "$chosen_disk"
+    if [ -n "$multipath_device" ]; then
+        read_value "$R/sys/block/$multipath_device/dm/name"
         disk_name=$value
         return 0
     fi
-    find_same_disk "$chosen_disk"
-    case $same_disk in
+    find_path_names "$chosen_disk"
+    case $path_names in
     *' '*)
         ! command -v multipathd >/dev/null 2>&1 ||
-            stop "Disk $chosen_disk is seen on several paths, $same_disk, and multipath has not joined them." \
+            stop "Disk $chosen_disk is seen on several paths, $path_names, and multipath has not joined them." \
                 "It is $d_model, serial $d_serial, $d_size." \
                 'Restart the server. If that does not help, connect only one path during the installation.'
         ;;
@@ -55,13 +55,13 @@ name_disk() {
 
 # Write the switch and port that each NIC is connected to into $W/switch-NIC and $W/port-NIC. A switch with
 # LLDP (IEEE 802.1AB) sends both every 30 seconds.
-hear_switches() {
+listen_for_lldp() {
     set --
-    while read -r card_name _; do
-        read_value "$R/sys/class/net/$card_name/carrier"
+    while read -r nic_name _; do
+        read_value "$R/sys/class/net/$nic_name/carrier"
         link=$value
-        read_value "$R/sys/class/net/$card_name/ifindex"
-        [ "$link" != 1 ] || [ -z "$value" ] || set -- "$@" "$card_name=$value"
+        read_value "$R/sys/class/net/$nic_name/ifindex"
+        [ "$link" != 1 ] || [ -z "$value" ] || set -- "$@" "$nic_name=$value"
     done <"$W/fixed"
     [ $# -gt 0 ] || return 0
     announce 'listening to the switches, for up to 32 seconds'
@@ -74,13 +74,13 @@ def identifier(value, address):
     return value[1:]
 
 listening, end = {}, time.time() + 32
-for card, index in [word.split("=") for word in sys.argv[2:]]:
+for nic, index in [word.split("=") for word in sys.argv[2:]]:
     link = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(0x88CC))
-    link.bind((card, 0x88CC))
+    link.bind((nic, 0x88CC))
     # SOL_PACKET, PACKET_ADD_MEMBERSHIP: the NIC drops frames to this address otherwise.
     group = struct.pack("iHH8s", int(index), 0, 6, b"\x01\x80\xc2\x00\x00\x0e")
     link.setsockopt(263, 1, group)
-    listening[link] = card
+    listening[link] = nic
 while listening and time.time() < end:
     for link in select.select(list(listening), [], [], 1)[0]:
         frame, place, values = bytearray(link.recv(2048)), 14, {1: b"", 2: b""}
@@ -91,9 +91,9 @@ while listening and time.time() < end:
         port = identifier(values[2], b"\3")
         if values[2][:1] == b"\3":
             port = values.get(4) or port
-        card = listening.pop(link)
+        nic = listening.pop(link)
         for name, value in (("switch", values.get(5) or identifier(values[1], b"\4")), ("port", port)):
-            with open("%s/%s-%s" % (sys.argv[1], name, card), "wb") as file:
+            with open("%s/%s-%s" % (sys.argv[1], name, nic), "wb") as file:
                 file.write(value + b"\n")
 ' "$W" "$@" || log 'the switches could not be listened to'
 }

@@ -4,37 +4,37 @@
 # metadata 1.2 it begins at byte 4096.
 members_listed=no
 
-# bytes_of FILE OFFSET COUNT: print each byte as a number.
-bytes_of() {
+# print_bytes FILE OFFSET COUNT: print each byte as a number.
+print_bytes() {
     if command -v od >/dev/null 2>&1; then
         dd if="$1" bs=1 skip="$2" count="$3" 2>/dev/null | od -An -v -tu1
         return 0
     fi
-    byte_place=$2
-    while [ "$byte_place" -lt $(($2 + $3)) ]; do
+    byte_offset=$2
+    while [ "$byte_offset" -lt $(($2 + $3)) ]; do
         # The dot keeps a line feed, and stands alone after a zero byte.
-        { byte=$(dd if="$1" bs=1 skip="$byte_place" count=1 && echo .); } 2>/dev/null
+        { byte=$(dd if="$1" bs=1 skip="$byte_offset" count=1 && echo .); } 2>/dev/null
         byte=${byte%.}
         printf '%d ' $(($(printf '%d' "'$byte") & 255))
-        byte_place=$((byte_place + 1))
+        byte_offset=$((byte_offset + 1))
     done
 }
 
-# number_in FILE OFFSET: set $value to the 32-bit little-endian number at that offset.
-number_in() {
+# read_le32 FILE OFFSET: set $value to the 32-bit little-endian number at that offset.
+read_le32() {
     # shellcheck disable=SC2046 # one word a byte
-    set -- $(bytes_of "$1" "$2" 4) 0 0 0 0
+    set -- $(print_bytes "$1" "$2" 4) 0 0 0 0
     value=$(($1 + $2 * 256 + $3 * 65536 + $4 * 16777216))
 }
 
-# array_of DEVICE: print the UUID of the array that it is a member of. Status 1: it has no such superblock.
-array_of() {
+# print_array_uuid DEVICE: print the UUID of the array that it is a member of. Status 1: it has no such superblock.
+print_array_uuid() {
     case $(dd if="$1" bs=8 skip=512 count=1 2>/dev/null | sha256sum) in
     975c560fc64f92d84ab7d5cf6f02ab941d1d6b9168210b70c5cbcbf4a45469c2*) ;; # the magic number, and version 1
     *) return 1 ;;
     esac
     # shellcheck disable=SC2046 # one word a byte
-    printf '%02x' $(bytes_of "$1" 4112 16)
+    printf '%02x' $(print_bytes "$1" 4112 16)
 }
 
 # Write a line "UUID EVENTS ROLE DATA_OFFSET DEVICE" to $W/members for each array member on the server's disks.
@@ -47,16 +47,16 @@ list_members() {
             find_partitions "$candidate"
             for part_path in "$candidate" $partitions; do
                 member=$R/dev/${part_path##*/}
-                line=$(array_of "$member") || continue
-                number_in "$member" 4104
+                line=$(print_array_uuid "$member") || continue
+                read_le32 "$member" 4104
                 [ $((value & 2)) -eq 0 ] || continue # it is being rebuilt
-                number_in "$member" 4296
+                read_le32 "$member" 4296
                 line="$line $value"
-                number_in "$member" 4256
-                number_in "$member" $((4352 + value * 2))
+                read_le32 "$member" 4256
+                read_le32 "$member" $((4352 + value * 2))
                 [ $((value & 65535)) -lt 65280 ] || continue # a spare, or faulty
                 line="$line $((value & 65535))"
-                number_in "$member" 4224
+                read_le32 "$member" 4224
                 printf '%s\n' "$line $value $member"
             done
         done
@@ -99,14 +99,14 @@ array_sector() {
 read_array() {
     lvm_disks=''
     lvm_id=''
-    array_uuid=$(array_of "$1") || return 1
-    number_in "$1" 4168
+    array_uuid=$(print_array_uuid "$1") || return 1
+    read_le32 "$1" 4168
     array_level=$value
-    number_in "$1" 4172
+    read_le32 "$1" 4172
     array_layout=$value
-    number_in "$1" 4184
+    read_le32 "$1" 4184
     array_chunk=$((value > 0 ? value : 1))
-    number_in "$1" 4188
+    read_le32 "$1" 4188
     array_disks=$value
     list_members
     array_events=$(sed -n "s/^$array_uuid \([0-9]*\).*/\1/p" "$W/members" | sort -n | tail -n 1)
@@ -123,10 +123,10 @@ read_array_lvm() {
     [ "$array_disks" -gt 0 ] && array_sector 1 >"$W/sector" || return 1
     grep LABELONE "$W/sector" >/dev/null || return 0
     array_sector 8 >"$W/sector" || return 1
-    number_in "$W/sector" 32
+    read_le32 "$W/sector" 32
     ring_sectors=$((value / 512 - 1))
     [ "$ring_sectors" -gt 0 ] || return 1
-    number_in "$W/sector" 40
+    read_le32 "$W/sector" 40
     for text_sector in 0 1 2 3 4 5 6 7; do
         array_sector $((9 + (value / 512 - 1 + text_sector) % ring_sectors)) || return 1
     done >"$W/sector"
@@ -156,8 +156,8 @@ stop_arrays() {
 
 # release_device NAME: stop an array or device-mapper device, after the devices stacked on it.
 release_device() {
-    for upper in "$R/sys/block/$1"/holders/* "$R/sys/block/$1/$1"*/holders/*; do
-        [ ! -e "$upper" ] || release_device "${upper##*/}" || return 1
+    for upper_device in "$R/sys/block/$1"/holders/* "$R/sys/block/$1/$1"*/holders/*; do
+        [ ! -e "$upper_device" ] || release_device "${upper_device##*/}" || return 1
     done
     case $1 in
     md*) mdadm --stop "$R/dev/$1" ;;

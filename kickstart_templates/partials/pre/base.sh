@@ -23,7 +23,7 @@ log() {
 }
 
 # Write a line to the log and to every console that is open.
-say() {
+print_consoles() {
     log "$*"
     for say_fd in $console_fds; do
         eval "printf '%s\\n' \"\$*\" >&$say_fd" 2>/dev/null
@@ -43,12 +43,12 @@ announce() {
 # --erroronfail).
 stop() {
     open_consoles
-    say ''
-    say '*** b2ct has stopped the installation. No disk has been changed. ***'
+    print_consoles ''
+    print_consoles '*** b2ct has stopped the installation. No disk has been changed. ***'
     for stop_line; do
-        say "    $stop_line"
+        print_consoles "    $stop_line"
     done
-    say '    Press Enter to leave the installer.'
+    print_consoles '    Press Enter to leave the installer.'
     wait_enter 0
     finished=yes
     close_consoles

@@ -2,7 +2,7 @@
 
 # Set $NODE to the node of site.yml that this server is installed as; empty if the dialog has to ask.
 choose_node() {
-    match_machine
+    match_nodes
     kernel_argument b2ct.ask
     [ "$value" != 1 ] || return 0
     kernel_argument b2ct.node
@@ -18,8 +18,8 @@ choose_node() {
     fi
     case $matched in
     *' '*)
-        describe_lines
-        stop "This server matches several nodes of site.yml: $matched." "$machine_lines" \
+        describe_server
+        stop "This server matches several nodes of site.yml: $matched." "$server_description" \
             'Correct serial: and macs: in site.yml and rebuild the USB key or ISO.'
         ;;
     esac
@@ -34,19 +34,19 @@ confirm_mismatch() {
         return 0
     fi
     open_dialog
-    describe_lines
-    tell ''
-    tell "This installer is for $NODE, but the hardware of this server does not match it."
-    tell "site.yml expects serial number ${NODE_SERIAL:-not given}, MAC addresses ${NODE_MACS:-not given}"
-    tell "$machine_lines"
-    [ -z "$matched" ] || tell "It matches $matched."
+    describe_server
+    print_dialog ''
+    print_dialog "This installer is for $NODE, but the hardware of this server does not match it."
+    print_dialog "site.yml expects serial number ${NODE_SERIAL:-not given}, MAC addresses ${NODE_MACS:-not given}"
+    print_dialog "$server_description"
+    [ -z "$matched" ] || print_dialog "It matches $matched."
     ask_consent "Type yes to install it as $NODE anyway: " "$ASK_TIMEOUT"
     log "install as $NODE anyway: $reply"
-    [ "$reply" = yes ] || stop "This server is not $NODE." "$machine_lines" \
+    [ "$reply" = yes ] || stop "This server is not $NODE." "$server_description" \
         'Correct macs: or serial: of the node in site.yml, or use another USB key or ISO.'
     # Its NICs have other MAC addresses than those in site.yml, so they are found by name.
-    for card_pair in $NODE_CARDS; do
-        renamed="${renamed-}${renamed:+ }${card_pair%%=*}="
+    for nic_pair in $NODE_CARDS; do
+        nics_by_name="${nics_by_name-}${nics_by_name:+ }${nic_pair%%=*}="
     done
-    NODE_CARDS=${renamed-}
+    NODE_CARDS=${nics_by_name-}
 }

@@ -44,11 +44,11 @@ find_consoles() {
     for console_name in $console_names; do
         console_device=''
         if [ "$console_name" = "${console_names##* }" ]; then
-            tmux_window
+            open_tmux_window
         fi
         if [ -z "$console_device" ]; then
             case $console_name in
-            tty | tty[0-9]*) screen_terminal ;;
+            tty | tty[0-9]*) choose_screen_terminal ;;
             *) console_device=$R/dev/$console_name ;;
             esac
         fi
@@ -58,7 +58,7 @@ find_consoles() {
 }
 
 # Open a window in Anaconda's tmux, if that is running, and set $console_device to its terminal.
-tmux_window() {
+open_tmux_window() {
     command -v tmux >/dev/null 2>&1 || return 0
     tmux has-session -t anaconda 2>/dev/null || return 0
     rm -f "$W/tmux-tty"
@@ -73,7 +73,7 @@ tmux_window() {
 }
 
 # Set $console_device to a virtual terminal: tty6 if the screen can be switched to it, else tty1.
-screen_terminal() {
+choose_screen_terminal() {
     console_device=$R/dev/tty1
     if [ -c "$R/dev/tty6" ] && command -v chvt >/dev/null 2>&1 && chvt 6 2>/dev/null; then
         console_device=$R/dev/tty6
@@ -95,32 +95,32 @@ timed_read=yes
 (read -r -t 1 _ </dev/null) 2>/dev/null
 [ $? -ne 2 ] || timed_read=no
 
-# read_line SECONDS: read a line from descriptor 9 into $typed. Status 0: a line was typed in time.
+# read_line SECONDS: read a line from descriptor 9 into $input_line. Status 0: a line was typed in time.
 read_line() {
-    typed=''
+    input_line=''
     if [ "$timed_read" = yes ]; then
         # shellcheck disable=SC3045 # this shell has it
-        IFS= read -r -t "$1" typed <&9
+        IFS= read -r -t "$1" input_line <&9
         # In a trap, a plain `return` gives the status from before the trap.
         return $?
     fi
     rm -f "$W/typed"
-    (IFS= read -r typed && printf '%s\n' "$typed" >"$W/typed.new" && mv "$W/typed.new" "$W/typed") <&9 &
+    (IFS= read -r input_line && printf '%s\n' "$input_line" >"$W/typed.new" && mv "$W/typed.new" "$W/typed") <&9 &
     reader=$!
-    line_fifths=$(($1 * 5))
-    while [ "$line_fifths" -gt 0 ] && [ ! -f "$W/typed" ]; do
+    polls_left=$(($1 * 5))
+    while [ "$polls_left" -gt 0 ] && [ ! -f "$W/typed" ]; do
         sleep 0.2 2>/dev/null || sleep 1
-        line_fifths=$((line_fifths - 1))
+        polls_left=$((polls_left - 1))
     done
     kill "$reader" 2>/dev/null
     wait "$reader" 2>/dev/null
     [ -f "$W/typed" ] || return 129
-    IFS= read -r typed <"$W/typed"
+    IFS= read -r input_line <"$W/typed"
 }
 
-# wait_enter SECONDS: wait for Enter on any console (0: no timeout), and set $entered to its descriptor.
+# wait_enter SECONDS: wait for Enter on any console (0: no timeout), and set $entered_fd to its descriptor.
 wait_enter() {
-    entered=''
+    entered_fd=''
     waited=0
     while [ "$1" -eq 0 ] || [ "$waited" -lt "$1" ]; do
         line_status=1
@@ -129,7 +129,7 @@ wait_enter() {
             read_line 1
             line_status=$?
             if [ "$line_status" -eq 0 ]; then
-                entered=$enter_fd
+                entered_fd=$enter_fd
                 return 0
             fi
         done
@@ -148,21 +148,21 @@ open_dialog() {
         case $console_fds in
         '') stop 'There is no console on which to ask questions.' ;;
         *' '*)
-            say ''
-            say 'b2ct has questions. Press Enter on the console where you want to answer them.'
-            say "(If nobody does so within $ASK_TIMEOUT seconds, they appear on this server's last console.)"
+            print_consoles ''
+            print_consoles 'b2ct has questions. Press Enter on the console where you want to answer them.'
+            print_consoles "(If nobody does so within $ASK_TIMEOUT seconds, they appear on this server's last console.)"
             wait_enter "$ASK_TIMEOUT"
             ;;
-        *) entered='' ;;
+        *) entered_fd='' ;;
         esac
-        eval "dialog=\$device_of_${entered:-${console_fds##* }}"
+        eval "dialog=\$device_of_${entered_fd:-${console_fds##* }}"
     fi
     exec 3<>"$dialog"
     dialog_open=yes
 }
 
 # Write a line to the log and to the console of the dialog.
-tell() {
+print_dialog() {
     log "$*"
     printf '%s\n' "$*" >&3
 }
@@ -175,7 +175,7 @@ read_reply() {
         line_status=$?
         if [ "$line_status" -le 128 ] || [ "$1" -gt 0 ]; then break; fi
     done
-    reply=$typed
+    reply=$input_line
     case $reply in
     *[!\ -~]*) reply=$(printable "$reply") ;;
     esac
@@ -208,8 +208,8 @@ ask() {
     else
         timed_out=yes
         reply=$2
-        tell ''
-        tell "No answer within $ASK_TIMEOUT seconds, using: $2"
+        print_dialog ''
+        print_dialog "No answer within $ASK_TIMEOUT seconds, using: $2"
     fi
 }
 
@@ -219,12 +219,12 @@ choose() {
     choose_text=$1
     choose_default=$2
     shift 2
-    tell ''
-    tell "$choose_text"
+    print_dialog ''
+    print_dialog "$choose_text"
     choice=0
     for choose_item; do
         choice=$((choice + 1))
-        tell "  $choice) $choose_item"
+        print_dialog "  $choice) $choose_item"
     done
     while :; do
         ask 'Number' "$choose_default"
@@ -236,6 +236,6 @@ choose() {
             ;;
         esac
         [ "$timed_out" = no ] || return 1
-        tell "Please type a number from 1 to $#."
+        print_dialog "Please type a number from 1 to $#."
     done
 }

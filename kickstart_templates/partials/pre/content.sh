@@ -10,8 +10,8 @@ is_empty_mib() {
     esac
 }
 
-# file_system_text DEVICE: set $fs_text to its type and label according to blkid, and $fs_label to the label.
-file_system_text() {
+# describe_file_system DEVICE: set $fs_text to its type and label according to blkid, and $fs_label to the label.
+describe_file_system() {
     fs_text=$(blkid "$1" 2>/dev/null | sed -n 's/.* TYPE="\([^"]*\)".*/\1/p')
     fs_label=$(blkid "$1" 2>/dev/null | sed -n 's/.* LABEL="\([^"]*\)".*/\1/p')
     fs_text="${fs_text:-unknown content}${fs_label:+ labelled $fs_label}"
@@ -38,7 +38,7 @@ examine_disk() {
     for part_path in $partitions; do
         part=${part_path##*/}
         read_value "$R/sys/block/$part_path/size"
-        size_text $((${value:-0} * 512))
+        format_size $((${value:-0} * 512))
         examine_volume "$R/dev/$part"
         [ "$part_own" = no ] || own_part=$part_path
         content_text="$content_text${content_text:+; }$part $part_text, $readable_size"
@@ -97,7 +97,7 @@ examine_volume() {
     part_own=no
     read_lvm "$1"
     if [ -z "$lvm_group" ]; then
-        file_system_text "$1"
+        describe_file_system "$1"
         part_text=$fs_text
     else
         read_kept
@@ -167,9 +167,9 @@ refuse_several_disks() {
 # Stop if another disk has a volume group named $GROUP. The name must be unique on a server, so the
 # installer would fail, but only after it has erased the chosen disk.
 refuse_second_group() {
-    find_same_disk "$chosen_disk"
+    find_path_names "$chosen_disk"
     for other_disk in $disks; do
-        has_word "$same_disk ${chosen_paths-}" "$other_disk" && continue
+        has_word "$path_names ${chosen_paths-}" "$other_disk" && continue
         find_partitions "$other_disk"
         for part_path in "$other_disk" $partitions; do
             read_lvm "$R/dev/${part_path##*/}"
@@ -200,9 +200,9 @@ refuse_spanning_group() {
         erased_members="$erased_members $array_uuid"
     done
     [ -n "$erased_groups" ] || return 0
-    find_same_disk "$chosen_disk"
+    find_path_names "$chosen_disk"
     for other_disk in $disks; do
-        has_word "$same_disk ${chosen_paths-}" "$other_disk" && continue
+        has_word "$path_names ${chosen_paths-}" "$other_disk" && continue
         find_partitions "$other_disk"
         for part_path in "$other_disk" $partitions; do
             read_lvm "$R/dev/${part_path##*/}"
@@ -246,8 +246,8 @@ warn_of_old_mirror() {
     for erased_disk; do
         find_arrays "$erased_disk"
         erased_arrays=$erased_arrays$arrays
-        find_same_disk "$erased_disk"
-        erased_paths="$erased_paths $same_disk"
+        find_path_names "$erased_disk"
+        erased_paths="$erased_paths $path_names"
     done
     [ -n "$erased_arrays" ] || return 0
     for other_disk in $disks; do
@@ -311,12 +311,12 @@ guard_against_repetition() {
     kernel_argument b2ct.reinstall
     [ "$value" != 1 ] || return 0
     open_dialog
-    tell ''
-    tell "This installer has already installed $NODE on disk $chosen_disk."
-    tell 'Remove the USB key or ISO and restart, or type reinstall to erase the disk and install again.'
-    [ -z "${DISK_ROWS-}" ] || tell "The answer counts for all disks of site.yml, except for volumes with keep: true."
-    [ -z "${to_keep-}" ] || tell "The volumes with keep: true are kept: $to_keep."
-    tell '(The kernel argument b2ct.reinstall=1 does the same without a question.)'
+    print_dialog ''
+    print_dialog "This installer has already installed $NODE on disk $chosen_disk."
+    print_dialog 'Remove the USB key or ISO and restart, or type reinstall to erase the disk and install again.'
+    [ -z "${DISK_ROWS-}" ] || print_dialog "The answer counts for all disks of site.yml, except for volumes with keep: true."
+    [ -z "${to_keep-}" ] || print_dialog "The volumes with keep: true are kept: $to_keep."
+    print_dialog '(The kernel argument b2ct.reinstall=1 does the same without a question.)'
     ask_consent 'Your answer: ' 0
     [ "$reply" = reinstall ] ||
         stop "$NODE is installed already. Remove the USB key or ISO and restart the server."

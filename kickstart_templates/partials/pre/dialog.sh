@@ -4,7 +4,7 @@
 run_dialog() {
     begin_dialog
     while :; do
-        introduce_machine
+        introduce_server
         choose_role
         profile_facts "$kind"
         check_hardware
@@ -18,18 +18,18 @@ run_dialog() {
 # Open the dialog, or stop if install.ask allows no questions.
 begin_dialog() {
     [ -n "$ASK" ] || {
-        describe_lines
+        describe_server
         stop "This server is not in the site file of $SITE, and install.ask allows no questions." \
-            "$machine_lines" 'Add it to site.yml, or allow questions there with install.ask, and rebuild the USB key or ISO.'
+            "$server_description" 'Add it to site.yml, or allow questions there with install.ask, and rebuild the USB key or ISO.'
     }
     open_dialog
 }
 
-introduce_machine() {
-    tell ''
-    tell "This server is not in the site file of $SITE."
-    tell "It is: $machine_model, serial number ${machine_serial:-unknown}"
-    tell "Press Enter to take the answer in brackets. It is also taken after $ASK_TIMEOUT seconds without an answer."
+introduce_server() {
+    print_dialog ''
+    print_dialog "This server is not in the site file of $SITE."
+    print_dialog "It is: $server_model, serial number ${server_serial:-unknown}"
+    print_dialog "Press Enter to take the answer in brackets. It is also taken after $ASK_TIMEOUT seconds without an answer."
 }
 
 # Set $kind to control or hypervisor. Ask only if install.ask allows it and there is a choice.
@@ -44,24 +44,24 @@ choose_role() {
 
 # Set $host_name. The default is the role, followed by the end of the first NIC's MAC address.
 choose_host_name() {
-    read -r _ card_mac <"$W/fixed" || read -r _ card_mac <"$W/cards" || card_mac=00:00:00:00:00:00
-    host_name=$kind-$(printf '%s' "$card_mac" | cut -d: -f4-6 | sed 's/://g')
+    read -r _ nic_mac <"$W/fixed" || read -r _ nic_mac <"$W/cards" || nic_mac=00:00:00:00:00:00
+    host_name=$kind-$(printf '%s' "$nic_mac" | cut -d: -f4-6 | sed 's/://g')
     has_word "$ASK" hostname || return 0
     host_default=$host_name
-    tell ''
+    print_dialog ''
     while :; do
         ask "Host name (without .$DOMAIN)" "$host_default"
         host_name=$reply
         if has_word "$NODES" "$host_name"; then
-            tell "$host_name is in site.yml, but this server does not match it."
-            tell "(To install it as $host_name anyway, restart with the kernel argument b2ct.node=$host_name.)"
+            print_dialog "$host_name is in site.yml, but this server does not match it."
+            print_dialog "(To install it as $host_name anyway, restart with the kernel argument b2ct.node=$host_name.)"
             continue
         fi
         case $host_name in
         '' | -* | *- | *[!a-z0-9-]*) ;;
         *[!0-9]*) [ "${#host_name}" -gt 63 ] || return 0 ;;
         esac
-        tell 'Use lower-case letters, digits and inner hyphens: 63 characters at most, and not digits alone.'
+        print_dialog 'Use lower-case letters, digits and inner hyphens: 63 characters at most, and not digits alone.'
     done
 }
 
@@ -70,7 +70,7 @@ choose_host_name() {
 find_eligible() {
     list_disks
     eligible=''
-    own_disks=''
+    unshared_disks=''
     suggested_disk=''
     rule_hits=''
     for candidate in $disks; do
@@ -79,18 +79,18 @@ find_eligible() {
         [ $((d_bytes / 1048576)) -ge "$DISK_NEED_MIB" ] || continue
         eligible="$eligible${eligible:+ }$candidate"
         [ -z "$d_shared" ] || continue
-        own_disks="$own_disks${own_disks:+ }$candidate"
+        unshared_disks="$unshared_disks${unshared_disks:+ }$candidate"
         [ "$DISK_KIND" = rule ] && disk_fits_rule && rule_hits="$rule_hits${rule_hits:+ }$candidate"
     done
     if [ -z "$eligible" ]; then
-        list_of_disks
-        size_text $((DISK_NEED_MIB * 1048576))
+        describe_disks
+        format_size $((DISK_NEED_MIB * 1048576))
         stop "No disk of this server is suitable; $readable_size are needed." \
             "It has:${disk_lines:- none}" ${disk_advice:+"$disk_advice"}
     fi
-    doubt='Several disks are possible'
-    [ -n "$own_disks" ] || doubt='Each disk of this server is removable or may be used by other servers'
-    for suggested in "$rule_hits" "$own_disks"; do
+    no_default_reason='Several disks are possible'
+    [ -n "$unshared_disks" ] || no_default_reason='Each disk of this server is removable or may be used by other servers'
+    for suggested in "$rule_hits" "$unshared_disks"; do
         case $suggested in '' | *' '*) ;; *) suggested_disk=$suggested ;; esac
     done
 }
@@ -119,7 +119,7 @@ choose_disk() {
             [ "$candidate" != "$suggested_disk" ] || disk_default=$disk_number
         done
         choose 'Disk to install on:' "${disk_default:-none}" "$@" ||
-            stop "$doubt, and nobody chose one."
+            stop "$no_default_reason, and nobody chose one."
         disk_number=0
         for candidate in $eligible; do
             disk_number=$((disk_number + 1))
@@ -127,8 +127,8 @@ choose_disk() {
         done
     else
         [ -n "$suggested_disk" ] || {
-            list_of_disks
-            stop "$doubt, and install.ask does not allow asking which one to use." \
+            describe_disks
+            stop "$no_default_reason, and install.ask does not allow asking which one to use." \
                 "This server has:$disk_lines"
         }
         chosen_disk=$suggested_disk
@@ -145,25 +145,25 @@ choose_disk() {
 # Show what will be installed, and ask for consent. Without a typed yes no data is erased. Status 1: the
 # questions start again.
 last_screen() {
-    tell ''
-    tell '================================================================'
-    tell "Install $host_name.$DOMAIN as $kind, on network $NET_NAME through NIC $install_card"
+    print_dialog ''
+    print_dialog '================================================================'
+    print_dialog "Install $host_name.$DOMAIN as $kind, on network $NET_NAME through NIC $install_nic"
     if [ "$method" = static ]; then
-        tell "with address $address, gateway ${gateway:-none}, name servers $dns"
+        print_dialog "with address $address, gateway ${gateway:-none}, name servers $dns"
     else
-        tell "with an address given by the network ($method)"
+        print_dialog "with an address given by the network ($method)"
     fi
     if [ "$content" = blank ]; then
-        tell "on disk $chosen_disk, which is blank:"
+        print_dialog "on disk $chosen_disk, which is blank:"
     else
-        tell "AND ERASE DISK $chosen_disk:"
+        print_dialog "AND ERASE DISK $chosen_disk:"
     fi
-    tell "    model $d_model, serial $d_serial, $d_size"
-    tell "    on it now: $content_text"
-    [ -z "$d_shared" ] || tell "    $(risk_text)"
-    [ "$same_medium" = no ] || tell '    This installer has already installed it. To boot it, remove the USB key or ISO and restart.'
-    warn_of_old_mirror tell "$chosen_disk"
-    tell '================================================================'
+    print_dialog "    model $d_model, serial $d_serial, $d_size"
+    print_dialog "    on it now: $content_text"
+    [ -z "$d_shared" ] || print_dialog "    $(risk_text)"
+    [ "$same_medium" = no ] || print_dialog '    This installer has already installed it. To boot it, remove the USB key or ISO and restart.'
+    warn_of_old_mirror print_dialog "$chosen_disk"
+    print_dialog '================================================================'
     if [ "$content" = blank ] && [ -z "$d_shared" ]; then
         flush_input
         ask 'Install? (yes, or no to begin again)' yes

@@ -1,8 +1,8 @@
 # --- Disks: find the one to install on ----------------------------------------------
 
-# disk_of PATH: set $disk to the disk that this device is or is part of; empty if there is none. $is_whole
+# find_parent_disk PATH: set $disk to the disk that this device is or is part of; empty if there is none. $is_whole
 # says whether PATH is the whole disk. For a multipath device, $disk is its first path.
-disk_of() {
+find_parent_disk() {
     disk=''
     is_whole=yes
     [ -e "$1" ] || return 0
@@ -11,8 +11,8 @@ disk_of() {
     while [ -d "$R/sys/block/$device_name/dm" ]; do
         read_value "$R/sys/block/$device_name/dm/uuid"
         case $value in mpath-*) ;; *) is_whole=no ;; esac
-        for below in "$R/sys/block/$device_name"/slaves/*; do break; done
-        device_name=${below##*/}
+        for lower_device in "$R/sys/block/$device_name"/slaves/*; do break; done
+        device_name=${lower_device##*/}
     done
     if [ -d "$R/sys/block/$device_name" ]; then
         disk=$device_name
@@ -24,12 +24,12 @@ disk_of() {
     done
 }
 
-# find_joined DISK: set $joined to the multipath device that this disk is a path of; empty if there is none.
-find_joined() {
-    joined=''
+# find_multipath_device DISK: set $multipath_device to the multipath device that this disk is a path of; empty if there is none.
+find_multipath_device() {
+    multipath_device=''
     for holder in "$R/sys/block/$1"/holders/dm-*; do
         read_value "$holder/dm/uuid"
-        case $value in mpath-*) joined=${holder##*/} ;; esac
+        case $value in mpath-*) multipath_device=${holder##*/} ;; esac
     done
 }
 
@@ -37,8 +37,8 @@ find_joined() {
 # disk are device-mapper devices: multipath removes them from the single paths.
 find_partitions() {
     partitions=''
-    find_joined "$1"
-    for part_path in "$R/sys/block/${joined:-none}"/holders/dm-*; do
+    find_multipath_device "$1"
+    for part_path in "$R/sys/block/${multipath_device:-none}"/holders/dm-*; do
         read_value "$part_path/dm/uuid"
         case $value in part*-mpath-*) partitions="$partitions ${part_path##*/}" ;; esac
     done
@@ -73,13 +73,13 @@ find_medium() {
     done
     for medium_path in $medium_paths; do
         set +f
-        disk_of "$medium_path"
+        find_parent_disk "$medium_path"
         [ -z "$disk" ] || medium_disks="$medium_disks $disk"
     done
     while read -r mounted _; do
         case $mounted in
         /dev/*)
-            disk_of "$R$mounted"
+            find_parent_disk "$R$mounted"
             [ -z "$disk" ] || medium_disks="$medium_disks $disk"
             ;;
         esac
@@ -95,8 +95,8 @@ udev_value() {
     fi
 }
 
-# size_text BYTES: set $readable_size to the size in GiB and GB.
-size_text() {
+# format_size BYTES: set $readable_size to the size in GiB and GB.
+format_size() {
     size_tenths=$(($1 * 10 / 1073741824))
     readable_size="$((size_tenths / 10)).$((size_tenths % 10)) GiB ($(($1 / 1000000000)) GB)"
 }
@@ -121,14 +121,14 @@ read_wwids() {
     esac
 }
 
-# find_same_disk DISK: set $same_disk to all its kernel names, one for each path.
-find_same_disk() {
-    same_disk=$1
+# find_path_names DISK: set $path_names to all its kernel names, one for each path.
+find_path_names() {
+    path_names=$1
     wwids=$(sed -n "s/^$1 //p" "$W/wwids")
     while read -r seen_disk seen_wwids; do
         for seen_wwid in $seen_wwids; do
-            if has_word "$wwids" "$seen_wwid" && ! has_word "$same_disk" "$seen_disk"; then
-                same_disk="$same_disk $seen_disk"
+            if has_word "$wwids" "$seen_wwid" && ! has_word "$path_names" "$seen_disk"; then
+                path_names="$path_names $seen_disk"
             fi
         done
     done <"$W/wwids"
@@ -139,8 +139,8 @@ find_same_disk() {
 find_sharing() {
     d_shared=''
     d_risk='Other servers may be using it'
-    find_same_disk "$1"
-    case $same_disk in *' '*) d_shared="it is seen on several paths, $same_disk" ;; esac
+    find_path_names "$1"
+    case $path_names in *' '*) d_shared="it is seen on several paths, $path_names" ;; esac
     # The kernel has a handler for disks of storage arrays with two controllers.
     read_value "$R/sys/block/$1/device/dh_state"
     case $value in '' | detached) ;; *) d_shared='it belongs to a storage array' ;; esac
@@ -168,7 +168,7 @@ find_sharing() {
 read_disk() {
     read_value "$R/sys/block/$1/size"
     d_bytes=$((${value:-0} * 512))
-    size_text "$d_bytes"
+    format_size "$d_bytes"
     d_size=$readable_size
     read_value "$R/sys/block/$1/queue/rotational"
     d_type=ssd
@@ -204,7 +204,7 @@ read_disk() {
         shared_by_site "$wwid"
         [ -z "$shared_place" ] || d_refusal="other servers use it, site.yml lists it in $shared_place"
     done
-    for path_name in $same_disk; do
+    for path_name in $path_names; do
         has_word "$medium_disks" "$path_name" && d_refusal='this installer runs from it' d_fixed=no
     done
     [ -n "$d_refusal" ] || find_firmware_raid "$1"
@@ -214,7 +214,7 @@ read_disk() {
 # RST, DDF or the like), active or not. The firmware would boot from either member, or copy the other one
 # over the new system.
 find_firmware_raid() {
-    file_system_text "$R/dev/$1"
+    describe_file_system "$R/dev/$1"
     case ${fs_text%% *} in
     linux_raid_member) ;;
     *_raid_member)
@@ -238,8 +238,8 @@ list_disks() {
         *)
             read_wwids "${disk_path##*/}"
             printf '%s %s\n' "${disk_path##*/}" "$wwids" >>"$W/wwids"
-            find_same_disk "${disk_path##*/}"
-            case ${disk_path##*/}/$same_disk in
+            find_path_names "${disk_path##*/}"
+            case ${disk_path##*/}/$path_names in
             [!v]*' '*) ;;
             *) disks="$disks${disks:+ }${disk_path##*/}" ;;
             esac
@@ -250,7 +250,7 @@ list_disks() {
 
 # For an error message: set $disk_lines to a line about each disk, and $disk_advice to what to do if no
 # change of site.yml can help.
-list_of_disks() {
+describe_disks() {
     disk_lines=''
     disk_advice=''
     fixed_seen=no
@@ -292,13 +292,13 @@ select_disk() {
     hits=''
     case $DISK_KIND in
     by_id | by_path)
-        disk_of "$R/dev/disk/by-${DISK_KIND#by_}/$DISK_VALUE"
+        find_parent_disk "$R/dev/disk/by-${DISK_KIND#by_}/$DISK_VALUE"
         # The name of a partition does not select its disk.
         [ "$is_whole" = no ] || hits=$disk
         selector_text="/dev/disk/by-${DISK_KIND#by_}/$DISK_VALUE"
         ;;
     device)
-        disk_of "$R/dev/$DISK_VALUE"
+        find_parent_disk "$R/dev/$DISK_VALUE"
         [ "$is_whole" = no ] || hits=$disk
         selector_text="/dev/$DISK_VALUE"
         ;;
@@ -310,9 +310,9 @@ select_disk() {
         selector_text="serial number $DISK_VALUE"
         ;;
     *)
-        size_text "$DISK_MIN"
+        format_size "$DISK_MIN"
         selector_text="type $DISK_TYPE, at least $readable_size"
-        size_text "$DISK_MAX"
+        format_size "$DISK_MAX"
         [ "$DISK_MAX" -eq 0 ] || selector_text="$selector_text, at most $readable_size"
         for candidate in $disks; do
             read_disk "$candidate"
@@ -327,12 +327,12 @@ select_disk() {
     esac
     case $hits in
     '')
-        list_of_disks
+        describe_disks
         stop "The install disk of $NODE was not found: $selector_text." "This server has:$disk_lines" \
             "${disk_advice:-Correct disk: of this node in site.yml and rebuild the USB key or ISO.}"
         ;;
     *' '*)
-        list_of_disks
+        describe_disks
         stop "Several disks match $selector_text: $hits." "This server has:$disk_lines" \
             'Name one of them in site.yml (by_id, by_path or serial) and rebuild the USB key or ISO.'
         ;;
@@ -369,7 +369,7 @@ disk_has_type_and_size() {
 # Stop if the disk that read_disk has read is too small for the volumes.
 check_disk_size() {
     [ $((d_bytes / 1048576)) -ge "$DISK_NEED_MIB" ] && return 0
-    size_text $((DISK_NEED_MIB * 1048576))
+    format_size $((DISK_NEED_MIB * 1048576))
     stop "Disk $chosen_disk ($d_model, serial $d_serial) has $d_size; the volumes need $readable_size." \
         'Make volumes: in site.yml smaller, or name a larger disk.'
 }

@@ -4,7 +4,7 @@
 # site.yml: see use_row.
 DISK_ROWS=''
 chosen_paths=''
-staying_groups=''
+kept_groups=''
 
 # use_row ROW: set $GROUP, $RAID and the DISK_* variables from it, and $disk_key to its setting in site.yml.
 use_row() {
@@ -31,7 +31,7 @@ select_disks() {
         use_row "$row"
         [ "$DISK_KIND" != rule ] || continue
         select_disk
-        take_disk
+        add_disk_to_group
     done
     named_paths=$chosen_paths
     for row in $DISK_ROWS; do
@@ -77,18 +77,18 @@ use_disk() {
 }
 
 # Add $chosen_disk to the current group. Stop if another selector has chosen it, by any of its paths.
-take_disk() {
-    find_same_disk "$chosen_disk"
-    case $chosen_disk in v*) same_disk=$chosen_disk ;; esac # see list_disks
+add_disk_to_group() {
+    find_path_names "$chosen_disk"
+    case $chosen_disk in v*) path_names=$chosen_disk ;; esac # see list_disks
     while read -r _ earlier_key earlier_paths; do
         has_word "$earlier_paths" "$chosen_disk" || continue
         stop "Disk $chosen_disk of $NODE is chosen twice: by $earlier_key and by $disk_key." \
             "It is $d_model, serial $d_serial, $d_size." \
             'Name each disk once in site.yml, or make the rules narrower, and rebuild the USB key or ISO.'
     done <"$W/chosen"
-    echo "$GROUP $disk_key $same_disk" >>"$W/chosen"
+    echo "$GROUP $disk_key $path_names" >>"$W/chosen"
     chosen_disks="$chosen_disks${chosen_disks:+ }$chosen_disk"
-    chosen_paths="$chosen_paths $same_disk"
+    chosen_paths="$chosen_paths $path_names"
 }
 
 # Add the disks that match the current rule, among those that no other selector names. Stop unless there are
@@ -103,11 +103,11 @@ select_by_rule() {
         [ -n "$d_refusal" ] || set -- "$@" "$candidate"
     done
     if [ $# -ne "$DISK_COUNT" ]; then
-        size_text "$DISK_MIN"
+        format_size "$DISK_MIN"
         selector_text="type $DISK_TYPE, at least $readable_size"
-        size_text "$DISK_MAX"
+        format_size "$DISK_MAX"
         [ "$DISK_MAX" -eq 0 ] || selector_text="$selector_text, at most $readable_size"
-        list_of_disks
+        describe_disks
         stop "The rule of $disk_key of $NODE must match $DISK_COUNT, but matches $#${1:+: $*}." \
             "It is: $selector_text." "This server has:$disk_lines" \
             'If a disk is missing, look at its cable and its controller. Otherwise correct rule: or count:' \
@@ -116,7 +116,7 @@ select_by_rule() {
     for candidate; do
         use_disk "$candidate"
         check_disk_size
-        take_disk
+        add_disk_to_group
     done
 }
 
@@ -124,7 +124,7 @@ select_by_rule() {
 guard_disks() {
     for guarded_group in $VOLUME_GROUPS; do
         use_group "$guarded_group"
-        ! group_stays || continue
+        ! is_group_kept || continue
         for guarded_disk in $group_disks; do
             use_disk "$guarded_disk"
             if is_unfinished; then
@@ -145,7 +145,7 @@ is_unfinished() {
 # Whether the installation skips the current group, because it exists and keeps all its volumes
 # ($DISK_KEEPS, only for Anaconda). On blank disks it is created. Any other content may be data: stop,
 # whatever erase: says.
-group_stays() {
+is_group_kept() {
     [ -n "${DISK_KEEPS-}" ] || return 1
     refuse_second_group
     states=''
@@ -167,7 +167,7 @@ group_stays() {
     *' '*) ;;
     */blank/) return 1 ;;
     none/own/ | "$RAID/own/$RAID,$#,"*)
-        staying_groups="$staying_groups $GROUP"
+        kept_groups="$kept_groups $GROUP"
         announce "the data stay on $group_disks: $disk_keeps"
         return 0
         ;;
@@ -186,7 +186,7 @@ fill_in_disks() {
     chosen_disks=''
     for filled_group in $VOLUME_GROUPS; do
         use_group "$filled_group"
-        if has_word "$staying_groups" "$GROUP"; then
+        if has_word "$kept_groups" "$GROUP"; then
             keep "old:$GROUP"
             examine_disk "$chosen_disk"
             echo "$GROUP ${own_array##*,}" >>"$W/staying"
@@ -196,7 +196,7 @@ fill_in_disks() {
         member_number=0
         for filled_disk in $group_disks; do
             use_disk "$filled_disk"
-            name_disk
+            find_disk_name
             member_number=$((member_number + 1))
             fill_in "disk:$GROUP-$member_number" "$disk_name"
             erased_names="$erased_names${erased_names:+,}$disk_name"

@@ -6,7 +6,7 @@ prepare_known() {
     announce "this server is $NODE of site $SITE"
     # The NICs come first: that step records a server that matches this node only by its serial number.
     # shellcheck disable=SC2086 # one word per NIC
-    resolve_cards $NODE_CARDS
+    resolve_nics $NODE_CARDS
     check_hardware
     select_disks
     # shellcheck disable=SC2086 # one word a disk
@@ -14,7 +14,7 @@ prepare_known() {
     guard_disks
     [ -z "$DISK_ROWS" ] || fill_in_disks
     stop_arrays
-    fill_in_machine
+    fill_in_server
     node_files "$NODE"
     check_fragments
     announce "installing on $disk_name ($d_model, serial $d_serial, $d_size)"
@@ -28,7 +28,7 @@ check_fragments() {
 
 # Install the static routes as a NetworkManager dispatcher script, because a kickstart cannot express them.
 # It runs before a device is reported as connected, which the installer waits for.
-hand_over_routes() {
+install_route_hook() {
     [ -f "$W/routes.sh" ] || return 0
     hook=$R/etc/NetworkManager/dispatcher.d/pre-up.d/50-b2ct-routes
     if ! { mkdir -p "${hook%/*}" && cp "$W/routes.sh" "$hook" && chmod 700 "$hook"; }; then
@@ -44,11 +44,11 @@ main() {
     log "b2ct $VERSION, site $SITE, $RELEASE"
     find_python
     hash_kickstart
-    read_machine
+    read_server_identity
     find_medium
     choose_node
     if [ -n "$NODE" ]; then prepare_known; else prepare_unknown; fi
-    hand_over_routes
+    install_route_hook
     case $kickstart_sha256 in unknown) ;; *) printf '%s\n' "$kickstart_short" >"$W/kickstart" ;; esac
     printf '%s\n' "$NODE" >"$W/node"
     cp "$0" "$W/script" || stop "$W/script could not be written: memory is full."

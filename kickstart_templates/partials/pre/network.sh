@@ -17,7 +17,7 @@ is_ipv4() {
 }
 
 # Set $number to the IPv4 address $1 as an integer.
-number_of() {
+ipv4_to_number() {
     old_ifs=$IFS
     IFS=.
     # shellcheck disable=SC2086 # the four numbers
@@ -27,7 +27,7 @@ number_of() {
 }
 
 # Set $address to the integer $1 as an IPv4 address.
-address_of() {
+number_to_ipv4() {
     address="$(($1 / 16777216)).$(($1 / 65536 % 256)).$(($1 / 256 % 256)).$(($1 % 256))"
 }
 
@@ -40,7 +40,7 @@ is_taken() {
 }
 
 # Set $address to the subnet's next address after $suggested that site.yml does not use; empty if there is none.
-free_address() {
+find_free_address() {
     free_number=$((NET_FIRST + 1))
     [ "$free_number" -gt "$suggested" ] || free_number=$((suggested + 1))
     address=''
@@ -53,7 +53,7 @@ free_address() {
             fi
         done
         [ "$skipped" = no ] || continue
-        address_of "$free_number"
+        number_to_ipv4 "$free_number"
         return 0
     done
 }
@@ -62,57 +62,57 @@ free_address() {
 probe_address() {
     probe=unknown
     if [ "$NET_VLAN" != 0 ]; then
-        tell "(The network is tagged: whether $1 is in use could not be checked.)"
+        print_dialog "(The network is tagged: whether $1 is in use could not be checked.)"
     elif command -v arping >/dev/null 2>&1; then
         arping -D -q -c 2 -w 4 -I "$2" "$1" >/dev/null 2>&1
         case $? in
         0) probe=free ;;
         1) probe=taken ;;
-        *) tell '(arping failed: whether the address is in use could not be checked.)' ;;
+        *) print_dialog '(arping failed: whether the address is in use could not be checked.)' ;;
         esac
     elif command -v ping >/dev/null 2>&1; then
         probe=free
         ping -c 1 -W 2 -I "$2" "$1" >/dev/null 2>&1 && probe=taken
     else
-        tell "(The installer has neither arping nor ping: whether $1 is in use could not be checked.)"
+        print_dialog "(The installer has neither arping nor ping: whether $1 is in use could not be checked.)"
     fi
     log "probe of $1 on $2: $probe"
 }
 
-# Set $install_card and $install_mac, by asking if install.ask allows it. The default is the first fixed NIC
+# Set $install_nic and $install_mac, by asking if install.ask allows it. The default is the first fixed NIC
 # with a link, or else the first fixed NIC.
-choose_card() {
-    raise_cards
-    card_default=''
-    card_number=0
+choose_nic() {
+    bring_up_nics
+    nic_default=''
+    nic_number=0
     set --
-    while read -r card_name card_mac; do
-        card_number=$((card_number + 1))
-        read_value "$R/sys/class/net/$card_name/carrier"
-        card_link='no link'
-        [ "$value" != 1 ] || card_link='link up'
-        if ! is_usual_card "$card_name"; then
-            card_link="$card_link, not a fixed Ethernet NIC"
-        elif [ "$value" = 1 ] && [ "$card_link_seen" = no ]; then
-            card_default=$card_number
-            card_link_seen=yes
+    while read -r nic_name nic_mac; do
+        nic_number=$((nic_number + 1))
+        read_value "$R/sys/class/net/$nic_name/carrier"
+        nic_link='no link'
+        [ "$value" != 1 ] || nic_link='link up'
+        if ! can_be_default_nic "$nic_name"; then
+            nic_link="$nic_link, not a fixed Ethernet NIC"
+        elif [ "$value" = 1 ] && [ "$nic_link_seen" = no ]; then
+            nic_default=$nic_number
+            nic_link_seen=yes
         fi
-        ! is_usual_card "$card_name" || card_default=${card_default:-$card_number}
-        set -- "$@" "$card_name, MAC $card_mac, $card_link"
+        ! can_be_default_nic "$nic_name" || nic_default=${nic_default:-$nic_number}
+        set -- "$@" "$nic_name, MAC $nic_mac, $nic_link"
     done <"$W/cards"
     [ $# -gt 0 ] || stop 'The installer found no NIC in this server.'
-    choice=$card_default
+    choice=$nic_default
     if has_word "$ASK" network; then
-        choose "NIC on network $NET_NAME:" "$card_default" "$@"
+        choose "NIC on network $NET_NAME:" "$nic_default" "$@"
     fi
-    install_card=$(sed -n "${choice}s/ .*//p" "$W/cards")
+    install_nic=$(sed -n "${choice}s/ .*//p" "$W/cards")
     install_mac=$(sed -n "${choice}s/.* //p" "$W/cards")
 }
 
 # Choose the NIC and the addressing $method; sets $address, $gateway and $dns too.
 choose_network() {
-    card_link_seen=no
-    choose_card
+    nic_link_seen=no
+    choose_nic
     method=$NET_DEFAULT
     address=''
     gateway=''
@@ -129,7 +129,7 @@ choose_address() {
     suggested=0
     tries=0
     while :; do
-        free_address
+        find_free_address
         ask 'Address' "${address:-none is free}"
         if [ "$timed_out" = yes ]; then
             tries=$((tries + 1))
@@ -144,41 +144,41 @@ choose_address() {
         [ "$gateway" != none ] || gateway=''
         [ -n "$gateway" ] || break
         if is_ipv4 "$gateway"; then
-            number_of "$gateway"
+            ipv4_to_number "$gateway"
             [ "$number" -le "$NET_FIRST" ] || [ "$number" -ge "$NET_LAST" ] || break
         fi
-        tell "$gateway is not an address of $NET_SUBNET."
+        print_dialog "$gateway is not an address of $NET_SUBNET."
     done
     while :; do
         ask 'Name servers (commas between them)' "$NET_DNS"
         dns=$(printf '%s\n' "$reply" | sed 's/[ ,][ ,]*/,/g; s/,$//')
         are_ipv4 "$dns" && break
         [ "$timed_out" = no ] || stop 'site.yml names no IPv4 name server, and nobody typed one.'
-        tell 'Please type IPv4 addresses with commas between them: this server gets no IPv6 address.'
+        print_dialog 'Please type IPv4 addresses with commas between them: this server gets no IPv6 address.'
     done
 }
 
 # check_address ADDRESS: whether it is a free host address of the subnet. If not, print why in the dialog.
 check_address() {
     is_ipv4 "$1" || {
-        tell "$1 is not an IPv4 address."
+        print_dialog "$1 is not an IPv4 address."
         return 1
     }
-    number_of "$1"
+    ipv4_to_number "$1"
     suggested=$number
     if [ "$number" -le "$NET_FIRST" ] || [ "$number" -ge "$NET_LAST" ]; then
         suggested=0
-        tell "$1 is not an address for a host on $NET_SUBNET."
+        print_dialog "$1 is not an address for a host on $NET_SUBNET."
         return 1
     fi
     if is_taken "$number"; then
-        tell "site.yml already uses $1 for something else."
+        print_dialog "site.yml already uses $1 for something else."
         return 1
     fi
-    tell "Asking the network whether $1 is in use ..."
-    probe_address "$1" "$install_card"
+    print_dialog "Asking the network whether $1 is in use ..."
+    probe_address "$1" "$install_nic"
     [ "$probe" != taken ] || {
-        tell "Another host answers for $1."
+        print_dialog "Another host answers for $1."
         return 1
     }
 }
@@ -186,11 +186,11 @@ check_address() {
 # Whether $1 is a comma-separated list of IPv4 addresses. NetworkManager refuses a connection without
 # IPv6 that names an IPv6 server.
 are_ipv4() {
-    are_list=$1
-    while [ -n "$are_list" ]; do
-        are_one=${are_list%%,*}
-        case $are_list in *,*) are_list=${are_list#*,} ;; *) are_list='' ;; esac
-        is_ipv4 "$are_one" || return 1
+    remaining_addresses=$1
+    while [ -n "$remaining_addresses" ]; do
+        list_address=${remaining_addresses%%,*}
+        case $remaining_addresses in *,*) remaining_addresses=${remaining_addresses#*,} ;; *) remaining_addresses='' ;; esac
+        is_ipv4 "$list_address" || return 1
     done
     [ -n "$1" ]
 }

@@ -59,12 +59,12 @@ without_secrets() {
         -e 's|://[^/ ]*@|://[removed]@|g' -e 's/\([Pp]ass\(word\|phrase\)["'\'']* *[=:] *\).*/\1[removed]/'
 }
 
-# record_result STATE: write it and $W/cause to the USB key, for `b2ct usb inspect`. Sets $on_key to yes if
+# record_result STATE: write it and $W/cause to the USB key, for `b2ct usb inspect`. Sets $saved_on_usb_key to yes if
 # that has worked.
 record_result() {
     state=$1
-    on_key=yes
-    { write_on "$LABEL" save_result || write_on OEMDRV save_result; } 2>>"$W/log" || on_key=no
+    saved_on_usb_key=yes
+    { with_writable_volume "$LABEL" save_result || with_writable_volume OEMDRV save_result; } 2>>"$W/log" || saved_on_usb_key=no
 }
 
 # save_result MOUNT_POINT: write $state, the time and the cause to the USB key; after a failure, the logs too.
@@ -144,19 +144,19 @@ fail_installation() {
     fi >>"$W/cause"
     record_result failed
     open_consoles
-    say ''
-    say "*** b2ct: the installation of $NODE has failed. ***"
+    print_consoles ''
+    print_consoles "*** b2ct: the installation of $NODE has failed. ***"
     while IFS= read -r cause_line; do
-        say "    $cause_line"
+        print_consoles "    $cause_line"
     done <"$W/cause"
     # Not saved on the USB key: install.script may print any secret.
-    [ ! -s "$W/script-errors" ] || say "$(sed 's/[^ -~]/?/g; s/^/    /' "$W/script-errors")"
-    if [ "$on_key" = yes ]; then
-        say "    The logs are on the USB key, in b2ct/logs/$NODE; b2ct usb inspect shows this message."
+    [ ! -s "$W/script-errors" ] || print_consoles "$(sed 's/[^ -~]/?/g; s/^/    /' "$W/script-errors")"
+    if [ "$saved_on_usb_key" = yes ]; then
+        print_consoles "    The logs are on the USB key, in b2ct/logs/$NODE; b2ct usb inspect shows this message."
     else
-        say '    The logs could not be saved on the USB key or ISO. They are in /tmp until the server restarts.'
+        print_consoles '    The logs could not be saved on the USB key or ISO. They are in /tmp until the server restarts.'
     fi
-    say '    Press Enter to leave the installer and restart the server.'
+    print_consoles '    Press Enter to leave the installer and restart the server.'
     wait_enter 0
     close_consoles
     exit 1

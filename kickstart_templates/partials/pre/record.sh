@@ -10,60 +10,60 @@ json() {
 
 # List the server's fixed NICs in $W/fixed. That excludes USB adapters, which move between servers, and the
 # virtual USB NICs of BMCs.
-find_fixed_cards() {
-    while read -r card_name card_mac; do
-        case $card_mac$(readlink -f "$R/sys/class/net/$card_name/device") in
+find_fixed_nics() {
+    while read -r nic_name nic_mac; do
+        case $nic_mac$(readlink -f "$R/sys/class/net/$nic_name/device") in
         */usb[0-9]*) ;;
-        ??:??:??:??:??:??/*) printf '%s %s\n' "$card_name" "$card_mac" ;;
+        ??:??:??:??:??:??/*) printf '%s %s\n' "$nic_name" "$nic_mac" ;;
         esac
     done <"$W/cards" >"$W/fixed"
 }
 
 # Whether the NIC $1 can be the default. A BMC's USB NIC always has a link, but only to the BMC.
-is_usual_card() {
+can_be_default_nic() {
     [ ! -s "$W/fixed" ] || grep "^$1 " "$W/fixed" >/dev/null
 }
 
 # Bring all NICs up, and wait up to 5 seconds for a link on one that can be the default.
-raise_cards() {
-    while read -r card_name _; do
-        ip link set dev "$card_name" up >/dev/null 2>&1
+bring_up_nics() {
+    while read -r nic_name _; do
+        ip link set dev "$nic_name" up >/dev/null 2>&1
     done <"$W/cards"
     for _ in 1 2 3 4 5; do
-        while read -r card_name _; do
-            is_usual_card "$card_name" && grep -qs 1 "$R/sys/class/net/$card_name/carrier" && return 0
+        while read -r nic_name _; do
+            can_be_default_nic "$nic_name" && grep -qs 1 "$R/sys/class/net/$nic_name/carrier" && return 0
         done <"$W/cards"
         sleep 1
     done
 }
 
-# Set $board to the IP address of the BMC; empty if the installer has no ipmitool.
-find_board() {
-    board=''
+# Set $bmc_address to the IP address of the BMC; empty if the installer has no ipmitool.
+find_bmc_address() {
+    bmc_address=''
     command -v ipmitool >/dev/null 2>&1 || return 0
     modprobe -a ipmi_si ipmi_devintf >/dev/null 2>&1
-    board=$(ipmitool lan print 2>/dev/null | sed -n 's/^IP Address *: *\([0-9.]*\).*/\1/p')
-    [ "$board" != 0.0.0.0 ] || board=''
+    bmc_address=$(ipmitool lan print 2>/dev/null | sed -n 's/^IP Address *: *\([0-9.]*\).*/\1/p')
+    [ "$bmc_address" != 0.0.0.0 ] || bmc_address=''
 }
 
 # Print the fixed NICs as the elements of a JSON array.
-record_cards() {
+print_nics_json() {
     separator=''
-    while read -r card_name card_mac; do
-        read_value "$R/sys/class/net/$card_name/carrier"
+    while read -r nic_name nic_mac; do
+        read_value "$R/sys/class/net/$nic_name/carrier"
         link=false
         [ "$value" != 1 ] || link=true
-        read_value "$W/switch-$card_name"
+        read_value "$W/switch-$nic_name"
         switch=$value
-        read_value "$W/port-$card_name"
+        read_value "$W/port-$nic_name"
         printf '%s\n    {"name": %s, "mac": "%s", "link": %s, "switch": %s, "port": %s}' "$separator" \
-            "$(json "$card_name")" "$card_mac" "$link" "$(json "$switch")" "$(json "$value")"
+            "$(json "$nic_name")" "$nic_mac" "$link" "$(json "$switch")" "$(json "$value")"
         separator=,
     done <"$W/fixed"
 }
 
 # Print the disks that can be installed on as the elements of a JSON array.
-record_disks() {
+print_disks_json() {
     separator=''
     for candidate in $disks; do
         read_disk "$candidate"
@@ -82,7 +82,7 @@ record_disks() {
 # print_record NUMBER: print this server's record as JSON.
 print_record() {
     printf '{\n  "b2ct_server": 1,\n  "number": %s,\n' "$1"
-    printf '  "model": %s,\n  "serial": %s,\n' "$(json "$machine_model")" "$(json "$machine_serial")"
+    printf '  "model": %s,\n  "serial": %s,\n' "$(json "$server_model")" "$(json "$server_serial")"
     read_value "$R/sys/class/dmi/id/bios_version"
     firmware="${value:+$value, }BIOS"
     [ ! -d "$R/sys/firmware/efi" ] || firmware="${value:+$value, }UEFI"
@@ -92,8 +92,8 @@ print_record() {
     threads=$(grep -c '^processor' "$R/proc/cpuinfo" 2>/dev/null)
     memory_kib=$(sed -n 's/^MemTotal: *\([0-9]*\).*/\1/p' "$R/proc/meminfo" 2>/dev/null)
     printf '  "threads": %s,\n  "memory_mib": %s,\n  "board": "%s",\n' "${threads:-0}" \
-        "$((${memory_kib:-0} / 1024))" "$board"
-    printf '  "cards": [%s\n  ],\n  "disks": [%s\n  ]\n}\n' "$(record_cards)" "$(record_disks)"
+        "$((${memory_kib:-0} / 1024))" "$bmc_address"
+    printf '  "cards": [%s\n  ],\n  "disks": [%s\n  ]\n}\n' "$(print_nics_json)" "$(print_disks_json)"
 }
 
 # save_record MOUNT_POINT: write the record to the USB key, and set $number. A server that has a record
@@ -102,7 +102,7 @@ save_record() {
     set -- "$1/b2ct/servers"
     mkdir -p "$1" || return 1
     name=$(sed -n '1{s/.* //;s/://gp;}' "$W/fixed")
-    record=$1/${name:-serial-$(printf '%s' "$machine_serial" | sed 's/[^A-Za-z0-9]//g')}.json
+    record=$1/${name:-serial-$(printf '%s' "$server_serial" | sed 's/[^A-Za-z0-9]//g')}.json
     number=''
     highest=0
     for old_record in "$1"/*.json; do
@@ -110,8 +110,8 @@ save_record() {
         old_number=$(sed -n '/^  "number": [1-9]/{s/[^0-9]*\([0-9]\{1,6\}\).*/\1/p;q;}' "$old_record")
         [ "${old_number:-0}" -le "$highest" ] || highest=$old_number
         [ "$old_record" != "$record" ] || number=$old_number
-        while read -r _ card_mac; do
-            if grep "\"mac\": \"$card_mac\"" "$old_record" >/dev/null; then
+        while read -r _ nic_mac; do
+            if grep "\"mac\": \"$nic_mac\"" "$old_record" >/dev/null; then
                 record=$old_record
                 number=$old_number
             fi
@@ -122,10 +122,10 @@ save_record() {
         mv -f "$record.new" "$record" && sync
 }
 
-# write_on LABEL COMMAND: mount that FAT volume read-write, or remount it if the installer has mounted it,
+# with_writable_volume LABEL COMMAND: mount that FAT volume read-write, or remount it if the installer has mounted it,
 # and run COMMAND with the mount point. Status 1: there is no such volume, or it cannot be written to. It is
 # read-only afterwards, as Debian's installer needs it.
-write_on() {
+with_writable_volume() {
     key_device=$(readlink -f "$R/dev/disk/by-label/$1") && [ -e "$key_device" ] || return 1
     blockdev --setrw "$key_device" 2>/dev/null
     mounted_at=$(sed -n "s|^${key_device#"$R"} \([^ ]*\) vfat .*|\1|p" "$R/proc/mounts" | sed -n 1p)
@@ -148,7 +148,7 @@ write_on() {
 
 # Wait up to 10 seconds for the USB key. Debian's installer does not need it, and may get here before the
 # kernel has found it.
-wait_for_key() {
+wait_for_usb_key() {
     for _ in 1 2 3 4 5 6 7 8 9 10; do
         for key_label in "$LABEL" OEMDRV; do
             [ ! -e "$R/dev/disk/by-label/$key_label" ] || return 0
@@ -158,18 +158,18 @@ wait_for_key() {
 }
 
 # Collect the server's NICs, disks and BMC address, and save them on the USB key if it is writable.
-record_machine() {
-    wait_for_key
+record_server() {
+    wait_for_usb_key
     find_medium
     list_disks
-    find_fixed_cards
-    raise_cards
-    hear_switches
-    find_board
-    if write_on "$LABEL" save_record || write_on OEMDRV save_record; then
+    find_fixed_nics
+    bring_up_nics
+    listen_for_lldp
+    find_bmc_address
+    if with_writable_volume "$LABEL" save_record || with_writable_volume OEMDRV save_record; then
         announce "recorded as $number on the USB key: switch it off and run 'b2ct discover', or go on here"
         return 0
     fi 2>>"$W/log"
-    describe_lines
-    announce 'this server could not be recorded: the USB key or ISO is not writable' "$machine_lines"
+    describe_server
+    announce 'this server could not be recorded: the USB key or ISO is not writable' "$server_description"
 }

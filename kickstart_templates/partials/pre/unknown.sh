@@ -3,13 +3,13 @@
 # Record the server, ask for its settings, and write its kickstart fragments and files.
 prepare_unknown() {
     NODE=''
-    record_machine
+    record_server
     run_dialog
     chosen_disks=$chosen_disk stop_arrays
     NODE=$host_name
-    fill_in_machine
+    fill_in_server
     fill_in hostname "$host_name"
-    fill_in card "$install_card"
+    fill_in card "$install_nic"
     fill_in mac "$install_mac"
     fill_in address "$address"
     fill_in gateway "$gateway"
@@ -20,5 +20,5 @@ prepare_unknown() {
     if [ -n "$gateway" ]; then keep gateway; else keep nogateway; fi
     profile_files "$kind"
     check_fragments
-    tell "Installing $host_name on $chosen_disk."
+    print_dialog "Installing $host_name on $chosen_disk."
 }

@@ -32,7 +32,7 @@ read_context() {
 find_empty_disk() {
     find_medium
     list_disks
-    list_of_disks
+    describe_disks
     case $disks in
     '' | *' '*) stop 'The VM must have exactly one disk, besides its CDs.' "It has:${disk_lines:- none}" ;;
     esac

@@ -55,8 +55,8 @@ hash_kickstart() {
 }
 
 # Set the placeholders for the disk and the kickstart's hash, and select the lines for UEFI or BIOS.
-fill_in_machine() {
-    name_disk
+fill_in_server() {
+    find_disk_name
     fill_in disk "$disk_name"
     fill_in kickstart_sha256 "$kickstart_sha256"
     fill_in kickstart_short "$kickstart_short"

@@ -78,6 +78,7 @@ lvm vgchange --addtag b2ct-site-example b2ct
 %end
 
 %post --erroronfail
+# write MODE PATH LINE...: write a file, or fail.
 write() {
     write_mode=$1
     write_path=$2
@@ -93,7 +94,7 @@ fail() {
     exit 1
 }
 
-# The installer's network configuration gives way to one with all networks of the node.
+# Replace the installer's network configuration with one that has all networks of the node.
 rm -f /etc/NetworkManager/system-connections/*.nmconnection
 find /etc/sysconfig/network-scripts -name 'ifcfg-*' ! -name ifcfg-lo -delete 2>/dev/null
 write 0600 /etc/NetworkManager/system-connections/b2ct-eno1.nmconnection \

@@ -17,7 +17,7 @@ eula --agreed
 poweroff
 rootpw --lock
 
-# Written by %pre, which knows this machine's address and disk.
+# Written by %pre, which knows this VM's address and disk.
 %include /tmp/b2ct/network.ks
 %include /tmp/b2ct/storage.ks
 
@@ -34,7 +34,7 @@ tar
 -dracut-config-rescue
 %end
 
-# Its memory belongs to the jobs.
+# kdump would reserve memory that the jobs need.
 %addon com_redhat_kdump --disable
 %end
 
@@ -62,6 +62,7 @@ tar
 
 %post --erroronfail
 # shellcheck disable=SC2016 # CVMFS expands its settings
+# write MODE PATH LINE...: write a file, or fail.
 write() {
     write_mode=$1
     write_path=$2
@@ -98,10 +99,10 @@ dnf clean all
 systemctl enable autofs.service || fail 'autofs could not be enabled'
 # A worker lives for hours or days. Updates come with the next image, not while jobs run.
 systemctl mask dnf-makecache.timer || fail 'dnf-makecache.timer could not be masked'
-# Where CVMFS is, so is Apptainer, and it needs no rights of root.
+# Apptainer comes from CVMFS, and needs no root privileges.
 ln -sf /cvmfs/oasis.opensciencegrid.org/mis/apptainer/current/bin/apptainer /usr/local/bin/apptainer
 
-# What each machine gets from OpenNebula, or creates for itself.
+# Remove what each VM gets from OpenNebula, or creates for itself.
 rm -f /etc/NetworkManager/system-connections/*.nmconnection /etc/hostname /etc/ssh/ssh_host_* \
     /var/lib/systemd/random-seed
 : >/etc/machine-id

@@ -66,7 +66,7 @@ NODES=node1
 ONLY_NODE=node1
 PROFILES=''
 
-# The node of site.yml with this MAC address: $matching_node.
+# Set $matching_node to the node of site.yml with the MAC address $1.
 node_by_mac() {
     case $1 in
     52:54:00:20:01:11) matching_node=node1 ;;
@@ -74,14 +74,14 @@ node_by_mac() {
     esac
 }
 
-# The node of site.yml with this serial number: $matching_node.
+# Set $matching_node to the node of site.yml with the serial number $1.
 node_by_serial() {
     case $1 in
     *) matching_node='' ;;
     esac
 }
 
-# Where site.yml lists the disk with this WWID as shared between nodes: $shared_place.
+# Set $shared_place to the setting of site.yml that lists the WWID $1 as a shared disk.
 shared_by_site() {
     case $1 in
     3600508b400105e210000900000490000) shared_place=san.luns.disk1 ;;
@@ -90,6 +90,7 @@ shared_by_site() {
     esac
 }
 
+# Set the NODE_*, NEED_* and DISK_* variables for the node $1.
 node_facts() {
     case $1 in
     node1)
@@ -103,6 +104,7 @@ node_facts() {
     esac
 }
 
+# Write the installer's fragments and the new system's files for the node $1.
 node_files() {
     case $1 in
     node1)
@@ -281,7 +283,7 @@ REPOSITORIES='https://repo.almalinux.org/almalinux/9/BaseOS/x86_64/os/ https://r
 
 [anaconda.sh]
 
-[machine.sh]
+[server.sh]
 
 [hardware.sh]
 
@@ -332,6 +334,7 @@ if [ -f "${errors%/*}/script" ]; then
     exec 2>"$errors"
     trap '[ $? -eq 0 ] || chroot /proc/1/root sh /tmp/b2ct/script fail "%post: $failure"; cat "$errors"' EXIT
 fi
+# write MODE PATH LINE...: write a file, or fail.
 write() {
     write_mode=$1
     write_path=$2

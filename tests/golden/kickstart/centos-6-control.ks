@@ -58,7 +58,7 @@ NODES=control1
 ONLY_NODE=control1
 PROFILES=''
 
-# The node of site.yml with this MAC address: $matching_node.
+# Set $matching_node to the node of site.yml with the MAC address $1.
 node_by_mac() {
     case $1 in
     52:54:00:20:00:11 | 52:54:00:20:00:12) matching_node=control1 ;;
@@ -66,7 +66,7 @@ node_by_mac() {
     esac
 }
 
-# The node of site.yml with this serial number: $matching_node.
+# Set $matching_node to the node of site.yml with the serial number $1.
 node_by_serial() {
     case $1 in
     CZ3001AAAA) matching_node=control1 ;;
@@ -74,7 +74,7 @@ node_by_serial() {
     esac
 }
 
-# Where site.yml lists the disk with this WWID as shared between nodes: $shared_place.
+# Set $shared_place to the setting of site.yml that lists the WWID $1 as a shared disk.
 shared_by_site() {
     case $1 in
     3600508b400105e210000900000490000) shared_place=san.luns.disk1 ;;
@@ -83,6 +83,7 @@ shared_by_site() {
     esac
 }
 
+# Set the NODE_*, NEED_* and DISK_* variables for the node $1.
 node_facts() {
     case $1 in
     control1)
@@ -96,6 +97,7 @@ node_facts() {
     esac
 }
 
+# Write the installer's fragments and the new system's files for the node $1.
 node_files() {
     case $1 in
     control1)
@@ -196,7 +198,7 @@ node_files() {
 
 [anaconda.sh]
 
-[machine.sh]
+[server.sh]
 
 [hardware.sh]
 
@@ -225,6 +227,7 @@ SITE=example GROUP=b2ct
 %end
 
 %post --erroronfail
+# write MODE PATH LINE...: write a file, or fail.
 write() {
     write_mode=$1
     write_path=$2

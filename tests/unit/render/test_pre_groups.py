@@ -263,7 +263,7 @@ def test_an_installer_without_od_reads_the_same(tmp_path, shell):
     (tmp_path / "bytes").write_bytes(bytes(range(256)))
     text = (
         f". {data_folder('kickstart_templates')}/partials/pre/arrays.sh\n"
-        f"command() {{ return 1; }}; bytes_of {tmp_path}/bytes 0 256"
+        f"command() {{ return 1; }}; print_bytes {tmp_path}/bytes 0 256"
     )
     done = subprocess.run(
         [shell, *(["sh"] if shell == "busybox" else []), "-c", text],

@@ -41,7 +41,7 @@ def test_whole_scripts_are_clean(tmp_path, raw):
     raw["hardware"]["control"]["disk"] = {"raid": 1, "rule": {"type": "ssd"}, "count": 2}
     site = Site.model_validate(raw)
     whole = render_site(site, site.resolved["control1"].release, NoHashes())
-    assert "\ngroup_stays() {" in whole.text
+    assert "\nis_group_kept() {" in whole.text
     shellcheck(*scripts_of(whole, tmp_path))
 
 
