@@ -5,8 +5,8 @@
 # base:  the base system is installed: copy the site's certificate authorities into it.
 # late:  all packages are installed: write files and accounts, and tag the volume group.
 # last:  the installer has copied its logs: check that no copy of the preseed is left.
-# A key with system images runs two steps instead:
-# nodes: in the initrd: print which nodes of this release the machine can be.
+# A USB key with system images runs two steps instead:
+# nodes: in the initrd: print the nodes of this release that the server matches.
 # image: in the system image: do all of the installation, and call the last two steps above.
 
 # The installer writes its questions to descriptor 3 and reads the answers from 0. Our dialog uses 3
@@ -14,42 +14,43 @@
 exec 7<&0 8>/dev/null </dev/null
 if (: >&3) 2>/dev/null; then exec 8>&3 3>&-; fi
 
-# remember NAME...: save variables for the following steps.
-remember() {
-    for remembered; do
-        eval "value=\${$remembered-}"
+# save_state NAME...: save variables for the following steps.
+save_state() {
+    for variable_name; do
+        eval "value=\${$variable_name-}"
         value=$(printf '%s' "$value" | sed "s/'/'\\\\''/g")
-        printf "%s='%s'\n" "$remembered" "$value" >>"$W/state"
+        printf "%s='%s'\n" "$variable_name" "$value" >>"$W/state"
     done
 }
 
 # Load the variables that earlier steps have saved.
-recall() {
+load_state() {
     [ -f "$W/state" ] || stop 'The first part of this script has not run: please report this.'
     # shellcheck source=/dev/null
     . "$W/state"
 }
 
+# Set $kickstart_sha256 and $kickstart_short from the preseed, as hash_kickstart does from a kickstart.
 hash_preseed() {
     kickstart_sha256=$(sha256sum "$R/preseed.cfg" | cut -d' ' -f1)
     kickstart_short=$(printf '%s' "$kickstart_sha256" | cut -c1-16)
 }
 
-# Write all files and answers for this machine, with the disk $chosen_disk.
-write_down() {
+# Write all files and debconf answers for this server, with the disk $chosen_disk.
+write_server_config() {
     : >"$W/names.sed"
     : >"$W/keep.sed"
     : >"$W/files"
-    fill_in_machine
+    fill_in_server
     common_files
     if [ "$known" = yes ]; then
-        # shellcheck disable=SC2086 # one word a card
-        resolve_cards $NODE_CARDS
+        # shellcheck disable=SC2086 # one word per NIC
+        resolve_nics $NODE_CARDS
         node_files "$NODE"
         return 0
     fi
     fill_in hostname "$host_name"
-    fill_in card "$install_card"
+    fill_in card "$install_nic"
     fill_in mac "$install_mac"
     fill_in address "$address"
     fill_in gateway "$gateway"
@@ -70,9 +71,9 @@ protect_medium() {
     udevadm trigger --subsystem-match=block --action=change >/dev/null 2>&1
 }
 
-# Find out which node this is. An unknown machine is recorded on the key.
-identify_machine() {
-    read_machine
+# Find out which node this is, and set $known to yes or no. An unknown server is recorded on the USB key.
+identify_server() {
+    read_server_identity
     choose_node
     if [ -n "$NODE" ]; then
         known=yes
@@ -81,7 +82,7 @@ identify_machine() {
         announce "this server is $NODE of site $SITE"
     else
         known=no
-        record_machine
+        record_server
     fi
 }
 
@@ -93,8 +94,8 @@ nodes() {
         ! has_word "$NODES" "$value" || printf '%s\n' "$value"
         return 0
     fi
-    read_machine
-    match_machine
+    read_server_identity
+    match_nodes
     printf '%s\n' "$matched"
 }
 
@@ -105,45 +106,46 @@ early() {
     hash_preseed
     protect_medium
     udevadm settle >/dev/null 2>&1
-    identify_machine
+    identify_server
     if [ "$known" = no ]; then
         begin_dialog
-        introduce_machine
+        introduce_server
         choose_role
         profile_facts "$kind"
         choose_host_name
         choose_network
-        tell "The question about the disk follows in some minutes, when the installer has found the disks."
+        print_dialog "The question about the disk follows in some minutes, when the installer has found the disks."
     fi
     chosen_disk=not-yet-known
-    write_down
+    write_server_config
     [ "$known" = no ] || check_hardware
     bring_up_network
-    remember kickstart_sha256 kickstart_short known kind host_name NODE NODE_CARDS
-    remember install_card install_mac method address gateway dns
-    remember machine_model machine_serial consoles dialog
+    save_state kickstart_sha256 kickstart_short known kind host_name NODE NODE_CARDS
+    save_state install_nic install_mac method address gateway dns
+    save_state server_model server_serial consoles dialog
     ! mirror_has_date_error || warn_of_clock
     finished=yes
 }
 
-# Whether this server's date is outside those of the mirror's certificate. The installer only says "Bad archive mirror".
+# Whether the mirror's certificate is invalid at this server's date. The installer only says "Bad archive mirror".
 mirror_has_date_error() {
     case $MIRROR in https://*) ;; *) return 1 ;; esac
     is_date_error "$(wget -T 10 -t 1 -O /dev/null "$MIRROR/" 2>&1)"
 }
 
-# Only a warning: an installer that has its components on the medium asks a time server before it needs the mirror.
+# Warn that the clock may be wrong, but continue: an installer that has its components on the medium asks a
+# time server before it needs the mirror.
 warn_of_clock() {
     open_consoles
-    say "b2ct: the certificate of $MIRROR is not valid at this date."
-    say "    $(clock_advice)"
-    say "    Press Enter to go on, or wait $ASK_TIMEOUT seconds."
+    print_consoles "b2ct: the certificate of $MIRROR is not valid at this date."
+    print_consoles "    $(clock_advice)"
+    print_consoles "    Press Enter to go on, or wait $ASK_TIMEOUT seconds."
     wait_enter "$ASK_TIMEOUT"
     close_consoles
 }
 
-# Like `stop`, for errors after the disk has been changed. If the step `disk` fails, the machine
-# restarts; after the others the installer shows its own message about a failed command.
+# Like `stop`, for errors after the disk has been changed. If the step `disk` fails, the server restarts;
+# after the others the installer shows its own message about a failed command.
 fail() {
     announce "*** $*"
     [ "$step" != disk ] || sleep 120
@@ -174,7 +176,7 @@ clear_disk() {
 }
 
 # clear_ends DEVICE SYSFS_FOLDER: overwrite the first and the last 4 MiB, which hold partition tables
-# and the marks of file systems, LVM and every version of RAID.
+# and the signatures of file systems, LVM and every version of RAID.
 clear_ends() {
     read_value "$2/size"
     ends_tail=$((${value:-0} - 8192))
@@ -186,13 +188,13 @@ clear_ends() {
 
 disk() {
     trap unexpected_end EXIT
-    recall
+    load_state
     ! mirror_has_date_error || stop "The certificate of $MIRROR is not valid at this date." "$(clock_advice)"
     find_medium
     if [ "$known" = yes ]; then
-        cards=$NODE_CARDS
+        saved_nics=$NODE_CARDS
         node_facts "$NODE"
-        NODE_CARDS=$cards
+        NODE_CARDS=$saved_nics
         if [ -n "$DISK_ROWS" ] || [ -e "$W/options" ]; then
             stop "Debian's installer cannot install $NODE: site.yml has raid:, disks: or mount options: for it." \
                 "Use a USB key or ISO with a system image: b2ct usb image $SITE --all --from image"
@@ -203,7 +205,7 @@ disk() {
     else
         profile_facts "$kind"
         # Its disks were not known yet when it was recorded.
-        record_machine
+        record_server
         check_hardware
         open_dialog
         while :; do
@@ -211,12 +213,12 @@ disk() {
             last_screen && break
         done
     fi
-    write_down
+    write_server_config
     finished=yes
     clear_disk
     debconf-set-selections "$W/answers.cfg" <&7 3>&8 ||
         fail 'the installer does not take the answers about the disk: please report it'
-    remember chosen_disk
+    save_state chosen_disk
     hook "$R/usr/lib/post-base-installer.d/02b2ct" base
     # The installer's script save-logs copies its logs after all late commands, and ours must run after
     # it. It is written now, because the installer lists its last scripts before it runs the first.
@@ -230,24 +232,24 @@ base() {
     umask 022
     T=$R/target
     place_kernel_arguments
-    for authority in "$R"/etc/ssl/certs/*.crt; do
-        [ -f "$authority" ] || continue
+    for ca_file in "$R"/etc/ssl/certs/*.crt; do
+        [ -f "$ca_file" ] || continue
         mkdir -p "$T/usr/local/share/ca-certificates"
-        cp "$authority" "$T/usr/local/share/ca-certificates/" || fail "$authority could not be copied"
-        log "the new system trusts ${authority##*/}"
+        cp "$ca_file" "$T/usr/local/share/ca-certificates/" || fail "$ca_file could not be copied"
+        log "the new system trusts ${ca_file##*/}"
     done
     [ ! -d "$T/usr/local/share/ca-certificates" ] || chroot "$T" update-ca-certificates ||
         fail 'update-ca-certificates failed in the new system'
 }
 
-# The node's own kernel arguments must be in the new system before GRUB's menu is written.
+# Copy the node's kernel arguments into the new system, which must happen before GRUB's menu is written.
 place_kernel_arguments() {
     [ -d "$W/root/etc/default/grub.d" ] || return 0
     { mkdir -p "$T/etc/default/grub.d" && cp "$W"/root/etc/default/grub.d/* "$T/etc/default/grub.d/"; } ||
         fail 'the kernel arguments could not be written'
 }
 
-# Run the site's script in the new system. Debian's installer has not mounted all that programs expect there.
+# Run install.script in the new system, with /dev, /proc and /sys: Debian's installer has not mounted all of them.
 run_own_script() {
     announce 'the script of the site runs'
     mounted=''
@@ -263,7 +265,7 @@ run_own_script() {
 }
 
 late() {
-    recall
+    load_state
     umask 022
     T=$R/target
     while read -r mode path; do
@@ -292,7 +294,7 @@ late() {
 }
 
 last() {
-    recall
+    load_state
     umask 022
     T=$R/target
     rm -rf "$T/var/log/installer/cdebconf"

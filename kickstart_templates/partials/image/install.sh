@@ -1,6 +1,6 @@
-# --- Installation from the system image on the key ----------------------------------------------
-# The initrd has verified the image and mounted it at $SYSTEM. This script runs inside it, with a layer
-# in memory for changes: so it has every program of an installed system, and needs no network.
+# --- Installation from the system image on the USB key --------------------------------------------
+# The initrd has verified the image and mounted it at $SYSTEM. This script runs inside it, on an overlay in
+# memory: so it has every program of an installed system, and needs no network.
 KEY=$R/run/b2ct/key
 SYSTEM=$R/run/b2ct/system
 ARCHIVES=/usr/lib/b2ct/archives
@@ -25,7 +25,7 @@ progress() {
     announce "$1 % done, about $minutes_left min left"
 }
 
-# find_partition NUMBER DISK: its device, in $partition.
+# find_partition NUMBER DISK: set $partition to its device, or fail.
 find_partition() {
     partition=''
     for part_path in "$R/sys/block/$2/$2"*; do
@@ -35,8 +35,9 @@ find_partition() {
     [ -e "$partition" ] || fail "partition $1 of $2 is missing"
 }
 
-# The number of the partition for the current group, in $group_number. It is the last one. Before it the system has
-# one for the firmware and one for /boot; a mirror has those for both firmwares, BIOS first.
+# Set $group_number to the number of the current volume group's partition, which is the last one. On a
+# system disk it follows the firmware's partition and /boot; a mirror has partitions for both firmwares,
+# BIOS first.
 find_group_number() {
     case $GROUP,$RAID in
     "$SYSTEM_GROUP",none) group_number=3 ;;
@@ -45,21 +46,21 @@ find_group_number() {
     esac
 }
 
-# release_disk NAME: the initrd activates all LVM volumes that it finds. On this disk they are in the way.
-# (sed reverses the lines: what is built upon another volume comes first.)
+# release_disk NAME: remove the LVM mappings on this disk; the initrd activates all volumes that it finds.
+# (sed reverses the lines, so that stacked volumes are removed first.)
 release_disk() {
     lsblk -nro NAME "$R/dev/$1" | sed '1!G;h;$!d' | while read -r volume_name; do
         [ ! -e "$R/dev/mapper/$volume_name" ] || dmsetup remove --noudevsync "$volume_name"
     done
 }
 
-# LVM refuses to change a volume group that it sees twice, so the installation uses one path of a SCSI disk.
-# The kernel forgets the others until the restart. $multipath_disks are the disks that had any.
+# Remove all but one path of each chosen SCSI disk until the restart: LVM refuses to change a volume group
+# that it sees twice. Sets $multipath_disks to the disks that had other paths.
 drop_other_paths() {
     multipath_disks=''
     for member in $chosen_disks; do
-        find_same_disk "$member"
-        for other_path in $same_disk; do
+        find_path_names "$member"
+        for other_path in $path_names; do
             if [ "$other_path" != "$member" ] && [ -e "$R/sys/block/$other_path/device/delete" ]; then
                 has_word "$multipath_disks" "$member" || multipath_disks="$multipath_disks $member"
                 release_disk "$other_path"
@@ -69,13 +70,13 @@ drop_other_paths() {
     done
 }
 
-# The initrd of the new system must join the paths, before LVM takes one of them. The package builds it again.
+# Set up multipath in the new system's initrd, before LVM can claim a single path. The package rebuilds the initrd.
 install_multipath() {
     chroot "$T" /bin/sh -eu -c "for disk in $multipath_disks; do multipath -a /dev/\$disk; done
         dpkg -i /usr/lib/b2ct/multipath-tools-boot_*.deb" || fail 'multipath could not be set up'
 }
 
-# LVM creates the device files itself, which is faster than to wait for udev.
+# Let LVM create the device files itself, which is faster than waiting for udev.
 configure_lvm() {
     mkdir -p "$R/etc/lvm"
     echo 'activation { udev_sync=0 udev_rules=0 }' >"$R/etc/lvm/lvmlocal.conf"
@@ -100,11 +101,10 @@ make_partitions() {
     done
 }
 
-# Create an empty volume group. It has the mark of an unfinished installation from its first moment on. Then the
-# partitions need it no more: so no partition table changes while there is something on its disk that a power cut
-# at this moment could take away.
+# Create an empty volume group, tagged as unfinished from the start. Its partitions then no longer need that
+# mark, and are renamed at once: a power cut during a later change of the partition table could lose data.
 make_group() {
-    # With a bitmap, a power cut does not cause a comparison of whole disks.
+    # With a bitmap, a power cut does not cause a full resync.
     bitmap=internal
     [ "$RAID" != 0 ] || bitmap=none
     make_device "$GROUP" "$group_number" --metadata=1.2 --bitmap="$bitmap"
@@ -116,8 +116,8 @@ make_group() {
     done
 }
 
-# make_device NAME NUMBER OPTION...: $device is the partition NUMBER of the current group's disk, or a new array
-# of those of its members.
+# make_device NAME NUMBER OPTION...: set $device to partition NUMBER of the current group's disk or, for a
+# RAID, to a new array of that partition of each member.
 make_device() {
     if [ "$RAID" = none ]; then
         find_partition "$2" "$members"
@@ -130,6 +130,7 @@ make_device() {
     fi
 }
 
+# Create the partitions, arrays, volume groups, volumes and file systems on all chosen disks.
 make_volumes() {
     # After each change of a disk that is not locked, udev reads its partition table again. Until there are volumes,
     # this takes the partitions away for a moment.
@@ -142,23 +143,23 @@ make_volumes() {
         lock=$((lock + 1))
     done
     configure_lvm
-    # All old groups go first: one of them can have the name that a new one gets on another disk.
+    # Remove all old groups first: one of them can have the name that a new one gets on another disk.
     for group in $VOLUME_GROUPS; do
-        open_group "$group"
+        load_group_plan "$group"
         if [ -n "$kept" ]; then empty_group; else make_partitions; fi
     done
     : >"$W/mounts"
     for group in $VOLUME_GROUPS; do
-        open_group "$group"
+        load_group_plan "$group"
         [ -n "$kept" ] || make_group
         fill_group
     done
-    open_group "$SYSTEM_GROUP"
+    load_group_plan "$SYSTEM_GROUP"
     make_device boot $((group_number - 1)) --metadata=1.2 --bitmap=none
     boot_device=$device
     make_file_system ext4 "$boot_device"
     if [ -d "$R/sys/firmware/efi" ]; then
-        # This metadata lies at the end, so that the firmware sees a plain file system on each member.
+        # Metadata 1.0 is at the end of a member, so that the firmware sees a plain file system on each.
         make_device efi $((group_number - 2)) --metadata=1.0 --bitmap=none
         efi_device=$device
         make_file_system vfat "$efi_device"
@@ -180,6 +181,7 @@ fill_group() {
     done <"$volumes"
 }
 
+# make_file_system TYPE DEVICE
 make_file_system() {
     case $1 in
     none) ;;
@@ -200,14 +202,14 @@ mount_new() {
     printf '%s %s %s %s 0 %s\n' "$1" "$2" "$3" "$4${5:+,$5}" "$pass" >>"$W/fstab"
 }
 
-# Mount a partition or an array. Its name may change, its UUID does not.
+# mount_by_uuid DEVICE FOLDER TYPE OPTIONS: like mount_new, for a partition or an array, whose name may change.
 mount_by_uuid() {
     uuid=$(blkid -s UUID -o value "$1")
     shift
     mount_new "UUID=$uuid" "$@"
 }
 
-# The mount options that site.yml has for $volume, in $options. A wrong one would stop the first start.
+# Set $options to the mount options of $volume in site.yml, and test them: a wrong one would stop the first boot.
 try_options() {
     options=$(sed -n "s/^$volume //p" "$W/options" 2>/dev/null)
     [ -n "$options" ] && [ "$format" != swap ] || return 0
@@ -217,6 +219,7 @@ try_options() {
     umount "$W/mounted"
 }
 
+# Mount the new volumes and /boot below $T, and write $W/fstab.
 mount_volumes() {
     : >"$W/fstab"
     # A folder comes before those below it.
@@ -226,7 +229,7 @@ mount_volumes() {
         try_options
         case $state,$format,$folder in
         kept,*)
-            # The new system mounts it. Now it stays away, so that no file of the image replaces one on it.
+            # Only the new system mounts a kept volume, so that no file of the image replaces one on it.
             mkdir -p "$T$folder"
             echo "$device $folder $format defaults${options:+,$options} 0 2" >>"$W/fstab"
             ;;
@@ -239,27 +242,28 @@ mount_volumes() {
     done <"$W/mounts.sorted"
 }
 
+# Copy the image to $T, showing progress, and generate the SSH host keys.
 copy_system() {
-    # The keys of ssh need a processor, copying waits for the disks.
+    # Both run in parallel: generating keys needs the CPU, and copying waits for the disks.
     mkdir -p "$W/own/etc/ssh"
     ssh-keygen -q -A -f "$W/own" &
-    making_keys=$!
+    keygen_pid=$!
     # Leave out the packages of services: copy_archives takes those that this server needs.
     [ ! -d "$SYSTEM$ARCHIVES" ] || mount -t tmpfs tmpfs "$SYSTEM$ARCHIVES" || fail 'the image could not be prepared'
     cp -a "$SYSTEM/." "$T/" &
-    copying=$!
-    shown=0
-    while sleep 1 && kill -0 "$copying" 2>/dev/null; do
+    copy_pid=$!
+    shown_percent=0
+    while sleep 1 && kill -0 "$copy_pid" 2>/dev/null; do
         # The second line has the bytes that were written.
-        { read -r _ && read -r _ copied; } 2>/dev/null <"$R/proc/$copying/io"
-        share=$((${copied:-0} * 60 / IMAGE_BYTES))
-        if [ "$share" -ge $((shown + 6)) ] && [ "$share" -lt 60 ]; then
-            shown=$share
-            progress $((8 + share)) 'copying the system'
+        { read -r _ && read -r _ copied; } 2>/dev/null <"$R/proc/$copy_pid/io"
+        copied_percent=$((${copied:-0} * 60 / IMAGE_BYTES))
+        if [ "$copied_percent" -ge $((shown_percent + 6)) ] && [ "$copied_percent" -lt 60 ]; then
+            shown_percent=$copied_percent
+            progress $((8 + copied_percent)) 'copying the system'
         fi
     done
-    wait "$copying" || fail 'the system could not be copied: the disk or the USB key may be defective'
-    wait "$making_keys" || fail 'the ssh host keys could not be created'
+    wait "$copy_pid" || fail 'the system could not be copied: the disk or the USB key may be defective'
+    wait "$keygen_pid" || fail 'the ssh host keys could not be created'
 }
 
 # Copy the packages that b2ct deploy will install on a server with these roles into apt's cache.
@@ -272,8 +276,8 @@ copy_archives() {
     done
 }
 
-# Configure what Debian's installer would ask for, and what every machine needs for itself.
-personalise() {
+# Configure what Debian's installer would ask for, and create the identifiers that must be unique to each server.
+configure_new_system() {
     cp "$W/fstab" "$T/etc/fstab"
     cp "$W"/own/etc/ssh/ssh_host_* "$T/etc/ssh/"
     write_resolv
@@ -299,7 +303,7 @@ systemd-machine-id-setup >/dev/null 2>&1
     umask 077
     echo "InitiatorName=$(iscsi-iname)" >/etc/iscsi/initiatorname.iscsi
 )
-# On a mainboard without a UUID, the program of Debian 12 prints zeros, the same for every server.
+# On a mainboard without a UUID, Debian 12's nvme prints zeros, the same for every server.
 nvme gen-hostnqn | sed "s/:[0-]*$/:$(cat /proc/sys/kernel/random/uuid)/" >/etc/nvme/hostnqn
 sed 's/.*uuid://' /etc/nvme/hostnqn >/etc/nvme/hostid
 # The image is up to date, so the first start can leave out what follows an update.
@@ -307,7 +311,7 @@ touch -r /usr /etc/.updated /var/.updated
 B2CT_OWN_END
 }
 
-# A name of the disk NAME that stays when disks are added, in $stable_name; its kernel name if it has none.
+# find_stable_name DISK: set $stable_name to a path that survives adding disks, or else to its kernel name.
 find_stable_name() {
     for stable_name in "$R"/dev/disk/by-id/* "$R"/dev/disk/by-path/* "$R/dev/$1"; do
         [ "$(readlink -f "$stable_name")" != "$R/dev/$1" ] || break
@@ -352,7 +356,7 @@ $loader grub2/update_nvram boolean false"
         update-grub" || fail 'the boot loader could not be installed'
 }
 
-# Show a failure until somebody has read it, and leave the log on the key.
+# EXIT trap: after a failure, save the log on the USB key, show the last messages, and wait for Enter.
 explain_failure() {
     [ "$complete" = no ] || return 0
     complete=failed
@@ -363,20 +367,21 @@ explain_failure() {
     fi
     mount -o remount,ro "$KEY"
     open_consoles
-    say ''
-    say "*** The installation of $host_name has failed. The last messages were: ***"
+    print_consoles ''
+    print_consoles "*** The installation of $host_name has failed. The last messages were: ***"
     tail -n 6 "$W/output" >"$W/last-lines"
-    while read -r last_line; do say "    $last_line"; done <"$W/last-lines"
+    while read -r last_line; do print_consoles "    $last_line"; done <"$W/last-lines"
     case $chosen_disks in
-    *' '*) say "    Disks $chosen_disks were being installed and are not usable; no other disk has been changed." ;;
-    *) say "    Disk $chosen_disks was being installed and is not usable; no other disk has been changed." ;;
+    *' '*) print_consoles "    Disks $chosen_disks were being installed and are not usable; no other disk has been changed." ;;
+    *) print_consoles "    Disk $chosen_disks was being installed and is not usable; no other disk has been changed." ;;
     esac
-    [ -z "$all_kept" ] || say "    The data are still on: $all_kept"
-    say '    Press Enter to restart, and install again from this USB key. If it fails again, try another'
-    say "    USB key or disk. The log is $log_place."
+    [ -z "$all_kept" ] || print_consoles "    The data are still on: $all_kept"
+    print_consoles '    Press Enter to restart, and install again from this USB key. If it fails again, try another'
+    print_consoles "    USB key or disk. The log is $log_place."
     wait_enter 0
 }
 
+# The step `image`: check the server and its disks, then install the system.
 image() {
     trap unexpected_end EXIT
     # shellcheck source=/dev/null
@@ -385,7 +390,7 @@ image() {
     setfont -C "$R/dev/tty1" Lat15-TerminusBold32x16 >/dev/null 2>&1 || log 'the screen keeps its letters'
     hash_preseed
     find_medium
-    identify_machine
+    identify_server
     to_keep=''
     if [ "$known" = no ]; then
         run_dialog
@@ -396,7 +401,7 @@ image() {
         # shellcheck disable=SC2086 # one word a disk
         check_boot_disks $group_disks
     fi
-    write_down
+    write_server_config
     drop_other_paths
     check_disks
     finished=yes
@@ -416,7 +421,7 @@ image() {
     protect_volumes
     copy_archives
     progress 68 'configuring the system'
-    personalise
+    configure_new_system
     configure_arrays
     finish_at_first_start
     progress 72 'installing the boot loader'
@@ -424,7 +429,7 @@ image() {
     place_kernel_arguments
     install_loader
     progress 92 'creating accounts'
-    remember kickstart_sha256 kickstart_short known kind host_name chosen_disk VOLUME_GROUPS
+    save_state kickstart_sha256 kickstart_short known kind host_name chosen_disk VOLUME_GROUPS
     for next in late last; do
         image_follows=yes sh "$W/script" "$next" || fail "step $next of the configuration failed"
     done

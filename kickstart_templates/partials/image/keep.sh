@@ -1,6 +1,6 @@
 # --- Volumes that keep their data (keep: true in site.yml) -------------------------------------------
-# If a disk or RAID has such a volume, its partitions and its volume group stay. LVM writes every change of a
-# group in one step, so a power cut leaves the old state or the new one. The tags say what may be removed:
+# If a disk or RAID has such a volume, its partitions and its volume group stay. LVM changes a group
+# atomically, so a power cut leaves the old state or the new one. The tags say what may be removed:
 #   group:  b2ct-unfinished   an installation has begun, and has not ended
 #           b2ct-keep-VOLUME  no medium may erase this volume (see refuse_kept)
 #   volume: b2ct-new          created by an installation that has not copied the system yet: it holds no data
@@ -9,14 +9,14 @@ NEW=b2ct-new
 # LVM would complain about the open consoles, among its real errors.
 export LVM_SUPPRESS_FD_WARNINGS=1
 
-# Media that erase the whole disk stop here. This one looks at each volume: see check_volumes, which need not read
-# a blank disk again.
+# This overrides refuse_kept of content.sh, which stops installers that erase the whole disk. Here
+# check_volumes looks at each volume instead; blank disks are noted so that it need not read them again.
 blank_disks=''
 refuse_kept() {
     [ "$content" != blank ] || blank_disks="$blank_disks $chosen_disk"
 }
 
-# The file with the volumes of the current group, in $volumes, and those that site.yml keeps, in $to_keep.
+# Set $volumes to the file that lists the current group's volumes, and $to_keep to those with keep: true.
 read_to_keep() {
     volumes=$W/volumes
     [ "$GROUP" = "$SYSTEM_GROUP" ] || volumes=$W/volumes.$GROUP
@@ -26,8 +26,8 @@ read_to_keep() {
     done <"$volumes"
 }
 
-# The current group on the chosen disk: its partition, in $group_part, its tags, in $group_tags, and how it is laid
-# out, in $group_layout. A partition in which it could be, but which cannot be read, is in $unreadable.
+# Find the current volume group on the chosen disk, and set $group_part (its partition), $group_tags and
+# $group_layout. $unreadable describes an encrypted or damaged partition that could hold it.
 find_group() {
     group_part=''
     group_tags=''
@@ -35,7 +35,7 @@ find_group() {
     find_partitions "$chosen_disk"
     for part_path in "$chosen_disk" $partitions; do
         read_lvm "$R/dev/${part_path##*/}"
-        file_system_text "$R/dev/${part_path##*/}"
+        describe_file_system "$R/dev/${part_path##*/}"
         if [ "$lvm_group" = "$GROUP" ]; then
             group_part=$part_path
             group_tags=$lvm_tags
@@ -50,8 +50,8 @@ find_group() {
     done
 }
 
-# Whether an installation on the chosen disk was interrupted, for example by a power cut. The key may install
-# again, whatever erase: in site.yml says: it has been allowed before. Its partition is in $marked_part.
+# Whether an installation on the chosen disk was interrupted, for example by a power cut; sets $marked_part
+# to its partition. It may be repeated whatever erase: in site.yml says, because it was allowed before.
 is_unfinished() {
     read_to_keep
     find_group
@@ -64,12 +64,13 @@ is_unfinished() {
     return 1
 }
 
-# While a partition has this name, the installer has put no volume on it. Somebody else may have used it since.
+# Whether the partition $1 is named $UNFINISHED and is still unused. While it has this name, the installer
+# has put no volume on it, but somebody else may have used it since.
 is_unused_partition() (
     grep -qsx "PARTNAME=$UNFINISHED" "$R/sys/block/$1/uevent" || exit 1
     read_lvm "$R/dev/${1##*/}"
     has_word "$GROUP unreadable" "${lvm_group:-unreadable}" || exit 1
-    file_system_text "$R/dev/${1##*/}"
+    describe_file_system "$R/dev/${1##*/}"
     case $fs_text in
     LVM2_member) ;;
     linux_raid_member*) [ "${fs_label##*:}" = "$GROUP" ] ;;
@@ -77,7 +78,8 @@ is_unused_partition() (
     esac
 )
 
-# The consent of an interrupted installation covers only what that one wrote. Call this after is_unfinished.
+# Check a disk with an interrupted installation, whose consent covers only what it wrote. Call this after
+# is_unfinished.
 guard_unfinished() {
     if has_foreign_partition "$chosen_disk" "$marked_part"; then
         guard_disk
@@ -92,8 +94,8 @@ guard_unfinished() {
     refuse_extended_group
 }
 
-# The server may start from its disk although the last step did not run. From then on it can have data, and no key
-# may take it for unfinished.
+# Install a unit that removes the "unfinished" tag at first boot. The server may boot from its disk although
+# the last step did not run. From then on it can hold data, and no installer may treat it as unfinished.
 finish_at_first_start() {
     units=$T/etc/systemd/system
     mkdir -p "$units/sysinit.target.wants"
@@ -113,12 +115,12 @@ UNIT
     ln -sf ../b2ct-finish.service "$units/sysinit.target.wants/" || fail 'the first start could not be prepared'
 }
 
-# Volumes are kept only in the group of b2ct. Stop if the disk has anything else in which they could be.
+# Stop if volumes to keep could be anywhere on the disk but in b2ct's volume group: only there can they be kept.
 refuse_other_content() {
     [ -n "$to_keep" ] && ! is_unfinished && [ -z "$unreadable" ] || return 0
     examine_disk "$chosen_disk"
     [ "$content" = other ] || return 0
-    # Beside the group of another site, there may be only its partitions for starting.
+    # Beside the volume group of another site, there may be only its boot partitions.
     if [ -n "$group_part" ] && ! has_foreign_partition "$chosen_disk" "$group_part"; then return 0; fi
     stop "site.yml keeps $to_keep on $host_name, but b2ct can keep volumes only in its volume group $GROUP." \
         "The disk is $chosen_disk: $d_model, serial $d_serial, $d_size." "On it: $content_text" \
@@ -133,7 +135,7 @@ refuse_volume() {
     stop "$@" "The disk is $chosen_disk: $d_model, serial $d_serial, $d_size."
 }
 
-# Judge all disks before the first is changed, and note for open_group what stays on them.
+# Check all disks before the first is changed, and save in $W/plan.GROUP what stays on them, for load_group_plan.
 check_disks() {
     : >"$W/arrays"
     for GROUP in $VOLUME_GROUPS; do
@@ -154,68 +156,69 @@ check_disks() {
         check_volumes
         all_kept="$all_kept${all_kept:+${kept:+ }}$kept"
         [ -n "$kept" ] || replaced_disks="$replaced_disks $members"
-        printf '%s\n' "$RAID $group_disks" "$all_blank $members" "$kept" "$larger" "${group_tags-}" >"$W/plan.$GROUP"
+        printf '%s\n' "$RAID $group_disks" "$all_blank $members" "$kept" "$volumes_to_grow" "${group_tags-}" >"$W/plan.$GROUP"
     done
     chosen_disks=$replaced_disks stop_arrays
 }
 
-# Make NAME the current group, with what check_volumes has found out about it.
-open_group() {
+# load_group_plan NAME: make it the current volume group, and load what check_volumes has found out about it.
+load_group_plan() {
     GROUP=$1
     {
-        read -r RAID group_disks && read -r all_blank members && read -r kept && read -r larger && read -r group_tags
+        read -r RAID group_disks && read -r all_blank members && read -r kept && read -r volumes_to_grow && read -r group_tags
     } <"$W/plan.$GROUP"
     chosen_disk=${members%% *}
     read_to_keep
     find_group_number
 }
 
-# Look for the current group on all its disks. $holding are the partitions that have it; $all_blank says whether
-# all are blank; $doubtful is a disk that cannot be read. The rest is as after find_group.
-find_holding() {
-    holding=''
-    doubtful=''
+# Look for the current group on all its disks. Sets $group_partitions to the partitions that have it, $all_blank to
+# whether all disks are blank, and $unreadable_disk to a disk that cannot be read. The rest is as after find_group.
+find_group_partitions() {
+    group_partitions=''
+    unreadable_disk=''
     all_blank=yes
     for member in $group_disks; do
         ! has_word "$blank_disks" "$member" || continue
         all_blank=no
         chosen_disk=$member
-        is_unfinished || [ -z "$unreadable" ] || doubtful=$member
-        [ -z "$group_part" ] || holding="$holding $group_part"
+        is_unfinished || [ -z "$unreadable" ] || unreadable_disk=$member
+        [ -z "$group_part" ] || group_partitions="$group_partitions $group_part"
     done
     # shellcheck disable=SC2086 # one word a disk or partition
-    set -- $holding $doubtful
+    set -- $group_partitions $unreadable_disk
     [ $# -eq 0 ] || { use_disk "${1%/*}" && find_group; }
 }
 
-# Start the group that find_holding has found, and list its volumes.
+# Activate the volume group that find_group_partitions has found, and list its volumes in $W/found.GROUP.
 activate_group() {
     if [ "$group_layout" != 'one disk' ]; then
         set --
-        for part_path in $holding; do set -- "$@" "$R/dev/${part_path##*/}"; done
+        for part_path in $group_partitions; do set -- "$@" "$R/dev/${part_path##*/}"; done
         assemble_array "$@" || return 1
     fi
     vgck "$GROUP" && vgchange -q -ay "$GROUP" &&
         lvs --noheadings --units m --nosuffix -o lv_name,lv_size,lv_tags "$GROUP" >"$W/found.$GROUP"
 }
 
-# Find out which volumes of the current group stay, in $kept, and on which disks it is installed, in $members. The
-# installation stops before the first change if it cannot keep one, and if it would remove one that somebody may need.
+# Set $kept to the volumes of the current group that stay, and $members to the disks it is installed on.
+# Stop before the first change if a volume cannot be kept, or if one that somebody may need would be
+# removed.
 check_volumes() {
     kept=''
-    larger=''
+    volumes_to_grow=''
     members=$group_disks
     : >"$W/error"
-    find_holding
-    if [ -z "$holding" ]; then
-        [ -z "$to_keep" ] || [ -z "$doubtful" ] ||
+    find_group_partitions
+    if [ -z "$group_partitions" ]; then
+        [ -z "$to_keep" ] || [ -z "$unreadable_disk" ] ||
             refuse_volume "Partition $unreadable. It may have volumes that site.yml keeps: $to_keep." \
                 'Repair it, or erase it (wipefs --all) in a rescue system if nobody needs its data.'
         return 0
     fi
     lvm_tags=$group_tags
     read_kept
-    # The role that was chosen for an unknown machine may not be the one that it had.
+    # The role that was chosen for an unknown server may not be the one that it had.
     [ "$known" = yes ] || kept_names="$kept_names${kept_names:+ }$KEPT_BY_SITE"
     [ -n "$to_keep$kept_names" ] || return 0
     configure_lvm
@@ -225,7 +228,7 @@ check_volumes() {
     needed_mib=0
     while read -r volume mib tags; do
         mib=${mib%.*}
-        find_wanted "$volume"
+        find_volume_settings "$volume"
         case ,$tags, in *,"$NEW",*) continue ;; esac
         if has_word "$to_keep" "$volume"; then
             check_kept
@@ -247,11 +250,11 @@ check_volumes() {
     [ -n "$kept" ] || return 0
     check_members
     [ "$GROUP" != "$SYSTEM_GROUP" ] || check_partitions
-    check_room
+    check_group_size
 }
 
-# What site.yml says of the volume NAME: $wanted_size and $wanted_format; both are empty if it has none.
-find_wanted() {
+# find_volume_settings VOLUME: set $wanted_size and $wanted_format from site.yml; both are empty if it has no such volume.
+find_volume_settings() {
     wanted_size=''
     wanted_format=''
     while read -r wanted_name size format _; do
@@ -259,7 +262,8 @@ find_wanted() {
     done <"$volumes"
 }
 
-# Whether $volume, with $mib MiB, can stay. It is mounted without its journal, because that would change it.
+# Stop unless $volume, of $mib MiB, can be kept, and add its size to $needed_mib. The test mount skips the
+# journal, because replaying it would change the volume.
 check_kept() {
     device=$R/dev/$GROUP/$volume
     found=$(blkid -p -s TYPE -o value "$device" 2>"$W/error")
@@ -278,14 +282,14 @@ check_kept() {
         [ "$mib" -le "$wanted_mib" ] ||
             refuse_volume "Volume $volume has $mib MiB, but site.yml says $wanted_mib MiB. It cannot be made smaller." \
                 "Write  size: ${mib}MiB  in site.yml, and rebuild the USB key or ISO."
-        [ "$mib" -eq "$wanted_mib" ] || larger="$larger $volume"
+        [ "$mib" -eq "$wanted_mib" ] || volumes_to_grow="$volumes_to_grow $volume"
         mib=$wanted_mib
         ;;
     esac
     needed_mib=$((needed_mib + mib))
 }
 
-# Whether the group lies on its disks as site.yml says. A RAID may lack disks, if blank ones are in their places.
+# Stop unless the group's layout on its disks matches site.yml. A RAID may lack disks if blank ones replace them.
 check_members() {
     : >"$W/error"
     # shellcheck disable=SC2086 # one word a disk
@@ -300,7 +304,7 @@ check_members() {
     find_array "$GROUP"
     members=''
     for member; do
-        for part_path in $holding; do
+        for part_path in $group_partitions; do
             [ "${part_path%/*}" != "$member" ] || [ ! -e "$R/sys/block/${md_device##*/}/md/dev-${part_path##*/}" ] ||
                 members="$members${members:+ }$member"
         done
@@ -313,14 +317,14 @@ check_members() {
     done
 }
 
-# Whether the system's partitions are large enough, and right for this firmware.
+# Stop unless the system's partitions are large enough, and right for this firmware.
 check_partitions() {
     firmware=BIOS
     first_type=$BIOS_BOOT
     [ ! -d "$R/sys/firmware/efi" ] || firmware=UEFI
     [ "$firmware/$RAID" != UEFI/none ] || first_type=C12A7328-F81F-11D2-BA4B-00A0C93EC93B
     find_group_number
-    for part_path in $holding; do
+    for part_path in $group_partitions; do
         member=${part_path%/*}
         read_value "$R/sys/block/$part_path/partition"
         {
@@ -335,8 +339,8 @@ check_partitions() {
     done
 }
 
-# Whether the volume group is large enough.
-check_room() {
+# Stop unless the volume group is large enough for the kept and the new volumes.
+check_group_size() {
     while read -r volume size _ folder _; do
         ! has_word "$kept" "$volume" || continue
         # What `b2ct check` demands for a volume that takes the rest.
@@ -354,7 +358,7 @@ check_room() {
     announce "the data stay on: $kept"
 }
 
-# Remove all volumes that do not stay. The first change of the disk is the mark of an unfinished installation.
+# Remove all volumes that are not kept. The first change to the disk tags the group as unfinished.
 empty_group() {
     set -- --addtag "$UNFINISHED"
     for tag in $group_tags; do
@@ -371,11 +375,11 @@ empty_group() {
     done <"$W/found.$GROUP"
 }
 
-# extend_volume NAME SIZE FORMAT: give a kept volume the size of site.yml. The file system is extended each time,
-# because the power may have failed after its volume had been.
+# extend_volume NAME SIZE FORMAT: grow a kept volume to its size in site.yml. The file system is always
+# extended, because the power may have failed between the two steps of an earlier attempt.
 extend_volume() {
     case $2 in
-    -L*) ! has_word "$larger" "$1" || lvextend -q "$2" "$GROUP/$1" ;;
+    -L*) ! has_word "$volumes_to_grow" "$1" || lvextend -q "$2" "$GROUP/$1" ;;
     *) [ "$(vgs --noheadings -o vg_free_count "$GROUP" | sed 's/ //g')" = 0 ] || lvextend -q -l+100%FREE "$GROUP/$1" ;;
     esac || fail "volume $1 could not be extended"
     mount -t "$3" "$R/dev/$GROUP/$1" "$W/mounted" || fail "volume $1 could not be mounted"
@@ -386,14 +390,15 @@ extend_volume() {
     umount "$W/mounted"
 }
 
-# The system is copied: from now on the server could start and store data on its volumes.
+# Tag the volumes to keep, and remove the tag $NEW. The system has been copied, so from now on the server
+# could boot and store data on them.
 protect_volumes() {
     for group in $VOLUME_GROUPS; do
-        open_group "$group"
+        load_group_plan "$group"
         set --
         for volume in $to_keep; do set -- "$@" --addtag "b2ct-keep-$volume"; done
         { { [ $# -eq 0 ] || vgchange -q "$@" "$GROUP"; } && lvchange -q --deltag "$NEW" "$GROUP"; } ||
             fail "the volume group $GROUP could not be changed"
     done
-    open_group "$SYSTEM_GROUP"
+    load_group_plan "$SYSTEM_GROUP"
 }

@@ -1,9 +1,9 @@
 # --- Consoles: where questions and messages appear ------------------------------
-# These are the consoles of the kernel command line, or the screen if it names none. On the last
-# one, Anaconda's tmux reads the keys, so we open a tmux window of our own there; on a screen
-# without tmux we use terminal 6.
+# These are the consoles of the kernel command line, or the screen if it names none. On the last one,
+# Anaconda's tmux reads the keyboard, so the script opens its own tmux window there. On a screen without
+# tmux it uses virtual terminal 6.
 
-# The consoles that the kernel command line names, in $console_names; the screen if none.
+# Set $console_names to the consoles on the kernel command line, or to the screen if there are none.
 find_console_names() {
     console_names=''
     set -f
@@ -22,8 +22,8 @@ find_console_names() {
     console_names=${console_names:-tty0}
 }
 
-# Find the consoles, $consoles, and open three at most on descriptors 4 to 6, $console_fds:
-# keys typed into a terminal that no program holds open are lost. (A caller may use 7 and 8.)
+# Open up to three of $consoles on descriptors 4 to 6, and list those in $console_fds. Input to a terminal
+# that no program holds open is lost. (A caller may use 7 and 8.)
 open_consoles() {
     [ -z "$console_fds" ] || return 0
     [ -n "$consoles" ] || find_consoles
@@ -38,16 +38,17 @@ open_consoles() {
     done
 }
 
+# Set $consoles to the terminal device to use for each console.
 find_consoles() {
     find_console_names
     for console_name in $console_names; do
         console_device=''
         if [ "$console_name" = "${console_names##* }" ]; then
-            tmux_window
+            open_tmux_window
         fi
         if [ -z "$console_device" ]; then
             case $console_name in
-            tty | tty[0-9]*) screen_terminal ;;
+            tty | tty[0-9]*) choose_screen_terminal ;;
             *) console_device=$R/dev/$console_name ;;
             esac
         fi
@@ -56,8 +57,8 @@ find_consoles() {
     consoles=${consoles:-$R/dev/console}
 }
 
-# Open a window in Anaconda's tmux; its terminal is $console_device.
-tmux_window() {
+# Open a window in Anaconda's tmux, if that is running, and set $console_device to its terminal.
+open_tmux_window() {
     command -v tmux >/dev/null 2>&1 || return 0
     tmux has-session -t anaconda 2>/dev/null || return 0
     rm -f "$W/tmux-tty"
@@ -71,7 +72,8 @@ tmux_window() {
     console_device=$value
 }
 
-screen_terminal() {
+# Set $console_device to a virtual terminal: tty6 if the screen can be switched to it, else tty1.
+choose_screen_terminal() {
     console_device=$R/dev/tty1
     if [ -c "$R/dev/tty6" ] && command -v chvt >/dev/null 2>&1 && chvt 6 2>/dev/null; then
         console_device=$R/dev/tty6
@@ -79,6 +81,7 @@ screen_terminal() {
     fi
 }
 
+# Give the screen and tmux back to the installer.
 close_consoles() {
     [ "$screen_switched" = no ] || chvt 1 2>/dev/null
     if [ -f "$W/tmux-tty" ]; then
@@ -92,32 +95,32 @@ timed_read=yes
 (read -r -t 1 _ </dev/null) 2>/dev/null
 [ $? -ne 2 ] || timed_read=no
 
-# read_line SECONDS: read a line from descriptor 9 into $typed. Status 0: a line was typed in time.
+# read_line SECONDS: read a line from descriptor 9 into $input_line. Status 0: a line was typed in time.
 read_line() {
-    typed=''
+    input_line=''
     if [ "$timed_read" = yes ]; then
         # shellcheck disable=SC3045 # this shell has it
-        IFS= read -r -t "$1" typed <&9
+        IFS= read -r -t "$1" input_line <&9
         # In a trap, a plain `return` gives the status from before the trap.
         return $?
     fi
     rm -f "$W/typed"
-    (IFS= read -r typed && printf '%s\n' "$typed" >"$W/typed.new" && mv "$W/typed.new" "$W/typed") <&9 &
+    (IFS= read -r input_line && printf '%s\n' "$input_line" >"$W/typed.new" && mv "$W/typed.new" "$W/typed") <&9 &
     reader=$!
-    line_fifths=$(($1 * 5))
-    while [ "$line_fifths" -gt 0 ] && [ ! -f "$W/typed" ]; do
+    polls_left=$(($1 * 5))
+    while [ "$polls_left" -gt 0 ] && [ ! -f "$W/typed" ]; do
         sleep 0.2 2>/dev/null || sleep 1
-        line_fifths=$((line_fifths - 1))
+        polls_left=$((polls_left - 1))
     done
     kill "$reader" 2>/dev/null
     wait "$reader" 2>/dev/null
     [ -f "$W/typed" ] || return 129
-    IFS= read -r typed <"$W/typed"
+    IFS= read -r input_line <"$W/typed"
 }
 
-# Wait for Enter on any console, SECONDS at most (0: for ever). $entered is its descriptor.
+# wait_enter SECONDS: wait for Enter on any console (0: no timeout), and set $entered_fd to its descriptor.
 wait_enter() {
-    entered=''
+    entered_fd=''
     waited=0
     while [ "$1" -eq 0 ] || [ "$waited" -lt "$1" ]; do
         line_status=1
@@ -126,7 +129,7 @@ wait_enter() {
             read_line 1
             line_status=$?
             if [ "$line_status" -eq 0 ]; then
-                entered=$enter_fd
+                entered_fd=$enter_fd
                 return 0
             fi
         done
@@ -136,8 +139,8 @@ wait_enter() {
     done
 }
 
-# Open the console of the dialog, $dialog, as descriptor 3: the one on which somebody presses Enter,
-# or the last one.
+# Open the console for questions, $dialog, as descriptor 3: the one on which somebody presses Enter, or else
+# the last one.
 open_dialog() {
     [ "$dialog_open" = no ] || return 0
     if [ -z "$dialog" ]; then
@@ -145,26 +148,26 @@ open_dialog() {
         case $console_fds in
         '') stop 'There is no console on which to ask questions.' ;;
         *' '*)
-            say ''
-            say 'b2ct has questions. Press Enter on the console where you want to answer them.'
-            say "(If nobody does so within $ASK_TIMEOUT seconds, they appear on this server's last console.)"
+            print_consoles ''
+            print_consoles 'b2ct has questions. Press Enter on the console where you want to answer them.'
+            print_consoles "(If nobody does so within $ASK_TIMEOUT seconds, they appear on this server's last console.)"
             wait_enter "$ASK_TIMEOUT"
             ;;
-        *) entered='' ;;
+        *) entered_fd='' ;;
         esac
-        eval "dialog=\$device_of_${entered:-${console_fds##* }}"
+        eval "dialog=\$device_of_${entered_fd:-${console_fds##* }}"
     fi
     exec 3<>"$dialog"
     dialog_open=yes
 }
 
 # Write a line to the log and to the console of the dialog.
-tell() {
+print_dialog() {
     log "$*"
     printf '%s\n' "$*" >&3
 }
 
-# Read a line from the dialog into $reply within SECONDS (0: for ever); status 1 on time-out.
+# read_reply SECONDS: read a line from the dialog into $reply (0: no timeout). Status 1 on timeout.
 read_reply() {
     exec 9<&3
     while :; do
@@ -172,7 +175,7 @@ read_reply() {
         line_status=$?
         if [ "$line_status" -le 128 ] || [ "$1" -gt 0 ]; then break; fi
     done
-    reply=$typed
+    reply=$input_line
     case $reply in
     *[!\ -~]*) reply=$(printable "$reply") ;;
     esac
@@ -186,8 +189,8 @@ EOF_REPLY
     return 1
 }
 
-# ask_consent QUESTION SECONDS: like read_reply, for an answer that may cost data. Keys typed before the
-# question must not count as an answer: if they cannot be discarded, the installation stops.
+# ask_consent QUESTION SECONDS: like read_reply, for an answer that may destroy data. Input typed before the
+# question must not count as an answer: if it cannot be discarded, the installation stops.
 ask_consent() {
     flush_input || stop 'Keys that were typed before the question cannot be discarded on this console.' \
         'The answer could be one of them, so it would not be a consent. Please report this.'
@@ -195,7 +198,7 @@ ask_consent() {
     read_reply "$2"
 }
 
-# ask TEXT DEFAULT: $reply is what was typed; the default for an empty line and on time-out.
+# ask TEXT DEFAULT: set $reply to the answer, or to the default after an empty line or a timeout ($timed_out).
 ask() {
     printf '%s [%s]: ' "$1" "$2" >&3
     if read_reply "$ASK_TIMEOUT"; then
@@ -205,8 +208,8 @@ ask() {
     else
         timed_out=yes
         reply=$2
-        tell ''
-        tell "No answer within $ASK_TIMEOUT seconds, using: $2"
+        print_dialog ''
+        print_dialog "No answer within $ASK_TIMEOUT seconds, using: $2"
     fi
 }
 
@@ -216,12 +219,12 @@ choose() {
     choose_text=$1
     choose_default=$2
     shift 2
-    tell ''
-    tell "$choose_text"
+    print_dialog ''
+    print_dialog "$choose_text"
     choice=0
     for choose_item; do
         choice=$((choice + 1))
-        tell "  $choice) $choose_item"
+        print_dialog "  $choice) $choose_item"
     done
     while :; do
         ask 'Number' "$choose_default"
@@ -233,6 +236,6 @@ choose() {
             ;;
         esac
         [ "$timed_out" = no ] || return 1
-        tell "Please type a number from 1 to $#."
+        print_dialog "Please type a number from 1 to $#."
     done
 }

@@ -1,10 +1,12 @@
 # --- Several disks: the members of a mirror, and further disks -------------------------------------
-# Each volume group lies on one disk or one RAID. All disks are chosen and judged before the first is
-# changed. A node with several disks has a word in $DISK_ROWS for each selector of site.yml: see use_row.
+# Each volume group is on one disk or one RAID. All disks are chosen and checked before the first is
+# changed. For a node with several disks, $DISK_ROWS has a comma-separated row for each selector of
+# site.yml: see use_row.
 DISK_ROWS=''
 chosen_paths=''
-staying_groups=''
+kept_groups=''
 
+# use_row ROW: set $GROUP, $RAID and the DISK_* variables from it, and $disk_key to its setting in site.yml.
 use_row() {
     IFS=, read -r GROUP RAID DISK_ERASE DISK_NEED_MIB DISK_KEEPS DISK_COUNT DISK_KIND DISK_TYPE DISK_MIN DISK_MAX DISK_VALUE <<B2CT_ROW
 $1
@@ -13,8 +15,8 @@ B2CT_ROW
     [ "$GROUP" = "$SYSTEM_GROUP" ] || disk_key=disks.${GROUP#"$SYSTEM_GROUP"_}
 }
 
-# Choose all disks of a known node: $VOLUME_GROUPS, the system's first, $chosen_disks, and a line
-# "GROUP LEVEL DISK..." for each group in $W/groups.
+# Choose all disks of a known node. Set $VOLUME_GROUPS (the system's group first) and $chosen_disks, and
+# write a line "GROUP LEVEL DISK..." for each group to $W/groups.
 select_disks() {
     if [ -z "$DISK_ROWS" ]; then
         select_disk
@@ -29,7 +31,7 @@ select_disks() {
         use_row "$row"
         [ "$DISK_KIND" != rule ] || continue
         select_disk
-        take_disk
+        add_disk_to_group
     done
     named_paths=$chosen_paths
     for row in $DISK_ROWS; do
@@ -47,7 +49,7 @@ select_disks() {
     use_group "$SYSTEM_GROUP"
 }
 
-# The same for a machine that is installed on $chosen_disk alone.
+# Set the same results for a server that is installed on $chosen_disk alone.
 use_one_disk() {
     VOLUME_GROUPS=$GROUP
     RAID=none
@@ -56,7 +58,8 @@ use_one_disk() {
     echo "$GROUP none $chosen_disk" >"$W/groups"
 }
 
-# Make NAME the current group: $GROUP, $RAID, $group_disks, its consent, and its first disk as $chosen_disk.
+# use_group NAME: make it the current volume group. Sets $GROUP, $RAID, $group_disks, its DISK_* settings,
+# and $chosen_disk to its first disk.
 use_group() {
     for row in $DISK_ROWS; do
         [ "${row%%,*}" != "$1" ] || use_row "$row"
@@ -73,37 +76,38 @@ use_disk() {
     read_disk "$1"
 }
 
-# Add $chosen_disk to the current group, unless another selector has chosen it, under whichever name.
-take_disk() {
-    find_same_disk "$chosen_disk"
-    case $chosen_disk in v*) same_disk=$chosen_disk ;; esac # see list_disks
+# Add $chosen_disk to the current group. Stop if another selector has chosen it, by any of its paths.
+add_disk_to_group() {
+    find_path_names "$chosen_disk"
+    case $chosen_disk in v*) path_names=$chosen_disk ;; esac # see list_disks
     while read -r _ earlier_key earlier_paths; do
         has_word "$earlier_paths" "$chosen_disk" || continue
         stop "Disk $chosen_disk of $NODE is chosen twice: by $earlier_key and by $disk_key." \
             "It is $d_model, serial $d_serial, $d_size." \
             'Name each disk once in site.yml, or make the rules narrower, and rebuild the USB key or ISO.'
     done <"$W/chosen"
-    echo "$GROUP $disk_key $same_disk" >>"$W/chosen"
+    echo "$GROUP $disk_key $path_names" >>"$W/chosen"
     chosen_disks="$chosen_disks${chosen_disks:+ }$chosen_disk"
-    chosen_paths="$chosen_paths $same_disk"
+    chosen_paths="$chosen_paths $path_names"
 }
 
-# A rule must match exactly its number of disks, among those that no other selector names.
+# Add the disks that match the current rule, among those that no other selector names. Stop unless there are
+# exactly $DISK_COUNT.
 select_by_rule() {
     set --
     for candidate in $disks; do
         read_disk "$candidate"
         if has_word "$named_paths" "$candidate" || [ -n "$d_shared" ] || ! disk_has_type_and_size; then continue; fi
-        # The rule may mean the array of the firmware: then it must not take other disks in its place.
+        # The rule may be meant for a firmware RAID: then it must not select other disks instead.
         [ -z "$d_remedy" ] || stop "The rule of $disk_key of $NODE matches $candidate: $d_refusal." "$d_remedy"
         [ -n "$d_refusal" ] || set -- "$@" "$candidate"
     done
     if [ $# -ne "$DISK_COUNT" ]; then
-        size_text "$DISK_MIN"
+        format_size "$DISK_MIN"
         selector_text="type $DISK_TYPE, at least $readable_size"
-        size_text "$DISK_MAX"
+        format_size "$DISK_MAX"
         [ "$DISK_MAX" -eq 0 ] || selector_text="$selector_text, at most $readable_size"
-        list_of_disks
+        describe_disks
         stop "The rule of $disk_key of $NODE must match $DISK_COUNT, but matches $#${1:+: $*}." \
             "It is: $selector_text." "This server has:$disk_lines" \
             'If a disk is missing, look at its cable and its controller. Otherwise correct rule: or count:' \
@@ -112,7 +116,7 @@ select_by_rule() {
     for candidate; do
         use_disk "$candidate"
         check_disk_size
-        take_disk
+        add_disk_to_group
     done
 }
 
@@ -120,7 +124,7 @@ select_by_rule() {
 guard_disks() {
     for guarded_group in $VOLUME_GROUPS; do
         use_group "$guarded_group"
-        ! group_stays || continue
+        ! is_group_kept || continue
         for guarded_disk in $group_disks; do
             use_disk "$guarded_disk"
             if is_unfinished; then
@@ -133,14 +137,15 @@ guard_disks() {
     use_group "$SYSTEM_GROUP"
 }
 
-# Only a key with a system image marks its unfinished installations, and replaces this function (keep.sh).
+# A default that keep.sh overrides: only a USB key with a system image marks unfinished installations this way.
 is_unfinished() {
     return 1
 }
 
-# Whether the current group is left out of the installation, because it is there and keeps all its volumes
-# ($DISK_KEEPS, only for Anaconda). On blank disks it is created. Anything else may be data, whatever erase: says.
-group_stays() {
+# Whether the installation skips the current group, because it exists and keeps all its volumes
+# ($DISK_KEEPS, only for Anaconda). On blank disks it is created. Any other content may be data: stop,
+# whatever erase: says.
+is_group_kept() {
     [ -n "${DISK_KEEPS-}" ] || return 1
     refuse_second_group
     states=''
@@ -162,7 +167,7 @@ group_stays() {
     *' '*) ;;
     */blank/) return 1 ;;
     none/own/ | "$RAID/own/$RAID,$#,"*)
-        staying_groups="$staying_groups $GROUP"
+        kept_groups="$kept_groups $GROUP"
         announce "the data stay on $group_disks: $disk_keeps"
         return 0
         ;;
@@ -175,13 +180,13 @@ group_stays() {
         'If nobody needs the data, fill the first and last MiB of these disks with zeros in a rescue system.'
 }
 
-# Give the placeholders of Anaconda's disks their values: @{disk:GROUP-NUMBER}, and @{disk:erased} for the list.
+# Set the placeholders for Anaconda's disks: @{disk:GROUP-NUMBER}, and @{disk:erased} for the list.
 fill_in_disks() {
     erased_names=''
     chosen_disks=''
     for filled_group in $VOLUME_GROUPS; do
         use_group "$filled_group"
-        if has_word "$staying_groups" "$GROUP"; then
+        if has_word "$kept_groups" "$GROUP"; then
             keep "old:$GROUP"
             examine_disk "$chosen_disk"
             echo "$GROUP ${own_array##*,}" >>"$W/staying"
@@ -191,7 +196,7 @@ fill_in_disks() {
         member_number=0
         for filled_disk in $group_disks; do
             use_disk "$filled_disk"
-            name_disk
+            find_disk_name
             member_number=$((member_number + 1))
             fill_in "disk:$GROUP-$member_number" "$disk_name"
             erased_names="$erased_names${erased_names:+,}$disk_name"
