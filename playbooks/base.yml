@@ -1,12 +1,12 @@
 ---
-# The role base would move the CA's port in the firewalls before tls refuses.
+# Check first: the base role would move the CA's port in the firewalls before the tls role could refuse the change.
 - name: Refuse another first control node
   hosts: all
   become: true
   gather_facts: false
   tags: [base]
   vars:
-    b2ct_guard: true  # b2ct deploy leaves it out
+    b2ct_guard: true  # b2ct deploy skips this play
   tasks:
     - name: Look for the site CA
       ansible.builtin.include_role:

@@ -6,7 +6,7 @@
   gather_facts: false
   tags: [database]
   vars:
-    b2ct_guard: true  # b2ct deploy leaves it out
+    b2ct_guard: true  # b2ct deploy skips this play
   tasks:
     - name: Look for the site CA
       ansible.builtin.include_role:

@@ -29,7 +29,7 @@
               | default(opennebula_node_datastore_folders | default(['/var/lib/one/datastores']) | first),
               ceph_client_user | default('libvirt')] + ceph_client_pools | default([]) }}
       register: database_restore_survey
-      changed_when: false  # it only asks
+      changed_when: false  # read-only
       check_mode: false
       when:
         - mariadb_restore_consent | default(false) | bool
@@ -41,7 +41,7 @@
   become: true
   gather_facts: false
   vars:
-    # Of a failover pair: it is where the services are.
+    # The VIP of an HA pair, which identifies the active node.
     database_restore_address: >-
       {{ (pair_heartbeat_address | default('', true) or pair_pacemaker_address | default('', true)).split('/') | first }}
     database_restore_active: >-
@@ -51,7 +51,7 @@
     database_restore_ran_on: &ran_on >-
       {{ groups['control'] | map('extract', hostvars) | selectattr('database_restore_opennebula.stdout', 'defined')
          | selectattr('database_restore_opennebula.stdout', 'eq', 'active') | map(attribute='inventory_hostname') | list }}
-    # It keeps b2ct's other commands out, and tells a later run whether OpenNebula was stopped on purpose.
+    # This marker file blocks b2ct's other commands, and tells a later run whether OpenNebula was stopped on purpose.
     database_restore_mark: &mark /var/lib/b2ct-database-restore.stopped
     database_restore_services: &services "{{ lookup('ansible.builtin.file', '../roles/opennebula_frontend/files/services.sh') }}"
   tasks:
@@ -92,7 +92,7 @@
       ansible.builtin.meta: end_host
       when: not hostvars[database_restore_node]['__mariadb_dump']['stat']['isreg'] | default(false)
 
-    # Once the load has begun, OpenNebula starts only with a dump.
+    # Check the dump first: once loading has begun, OpenNebula cannot start until a complete dump is restored.
     - name: Change nothing with a damaged dump
       ansible.builtin.command:
         argv:
@@ -103,7 +103,7 @@
             && gzip --decompress --stdout "$0" | tail --lines=3 | grep --quiet '^-- Dump completed'
             || { echo "$0 is damaged or incomplete" >&2; exit 1; }
           - "{{ __mariadb_dump.stat.path }}"
-      changed_when: false  # it only reads
+      changed_when: false  # read-only
       check_mode: false
       any_errors_fatal: true
       when: inventory_hostname == database_restore_node
@@ -125,12 +125,12 @@
       ansible.builtin.command:
         argv: [systemctl, is-active, opennebula]
       register: database_restore_opennebula
-      changed_when: false  # it only asks
+      changed_when: false  # read-only
       failed_when: false
       check_mode: false
       when: inventory_hostname in groups['control']
 
-    # On all control nodes: the services of a pair may move before the next run.
+    # On all control nodes: the services of an HA pair may move before the next run.
     - name: Note that a restore has begun
       ansible.builtin.lineinfile:
         line: "A restore of the database {{ 'has stopped OpenNebula' if database_restore_ran_on else 'has found OpenNebula stopped' }}."
@@ -186,7 +186,7 @@
             argv: [runuser, -u, oneadmin, --, onedb, version]
           delegate_to: "{{ database_restore_front }}"
           register: database_restore_version
-          changed_when: false  # it only asks
+          changed_when: false  # read-only
           failed_when: database_restore_version.rc | default(0) == 3  # the dump is newer than the packages
 
         - name: Migrate it
@@ -200,7 +200,7 @@
             - name: Migrate the database
               ansible.builtin.command:
                 argv: [sh, -c, "{{ database_restore_upgrade }}", upgrade.sh, restored-database]
-              changed_when: true  # it is older
+              changed_when: true  # it runs only for an older dump
 
         - name: Keep IDs, addresses and machines from being used twice
           ansible.builtin.command:
@@ -261,7 +261,7 @@
       ansible.builtin.command:
         argv: [cat, "{{ database_restore_mark }}"]
       register: database_restore_marked
-      changed_when: false  # it only asks
+      changed_when: false  # read-only
 
     - name: Let OpenNebula run again where it is not started
       ansible.builtin.command:
@@ -282,7 +282,7 @@
       until: database_restore_started.rc == 0
       retries: 60
       delay: 2
-      changed_when: false  # it only asks
+      changed_when: false  # read-only
       when: [database_restore_starts | bool, not ansible_check_mode]
 
     - name: Report that OpenNebula is stopped

@@ -2,7 +2,7 @@
 - name: Replicate the pair's volumes
   hosts: all:&ha
   become: true
-  # The roles ask for the few facts that they need.
+  # The roles gather the few facts that they need.
   gather_facts: false
   tags: [ha]
   roles:
@@ -14,7 +14,7 @@
 - name: Set up failover with Heartbeat
   hosts: pair_heartbeat
   become: true
-  # The roles ask for the few facts that they need.
+  # The roles gather the few facts that they need.
   gather_facts: false
   module_defaults: {ansible.builtin.apt: {install_recommends: false}}
   tags: [ha]
@@ -25,7 +25,7 @@
 - name: Set up failover with Pacemaker
   hosts: pair_pacemaker
   become: true
-  # The roles ask for the few facts that they need.
+  # The roles gather the few facts that they need.
   gather_facts: false
   module_defaults: {ansible.builtin.apt: {install_recommends: false}}
   tags: [ha]

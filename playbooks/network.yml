@@ -2,7 +2,7 @@
 - name: Build bridges, bonds and VLANs
   hosts: all
   become: true
-  # A host whose address changes is reached elsewhere than facts would be gathered: the role does it.
+  # The role gathers facts itself: a host whose address changes is not yet reachable at its inventory address.
   gather_facts: false
   tags: [network]
   roles:

@@ -6,7 +6,7 @@
   gather_facts: false
   tags: [opennebula, opennebula_frontend, opennebula_node]
   vars:
-    b2ct_guard: true  # b2ct deploy leaves it out
+    b2ct_guard: true  # b2ct deploy skips this play
   tasks:
     - name: Look for the site CA
       ansible.builtin.include_role:
@@ -45,7 +45,7 @@
     - role: b2ct.cloud.vpn
       tags: [vpn]
 
-# It also gathers the facts of all at once, from which the roles take the ssh host keys.
+# This play also gathers the facts of all nodes at once; the roles take the ssh host keys from them.
 - name: Install OpenNebula on new front-ends and hypervisors at the same time
   hosts: control:hypervisor
   strategy: free
@@ -81,7 +81,7 @@
             name: b2ct.cloud.opennebula_frontend
             tasks_from: install.yml
       rescue:
-        # A failure in its own play ends the stage. After one here, each hypervisor would fail for lack of a front-end.
+        # Let the front-end's own play fail and end the stage. After a failure here, every hypervisor would fail too, for lack of a front-end.
         - name: Leave it to the front-end's play
           ansible.builtin.debug:
             msg: The installation is tried again.
@@ -129,7 +129,7 @@
     - role: b2ct.cloud.ceph_client
       tags: [ceph_client]
 
-# Before a new hypervisor becomes a host, and gets machines.
+# Runs before a new hypervisor is registered as a host and receives VMs.
 - name: Keep new virtual machines in the jail
   hosts: all:&jail
   become: true

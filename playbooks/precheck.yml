@@ -1,7 +1,7 @@
 ---
 - name: Check every node before anything is changed
   hosts: all
-  # It tells what is wrong from the answers of ssh and sudo, which Mitogen hides. b2ct uses Mitogen where it has seen that work.
+  # The role diagnoses problems from the output of ssh and sudo, which Mitogen hides. b2ct uses Mitogen only where it has seen it work.
   strategy: linear
   gather_facts: false
   any_errors_fatal: true

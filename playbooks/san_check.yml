@@ -1,5 +1,5 @@
 ---
-# What `b2ct san check` runs: it only looks.
+# The playbook of `b2ct san check`. It changes nothing.
 - name: Inspect the disks of the SAN
   hosts: all:&san
   become: true

@@ -50,7 +50,7 @@
   hosts: all:&san
   become: true
   gather_facts: false
-  # A disk that one member does not see is shared by none.
+  # If one member does not see a disk, no member may use it.
   any_errors_fatal: true
   module_defaults: {ansible.builtin.apt: {install_recommends: false}}
   tags: [storage]

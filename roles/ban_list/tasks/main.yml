@@ -8,7 +8,7 @@
   vars:
     companion_name: ban-list
     companion_title: Ban the users who are on a list
-    # One expression: before ansible-core 2.19, a number in a template of its own becomes a text.
+    # One expression: before ansible-core 2.19, a number in a template of its own becomes a string.
     companion_settings: >-
       {{ {
         'url': ban_list_url,

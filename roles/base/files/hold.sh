@@ -1,13 +1,13 @@
 #!/bin/sh
-# Functions for the programs power.sh of the roles, which get this text before their own.
+# Helpers for every role's power.sh: b2ct prepends this file to that script.
 set -eu
 
 installed() { systemctl cat "$1" >/dev/null 2>&1; }
 hold_file() { echo "/etc/systemd/system/$1.service.d/b2ct-hold.conf"; }
 is_held() { [ -e "$(hold_file "$1")" ]; }
 
-# Keep services from starting, also at boot. A mask would make systemd forget how a running one is stopped, and fail the
-# scripts of packages. The condition names its own file, so that `systemctl status` shows what to remove.
+# Keep services from starting, also at boot, with a drop-in. Masking would make systemd forget how to stop a running service, and would
+# break package scripts. The condition names the drop-in itself, so `systemctl status` shows which file to remove.
 hold() {
     for unit; do
         installed "$unit" || continue

@@ -3,7 +3,7 @@
 # Usage: host_keys.sh look | prepare | switch | end
 set -eu
 umask 077
-# For each key: the new one, and the public part of the old one.
+# Staging directory. For each host key it holds the new key and the old public key.
 next=/etc/ssh/b2ct-next-keys
 
 fail() {

@@ -1,5 +1,5 @@
 #!/bin/sh
-# The node itself, in a shutdown of the whole site.
+# Power off this node, or cancel a scheduled power-off, during a shutdown of the whole site.
 # Usage: power.sh off | off-soon | start
 case $1 in
 off) systemctl poweroff ;;

@@ -1,5 +1,5 @@
 #!/bin/sh
-# The updates of the system. OpenNebula's packages are left out: they need a migration of its database.
+# Update the operating system. OpenNebula's packages are excluded, because they need a database migration.
 # Usage: updates.sh refresh | list | install | restart-needed | missing-modules | skipped-kernel
 set -eu
 export LC_ALL=C DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
@@ -9,7 +9,7 @@ skipped=/var/lib/b2ct/skipped-kernel
 # Third-party modules that were installed before an update, which may remove them from every kernel.
 before_update=/run/b2ct-modules
 
-# The role package_hold keeps some packages from everybody else.
+# Run a package manager command with the holds of the package_hold role lifted.
 with_held() {
     if [ -x /usr/local/sbin/b2ct-held-packages ]; then set -- /usr/local/sbin/b2ct-held-packages allow "$@"; fi
     "$@"
@@ -34,7 +34,8 @@ pending() {
     fi
 }
 
-# The rule and the packages of `dnf needs-restarting -r`, which is a plugin and takes seconds. A time in the future is from a wrong clock.
+# Same test and package list as `dnf needs-restarting -r`, which needs a plugin and takes seconds. An install time in the future comes
+# from a wrong clock, and is ignored.
 changed_since_boot() {
     rpm -q --queryformat '%{INSTALLTIME}\n' glibc linux-firmware systemd dbus dbus-broker dbus-daemon microcode_ctl |
         awk -v boot="$(sed -n 's/^btime //p' /proc/stat)" -v now="$(date +%s)" '$1 + 0 > boot && $1 + 0 <= now { found = 1 } END { exit !found }'
@@ -54,7 +55,8 @@ has_module() {
     modprobe --set-version "$1" --show-depends "$2" >/dev/null 2>&1
 }
 
-# Loaded modules that the kernel does not ship (taint O). No kernel has those that a program loads from its own folder, such as live patches.
+# Print the loaded out-of-tree modules (taint O). Modules that a program loads from its own directory, such as live patches, belong to
+# no installed kernel and are skipped.
 third_party_modules() {
     awk '/\([A-Z]*O[A-Z]*\)$/ { print $1 }' /proc/modules 2>/dev/null | while read -r loaded; do
         for version in $(kernels); do
@@ -63,7 +65,8 @@ third_party_modules() {
     done
 }
 
-# Those that b2ct loads at boot; and of the loaded ones, those of third parties and of b2ct's services.
+# Print the modules that the next kernel must have: those that b2ct loads at boot, and the loaded ones that come from third parties or
+# that b2ct's services use.
 needed_modules() {
     {
         cat /etc/modules-load.d/b2ct*.conf || :
@@ -79,7 +82,8 @@ missing_modules() {
     done
 }
 
-# A repository such as ELRepo rebuilds its modules some days after a new kernel, and dnf does not wait for that.
+# Make the newest kernel that has all needed modules the default. A repository such as ELRepo rebuilds its modules some days after a
+# new kernel, and dnf does not wait for that.
 choose_kernel() {
     next=$(next_kernel)
     [ -n "$next" ] || return 0
@@ -103,7 +107,7 @@ refresh)
     if [ -e /etc/debian_version ]; then apt-get update --quiet --error-on=any; else dnf makecache --assumeyes --quiet --refresh; fi
     ;;
 list)
-    # Asking takes seconds, so the answer is kept until packages or their lists change.
+    # The query takes seconds, so its result is cached until the packages or package lists change.
     state=$(stat --format=%n%y /var/lib/dpkg/status /var/lib/apt/lists /etc/apt/preferences* /var/lib/rpm/ /var/lib/rpm/rpmdb.sqlite \
         /var/lib/rpm/Packages /var/cache/dnf/*.solv 2>/dev/null | cksum)
     if [ "$(head -n 1 "$cache" 2>/dev/null)" != "$state" ]; then
@@ -117,7 +121,7 @@ install)
     modules=$(third_party_modules)
     [ -z "$modules" ] || echo "$modules" >"$before_update"
     if [ -e /etc/debian_version ]; then
-        # Only after a power cut does it find something. If it lacks dpkg's lock, apt waits for that.
+        # Finish an installation that a power cut interrupted. If another process has dpkg's lock, this fails, and apt waits for the lock.
         dpkg --configure --pending --force-confdef --force-confold || :
         apt_upgrade
     else

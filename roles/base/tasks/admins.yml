@@ -5,7 +5,7 @@
     comment: "{{ item.comment | default('') or omit }}"
     shell: /bin/bash
     create_home: true
-    # An account that was locked as a former admin's works again.
+    # Reactivate the account if it was locked when its owner stopped being an admin.
     expires: -1
   loop: "{{ base_admins }}"
   loop_control:
@@ -35,7 +35,7 @@
   loop_control:
     label: "{{ item.name }}"
   register: __base_key_folders
-  # In check mode an account that is not made yet has no home.
+  # In check mode, a new account does not exist yet and has no home directory.
   failed_when: __base_key_folders is failed and not ansible_check_mode
 
 - name: Replace the admins' authorized keys

@@ -9,7 +9,7 @@
   register: __base_zone
   notify: Reload firewalld
 
-# Without it, no new connection reaches a virtual machine on a bridge, and none leaves it.
+# Without this policy, firewalld blocks new connections to and from bridged VMs.
 - name: Write firewalld's policy for forwarded packets
   ansible.builtin.template:
     src: etc/firewalld/policies/b2ct-forward.xml.j2
@@ -28,7 +28,7 @@
   register: __base_default_zone
   notify: Reload firewalld
 
-# It would drop their IPv6 packets, for which this machine has no route (firewalld's issue 1235).
+# The filter would drop the VMs' IPv6 packets, for which this node has no route (firewalld issue 1235).
 - name: Switch off firewalld's reverse path filter for bridged virtual machines
   ansible.builtin.lineinfile:
     path: /etc/firewalld/firewalld.conf

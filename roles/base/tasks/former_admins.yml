@@ -19,7 +19,7 @@
   ansible.builtin.user:
     name: "{{ item.item }}"
     password_lock: true
-    # The second day of 1970: a login is refused also with a key.
+    # Expire the account (2 January 1970), so that key-based logins are refused too.
     expires: 86400
   loop: "{{ __base_former.results }}"
   loop_control:

@@ -1,5 +1,5 @@
 ---
-# A table of its own works beside both firewalls, and for bridges that OpenNebula makes later.
+# A separate nftables table works with both firewall backends, and also covers bridges that OpenNebula creates later.
 - name: Look for earlier rules for virtual machines
   ansible.builtin.stat:
     path: /etc/b2ct/guests.nft

@@ -42,7 +42,7 @@
   ansible.builtin.include_tasks: ssh.yml
   when: base_ssh_harden and __base_complete
 
-# After ssh, which has shown that a present admin can log in.
+# Runs after the ssh tasks, which have proven that a current admin can log in.
 - name: Withdraw the access that is no longer granted
   ansible.builtin.import_tasks: withdraw.yml
 

@@ -3,7 +3,7 @@
   ansible.builtin.command:
     argv: [findmnt, --fstab, --tab-file, "{{ __base_fstab }}", --noheadings, --output, OPTIONS, --mountpoint, "{{ __base_mount.key }}"]
   register: __base_mounted
-  changed_when: false  # it only looks
+  changed_when: false  # read-only
   check_mode: false
   failed_when: false  # a server that b2ct has not installed may lack the volume; b2ct verify reports that
 
@@ -12,11 +12,11 @@
     __base_missing: "{{ __base_mount.value | reject('in', __base_mounted.stdout.split(',')) | join(',') }}"
   when: __base_mounted.rc == 0 and __base_missing | length > 0
   block:
-    # First, because a mistyped option in fstab would stop the next start.
+    # Remount before editing fstab: a mistyped option in fstab would break the next boot.
     - name: Mount with the new options {{ __base_mount.key }}
       ansible.builtin.command:
         argv: [mount, --options, "remount,{{ __base_missing }}", "{{ __base_mount.key }}"]
-      changed_when: true  # they were missing
+      changed_when: true  # it runs only if options are missing
 
     - name: Write the options to fstab
       ansible.builtin.replace:

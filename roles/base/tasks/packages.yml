@@ -4,7 +4,7 @@
     update_cache: true
     cache_valid_time: "{{ (__base_sources_added is changed or __base_access.sources_changed) | ternary(0, 86400) }}"
   when: ansible_facts['pkg_mgr'] == 'apt' and not __base_sources_pending
-  # Updated package lists do not change the machine.
+  # Updated package lists do not change the node.
   changed_when: false
 
 - name: Install the packages that this role configures

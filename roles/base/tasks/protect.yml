@@ -18,7 +18,7 @@
   register: __base_deployed
   failed_when: false  # with any_errors_fatal here, an unreachable node would end the run, too
 
-# Fatal for all nodes: the others would rewrite their firewalls and /etc/hosts.
+# Abort the play on all nodes; otherwise the others would still rewrite their firewalls and /etc/hosts.
 - name: Refuse a change that would cut off VMs or split a cluster
   ansible.builtin.fail:
     msg: "{{ __base_deployed.msg }}"

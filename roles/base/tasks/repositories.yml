@@ -8,7 +8,7 @@
     - opennebula_repository_check_line | default(true)
   tags: [check_release_line]
 
-# One wrong repository makes every use of apt and dnf fail. The role opennebula_repository writes this one again.
+# One broken repository makes every apt or dnf call fail. The opennebula_repository role adds this repository again.
 - name: Remove OpenNebula's repository if it is outdated, or not needed here
   b2ct.cloud.package_source:
     remove_outdated: "{{ __base_source_file | format('opennebula') }}"

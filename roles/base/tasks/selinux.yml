@@ -3,7 +3,7 @@
   ansible.builtin.command:
     argv: [cat, /sys/fs/selinux/enforce]
   register: __base_selinux_mode
-  changed_when: false  # it only reads
+  changed_when: false  # read-only
   failed_when: false  # SELinux is disabled or absent
   check_mode: false
 

@@ -77,14 +77,14 @@
           sshd on {{ inventory_hostname }} refuses its new configuration; the former one was restored.
           {{ ansible_failed_result.stderr | default(ansible_failed_result.msg, true) | default('') }}
 
-# A new connection while the present one is still open shows a mistake now, not at the next login.
+# Test a new connection while the current one is still open, so that a mistake shows now and not at the next login.
 - name: Reload sshd now
   ansible.builtin.meta: flush_handlers
 
 - name: Open a new connection
   ansible.builtin.meta: reset_connection
 
-# While sshd reads its settings again, it refuses connections. On a slow machine that takes seconds.
+# sshd refuses connections while it reloads, which takes seconds on a slow node.
 - name: Check that the login works
   ansible.builtin.wait_for_connection:
     timeout: 60

@@ -1,5 +1,5 @@
 ---
-# A step of b2ct deploy, for a machine on which the whole role has run.
+# Entry point for b2ct deploy. It requires that the whole role has run on the node before.
 - name: Know the distribution
   ansible.builtin.import_tasks: distribution.yml
 

@@ -17,7 +17,7 @@
     - name: Change the tags of the volume group
       ansible.builtin.command:
         argv: "{{ ['vgchange'] + __base_options + [__base_group] }}"
-      changed_when: true  # they differed
+      changed_when: true  # it runs only if the tags differ
 
     - name: Show which tags would change
       ansible.builtin.debug:

@@ -6,13 +6,13 @@ __base_login: "{{ ansible_user | default(lookup('ansible.builtin.config', 'DEFAU
 __base_lines_of_hosts: "{{ base_hosts + base_hosts_extra }}"
 # Empty if the node gets no packages of OpenNebula, or gets them by other means.
 __base_opennebula_repository: "{{ opennebula_frontend_repository | default('') or opennebula_node_repository | default('') }}"
-# In check mode a wrong repository stays, and dnf would fail; so would both apt and dnf without their proxy.
+# Check mode neither removes a broken repository (dnf would fail) nor sets the proxy (apt and dnf would fail).
 __base_sources_pending: >-
   {{ ansible_check_mode and (__base_access.sources_changed | default(false) or
      ansible_facts['os_family'] == 'RedHat' and (__base_source_removed is changed or __base_sources_added is changed)) }}
 # In check mode a missing package is not installed, so its files and units do not exist.
 __base_complete: "{{ not (__base_sources_pending or (ansible_check_mode and __base_installed is changed)) }}"
-# Start of each turn's time window. Between two windows there is a pause of the same length.
+# Start time of the update window of each turn (base_updates_turn). Windows are separated by a pause of one window's length.
 __base_updates_starts: >-
   {%- set start = base_updates_start.split(':') | map('int') | list -%}
   {%- for turn in range([4, base_updates_turn + 1] | max) -%}
@@ -24,7 +24,7 @@ __base_updates_begin: "{{ __base_updates_windows[__base_kept_turn | default(base
 __base_fstab: /etc/fstab
 # Only the inventory of a site tells which services belong on a node.
 __base_of_site: "{{ b2ct_site | default('') | length > 0 }}"
-# Not the node's own list of them: the whole role would run again after any change of that.
+# The node's groups. Avoid Ansible's per-host list of them: any change to it would make b2ct run the whole role again.
 __base_groups: "{{ groups | dict2items | selectattr('value', 'contains', inventory_hostname) | map(attribute='key') | list }}"
 # An empty list may be only the default of another role in the play.
 __base_pair_units: "{{ pair_heartbeat_units | default([]) or pair_pacemaker_units | default([]) }}"

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Save and restore the hours in other clouds. Of two counts for a month, the higher one stays.
+# Save and restore the hours used in remote clouds. If both sides have a count for a month, the higher one is kept.
 # Usage: hours.sh dump | load FILE
 set -eu
 umask 077

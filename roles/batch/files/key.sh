@@ -1,5 +1,5 @@
 #!/bin/sh
-# Replaces munge's key, and that of the workers' tunnel. munge knows only one key, and a worker gets it when it is created: so none may run.
+# Rotates the munge key and the key of the workers' VPN. munge has only one key, which a worker gets when it is created, so no worker may be running.
 # Usage: key.sh check | write, and the file with the new key
 set -eu
 key=/etc/munge/munge.key
@@ -17,7 +17,7 @@ if ! cmp -s "$2" $key; then
 fi
 [ "$1" = write ] || exit 0
 
-# put FILE COMMAND...: the output replaces the file, whose owner and mode stay.
+# write_file FILE COMMAND...: atomically replace the file with the command's output, keeping its owner and mode.
 put() {
     file=$1
     shift

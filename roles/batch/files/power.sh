@@ -9,7 +9,7 @@ stop)
     stop slurmctld b2ct-batch
     if systemctl --quiet is-enabled b2ct-overflow 2>/dev/null; then
         stop b2ct-overflow
-        # Those that cannot be removed now switch themselves off.
+        # Remote workers that cannot be removed now power themselves off.
         /usr/local/sbin/b2ct-overflow clear || :
     fi
     ;;

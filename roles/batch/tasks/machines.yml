@@ -18,7 +18,7 @@
   loop_control:
     label: "{{ item.path }}"
 
-# It has the passwords of the workers' users in OpenNebula.
+# This file contains the passwords of the workers' OpenNebula users.
 - name: Write the kinds of workers
   ansible.builtin.template:
     src: etc/b2ct/batch/pools.json.j2
@@ -45,7 +45,7 @@
     label: "{{ item.name }}"
   no_log: "{{ batch_secure_logging }}"
 
-# They have the key of the queue.
+# These files contain the munge key.
 - name: Find the user data of former workers and clouds
   ansible.builtin.find:
     paths: /etc/b2ct/batch

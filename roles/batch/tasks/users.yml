@@ -19,7 +19,7 @@
     groups: [batch]
     append: true
     shell: /bin/bash
-    # An account that was locked as a former user's works again.
+    # Reactivate the account if it was locked when its owner stopped being a user.
     expires: -1
   loop: "{{ batch_users }}"
   loop_control:

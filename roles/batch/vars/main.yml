@@ -16,7 +16,7 @@ __batch_settings:
   SelectTypeParameters: CR_Core_Memory
   ProctrackType: proctrack/cgroup
   TaskPlugin: task/cgroup,task/affinity
-  # Show nodes without a machine, too.
+  # Also show Slurm nodes that have no VM at present.
   PrivateData: cloud
   # Refuse a job that none of its partitions can run; it would wait for ever. Those of clouds take one node only.
   EnforcePartLimits: ANY

@@ -7,8 +7,8 @@
          + [ceph_client_monitors | join(','), ceph_client_user, ceph_client_fsid] + ceph_client_pools }}
     stdin: "{{ ceph_client_key }}"
   register: __ceph_client_login
-  changed_when: false  # it only reads
-  failed_when: false  # the next task tells why
+  changed_when: false  # read-only
+  failed_when: false  # the next task reports the error
   check_mode: false
   no_log: "{{ ceph_client_secure_logging }}"
 

@@ -27,7 +27,7 @@
   ansible.builtin.command:
     argv: [sh, -c, "id oneadmin && command -v virsh && command -v rbd"]
   register: __ceph_client_ready
-  changed_when: false  # it only looks
+  changed_when: false  # read-only
   check_mode: false
-  # In check mode on a new machine, nothing has been installed.
+  # In check mode on a new node, nothing has been installed.
   failed_when: __ceph_client_ready.rc != 0 and not ansible_check_mode

@@ -1,5 +1,5 @@
 ---
-# The shell compares by itself, so the key is in no process's arguments.
+# The comparison uses a shell builtin, so the key appears in no process's arguments.
 - name: Compare libvirt's secret with the key
   ansible.builtin.command:
     argv:

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Replaces Corosync's key while it runs. All members end one step before any begins the next.
+# Rotates Corosync's key while it runs. All members finish one step before any starts the next.
 # Usage: key.sh check | write | reload, and the file with the new key
 set -eu
 umask 077

@@ -1,9 +1,10 @@
 #!/bin/sh
-# Takes a member out of the cluster for good.
+# Removes a member from the cluster permanently.
 # Usage: member.sh leave (on that member) | is-off NODE | expel NODE (on another one)
 set -eu
 
-# SBD has no command for this. After the header, each slot has a sector with its name and one for messages (sbd.h).
+# Free a node's slot on an SBD disk; sbd has no command for this. After the header, each slot has one sector for its name and one for
+# messages (sbd.h).
 free_slot() {
     header=$(sbd -d "$1" dump)
     size=$(printf '%s\n' "$header" | sed -n 's/^Sector size *: //p')
@@ -21,19 +22,19 @@ free_slot() {
 
 case $1 in
 leave)
-    # Pacemaker first: without Corosync it could not say that it leaves, and would be fenced.
+    # Stop Pacemaker first: without Corosync it could not announce that it leaves, and the node would be fenced.
     systemctl stop pacemaker
     systemctl stop corosync
     systemctl disable pacemaker corosync
     if systemctl is-enabled --quiet sbd 2>/dev/null; then systemctl disable sbd; fi
-    # These copies of the configuration have the passwords of all management boards.
+    # These copies of the CIB contain the passwords of all BMCs.
     rm -f /var/lib/pacemaker/cib/* /var/lib/pacemaker/pengine/*
     ;;
 is-off)
     stonith_admin --confirm "$2"
     ;;
 expel)
-    # Pacemaker would learn of it again, and fence it as a member that it has never seen.
+    # While Corosync lists the node, Pacemaker would add it again, and fence it as an unseen member.
     members=$(corosync-cmapctl nodelist.node)
     if printf '%s\n' "$members" | sed -n 's/.*\.name (str) = //p' | grep -qxF "$2"; then
         echo "Corosync still has $2 among its members" >&2

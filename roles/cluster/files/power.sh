@@ -6,7 +6,7 @@ property() { crm_attribute --type crm_config --name stop-all-resources "$@" >/de
 
 case $1 in
 stop-resources)
-    # Otherwise they would move to the members that stop later.
+    # Stop all resources at once; otherwise they would move to the members that stop later.
     if systemctl is-active --quiet pacemaker; then
         property --update true
         crm_resource --wait --timeout=900
@@ -21,7 +21,8 @@ start-corosync)
     release sbd corosync-qdevice
     start corosync
     ;;
-# Of two members, the first one waits for the other (wait_for_all). Now Pacemaker fences the other one before it starts anything.
+# In a two-node cluster, the first member waits for its peer (wait_for_all). Cancel that wait: Pacemaker then fences the peer before it
+# starts anything.
 start-alone)
     grep -qs 'model: net' /etc/corosync/corosync.conf || exec corosync-cmapctl -s quorum.cancel_wait_for_all u8 1
     # With an arbitrator, it waits for that vote instead.
@@ -32,7 +33,7 @@ start-alone)
     ;;
 start-pacemaker) start pacemaker ;;
 start-resources)
-    # Until the members have chosen a controller, its configuration may replace this one's.
+    # Until the members have elected a DC, that node's CIB may still replace this node's.
     crm_mon --output-as=xml | grep -q '<current_dc present="true"' || { echo 'the cluster is still forming'; exit 1; }
     property --delete
     ;;

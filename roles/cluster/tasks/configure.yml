@@ -18,7 +18,7 @@
   failed_when: false  # a new member has none
   no_log: "{{ cluster_secure_logging }}"
 
-# Any member with a key has the cluster's. Without any the cluster is new. 256 digits are 1,024 bits.
+# A key found on any member is the cluster's key; if none has one, the cluster is new. 256 hex digits are 1,024 bits.
 - name: Use the existing key, or generate a new one
   ansible.builtin.set_fact:
     __cluster_secret: >-

@@ -4,7 +4,7 @@
     argv: [sh, -s]
     stdin: "{{ lookup('ansible.builtin.file', 'fence-library.sh') }}"
   register: __cluster_fence_library
-  changed_when: false  # it only reads
+  changed_when: false  # read-only
   check_mode: false
 
 - name: Give Pacemaker's library the name that dlm expects

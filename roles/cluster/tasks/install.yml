@@ -5,7 +5,7 @@
     state: present
   register: __cluster_installed
 
-# Their scripts restart the daemons, which stops all resources and kills the VMs on GFS2. sbd uses Pacemaker's libraries.
+# The package scripts restart the daemons, which stops all resources and kills the VMs on GFS2. sbd is held too: it uses Pacemaker's libraries.
 - name: Leave the updates of the cluster to b2ct update
   ansible.builtin.include_role:
     name: b2ct.cloud.package_hold
@@ -57,7 +57,7 @@
   register: __cluster_program
   when: ansible_check_mode
 
-# Only the installation of the package enables them.
+# These units are enabled only when their package is installed.
 - name: Disable the lock managers' units, which Pacemaker starts
   ansible.builtin.systemd_service:
     name: "{{ item }}"

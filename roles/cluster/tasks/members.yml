@@ -1,5 +1,5 @@
 ---
-# A member that does not answer leaves the play here, where that does not end the play for the others.
+# An unreachable member drops out of the play here, where that does not abort the play for the others.
 - name: Connect to the members
   ansible.builtin.ping:
 
@@ -9,7 +9,7 @@
   loop: "{{ cluster_members.keys() | reject('in', ansible_play_hosts) | list }}"
   register: __cluster_asked
 
-# The others could neither agree on a change with it nor know whether it uses a disk.
+# The other members can neither coordinate a change with an unreachable member nor know whether it uses a disk.
 - name: Note the members that do not answer
   ansible.builtin.set_fact:
     cluster_silent: "{{ __cluster_asked.results | rejectattr('answers') | map(attribute='item') | list }}"

@@ -7,7 +7,7 @@
   register: __cluster_deployed
   any_errors_fatal: true
 
-# Without IPv4, a site derives them from the order of its nodes.
+# Without IPv4, the node IDs are derived from the order of the nodes, which may change.
 - name: Let the members keep their IDs
   ansible.builtin.set_fact:
     __cluster_ids: "{{ __cluster_wanted_ids | b2ct.cloud.keep_numbers(__cluster_deployed_ids | combine) }}"

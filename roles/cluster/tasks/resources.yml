@@ -3,9 +3,9 @@
   ansible.builtin.command:
     argv: [cibadmin, --query, --xpath, "//primitive[@id='dlm']"]
   register: __cluster_dlm
-  changed_when: false  # it only reads
+  changed_when: false  # read-only
   check_mode: false
-  # 105: it does not start it yet.
+  # 105: Pacemaker has no dlm resource yet.
   failed_when: __cluster_dlm.rc not in [0, 105] and not ansible_check_mode
   # systemd reports Pacemaker as started before its daemons answer.
   until: __cluster_dlm.rc in [0, 105] or ansible_check_mode

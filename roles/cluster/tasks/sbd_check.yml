@@ -3,10 +3,10 @@
   ansible.builtin.command:
     argv: [systemctl, is-active, sbd]
   register: __cluster_sbd_state
-  changed_when: false  # it only reads
+  changed_when: false  # read-only
   failed_when: false  # the refusal below says what to do
 
-# SBD cannot be started alone. Without it the others would consider this member dead while it runs.
+# SBD cannot be started separately. Without it, the other members would consider this one fenced while it still runs.
 - name: Refuse a member that runs without SBD
   ansible.builtin.assert:
     that: __cluster_sbd_state.stdout == 'active'

@@ -28,7 +28,7 @@ __cluster_pacemaker_fencing: >-
                                                     __cluster_sbd_options) }}
 # Over TCP, dlm uses only the first link, and with older kernels it does not start if there are several.
 __cluster_wants_sctp: "{{ cluster_locks and cluster_members[inventory_hostname].addresses | length > 1 }}"
-# An existing dlm keeps its protocol: with other arguments Pacemaker would restart it, and end all virtual machines on GFS2.
+# An existing dlm keeps its protocol: with other arguments Pacemaker would restart it, and end all VMs on GFS2.
 __cluster_uses_sctp: "{{ __cluster_dlm.stdout is search('sctp') if __cluster_dlm.rc | default(1) == 0 else __cluster_wants_sctp }}"
 __cluster_lock_managers:
   - name: locks

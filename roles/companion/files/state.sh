@@ -1,5 +1,5 @@
 #!/bin/sh
-# Print the state that systemd should give the program $1. Its unit touches "started" at each start.
+# Print the systemd state (stopped, started or restarted) that the helper service $1 needs. Its unit touches the file "started" at each start.
 set -eu
 
 if ! systemctl --quiet is-active opennebula; then

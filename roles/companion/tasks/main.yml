@@ -26,7 +26,7 @@
     mode: "0644"
   register: __companion_unit
 
-# Not a handler: this role runs several times, and the files' times also tell what a killed run has left.
+# Not a handler: this role runs several times in a play, and the files' timestamps also reveal a restart that a killed run has missed.
 - name: Check whether oned runs here, and the newest b2ct-{{ companion_name }}
   ansible.builtin.script: state.sh {{ companion_name }}
   register: __companion_state

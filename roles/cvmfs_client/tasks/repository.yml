@@ -43,7 +43,7 @@
       when:
         - ansible_facts['os_family'] == 'Debian'
         - __cvmfs_client_repository_file is changed
-      changed_when: false  # the packages are what counts
+      changed_when: false  # refreshed lists are not a change
 
   rescue:
     # A broken repository would make every other use of apt fail, and the next run would not read its unchanged file again.

@@ -5,7 +5,7 @@
       ansible.builtin.command:
         argv: [dnf, -q, repolist, --disabled]
       register: __dnf_repositories_disabled
-      changed_when: false  # it only asks
+      changed_when: false  # read-only
       check_mode: false
   rescue:
     - name: Refuse a host without a working dnf

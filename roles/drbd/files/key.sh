@@ -1,5 +1,5 @@
 #!/bin/sh
-# Replaces the secret of the volumes. DRBD asks for it only when it connects, so the replication goes on.
+# Rotates DRBD's shared secret. DRBD checks it only when it connects, so replication continues.
 # Usage: key.sh check | write, and the file with the new secret
 set -eu
 umask 077
@@ -13,13 +13,13 @@ put() {
 
 [ "$1" = write ] || exec test -s $secret
 for file in /etc/drbd.d/*.res; do
-    # The volumes of others have other secrets.
+    # Skip resources that b2ct does not manage: they have other secrets.
     grep -qF -f $secret -f "$2" "$file" || continue
     changed=$(awk -v new="$2" 'BEGIN { getline key <new } $1 == "shared-secret" { sub(/".*"/, "\"" key "\"") } 1' "$file")
     printf '%s\n' "$changed" | put "$file"
     volume=$(basename "$file" .res)
     drbdadm cstate "$volume" >/dev/null 2>&1 || continue
-    # drbdadm repeats a command that has failed, with the secret.
+    # drbdadm prints a failed command, including the secret, so its output is filtered.
     if ! said=$(drbdadm adjust "$volume" 2>&1); then
         printf '%s\n' "$said" | grep -vF -f $secret -f "$2" >&2 || :
         echo "drbdadm adjust $volume has failed" >&2

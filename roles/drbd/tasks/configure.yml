@@ -22,7 +22,7 @@
   ansible.builtin.command:
     argv: [sysctl, --load, /etc/sysctl.d/65-b2ct-drbd.conf]
   when: __drbd_sysctl is changed and not ansible_check_mode
-  changed_when: true  # it was not so
+  changed_when: true  # it runs only after the file has changed
 
 - name: Configure the volumes
   ansible.builtin.template:

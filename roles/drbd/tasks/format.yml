@@ -7,7 +7,7 @@
   loop: "{{ drbd_nodes | map(attribute='host') }}"
   delegate_to: "{{ item }}"
   register: __drbd_generations
-  changed_when: false  # it only asks
+  changed_when: false  # read-only
   check_mode: false
   when: not __drbd_begun
 
@@ -45,18 +45,19 @@
   ansible.builtin.command:
     argv: [blkid, --probe, "/dev/drbd{{ __drbd_new.item.minor }}"]
   register: __drbd_probed
-  changed_when: false  # it only looks
+  changed_when: false  # read-only
   # 2: no file system was found. Existing data are never overwritten. An earlier run may have stopped right after it formatted the volume.
   failed_when: __drbd_probed.rc not in ([0, 2] if __drbd_begun else [2]) and not ansible_check_mode
 
 - name: Create the file system
   ansible.builtin.command:
     argv: ["mkfs.{{ __drbd_new.item.filesystem }}", -q, "/dev/drbd{{ __drbd_new.item.minor }}"]
-  changed_when: true  # there was none
+  changed_when: true  # it runs only on a volume without a file system
   tags: [risk_data]
   when: ansible_check_mode or __drbd_probed.rc == 2
 
-# The cluster starts a service as soon as it has mounted the volume. The mount is in a namespace of its own, so it ends with a killed run.
+# Label now, because the cluster starts a service as soon as it has mounted the volume. The mount is in a private namespace, so a
+# killed run does not leave it behind.
 - name: Give the file system its SELinux labels
   ansible.builtin.command:
     argv:
@@ -66,7 +67,7 @@
       - 'mount -o X-mount.mkdir "$0" "$1"; restorecon -R "$1/"; umount "$1"'
       - /dev/drbd{{ __drbd_new.item.minor }}
       - "{{ __drbd_new.item.mount }}"
-  changed_when: true  # a new file system has none
+  changed_when: true  # a new file system has no labels
 
 - name: Remove the mark of an unformatted volume
   ansible.builtin.file:

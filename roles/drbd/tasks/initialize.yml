@@ -10,7 +10,7 @@
   until: __drbd_states.stdout is not search('Inconsistent/DUnknown')
   retries: 60
   delay: 2
-  changed_when: false  # it only asks
+  changed_when: false  # read-only
   failed_when: >-
     not ansible_check_mode
     and (__drbd_states.rc | default(1) != 0 or __drbd_states.stdout is search('Inconsistent/DUnknown'))

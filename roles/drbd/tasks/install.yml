@@ -29,8 +29,8 @@
     argv: [modprobe, --show-depends, drbd]
     creates: /sys/module/drbd
   register: __drbd_module
-  changed_when: false  # it only reads
-  failed_when: false  # the next task tells why
+  changed_when: false  # read-only
+  failed_when: false  # the next task reports the error
   when: not ansible_check_mode
 
 - name: Refuse a kernel without the module

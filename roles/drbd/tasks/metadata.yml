@@ -18,10 +18,10 @@
     label: "{{ item.item.name }}"
   when: "'drbd' not in item.stdout.split() and item.stdout_lines | reject('search', '[^ ] +[^ ]') | list | length > 0"
   register: __drbd_contents
-  changed_when: false  # it only reads
+  changed_when: false  # read-only
   check_mode: false
 
-# The consent names the contents, so it never erases a volume twice.
+# The consent string includes the volume's contents, so an old consent cannot erase the volume a second time.
 - name: Refuse to overwrite data without consent
   ansible.builtin.assert:
     that: __drbd_words | length == 0 or 'drbd' in __drbd_words or __drbd_consent in drbd_erase
@@ -48,7 +48,7 @@
     label: "{{ item.name }}"
   register: __drbd_mount_points
 
-# For instance the data of an existing database: the mounted volume would hide them, and the pair would start an empty database.
+# For example, an existing database: the mounted volume would hide its files, and the HA pair would start an empty database.
 - name: Find files that a new volume would hide
   ansible.builtin.find:
     paths: "{{ item.item.mount }}"
@@ -83,7 +83,7 @@
   when:
     - item.stdout | trim != ''
     - "'drbd' not in item.stdout.split()"
-  changed_when: true  # there was something
+  changed_when: true  # it runs only on a volume with signatures
   tags: [risk_data]
 
 - name: Write DRBD's metadata
@@ -93,5 +93,5 @@
   loop_control:
     label: "{{ item.item.name }}"
   when: "'drbd' not in item.stdout.split()"
-  changed_when: true  # there were none
+  changed_when: true  # it runs only on a volume without metadata
   tags: [risk_data]

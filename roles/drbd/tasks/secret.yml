@@ -23,8 +23,8 @@
   ansible.builtin.command:
     argv: [cat, "{{ __drbd_secret }}"]
   register: __drbd_read
-  changed_when: false  # it only reads
-  failed_when: false  # a new machine has none
+  changed_when: false  # read-only
+  failed_when: false  # a new node has none
   check_mode: false
   no_log: "{{ drbd_secure_logging }}"
 

@@ -1,6 +1,6 @@
 ---
-# Seconds for which the other machine is asked to outdate its copy. It notices the broken replication after 5 s. It must have
-# answered or been fenced before its own deadtime is over and it fences this machine.
+# Seconds for which the other node is asked to outdate its copy. It notices the broken replication after 5 s. It must have
+# answered or been fenced before its own deadtime is over and it fences this node.
 __drbd_ask_s: "{{ [[drbd_deadtime - 10, 5] | max, 15] | min }}"
 __drbd_secret: /etc/b2ct/ha/drbd.secret
 __drbd_programs: [b2ct-drbd-tell, b2ct-drbd-verify]
@@ -8,7 +8,7 @@ __drbd_here: "{{ drbd_nodes | selectattr('host', 'eq', inventory_hostname) | fir
 __drbd_peer: "{{ drbd_nodes | rejectattr('host', 'eq', inventory_hostname) | first | default({}) }}"
 # Folder with one file for each volume that a run has initialized but not formatted yet.
 __drbd_unformatted: /var/lib/b2ct/drbd/unformatted
-# Volumes keep their minors and ports, and hosts their IDs, in any order. A reinstalled machine takes those of the other one.
+# Volumes keep their minors and ports, and hosts their IDs, even if the lists are reordered. A reinstalled node takes them from its peer.
 __drbd_states_of_both: "{{ [hostvars[__drbd_peer.host].__drbd_deployed | default({}), __drbd_deployed | default({})] }}"
 __drbd_minors: >-
   {{ drbd_resources | items2dict(key_name='name', value_name='minor')

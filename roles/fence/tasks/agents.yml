@@ -31,6 +31,6 @@
   b2ct.cloud.package:
     name: "{{ __fence_tools }}"
     state: present
-  # ipmitool recommends openipmi, whose service is only for the node's own management controller.
+  # ipmitool recommends openipmi, whose service is needed only for the node's own BMC.
   module_defaults: {ansible.builtin.apt: {install_recommends: false}}
   when: __fence_tools | length > 0

@@ -12,7 +12,7 @@
     name: fence
     dest: /usr/local/sbin/b2ct-fence
 
-# The files contain passwords of management controllers.
+# The files contain BMC passwords.
 - name: Write the fence devices of each machine
   ansible.builtin.template:
     src: etc/b2ct/fence/node.json.j2

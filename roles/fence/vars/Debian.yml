@@ -2,7 +2,7 @@
 # Debian 12 has all agents in one package.
 __fence_package: fence-agents
 __fence_repositories: []
-# It does not depend on the programs that the agents run. These are their packages, each with its agents.
+# That package does not depend on the tools that the agents run. This maps each tool's package to the agents that need it.
 __fence_agents_by_tool:
   amtterm: [fence_amt]
   gnutls-bin: [fence_ilo, fence_ilo2]

@@ -4,7 +4,8 @@
     path: "{{ __hardware_program }}"
   register: __hardware_former
 
-# A virtual machine may have a device: they stay with vfio-pci until the next start. The program goes last, as the sign of the others.
+# A VM may still use a device, so the devices stay bound to vfio-pci until the next boot. The program is removed last, because its
+# presence shows that files remain.
 - name: Stop taking PCI devices at each start
   ansible.builtin.file:
     path: "{{ item }}"

@@ -12,7 +12,7 @@ require 'yaml'
 # One server, with its part of ldap_auth.conf.
 class Server
   Filter = Net::LDAP::Filter
-  # So many members of a group are tried.
+  # How many members of a group are tried.
   SAMPLE = 3
 
   def initialize(settings)

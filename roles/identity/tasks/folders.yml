@@ -1,5 +1,5 @@
 ---
-# In check mode on a new site it is not.
+# In check mode on a new site, OpenNebula is not installed yet.
 - name: Check whether OpenNebula is installed
   ansible.builtin.stat:
     path: /etc/one/oned.conf

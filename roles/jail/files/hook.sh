@@ -1,5 +1,5 @@
 #!/bin/sh
-# Managed by b2ct. If this hook fails, the machine does not start. It stays when the site has no jail any more.
+# Managed by b2ct. If this hook fails, the VM does not start. The hook stays installed when the site turns quarantine off.
 set -eu
 
 [ ! -s /etc/b2ct/jail-gate.json ] || exec sudo -n /usr/local/sbin/b2ct-jail shut

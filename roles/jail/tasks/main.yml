@@ -40,7 +40,7 @@
     companion_name: jail
     companion_title: Free the virtual machines that pass the check
     companion_secure_logging: "{{ jail_secure_logging }}"
-    # One expression: before ansible-core 2.19, a number in a template of its own becomes a text.
+    # One expression: before ansible-core 2.19, a number in a template of its own becomes a string.
     companion_settings: >-
       {{ {
         'bridges': jail_bridges,

@@ -23,7 +23,7 @@ with_new_keys() {
         END { if (verb == "add") for (key in added) once(other, key) }' "$work/asked" "$work/before" "$work/./before"
 }
 
-# Patterns and authorities are for other hosts, too.
+# Print the file without the given names. Wildcard and @cert-authority lines stay, because they cover other hosts too.
 without_names() {
     while read -r name; do ssh-keygen -F "$name" -f "$work/before" || :; done <"$work/asked" >"$work/found"
     awk 'FILENAME == ARGV[1] { if (/^# Host .* found: line /) found[$6] = 1; next } !(FNR in found) || $1 ~ /^@|[*?]/' "$work/found" "$work/before"

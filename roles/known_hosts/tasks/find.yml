@@ -1,5 +1,5 @@
 ---
-# With --limit the facts of the other machines are not gathered yet. Without site.yml, the facts also tell the FQDN,
+# With --limit the facts of the other nodes are not gathered yet. Without site.yml, the facts also tell the FQDN,
 # which the role base may just have changed.
 - name: Gather the machines' host keys
   b2ct.cloud.peer:
@@ -10,7 +10,7 @@
   when: hostvars[item].ansible_facts.ssh_host_key_ed25519_public is not defined or not hostvars[item].b2ct_fqdn | default('')
   register: __known_hosts_asked
 
-# A machine that does not answer gets none in place of its lines.
+# An unreachable node gets the value none instead of a list of lines.
 - name: Make their lines of known_hosts
   ansible.builtin.set_fact:
     __known_hosts_lines: >-

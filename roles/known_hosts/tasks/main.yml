@@ -1,5 +1,5 @@
 ---
-# The machines of a site have the same peers, so the first one finds their keys for all.
+# All nodes of a site have the same peers, so the first node collects the keys for all.
 - name: Find the host keys, once for all machines
   ansible.builtin.import_tasks: find.yml
   vars:

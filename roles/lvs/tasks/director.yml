@@ -7,7 +7,7 @@
     name: "{{ __lvs_packages }}"
     state: present
 
-# Its scripts restart the daemon, which moves the service addresses.
+# The package scripts restart the daemon, which moves the VIPs.
 - name: Leave the updates of keepalived to b2ct update
   ansible.builtin.include_role:
     name: b2ct.cloud.package_hold

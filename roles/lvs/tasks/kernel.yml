@@ -8,7 +8,7 @@
     mode: "0644"
   when: lvs_director
 
-# The units of keepalived and of the service addresses load them too, before they start.
+# The units of keepalived and of the VIPs load them too, before they start.
 - name: Set kernel parameters
   ansible.builtin.template:
     src: etc/sysctl.d/65-b2ct-lvs.conf.j2

@@ -34,7 +34,7 @@
   ansible.builtin.command:
     argv: "{{ ['modprobe', '--dry-run', '--all'] + __lvs_modules }}"
   register: __lvs_modprobe
-  changed_when: false  # it only asks
+  changed_when: false  # read-only
   failed_when: false  # checked below
   check_mode: false
   when: lvs_director

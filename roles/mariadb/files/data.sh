@@ -18,7 +18,7 @@ status=$(mariadb --batch --skip-column-names --execute \
 value() { printf '%s\n' "$status" | sed -n "s/^$1\t//p"; }
 saved() { [ ! -e "$data/grastate.dat" ] || sed -n "s/^$1: *//p" "$data/grastate.dat"; }
 
-# A former member keeps its grastate.dat, so that file alone does not tell.
+# A former Galera member keeps its grastate.dat, so that file alone proves nothing.
 uses_galera() {
     [ "$(value wsrep_on)" != OFF ] && "$program" --print-defaults 2>/dev/null | grep -q 'wsrep.cluster.address=.\?gcomm:'
 }

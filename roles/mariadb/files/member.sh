@@ -14,7 +14,7 @@ votes)
     [ "$(pgrep --oldest --exact garbd)" = "$pid" ]
     ;;
 leave)
-    # After an orderly stop, the others no longer count its vote. Galera has this file while it is a member.
+    # After a clean stop, the other members no longer count this node's vote. gvwstate.dat exists while the server is a member.
     [ ! -e /var/lib/mysql/gvwstate.dat ] || systemctl stop mariadb
     for unit in garb garbd; do
         ! systemctl is-active --quiet $unit || systemctl stop $unit

@@ -1,5 +1,5 @@
 #!/bin/sh
-# OpenNebula's database in an upgrade. With Galera, one server does it for all.
+# Database steps of an OpenNebula upgrade. With Galera, they run on one server only.
 # Usage: upgrade.sh tables DATABASE | dump | load FILE
 set -eu
 

@@ -1,5 +1,5 @@
 ---
-# If the wait fails, the next run finds no changed file, but this one.
+# If the wait below fails, the next run changes no file. This marker tells it that the restart is still due.
 - name: Record the pending restart of MariaDB
   ansible.builtin.file:
     path: "{{ __mariadb_pending_file }}"
@@ -56,7 +56,7 @@
   until: __mariadb_state.stdout is search('Synced')
   retries: 60
   delay: 2
-  changed_when: false  # it only asks
+  changed_when: false  # read-only
   when:
     - mariadb_galera
     - not ansible_check_mode
@@ -68,7 +68,7 @@
   until: "'opennebula' not in __mariadb_oned_jobs.stdout"
   retries: 150
   delay: 2
-  changed_when: false  # it only asks
+  changed_when: false  # read-only
   listen: Restart MariaDB
   when:
     - not mariadb_failover

@@ -14,7 +14,7 @@
         argv: [python3, -I, "-", "{{ mariadb_backup_folder }}"]
         stdin: "{{ lookup('b2ct.cloud.node_script', 'database_dumps') }}"
       register: __mariadb_dumps
-      changed_when: false  # it only reads
+      changed_when: false  # read-only
       failed_when: false  # a missing folder has no dumps
       check_mode: false
 

@@ -9,7 +9,7 @@
     argv: "{{ __mariadb_client }}"
     stdin: SHOW STATUS WHERE Variable_name = 'wsrep_cluster_status' AND Value = 'Primary';
   register: __mariadb_status
-  changed_when: false  # it only asks
+  changed_when: false  # read-only
   failed_when: false  # a server that does not run is not in it
   check_mode: false
 
@@ -17,7 +17,7 @@
   ansible.builtin.command:
     argv: [sed, -n, "s/^uuid: *//p", "{{ __mariadb_data }}/grastate.dat"]
   register: __mariadb_grastate
-  changed_when: false  # it only reads
+  changed_when: false  # read-only
   failed_when: false  # without the file it was never in a cluster
   check_mode: false
 
@@ -26,7 +26,7 @@
     __mariadb_was_primary: "{{ __mariadb_status.stdout is search('Primary') }}"
     __mariadb_knows_cluster: "{{ __mariadb_grastate.stdout | trim not in ['', __mariadb_unset] }}"
 
-# Before the comparison: a server that gives up is then absent, and the others do not bootstrap without it.
+# Wait before the states are compared: a server that times out here then counts as absent, and the others do not bootstrap without it.
 - name: Wait for transfers before this server restarts as a member
   ansible.builtin.include_tasks: transfers.yml
   when: not __mariadb_was_primary
@@ -104,5 +104,5 @@
   until: __mariadb_state.stdout is search('Synced')
   retries: 60
   delay: 2
-  changed_when: false  # it only asks
+  changed_when: false  # read-only
   when: not ansible_check_mode

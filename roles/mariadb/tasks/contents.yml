@@ -5,7 +5,7 @@
     argv: "{{ __mariadb_client }}"
     stdin: "{{ lookup('ansible.builtin.file', 'secure.sql') }}"
   register: __mariadb_open
-  changed_when: false  # it only asks
+  changed_when: false  # read-only
   check_mode: false
   failed_when: __mariadb_open.rc != 0 and not ansible_check_mode
 
@@ -23,7 +23,7 @@
         argv: "{{ __mariadb_client }}"
         stdin: "{{ lookup('ansible.builtin.template', 'database.sql.j2') }}"
       register: __mariadb_lacks
-      changed_when: false  # it only asks
+      changed_when: false  # read-only
       check_mode: false
       failed_when: __mariadb_lacks.rc != 0 and not ansible_check_mode
       no_log: "{{ mariadb_secure_logging }}"

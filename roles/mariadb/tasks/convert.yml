@@ -8,7 +8,7 @@
       ansible.builtin.command:
         argv: [grep, --quiet, --no-messages, ^wsrep-on, "{{ __mariadb_configuration }}"]
       register: __mariadb_converted
-      changed_when: false  # it only reads
+      changed_when: false  # read-only
       failed_when: false  # an adopted server has no such file
       check_mode: false
 

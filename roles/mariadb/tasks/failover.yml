@@ -3,8 +3,8 @@
   ansible.builtin.command:
     argv: [mountpoint, "{{ __mariadb_data }}"]
   register: __mariadb_mounted
-  changed_when: false  # it only looks
-  failed_when: false  # the other machine has it
+  changed_when: false  # read-only
+  failed_when: false  # the peer may have mounted it
   check_mode: false
 
 - name: Set whether the data are on this machine
@@ -19,7 +19,7 @@
     - groups['ha'] is defined and groups['ha'] | difference(ansible_play_hosts) | length == 0
     - not ansible_check_mode
 
-# After a failover during the installation, the package has created them below the mount point.
+# If a failover happened during the installation, the package has created the tables under the mount point, not on the volume.
 - name: Create the system tables on the replicated volume
   ansible.builtin.command:
     argv: [mariadb-install-db, --user=mysql, --skip-test-db, --skip-name-resolve, "--datadir={{ __mariadb_data }}"]

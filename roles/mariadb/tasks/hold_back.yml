@@ -1,5 +1,5 @@
 ---
-# While it is marked, the pair skips the service. It would fail on an empty volume, and take the group down on both nodes.
+# The HA pair skips MariaDB while this marker exists. It would fail on an empty volume, and take the resource group down on both nodes.
 - name: Mark MariaDB as not set up yet
   ansible.builtin.command:
     argv: [install, -D, --mode=0644, /dev/null, "{{ __mariadb_unconfigured }}"]
@@ -15,7 +15,7 @@
     directory_mode: "0755"
   when: not __mariadb_installed.stat.exists
 
-# Debian starts a service when its package is installed, but in a pair only one server may run.
+# Debian starts a service when its package is installed, but in an HA pair only one server may run.
 - name: Mask the service during its installation
   ansible.builtin.file:
     src: /dev/null

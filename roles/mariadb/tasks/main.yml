@@ -47,7 +47,7 @@
     - __mariadb_installed.stat.exists
     # The other servers of a cluster replicate it from the first one.
     - not mariadb_galera or inventory_hostname == (mariadb_galera_servers.keys() | first)
-    # The standby machine of a pair has no data.
+    # The standby node of an HA pair has no data.
     - __mariadb_here
 
 - name: Back the database up every day

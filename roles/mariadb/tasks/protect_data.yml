@@ -6,7 +6,7 @@
     argv: [sh, -s, "{{ __mariadb_program }}", "{{ __mariadb_data }}", "{{ mariadb_database }}"]
     stdin: "{{ lookup('ansible.builtin.file', 'data.sh') }}"
   register: __mariadb_probe
-  changed_when: false  # it only reads
+  changed_when: false  # read-only
   check_mode: false
 
 - name: Set a fact about this node's data

@@ -13,7 +13,7 @@
 - name: Make up for the pending restart of MariaDB
   ansible.builtin.debug:
     msg: An earlier run has changed the configuration without restarting MariaDB.
-  changed_when: true  # for the handlers
+  changed_when: true  # to notify the handlers
   when: __mariadb_pending.stat.exists
   notify: Restart MariaDB
 

@@ -13,7 +13,7 @@
     name: "{{ __mariadb_packages + (__mariadb_galera_packages if mariadb_galera else []) }}"
     state: present
 
-# Its scripts stop the server behind the pair's back. Debian's do not start a disabled unit again.
+# The package scripts stop the server without telling the HA manager, and Debian's do not restart a disabled unit.
 - name: Leave the updates of MariaDB to b2ct update
   ansible.builtin.include_role:
     name: b2ct.cloud.package_hold

@@ -7,5 +7,5 @@ __mariadb_configuration: /etc/mysql/mariadb.conf.d/60-b2ct.cnf
 __mariadb_provider: /usr/lib/galera/libgalera_smm.so
 __mariadb_arbitrator_service: garb
 __mariadb_arbitrator_configuration: /etc/default/garb
-# On Enterprise Linux, the unit does that.
+# Debian's package creates the system tables. On Enterprise Linux, the unit does that.
 __mariadb_package_creates_tables: true

@@ -5,7 +5,7 @@ __mariadb_data: /var/lib/mysql
 __mariadb_restore_program: /usr/local/sbin/b2ct-database-restore
 __mariadb_restore_path: "{{ [mariadb_backup_folder, mariadb_restore_file] | path_join }}"
 __mariadb_receipts: /var/lib/b2ct/receipts.json
-# Whether the server runs here; on the standby machine of a failover pair it does not.
+# Whether the server runs here; on the standby node of an HA pair it does not.
 __mariadb_here: true
 __mariadb_authority: "{{ mariadb_galera_certificate | dirname }}/ca.pem"
 # Members refuse connections without TLS or without a certificate of this authority.

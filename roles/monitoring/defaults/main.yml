@@ -3,7 +3,7 @@
 monitoring_enabled: true
 monitoring_address: ""
 
-# Metrics of this machine.
+# Metrics of this node.
 monitoring_node_port: 9100
 monitoring_squid_port: 0
 monitoring_libvirt: false

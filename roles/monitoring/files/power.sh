@@ -1,5 +1,5 @@
 #!/bin/sh
-# Stop and start the sending of alerts. Unlike a silence, this lasts as long as the power cut.
+# Stop and start Alertmanager. Unlike an Alertmanager `silence`, this lasts as long as the power cut.
 # Usage: power.sh stop | start
 case $1 in
 stop) stop prometheus-alertmanager ;;

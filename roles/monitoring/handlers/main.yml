@@ -34,7 +34,7 @@
 - name: Check nginx's configuration
   ansible.builtin.command:
     argv: [nginx, -t, -q]
-  changed_when: false  # it only reads
+  changed_when: false  # read-only
 
 - name: Reload nginx for the status page
   ansible.builtin.systemd_service:

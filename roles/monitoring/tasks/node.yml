@@ -67,7 +67,7 @@
     group: root
     mode: "0644"
   vars:
-    # One expression: before ansible-core 2.19, a number in a template of its own becomes a text.
+    # One expression: before ansible-core 2.19, a number in a template of its own becomes a string.
     __monitoring_settings: >-
       {{ {
         'output': __monitoring_metrics ~ '/b2ct.prom',

@@ -3,7 +3,7 @@
   ansible.builtin.command:
     argv: "{{ ['systemctl', 'list-unit-files', '--no-legend', '--plain'] + __monitoring_disabled_units }}"
   register: __monitoring_units
-  changed_when: false  # it only reads
+  changed_when: false  # read-only
   check_mode: false
   failed_when: false  # it fails when no unit exists
 

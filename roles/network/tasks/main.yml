@@ -2,8 +2,7 @@
 - name: Check the settings
   ansible.builtin.import_tasks: validate.yml
 
-# The address is a variable of the block: as one of an include, it would override the address
-# that the task "Confirm over a new connection" sets for itself.
+# ansible_host is set on a block. Set on an include, it would override the address that the task "Confirm over a new connection" sets for itself.
 - name: Configure the network over the host's current address
   vars:
     ansible_host: "{{ __network_current_address }}"

@@ -1,5 +1,5 @@
 ---
-# A new VLAN tag or MTU on the other hosts alone would cut them off from the members.
+# If only the other hosts got a new VLAN tag or MTU, they would be cut off from the cluster members.
 - name: Discard the change that the members have refused
   ansible.builtin.file:
     path: /var/lib/b2ct/network/pending

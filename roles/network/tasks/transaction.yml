@@ -1,5 +1,5 @@
 ---
-# Mitogen keeps its connection and waits long for a dead one. It replaces only the short name of ssh.
+# Mitogen reuses its connection and is slow to notice a dead one. It replaces only the plugin name "ssh", so the fully qualified name bypasses it.
 - name: Choose plain ssh for the confirmation
   ansible.builtin.set_fact:
     __network_connection: "{{ ansible_connection | regex_replace('^ssh$', 'ansible.builtin.ssh') }}"
@@ -54,7 +54,7 @@
           Log in at its console: /var/log/b2ct/network.log says what happened, and the previous
           files are in /var/lib/b2ct/network.
 
-# Mitogen fails if it is to close a dead connection. b2ct deploy starts another Ansible for the next stage.
+# Mitogen fails when it closes a dead connection, so only plain ssh is reset. b2ct deploy starts a new Ansible process for the next stage.
 - name: Close the connections of plain ssh from before the change
   ansible.builtin.meta: reset_connection
   vars:

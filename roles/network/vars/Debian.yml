@@ -1,6 +1,6 @@
 ---
 # systemd-networkd is part of every Debian, supports bonds, VLANs and bridges without further
-# packages, finds a card by its permanent MAC address, and can reconfigure one device alone. b2ct's
+# packages, finds a NIC by its permanent MAC address, and can reconfigure one device alone. b2ct's
 # install media write its files, too.
 __network_backend: networkd
 __network_packages: [iproute2, systemd]

@@ -6,7 +6,7 @@ __network_address: >-
 __network_current_address: >-
   {{ network_current_addresses[inventory_hostname] | default(__network_address) }}
 __network_program: /usr/libexec/b2ct/network-transaction
-# The timer, and the time that it takes to restore the network.
+# The rollback timer's delay, plus the time needed to restore the network.
 __network_undo_seconds: "{{ network_confirm_seconds | int + 90 }}"
 __network_files: >-
   {{ network_interfaces | b2ct.cloud.network_files(__network_backend, inventory_hostname,

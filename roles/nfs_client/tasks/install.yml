@@ -26,5 +26,5 @@
   ansible.builtin.command:
     argv: [findmnt, --raw, --noheadings, --output, "TARGET,FSTYPE,SOURCE"]
   register: __nfs_client_listed
-  changed_when: false  # it only reads
+  changed_when: false  # read-only
   check_mode: false

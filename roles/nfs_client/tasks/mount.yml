@@ -3,7 +3,7 @@
   ansible.builtin.command:
     argv: [systemd-escape, --path, "{{ __nfs_client_mount.path }}"]
   register: __nfs_client_escaped
-  changed_when: false  # it only prints
+  changed_when: false  # read-only
   check_mode: false
 
 - name: Refuse to hide another file system
@@ -21,7 +21,7 @@
       ansible.builtin.command:
         argv: [sh, -c, 'test ! -e "$0" || find "$0" ! -type d ! -name .monitor -print -quit', "{{ __nfs_client_mount.path }}"]
       register: __nfs_client_hidden
-      changed_when: false  # it only reads
+      changed_when: false  # read-only
       check_mode: false
 
     - name: Refuse to hide files
@@ -71,7 +71,7 @@
       ansible.builtin.command:
         argv: [journalctl, --boot, --lines=6, --output=cat, --unit, "{{ __nfs_client_unit }}.mount"]
       register: __nfs_client_journal
-      changed_when: false  # it only reads
+      changed_when: false  # read-only
 
     - name: Report that the folder cannot be mounted
       ansible.builtin.fail:

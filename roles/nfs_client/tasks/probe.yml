@@ -9,7 +9,7 @@
         label: "{{ item.path }}"
       register: __nfs_client_written
       changed_when: false  # it is removed below
-      failed_when: false  # the next task tells why
+      failed_when: false  # the next task reports the error
 
     - name: Refuse a folder in which oneadmin cannot keep files
       ansible.builtin.fail:
@@ -30,8 +30,8 @@
       loop_control:
         label: "{{ item.path }}"
       register: __nfs_client_found
-      changed_when: false  # it only reads
-      failed_when: false  # the next task tells why
+      changed_when: false  # read-only
+      failed_when: false  # the next task reports the error
 
     - name: Refuse a folder that is not the same for all
       ansible.builtin.fail:

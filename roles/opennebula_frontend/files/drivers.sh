@@ -9,14 +9,14 @@ home=/var/lib/one
 version=$home/remotes/VERSION
 
 installed=$(dpkg-query --show --showformat='${Version}' opennebula 2>/dev/null || rpm -q --queryformat '%{VERSION}' opennebula)
-# OpenNebula's manual tells admins who edit a probe to append a fourth number to VERSION.
+# Keep only X.Y.Z: OpenNebula's manual tells admins who edit a probe to append a fourth number to VERSION.
 three_numbers() { grep --no-messages --only-matching --max-count=1 -E '^[0-9]+\.[0-9]+\.[0-9]+' "$@" || :; }
 installed=$(echo "$installed" | three_numbers)
 on_volume=$(three_numbers $version)
 
 differences() {
     if [ -e /etc/debian_version ]; then verify='dpkg --verify'; else verify='rpm --verify --nodeps --noscripts'; fi
-    # The drivers' settings are the admin's to change.
+    # Ignore the drivers' settings in remotes/etc, which admins may edit.
     $verify opennebula opennebula-common | sed -n -e "s|^missing .* \($home/\)|missing \1|p" \
         -e "\| $home/remotes/etc/|d" -e "s|^..5[^ ]*  *\($home/remotes/\)|changed \1|p" | sed "\| $home/datastores|d"
 }
@@ -57,9 +57,9 @@ repair() {
     printf '%s\n' "$listing" | while read -r _ path; do
         [ "$path" = $version ] || copy "$path"
     done
-    # The package's script writes this one.
+    # The package's post-install script creates this file, so verifying the package does not report it.
     [ -e $home/.ssh/config ] || { copy $home/.ssh >/dev/null; copy $home/.ssh/config; }
-    # Last, so that an interrupted repair is repeated.
+    # Copy VERSION last, so that an interrupted repair is repeated.
     sync --file-system $home
     case $listing in *" $version"*) copy $version ;; esac
 }

@@ -1,13 +1,13 @@
 #!/bin/sh
 # Replaces oneadmin's ssh key. It runs as oneadmin.
 # Usage on front-ends: key.sh look | make | show | take | prepare | try HOST... | switch | end
-# Usage on all that oneadmin logs in to: key.sh authorize | retire; they read the new public key, and then the old ones.
+# Usage on every host that oneadmin logs in to: key.sh authorize | retire (stdin: the new public key, then the old ones)
 set -eu
 umask 077
 export SSH_AUTH_SOCK=/var/run/one/ssh-agent.sock
 cd /var/lib/one/.ssh
 
-# put FILE COMMAND...: the output replaces the file. Nodes may share this folder.
+# write_file FILE COMMAND...: atomically replace the file with the command's output. Nodes may share this directory.
 put() {
     file=$1 part=$(mktemp "$1.XXXXXX")
     shift
@@ -20,7 +20,7 @@ public() { ssh-keygen -y -P '' -f "$1"; }
 
 old_keys() { { public id_rsa && awk 1 id_rsa.pub && cat id_rsa.former 2>/dev/null; } | sort -u; }
 
-# The standby of a pair has none.
+# The standby node of an HA pair runs no ssh agent.
 has_agent() { ssh-add -l >/dev/null 2>&1 || [ $? = 1 ]; }
 
 logs_in() {
@@ -28,7 +28,7 @@ logs_in() {
         [ $? != 255 ]
 }
 
-# A deployment writes b2ct's blocks anew, so during the change the new key stands outside of them.
+# Print the updated authorized_keys. A deployment rewrites b2ct's blocks, so during the rotation the new key is kept outside them.
 authorized() {
     awk -v verb="$1" '
         function is_old(field) { for (field = 1; field <= NF; field++) if ($field in old) return 1 }

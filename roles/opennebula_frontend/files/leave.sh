@@ -1,5 +1,5 @@
 #!/bin/sh
-# Deletes oneadmin's keys and passwords on a node that leaves the site. It prints what must stay.
+# Deletes oneadmin's keys and passwords on a node that leaves the site. Directories on shared storage are kept and printed.
 set -eu
 
 for folder in /var/lib/one/.ssh /var/lib/one/.one /etc/one; do

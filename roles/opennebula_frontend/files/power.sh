@@ -1,5 +1,5 @@
 #!/bin/sh
-# Stop and start OpenNebula on a control node that has no partner. At boot it waits for the database and the hypervisors.
+# Stop and start OpenNebula on a control node without an HA peer. It is held at boot until the database and the hypervisors are up.
 # Usage: power.sh stop|start UNIT...
 case $1 in
 stop) stop opennebula ;;

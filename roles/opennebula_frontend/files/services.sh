@@ -1,11 +1,11 @@
 #!/bin/sh
-# Stop and start OpenNebula on a control node. In a failover pair, address, volumes and database stay where they are.
+# Stop and start OpenNebula on a control node. In an HA pair, the VIP, the volumes and the database stay where they are.
 # Usage: services.sh stop active|standby UNIT...    UNITs are masked too, even if no package has brought them yet
 #        services.sh start active|standby UNIT...   UNITs are started in this order, on the active node
 set -eu
 verb=$1 part=$2
 shift 2
-# It lists the masks that are b2ct's, and not the admin's.
+# Lists the units that b2ct has masked, so that an admin's own masks are left alone.
 note=/var/lib/b2ct/opennebula-stopped
 resource="crm_resource --resource b2ct-unit-opennebula"
 gateway=b2ct-vm-gateway
@@ -17,11 +17,11 @@ case $verb in
 stop)
     mkdir -p "${note%/*}"
     touch "$note"
-    # Pacemaker would start again what was stopped behind its back. Heartbeat watches no unit, and skips a masked one.
+    # Pacemaker would restart a unit that was stopped with systemctl. Heartbeat does not monitor units, and skips masked ones.
     if in_pacemaker opennebula; then
         $resource --meta --set-parameter target-role --parameter-value Stopped >/dev/null
         crm_resource --wait --timeout=600
-        # It has stopped the rest of the group too, but the guests need their gateway.
+        # Pacemaker has stopped the rest of the group too, but the VMs need their gateway.
         if [ "$part" = active ] && in_pacemaker $gateway; then systemctl start $gateway; fi
     fi
     systemctl stop 'opennebula*'
@@ -46,7 +46,7 @@ start)
         $resource --meta --delete-parameter target-role >/dev/null
         crm_resource --wait --timeout=600
     else
-        # On a busy machine, oned sometimes gives up on its drivers.
+        # On a busy node, oned sometimes gives up on its drivers.
         for unit in "$@" $(installed --state=enabled); do
             systemctl start "$unit" || { systemctl reset-failed "$unit"; systemctl start "$unit"; }
         done

@@ -11,7 +11,7 @@ case $1 in
 dump)
     file=/var/backups/b2ct/database/one.sql
     mkdir -p "${file%/*}"
-    # A copy of the file could hold half a transaction. Python 3.6 cannot make a whole one.
+    # Dump as SQL: a file copy could contain half a transaction, and Python 3.6 lacks SQLite's backup API.
     runuser -u oneadmin -- python3 -c 'import sqlite3, sys
 database = sqlite3.connect("file:%s?mode=ro" % sys.argv[1], timeout=600, uri=True)
 database.execute("BEGIN")

@@ -31,7 +31,7 @@ new_staging() {
     mktemp -d "${destination%/*}/.b2ct-${destination##*/}.XXXXXXXXXX"
 }
 
-# Renames first: a half-removed folder would look like one that is still to be moved.
+# Removes a directory. Renames it first, because a half-removed directory would look like one that still has to be moved.
 discard() {
     local folder=$1
     clear_staging "$folder"
@@ -92,7 +92,7 @@ install_folder() {
     sync "${folder%/*}"
 }
 
-# Writes standard input, or a device, to a sparse file. Nobody knows beforehand how much is holes.
+# Writes standard input, or a device, to a sparse file. Its size on disk is not known in advance, so free space is checked before each chunk.
 dump() {
     local file=$1 size=$2 device=${3:-} written=0 blocks part
     [ -z "$device" ] || exec <"$device"
@@ -108,7 +108,7 @@ dump() {
     done
 }
 
-# The driver ssh takes only images that are single files.
+# Converts a qcow2 chain to a single file, the only kind of image that the ssh driver accepts.
 flatten() {
     local disk=$1
     [ -L "$disk" ] || return 0
@@ -163,13 +163,13 @@ replace_image() {
     [ -z "$top" ] || replace_link "$staging" "${image##*/}.snap/$top" "$image"
 }
 
-# The disk goes first, so that no retry saves a part of its chain.
+# Removes the disk before its snapshots, so that a retry cannot save a partial chain.
 remove_disk() {
     rm -f "$1"
     rm -rf "$1.snap"
 }
 
-# A live copy of a disk is named by mktemp, and stays if its script is killed.
+# Removes live copies of a disk. They have mktemp names, and are left behind if their script is killed.
 remove_exports() {
     rm -f "$1".[[:alnum:]][[:alnum:]][[:alnum:]][[:alnum:]][[:alnum:]][[:alnum:]][[:alnum:]][[:alnum:]]
 }
@@ -188,7 +188,7 @@ replace_file() {
     clear_staging "$disk"
 }
 
-# Without the guard, a revert puts a file in the place of the link to a persistent image.
+# Without the storage guard, reverting a snapshot replaces the link to a persistent image with a file. This saves that file to the image.
 save_unlinked_disk() {
     local disk=$1 image=$2
     [[ -f $disk && ! -L $disk ]] || return 0
@@ -217,7 +217,7 @@ remove_link_and_empty_folder() {
     [ ! -d "${1%/*}" ] || rmdir --ignore-fail-on-non-empty "${1%/*}"
 }
 
-# By this file, a rebooted host finds the VMs whose volumes it must activate.
+# Writes .host, by which a rebooted host finds the VMs whose volumes it must activate.
 claim_folder() {
     [ ! -d "$1" ] || hostname -f >"$1/.host" || :
 }

@@ -1,5 +1,5 @@
 #!/bin/sh
-# OpenNebula's database in an upgrade, if it is SQLite. The role mariadb has the same steps in upgrade.sh.
+# Database steps of an OpenNebula upgrade, for SQLite. upgrade.sh of the mariadb role has the same steps.
 # Usage: upgrade-sqlite.sh tables | dump | load FILE
 set -eu
 cd /
@@ -16,7 +16,7 @@ tables)
     ask "SELECT name FROM sqlite_master WHERE type = 'table'"
     ;;
 dump)
-    # This also undoes the half transaction of a killed oned.
+    # The check also rolls back a transaction that a killed oned left open.
     [ "$(ask 'PRAGMA quick_check')" = ok ] || { echo "$database is damaged" >&2; exit 1; }
     cp -a $database $dump
     sync -f $dump
@@ -25,7 +25,7 @@ dump)
 load)
     cp -a "$2" $database.new
     sync -f $database.new
-    # With its journal, which SQLite would apply to the copy.
+    # Move the old database aside together with its journal, which SQLite would otherwise apply to the restored copy.
     kept=$database.before-restore-$(date --utc +%Y%m%dT%H%M%S.%3NZ)
     for end in -journal -wal -shm ''; do
         [ ! -e $database$end ] || mv $database$end "$kept$end"

@@ -12,7 +12,7 @@ folders='/etc/one /var/lib/one/remotes'
 
 fail() { echo "$*" >&2; exit 1; }
 
-# Without a dump of its own, onedb has the password in no command line. What it prints is still not shown.
+# Run onedb, and log its output. onedb puts the password on a command line only when it makes a dump itself; its output is hidden anyway.
 onedb() {
     code=0
     said=$(runuser -u oneadmin -- onedb "$@" 2>&1) || code=$?
@@ -20,7 +20,7 @@ onedb() {
     return $code
 }
 
-# Prints what it finds. Exit code 1 can also be Ruby's, so the summary decides.
+# Print the number of errors that onedb fsck finds. Exit code 1 can also mean a Ruby error, so the summary line decides.
 fsck() {
     onedb fsck --dry || :
     found=$(printf '%s\n' "$said" | sed -n 's/^Total errors found: //p')
@@ -36,7 +36,7 @@ check)
     fsck
     ;;
 keep)
-    # A standby node lacks it if /var/lib/one is a volume of the pair.
+    # A standby node lacks this directory if /var/lib/one is a replicated volume of the HA pair.
     [ -e /var/lib/one/remotes ] || mkdir -p /var/lib/one/remotes/etc
     # shellcheck disable=SC2086 # a list of words
     cp -a --parents $folders $kept
@@ -46,14 +46,14 @@ keep)
     sync -f $kept
     ;;
 configure)
-    # From b2ct's copy this can be repeated, and does not depend on the notes that the packages have left for onecfg.
+    # Migrate from b2ct's saved copy: that can be repeated, and does not depend on the state that the packages have left for onecfg.
     onecfg init --force --to "$(cat $kept/configuration)"
     onecfg upgrade --read-from $kept
     onecfg status
     ;;
 migrate)
     [ ! -e $marks/migrated ] || exit 0
-    # onedb would take a half-migrated database for a whole one.
+    # onedb would mistake a half-migrated database for a complete one.
     [ ! -e $marks/migrating ] || exit 75
     echo yes >$marks/migrating
     sync -f $marks
@@ -76,7 +76,7 @@ drivers)
     runuser -u oneadmin -- onehost sync "$2" --force
     ;;
 restored-database)
-    # A restore that is repeated loads the dump again, so a killed migration leaves nothing.
+    # A repeated restore loads the dump again, so a killed migration needs no marker file.
     onedb upgrade --verbose --no-backup || fail "onedb upgrade has failed; see $log"
     onedb version || fail "onedb upgrade has not reached the new version; see $log"
     found=$(fsck)
@@ -90,7 +90,7 @@ restored-configuration)
     if onecfg init --force --to "$2" >&2 && onecfg upgrade --read-from "$old" >&2; then
         echo "drivers and probes of $2 are not restored; if you had your own, take them from $old"
     else
-        # onecfg changes all files or none, and site.yml has enough to run with.
+        # onecfg changes all files or none, and the settings in site.yml are enough to run OpenNebula.
         onecfg init --force >&2
         echo "onecfg cannot migrate the configuration of $2; take what site.yml lacks from $old"
     fi

@@ -1,13 +1,13 @@
 ---
-# If it does not run, the next call starts it.
+# try-restart is enough: the guard is socket-activated, so the next API call starts it.
 - name: Restart the guard
   ansible.builtin.command: # noqa: command-instead-of-module
     argv: [systemctl, try-restart, b2ct-guard.service]
-  # An interrupted run may have left the old one, which does not check what oned no longer restricts.
+  # An interrupted run may have left an old guard running, which does not enforce the restrictions that oned no longer applies.
   listen: Restart oned
   changed_when: true
 
-# If the wait fails, the next run finds no changed file, but this one.
+# If the wait below fails, the next run changes no file. This marker tells it that the restart is still due.
 - name: Record the pending restart of oned
   ansible.builtin.file:
     path: "{{ __opennebula_frontend_pending_file }}"
@@ -24,7 +24,7 @@
   when: opennebula_frontend_active and not ansible_check_mode and 'opennebula' in __opennebula_frontend_running
 
 # The program "restart" keeps Pacemaker from counting a restart as a failure, and starts nothing on a standby node.
-# On a busy machine, oned can end at its start with "Driver initialization time out".
+# On a busy node, oned can fail to start with "Driver initialization time out".
 - name: Restart oned
   ansible.builtin.command:
     argv: [python3, -I, "-", --attempts=4, opennebula]
@@ -113,7 +113,7 @@
     chdir: /var/lib/one
   register: __opennebula_frontend_synced
   changed_when: true  # --force copies them in any case
-  failed_when: false  # one silent hypervisor must not end the stage; the next handler reports it
+  failed_when: false  # one unreachable hypervisor must not end the stage; the next handler reports it
   when: opennebula_frontend_active and not ansible_check_mode
 
 - name: Report hypervisors that lack the new probes

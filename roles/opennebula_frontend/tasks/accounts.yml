@@ -1,6 +1,6 @@
 ---
 # oned generates its services' passwords at its first start, and hypervisors accept one key of oneadmin. Both must be the same on
-# all machines of the pair.
+# all nodes of the pair.
 - name: Find the service accounts' files on the active machine
   ansible.builtin.find:
     paths: [/var/lib/one/.one, /var/lib/one/.ssh]

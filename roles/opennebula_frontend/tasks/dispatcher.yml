@@ -17,7 +17,7 @@
   register: __opennebula_frontend_dispatcher
   notify: Restart the dispatcher
 
-# oned starts and stops it: on the standby machine of a pair, neither runs.
+# The dispatcher starts and stops with oned, so neither runs on the standby node of an HA pair.
 - name: Start it together with oned
   ansible.builtin.systemd_service:
     name: b2ct-dispatcher.service

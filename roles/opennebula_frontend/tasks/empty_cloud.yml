@@ -27,5 +27,5 @@
   when:
     - __opennebula_frontend_busy | length > 0
     - __opennebula_frontend_former | intersect(opennebula_frontend_failover_hosts) | length == 0
-  # The role would go on to stop the former front-end.
+  # Otherwise the role would continue, and stop the former front-end.
   any_errors_fatal: true

@@ -1,5 +1,5 @@
 ---
-# The role mariadb cannot tell: the old server may have left the inventory, and a restore needs an empty one.
+# The mariadb role cannot check this: the old server may have left the inventory, and a restore needs an empty database.
 - name: Look for OpenNebula's tables on the new server, if it is in the inventory
   b2ct.cloud.peer:
     path: "{{ __opennebula_frontend_table_file }}"

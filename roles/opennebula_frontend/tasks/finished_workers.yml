@@ -18,7 +18,7 @@
   loop: [b2ct-finished-workers.service, b2ct-finished-workers.timer]
   register: __opennebula_frontend_units
 
-# oned starts and stops the timer: on the standby machine of a pair, neither runs.
+# The timer starts and stops with oned, so neither runs on the standby node of an HA pair.
 - name: Start the timer together with oned
   ansible.builtin.systemd_service:
     name: b2ct-finished-workers.timer

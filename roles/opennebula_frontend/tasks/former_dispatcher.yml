@@ -4,7 +4,7 @@
     path: /etc/systemd/system/b2ct-dispatcher.service
   register: __opennebula_frontend_dispatcher
 
-# It would go on removing workers that are no longer opportunistic.
+# A leftover dispatcher would keep removing workers that are no longer opportunistic.
 - name: Stop it
   ansible.builtin.systemd_service:
     name: b2ct-dispatcher.service

@@ -1,5 +1,5 @@
 ---
-# docs/reference/api-filter.md tells what it is for. The first call starts it, so a failover pair need not manage it.
+# b2ct-guard filters API calls to oned; see docs/reference/api-filter.md. It is socket-activated, so an HA pair need not manage it.
 - name: Install the library with which the guard opens tokens, and the packet filter
   b2ct.cloud.package:
     name: [python3-cryptography, nftables]
@@ -30,7 +30,8 @@
     group: root
     mode: "0755"
 
-# OpenNebula's programs fall back to oneadmin's login unless ONE_AUTH names a regular file. No account has a blank in its name.
+# OpenNebula's programs fall back to oneadmin's credentials unless ONE_AUTH names a regular file. These credentials never match,
+# because no account name contains a space.
 - name: Write the login of FireEdge's programs, which oned refuses
   ansible.builtin.copy:
     content: |
@@ -95,7 +96,7 @@
   changed_when: false
   check_mode: false
 
-# Earlier releases had only one socket. The guard restarts with it.
+# Earlier releases had only one socket. Restarting the socket unit also restarts the guard.
 - name: Open the filter's socket
   ansible.builtin.systemd_service:
     name: b2ct-guard.socket

@@ -17,7 +17,7 @@
 - name: Allow the hook to fence machines
   ansible.builtin.template:
     src: etc/sudoers.d/b2ct_fence.j2
-    # The names b2ct-* are those of the admins' files.
+    # Underscore in the name, because b2ct-* is reserved for the admins' sudoers files.
     dest: /etc/sudoers.d/b2ct_fence
     owner: root
     group: root

@@ -7,13 +7,13 @@
     group: root
     mode: "0644"
 
-# On the standby machine of a pair, the folder may be that of a volume which is not mounted.
+# On the standby node of an HA pair, the driver's directory may be on a volume that is not mounted.
 - name: Check whether the transfer driver is here
   ansible.builtin.stat:
     path: /var/lib/one/remotes/tm/local/clone
   register: __opennebula_frontend_clone
 
-# The transfer manager prefers it for a disk with TM_MAD_SYSTEM = b2ct, and does without it (one_tm.rb).
+# The transfer manager prefers clone.b2ct for a disk with TM_MAD_SYSTEM = b2ct, and falls back to clone if it is missing (one_tm.rb).
 - name: Install the program that copies images through the caches
   b2ct.cloud.node_program:
     name: image_cache

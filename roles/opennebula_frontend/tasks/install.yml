@@ -9,7 +9,7 @@
 - name: Check the settings
   ansible.builtin.import_tasks: validate.yml
 
-# On new nodes, the stage opennebula has just done this.
+# On new nodes, the opennebula stage has just installed the packages.
 - name: Install OpenNebula
   ansible.builtin.include_tasks: packages.yml
   when: not __opennebula_frontend_just_installed | default(false) | bool

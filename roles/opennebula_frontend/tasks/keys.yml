@@ -1,5 +1,5 @@
 ---
-# They are made on the node, and accounts.yml copies them to the standby machine.
+# The keys are generated on the active node; accounts.yml copies them to the standby.
 - name: Create a random key
   ansible.builtin.shell:
     cmd: >-

@@ -1,5 +1,5 @@
 ---
-# They lead to the guard's second socket, which must be open.
+# These rules redirect to the guard's second socket, which must already be open.
 - name: Write the rules for this node's accounts and OpenNebula's ports
   ansible.builtin.template:
     src: etc/b2ct/local-ports.nft.j2
@@ -27,7 +27,7 @@
     state: started
   when: not (ansible_check_mode and __opennebula_frontend_local_unit is changed)
 
-# In each run: the last one may have been killed, or somebody may have flushed the rules. nft replaces them in one step.
+# Reload in every run: the previous run may have been killed, or somebody may have flushed the rules. nft replaces them atomically.
 - name: Load them again  # noqa: command-instead-of-module - the module would always report a change
   ansible.builtin.command:
     argv: [systemctl, reload, b2ct-local-ports.service]

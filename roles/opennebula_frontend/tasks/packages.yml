@@ -19,7 +19,7 @@
     path: /etc/one/oned.conf
   register: __opennebula_frontend_installed_before
 
-# While it is marked, the pair skips the services. After a failover, oned would start with the package's database.
+# The HA pair skips the services while this marker exists. Otherwise a failover would start oned with the package's default database.
 - name: Mark OpenNebula as not set up yet
   ansible.builtin.command:
     argv: [install, -D, --mode=0644, /dev/null, "{{ __opennebula_frontend_unconfigured }}"]
@@ -40,22 +40,22 @@
 - name: Mask the services during their installation
   ansible.builtin.shell: touch {{ __opennebula_frontend_masked }} && systemctl mask --runtime {{ __opennebula_frontend_all_units }}
   when: not __opennebula_frontend_installed_before.stat.exists
-  changed_when: false  # until the installation has ended
+  changed_when: false  # temporary: undone after the installation
 
-# Each run of apt or dnf takes seconds, so those of the guard and the proxy come with them.
+# Each apt or dnf call takes seconds, so the packages for the guard and the reverse proxy are installed in the same call.
 - name: Install OpenNebula's packages
   b2ct.cloud.package:
     name: "{{ __opennebula_frontend_packages + ['nftables', 'nginx', 'python3-cryptography'] }}"
     state: present
-  # In check mode on a new machine the repository is not configured yet.
+  # In check mode on a new node the repository is not configured yet.
   when: not ansible_check_mode or __opennebula_frontend_installed_before.stat.exists
 
-# Also after an installation that has failed, or was killed, when oned.conf was there already.
+# Also runs after a failed or killed installation that had already written oned.conf.
 - name: Unmask the services  # noqa: command-instead-of-module - the module knows no runtime masks
   ansible.builtin.shell:
     cmd: systemctl unmask --runtime {{ __opennebula_frontend_all_units }} && rm {{ __opennebula_frontend_masked }}
     removes: "{{ __opennebula_frontend_masked }}"
-  changed_when: false  # as the masks
+  changed_when: false  # like the masking above
 
 - name: Check whether OpenNebula is installed
   ansible.builtin.stat:

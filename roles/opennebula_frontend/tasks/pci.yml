@@ -4,7 +4,7 @@
     path: /var/lib/one/remotes/etc/im/kvm-probes.d/pci.conf
   register: __opennebula_frontend_probe
 
-# The comment tells this filter from one that the admin wrote, which stays while the site passes no device through.
+# A trailing comment marks b2ct's filter. An admin's own filter is kept as long as the site passes no PCI device through.
 - name: Set the PCI devices that hypervisors report
   ansible.builtin.replace:
     path: /var/lib/one/remotes/etc/im/kvm-probes.d/pci.conf

@@ -4,7 +4,7 @@
   ansible.builtin.command:
     argv: [runuser, -u, oneadmin, --, ping, -c1, -W3, 127.0.0.1]
   register: __opennebula_frontend_pinged
-  changed_when: false  # it only asks
+  changed_when: false  # read-only
   failed_when: false  # the next tasks repair it
   check_mode: false
 
@@ -15,7 +15,7 @@
       ansible.builtin.command:
         argv: [id, --group, oneadmin]
       register: __opennebula_frontend_gid
-      changed_when: false  # it only reads
+      changed_when: false  # read-only
       check_mode: false
 
     # A wider range in the distribution's 50-default.conf takes precedence.

@@ -5,7 +5,7 @@
     regexp: ^{{ item.section | ternary('( +)', '') }}{{ item.key }}\s*:(\s|$)
     # The package indents by two blanks, and onecfg by four.
     line: "{{ item.section | ternary(indent, '') }}{{ item.key }}: 127.0.0.1"
-    # A key of a section is only replaced: at the end of the file it would be in another section.
+    # A setting inside a section is only replaced, never appended: at the end of the file it would land in another section.
     backrefs: "{{ item.section | length > 0 }}"
     owner: root
     group: oneadmin
@@ -45,7 +45,7 @@
     - __opennebula_frontend_url | length > 0
   notify: Restart opennebula-sunstone
 
-# guacd connects to the consoles of virtual machines for FireEdge, whose unit starts it. It asks nobody for a password.
+# guacd connects FireEdge to VM consoles, and is started by FireEdge's unit. It has no authentication.
 - name: Bind guacd to loopback
   ansible.builtin.copy:
     content: |

@@ -31,7 +31,7 @@
     label: "{{ item.key }}"
   when:
     - __opennebula_frontend_installed.stat.exists
-    # The role san gives this mode to a mount point, which must stay closed while its file system is not mounted.
+    # The san role sets mode 0500 on a mount point, which must stay inaccessible while its file system is not mounted.
     - >-
       item.key != opennebula_frontend_datastore_folder or not __opennebula_frontend_protected.stat.exists
       or __opennebula_frontend_datastores.stat.mode | default('') != '0500'
@@ -56,12 +56,12 @@
     - __opennebula_frontend_installed.stat.exists
     - not ansible_check_mode
 
-# A key with a passphrase, which the admin gives to the agent, has only its public file to tell.
+# If the key has a passphrase (the admin adds it to the agent), the public key can only be read from the .pub file.
 - name: Read oneadmin's public key
   ansible.builtin.command:
     argv: [sh, -c, 'ssh-keygen -y -P "" -f "$0" || cat "$0.pub"', /var/lib/one/.ssh/id_rsa]
   register: __opennebula_frontend_key
-  changed_when: false  # it only looks
+  changed_when: false  # read-only
   check_mode: false
   # In check mode, a missing key was not generated.
   failed_when: __opennebula_frontend_key.rc != 0 and not ansible_check_mode

@@ -9,8 +9,8 @@
     directory_mode: "0755"
   loop: [opennebula-hem, opennebula-showback]
 
-# Also for the proxy and the storage guard. No handler, because oned starts before handlers run; and in each run,
-# because the last one may have been killed after it wrote a drop-in.
+# This also covers the drop-ins for the proxy and the storage guard. It is not a handler, because oned starts before handlers run. It
+# always runs, because the previous run may have been killed after writing a drop-in.
 - name: Reload systemd for the drop-ins
   ansible.builtin.systemd_service:
     daemon_reload: true
@@ -34,9 +34,9 @@
 - name: Make up for the pending restart of oned
   ansible.builtin.debug:
     msg: An earlier run has changed the configuration without restarting oned.
-  changed_when: true  # for the handlers
+  changed_when: true  # to notify the handlers
   when: __opennebula_frontend_pending.stat.exists
-  # That run has lost the handlers after oned's, too.
+  # The interrupted run also skipped the handlers that follow oned's.
   notify:
     - Restart oned
     - Restart opennebula-scheduler
@@ -59,14 +59,14 @@
   ansible.builtin.include_tasks: transfers.yml
   when: not opennebula_frontend_active and 'opennebula' in __opennebula_frontend_running
 
-# The others need the files that oned writes at its first start, and the role opennebula_objects needs it running.
+# oned starts first: the other services need the files that it writes at its first start, and the opennebula_objects role needs its API.
 - name: Start oned, or keep it stopped
   ansible.builtin.systemd_service:
     name: "{{ item }}"
     enabled: "{{ opennebula_frontend_active and opennebula_frontend_failover_address | length == 0 }}"
     state: "{{ opennebula_frontend_active | ternary('started', 'stopped') }}"
   loop: "{{ __opennebula_frontend_core }}"
-  # On a busy machine, oned can end at its start with "Driver initialization time out". Its unit allows three starts in a minute.
+  # On a busy node, oned can fail to start with "Driver initialization time out". Its unit allows three starts a minute.
   register: __opennebula_frontend_start
   until: __opennebula_frontend_start is succeeded
   retries: 3
@@ -95,7 +95,7 @@
     - opennebula_frontend_active
     - not ansible_check_mode
 
-# Before they start, because some read its password only then.
+# Runs before the other services start, because some of them read serveradmin's password only at startup.
 - name: Set up the services' account
   ansible.builtin.import_tasks: serveradmin.yml
   when:

@@ -27,7 +27,7 @@
   register: __opennebula_frontend_upload_drop_ins
   notify: Restart {{ item.unit }}
 
-# oned starts and stops the timer: on the standby machine of a pair, neither runs.
+# The timer starts and stops with oned, so neither runs on the standby node of an HA pair.
 - name: Enable the timer of uploads
   ansible.builtin.systemd_service:
     name: b2ct-uploads.timer

@@ -26,7 +26,7 @@
     recurse: true
   register: __opennebula_frontend_views
 
-# FireEdge runs onevm and onemarketapp for them without the user's token. It reads the views at each login.
+# For these buttons, FireEdge runs onevm and onemarketapp without the user's token. It rereads the views at each login.
 - name: Switch off the buttons that would need oneadmin's credentials
   ansible.builtin.replace:
     path: "{{ item }}"

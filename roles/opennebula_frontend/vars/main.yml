@@ -6,7 +6,7 @@ __opennebula_frontend_core: "{{ __opennebula_frontend_line.core_units }}"
 # opennebula-hem executes the hooks. It reads them and oneadmin's password when it starts, so it must not start before oned.
 __opennebula_frontend_others: "{{ ['opennebula-hem'] + __opennebula_frontend_line.services | map(attribute='unit') | list }}"
 __opennebula_frontend_all_units: "{{ (__opennebula_frontend_core + __opennebula_frontend_others) | join(' ') }}"
-# It tells b2ct's masks from an admin's.
+# This marker file distinguishes b2ct's masks from an admin's.
 __opennebula_frontend_masked: /run/b2ct-opennebula-masked
 __opennebula_frontend_unconfigured: /var/lib/b2ct/unconfigured-opennebula
 __opennebula_frontend_pending_file: /run/b2ct-restart-oned
@@ -30,19 +30,19 @@ __opennebula_frontend_web_interfaces: >-
 __opennebula_frontend_own_settings: "{{ dict(__opennebula_frontend_line.listen_settings | product(['127.0.0.1'])) }}"
 __opennebula_frontend_guard: http://127.0.0.1:263/RPC2
 __opennebula_frontend_filter: http://127.0.0.1:262/RPC2
-# Of the drivers with which an account acts for others, only the guard's is left, and those that the site has asked for.
+# Of the server_* auth drivers, which let an account act for other users, keep only the guard's and those that the site asks for.
 __opennebula_frontend_drivers: >-
   {{ (opennebula_frontend_settings.AUTH_MAD.AUTHN | default('ssh,x509,ldap,saml')).split(',') | map('trim') | reject('match', 'server') | list
      + ['server_b2ct'] + opennebula_frontend_server_accounts.values() | sort }}
 __opennebula_frontend_guard_settings:
   AUTH_MAD: {AUTHN: "{{ __opennebula_frontend_drivers | unique | join(',') }}"}
-  # oned would take a user's remembered password for a token of serveradmin, without asking a driver: UserPool::authenticate_server.
+  # With a session cache, oned would accept a user's cached password as a serveradmin token without calling a driver (UserPool::authenticate_server).
   SESSION_EXPIRATION_TIME: 0
 __opennebula_frontend_url: "{{ opennebula_frontend_url or opennebula_frontend_names[:1] | map('regex_replace', '^', 'https://') | join }}"
 __opennebula_frontend_gate_settings:
   ONEGATE_ENDPOINT: "{{ __opennebula_frontend_url }}"
-# OneGate acts with all rights of a machine's owner, so a guest of oneadmin could attach any file or network of its hypervisor. These are
-# the actions that the guests' program onegate does not offer, and reboot, which OneGate refuses by default.
+# OneGate acts with all rights of a VM's owner, so a VM of oneadmin could attach any file or network of its hypervisor. Refused are the
+# actions that the onegate client in the guest does not offer, and reboot, which OneGate refuses by default.
 __opennebula_frontend_gate_refused: [reboot, attachdisk, detachdisk, attachnic, detachnic, chown, chmod, rename, resize, saveas, deploy,
                                      undeploy, migrate, livemigrate, recover, snapshot_create, snapshot_revert, snapshot_delete]
 __opennebula_frontend_table_file: "/var/lib/mysql/{{ opennebula_frontend_db_name }}/vm_pool.frm"
@@ -70,11 +70,11 @@ __opennebula_frontend_dummy_of_line:
   "6.10":
     DATASTORE_MAD:
       ARGUMENTS: "-t 15 -d dummy,fs,lvm,ceph,dev,iscsi_libvirt,vcenter,restic,rsync -s dummy,shared,ssh,ceph,fs_lvm,fs_lvm_ssh,qcow2,vcenter"
-# The filter in pci.conf: any, also as a list of several lines, and the one that this role has written.
+# Regular expressions for the filter in pci.conf: "any" matches every filter, also a multi-line list; "own" only the one that this role wrote.
 __opennebula_frontend_pci:
   any: '^:filter:.*(?:\n(?:[ \t]*(?:#.*)?\n)*[ \t]*- .*)*'
   own: "^:filter: .* # b2ct: passthrough$"
 __opennebula_frontend_recovered_hosts: "{{ opennebula_frontend_fenced_hosts + opennebula_frontend_cluster_hosts + opennebula_frontend_lvm_hosts }}"
-# Each node of a cloud has it.
+# A file that exists on every node that a front-end has used.
 __opennebula_frontend_peer_file: /var/lib/one/.ssh/known_hosts
 __opennebula_frontend_peers: "{{ opennebula_frontend_peers or (groups['control'] | default([]) + groups['hypervisor'] | default([])) | unique }}"

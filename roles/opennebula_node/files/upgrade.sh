@@ -1,5 +1,5 @@
 #!/bin/sh
-# After new packages, libvirt reads their settings. Virtual machines run on while it restarts.
+# Restart libvirt after a package upgrade, so that it reads the new settings. VMs keep running.
 set -eu
 # On EL, the node's package may switch to the modular daemons (minione, libvirt_modular). If they run, they serve until the
 # deployment switches back. If the role's masks have kept them from starting, libvirtd must come back now.

@@ -16,7 +16,7 @@
     state: restarted
   when: not ansible_check_mode
 
-# The number of virtual functions cannot change while virtual machines use them: the unit then fails, and succeeds at the next boot.
+# The number of virtual functions cannot change while VMs use them: the unit then fails, and succeeds at the next boot.
 - name: Create virtual functions of network cards
   ansible.builtin.systemd_service:
     name: b2ct-virtual-functions.service

@@ -20,7 +20,7 @@
   loop: "{{ ['/var/lib/one'] + opennebula_node_datastore_folders }}"
   register: __opennebula_node_folders
 
-# A volume that was mounted before the package came belongs to root. Only the folders themselves change, nothing in them.
+# A volume that was mounted before the package was installed belongs to root. The change is not recursive.
 - name: Give oneadmin its home and the folders of the datastores
   ansible.builtin.file:
     path: "{{ item.item }}"
@@ -31,7 +31,7 @@
   loop: "{{ __opennebula_node_folders.results }}"
   loop_control:
     label: "{{ item.item }}"
-  # The role san gives this mode to a mount point, which must stay closed while its file system is not mounted.
+  # The san role sets mode 0500 on a mount point, which must stay inaccessible while its file system is not mounted.
   when: item.stat.mode | default('') != '0500' or not __opennebula_node_protected.stat.exists
 
 - name: Remove a former cache of images
@@ -48,7 +48,7 @@
     group: root
     mode: "0644"
     marker: "# {mark} b2ct: OpenNebula's datastores"
-    # libvirt compiles the profile of a machine when it starts it or changes its disks, so nothing needs a reload.
+    # libvirt compiles a VM's profile when it starts the VM or changes its disks, so nothing needs a reload.
     block: |
       {% for folder in opennebula_node_datastore_folders + [__opennebula_node_link.target | default('')] | select | list %}
       "{{ folder }}/**" rwk,

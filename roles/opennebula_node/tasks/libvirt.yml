@@ -12,8 +12,8 @@
     label: "{{ item.key }}"
   notify: Restart libvirt
 
-# libvirt refuses to migrate between hosts with the same UUID. It takes that from the firmware, but some boards all report the
-# same one, and cloned systems share their machine ID. Running VMs are not affected by a new UUID.
+# libvirt refuses to migrate between hosts with the same UUID. It takes the UUID from the firmware, but some mainboards all report the
+# same one, and cloned systems share their machine-id. A new UUID does not affect running VMs.
 - name: Derive libvirt's host UUID from the node's name
   ansible.builtin.lineinfile:
     path: "{{ item }}"
@@ -26,7 +26,7 @@
   loop: "{{ __opennebula_node_daemon_files }}"
   notify: Restart libvirt
 
-# The comment tells this line from one that the admin wrote, which stays.
+# The trailing comment marks b2ct's line, so that an admin's own line is kept.
 - name: Switch AppArmor's confinement of virtual machines on or off
   ansible.builtin.lineinfile:
     path: /etc/libvirt/qemu.conf
@@ -48,7 +48,7 @@
   ansible.builtin.include_tasks: modular_daemons.yml
   when: __opennebula_node_unit_files.stdout is search(__opennebula_node_daemons)
 
-# By default it ends after two idle minutes, and OpenNebula's probes start it again and again.
+# By default libvirtd exits after two idle minutes, and OpenNebula's probes keep restarting it.
 - name: Keep libvirtd running when it is idle
   ansible.builtin.blockinfile:
     path: /etc/systemd/system/libvirtd.service.d/b2ct.conf
@@ -81,7 +81,7 @@
     daemon_reload: "{{ __opennebula_node_drop_in is changed }}"
   loop: "{{ __opennebula_node_units }}"
 
-# On EL it starts at boot, with virbr0, dnsmasq and IP forwarding.
+# On EL, the default network starts at boot, with virbr0, dnsmasq and IP forwarding.
 - name: Switch off libvirt's default network, unless a VM uses it
   ansible.builtin.script:
     cmd: default-network.sh {{ ansible_check_mode | ternary('check', 'write') }}

@@ -1,5 +1,5 @@
 ---
-# From EL 9 on libvirt's packages enable modular daemons, which conflict with the libvirtd that OpenNebula needs. Virtual machines outlive
+# From EL 9 on libvirt's packages enable modular daemons, which conflict with the libvirtd that OpenNebula needs. VMs outlive
 # them. Not `mask --now`: it masks first, and a masked unit no longer removes its socket when it stops.
 - name: Stop and then mask the modular daemons in favour of libvirtd
   ansible.builtin.command:

@@ -30,7 +30,7 @@
   b2ct.cloud.package:
     name: "{{ __opennebula_node_packages }}"
     state: present
-  # In check mode on a new machine the repository is not configured yet.
+  # In check mode on a new node the repository is not configured yet.
   when: not ansible_check_mode or __opennebula_node_installed_before.stat.exists
 
 - name: Check whether the package is installed

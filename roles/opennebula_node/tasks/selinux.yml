@@ -1,5 +1,5 @@
 ---
-# A datastore's folder may be a link to any of them.
+# A datastore's directory may be a symlink to any NFS mount.
 - name: Look for NFS mounts
   ansible.builtin.command:
     argv: [findmnt, --list, --noheadings, --types, "nfs,nfs4"]

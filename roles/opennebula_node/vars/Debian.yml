@@ -9,6 +9,6 @@ __opennebula_node_lvm_packages: [cron, thin-provisioning-tools]
 # abstractions/libvirt-qemu includes this file in Debian 12 (libvirt 9.0) and 13 (11.3); only 13 also reads libvirt-qemu.d.
 __opennebula_node_apparmor_file: /etc/apparmor.d/local/abstractions/libvirt-qemu
 __opennebula_node_arguments_file: ""
-# What OpenNebula's network drivers apply security groups with.
+# The tools with which OpenNebula's network drivers apply security groups.
 __opennebula_node_filter: [ipset, iptables]
 __opennebula_node_cron_unit: cron.service

@@ -10,7 +10,7 @@ __opennebula_node_lvm_packages: [cronie]
 __opennebula_node_apparmor_file: ""
 # EL 8 sets libvirtd's timeout here, which overrides the unit and its drop-ins.
 __opennebula_node_arguments_file: /etc/sysconfig/libvirtd
-# What OpenNebula's network drivers apply security groups with.
+# The tools with which OpenNebula's network drivers apply security groups.
 __opennebula_node_filter: >-
   {{ __opennebula_node_filter_packages['RedHat ' ~ ansible_facts['distribution_major_version']] + __opennebula_node_kernel_packages }}
 __opennebula_node_filter_packages:

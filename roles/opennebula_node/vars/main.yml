@@ -11,7 +11,7 @@ __opennebula_node_daemons: virt(?:interface|network|nodedev|nwfilter|proxy|qemu|
 # Their units that are not masked yet.
 __opennebula_node_modular: >-
   {{ __opennebula_node_unit_files.stdout | regex_findall('(?m)^(' ~ __opennebula_node_daemons ~ '\S*)\s+(?!masked)\S') }}
-# Virtual machines run as oneadmin, who owns their disks.
+# VMs run as oneadmin, who owns their disks.
 __opennebula_node_qemu:
   user: '"oneadmin"'
   group: '"oneadmin"'

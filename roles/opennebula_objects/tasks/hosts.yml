@@ -2,18 +2,18 @@
 - name: Find the hosts that are new or differ
   b2ct.cloud.opennebula_host:
     hosts: "{{ __opennebula_objects_host_entries }}"
-  check_mode: true  # it only looks
+  check_mode: true  # read-only
   diff: false
   changed_when: false
   register: __opennebula_objects_differing
   when: opennebula_objects_hosts | length > 0
 
-# One after the other, with a login each.
+# This is slow: the hosts are checked one by one, each over its own ssh login.
 - name: Check which of them are ready for OpenNebula
   b2ct.cloud.peer:
-    # In check mode, a new one has not got the key that a real run gives it.
+    # In check mode, a new host lacks the key that a real run installs.
     path: "{{ '/var/lib/one/.ssh/authorized_keys' if item in opennebula_objects_fenced_hosts and not ansible_check_mode else '' }}"
-    # As after a wave. The hosts of this play go on using theirs.
+    # On large sites, close each connection, as b2ct deploy does after each wave of nodes. Hosts of this play keep theirs.
     close: "{{ __opennebula_objects_machines | length > 60 and item not in ansible_play_hosts_all }}"
   delegate_to: "{{ item }}"
   loop: "{{ __opennebula_objects_machines | select('in', __opennebula_objects_differing.changed_hosts | default([])) | list }}"

@@ -55,7 +55,7 @@
           {{ __opennebula_objects_copied.stat.checksum }}, expected is {{ __opennebula_objects_image.sha256 }}.
           Check the disks of the workstation and of the front-end, and run again
 
-    # Owner, rights and attributes follow with those of all images.
+    # Owner, permissions and attributes are set later, together with those of the other images.
     - name: Import the image
       b2ct.cloud.opennebula_image:
         name: "{{ __opennebula_objects_image.name }}"

@@ -4,7 +4,7 @@
     name: "{{ item.name }}"
     datastore: "{{ item.datastore | default(omit) }}"
     owner: "{{ item.owner | default(omit) }}"
-  check_mode: true  # it only looks
+  check_mode: true  # read-only
   changed_when: false
   when: not item.existing | default(false)
   loop: "{{ opennebula_objects_images | rejectattr('path', 'defined') | rejectattr('size', 'defined') | map('combine', __opennebula_objects_no_attributes) }}"

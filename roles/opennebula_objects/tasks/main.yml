@@ -15,7 +15,7 @@
   ansible.builtin.include_tasks: nobody.yml
   when: ansible_play_hosts | map('extract', hostvars, '__opennebula_objects_active') | select | list | length == 0
 
-# A run that was killed may have left one here, also if the other node of a pair is active now.
+# A killed run may have left a copy here, even if the other node of an HA pair is active now.
 - name: Find leftover copies of image files
   ansible.builtin.find:
     paths: "{{ opennebula_objects_copy_folder }}"

@@ -27,7 +27,7 @@
 
         - name: Manage datastores, networks, images and templates
           ansible.builtin.import_tasks: resources.yml
-      # The next run would not know which hosts are new.
+      # Wait even after a failure: the next run would not know which hosts are new.
       always:
         - name: Wait for the hosts
           ansible.builtin.import_tasks: hosts_monitored.yml
@@ -35,11 +35,11 @@
     - name: Manage quotas, ACL rules and hooks
       ansible.builtin.import_tasks: rules.yml
 
-    # It enables returning users, who must have their new passwords by then.
+    # This re-enables returning users, so their new passwords must already be set.
     - name: Record what was made
       ansible.builtin.import_tasks: record.yml
       when: __opennebula_objects_failed_entries | length == 0
-  # Only now, so that one bad user does not leave the others without their quotas.
+  # Report failures only at the end, so that one invalid user does not leave the others without their quotas.
   always:
     - name: Report the objects that could not be applied
       ansible.builtin.fail:

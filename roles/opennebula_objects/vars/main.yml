@@ -8,7 +8,7 @@ __opennebula_objects_host_entries: >-
   {{ opennebula_objects_hosts | map('dict2items') | map('selectattr', 'key', 'in', __opennebula_objects_host_keys)
      | map('list') | map('items2dict') | list }}
 __opennebula_objects_not_ready: "{{ __opennebula_objects_asked.results | rejectattr('exists') | map(attribute='item') | list }}"
-# Ansible prints the item of a loop with its result, and attributes may hold secrets. So the items of the loops lack them.
+# Ansible prints each loop item with its result, and attributes may hold secrets. Combining an item with this value empties them.
 __opennebula_objects_no_attributes: {attributes: {}}
 __opennebula_objects_all:
   clusters: "{{ opennebula_objects_clusters | map('combine', __opennebula_objects_no_attributes) | list }}"

@@ -4,7 +4,7 @@
 #        installed.sh LINE alone    for a playbook without b2ct, which has not read the record of unfinished work
 upgrading() {
     cd /var/lib/b2ct 2>/dev/null && [ -d upgrade ] || return
-    # The first test is for the marks of release 0.3.0. Another operation's final check is harmless, too.
+    # The first test reads the marker files of b2ct 0.3.0. The final check of another operation is harmless, too.
     { [ -e upgrade/plan ] && [ ! -e upgrade/serving ]; } ||
         { grep -qs '"plan": ' unfinished.json && ! grep -os '"harmless": "[a-z]*' unfinished.json | grep -qv check; }
 }

@@ -1,5 +1,5 @@
 #!/bin/sh
-# OpenNebula's packages in an upgrade.
+# Package steps of an OpenNebula upgrade and of its rollback.
 # Usage: packages.sh newer                          prints the version that the repository offers, if it is newer
 #        packages.sh keep [files]                   notes repository and packages as they are; also gets the packages' files
 #        packages.sh fetch | install LINE NAME...   brings the noted packages and these to the newest version of that line
@@ -7,7 +7,7 @@
 #        packages.sh add NAME...                    installs those that are missing
 set -eu
 export LC_ALL=C DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
-# Elsewhere, cp --parents of coreutils 9.1 fails.
+# cp --parents of coreutils 9.1 fails in any other working directory.
 cd /
 kept=/var/backups/b2ct/upgrade
 verb=$1
@@ -26,14 +26,14 @@ if [ -e /etc/debian_version ]; then
     offered() { apt-cache policy "$1" | sed -n 's/^ *Candidate: //p'; }
     newer() { installed | grep -qxF "$1 $(offered "$1")" || offered "$1"; }
     apt_install() {
-        # Only after a power cut or a failure does it find something.
+        # Finish an installation that a power cut or an error interrupted.
         dpkg --configure --pending --force-confdef --force-confold || :
         apt-get install --yes --quiet -o DPkg::Lock::Timeout=1800 -o Dpkg::Options::=--force-confdef \
             -o Dpkg::Options::=--force-confold "$@"
     }
     get() { apt-get download --quiet "$1=$2" || { { command -v dpkg-repack || apt_install dpkg-repack; } && dpkg-repack "$1"; }; }
     exactly() { echo "$1=$2"; }
-    # The packages in $gone are removed.
+    # Install the given packages, and remove those in $obsolete.
     put() {
         for name in $gone; do set -- "$@" "$name-"; done
         apt_install "$@"
@@ -68,17 +68,18 @@ else
             mv "$file.rpmsave" "$file"
         done
     }
-    # From 7.2 on the vendor brings NodeSource's Node.js. It has folders where EL 9's npm has links, which rpm cannot
-    # exchange in one transaction, even with --allowerasing (OpenNebula's issue 7620).
+    # Print the installed Node.js packages that block the upgrade. From 7.2 on, OpenNebula ships NodeSource's Node.js. It has
+    # directories where EL 9's npm has symlinks, which rpm cannot swap in one transaction, even with --allowerasing (OpenNebula issue
+    # 7620).
     in_the_way() {
         rpm -qa nodejs | grep -q '^nodejs-16\.' || return 0
-        # nodejs comes last, so that a killed removal is finished. Without the architecture, dnf would get that for i686 too.
+        # nodejs is listed last, so that the next run finishes a killed removal. Without the architecture, dnf would download i686 too.
         rpm -qa --qf '%{NAME} %{VERSION}-%{RELEASE}.%{ARCH}\n' nodejs nodejs-docs nodejs-full-i18n nodejs-libs npm | sort -r
     }
     make_way() {
         version=$(offered nodejs)
         case $version in '' | 16.*) return ;; esac
-        # Not the noted versions: a nightly update may have come since.
+        # Query again instead of using the recorded versions: a nightly update may have changed them.
         in_the_way | while read -r name version; do rpm --erase --nodeps "$name-$version"; done
         wanted="$wanted nodejs"
     }
@@ -108,7 +109,7 @@ keep)
     installed | awk -v version="$version-" 'index($2 "-", version) == 1' >$kept/installed
     installed | cut -d ' ' -f 1 >$kept/names
     cd $kept/packages
-    # The vendor's repository of a line drops a release when the next one appears. Then the installed files are packed.
+    # OpenNebula's repository drops a release when the next one of that line appears. In that case the installed files are repackaged.
     if [ $# != 0 ]; then
         in_the_way >$kept/in-the-way
         cat $kept/installed $kept/in-the-way | while read -r name version; do
@@ -125,7 +126,7 @@ fetch | install)
         version=$(offered "$name")
         case $version in "$line" | "$line"[.-]*) wanted="$wanted $(exactly "$name" "$version")"; continue ;; esac
         case " $* " in *" $name "*) fail "the repository has no $name $line${version:+, only $version}" ;; esac
-        # Such as Sunstone, which ended with 6.10.
+        # The new release line lacks this package; Sunstone, for example, ended with 6.10.
         ! has "$name" || gone="$gone $name"
     done
     [ "$verb" = install ] || wanted="$only_fetch $wanted"

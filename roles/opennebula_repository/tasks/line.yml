@@ -16,8 +16,8 @@
         {{ ([inventory_hostname] + opennebula_node_frontends | default([]) + opennebula_frontend_failover_hosts | default([])) | unique }}
       delegate_to: "{{ item }}"
       register: __opennebula_repository_answers
-      changed_when: false  # it only asks
-      failed_when: false  # the next task says why
+      changed_when: false  # read-only
+      failed_when: false  # the next task reports the error
       check_mode: false
       ignore_unreachable: true
 

@@ -16,8 +16,8 @@
     - files: ["{{ ansible_facts['os_family'] }}.yml"]
       skip: true
 
-# No handler: with the strategy free, a host would get the one that another has loaded, with that one's conditions.
-# The distribution's lists are left alone for a day.
+# Not a handler: with the free strategy, a host would run the handler that another host has loaded, with that host's conditions.
+# The distribution's own package lists are refreshed only if they are older than a day.
 - name: Update apt's package lists
   ansible.builtin.shell: |
     lists() { test -n "$(find /var/lib/apt/lists -maxdepth 1 -name "$@")"; }
@@ -26,7 +26,7 @@
       set -- -o Dir::Etc::SourceList={{ __opennebula_repository_file }} -o Dir::Etc::SourceParts=- -o APT::Get::List-Cleanup=0
     apt-get update -o APT::Update::Error-Mode=any "$@"
   register: __opennebula_repository_lists
-  changed_when: false  # updated lists do not change the machine
+  changed_when: false  # updated lists do not change the node
   # Another apt may have the lock.
   until: __opennebula_repository_lists.rc == 0
   retries: 5

@@ -39,7 +39,7 @@ held() (
 case ${1-} in
 list) held ;;
 security)
-    # Asking takes seconds, so the answer is kept until packages or their lists change.
+    # The query takes seconds, so its result is cached until the packages or package lists change.
     state=$(stat --format=%n%y /var/lib/dpkg/status /var/lib/apt/lists /etc/apt/preferences.d /etc/dnf/plugins \
         /var/lib/rpm/rpmdb.sqlite /var/lib/rpm/Packages /var/cache/dnf/*.solv 2>/dev/null | cksum)
     if [ "$(head -n 1 "$cache" 2>/dev/null)" != "$state" ]; then

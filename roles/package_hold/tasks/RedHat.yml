@@ -3,7 +3,7 @@
   ansible.builtin.command:
     argv: [/usr/local/sbin/b2ct-held-packages, plugin-folder]
   register: __package_hold_plugins
-  changed_when: false  # it only asks
+  changed_when: false  # read-only
 
 - name: Create the folders of dnf's plugins
   ansible.builtin.file:

@@ -14,14 +14,14 @@ check)
     ;;
 stop)
     systemctl stop heartbeat
-    # Without the file it cannot start. With another key than the active node's, it would fence that one.
+    # Heartbeat cannot start without this file. With a key that differs from the active node's, it would fence that node.
     [ ! -e authkeys ] || mv authkeys authkeys.held
     sync .
     ;;
 write)
     old=authkeys
     [ -e $old ] || old=authkeys.held
-    # Heartbeat reads the file only if its time has changed, which it knows to the second.
+    # Heartbeat rereads the file only if its mtime has changed, which it compares in whole seconds.
     sleep 1
     { grep -v '^1 ' $old; printf '1 sha1 %s\n' "$(cat "$2")"; } >authkeys.part
     sync authkeys.part
@@ -29,7 +29,7 @@ write)
     rm -f authkeys.held
     if $heartbeat -s >/dev/null; then
         $heartbeat -r
-        # That is only a signal.
+        # The reload only sends a signal, so give it time to finish.
         sleep 2
     fi
     ;;

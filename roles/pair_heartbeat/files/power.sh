@@ -6,7 +6,7 @@ stop-standby) [ -n "$(ip -oneline address show to "$2")" ] || stop heartbeat ;;
 stop) stop heartbeat ;;
 start)
     release heartbeat
-    # It waits for the other node, without a limit.
+    # Do not block: the unit waits for the peer without a timeout.
     systemctl start --no-block heartbeat
     ;;
 *) exit 64 ;;

@@ -4,7 +4,7 @@
     name: "{{ __pair_heartbeat_packages }}"
     state: present
 
-# Its scripts stop Heartbeat, which moves the services.
+# The package scripts stop Heartbeat, which causes a failover.
 - name: Leave the updates of Heartbeat to b2ct update
   ansible.builtin.include_role:
     name: b2ct.cloud.package_hold

@@ -15,8 +15,8 @@
   ansible.builtin.command:
     argv: [sed, -n, "s/^1 sha1 //p", /etc/ha.d/authkeys]
   register: __pair_heartbeat_read
-  changed_when: false  # it only reads
-  failed_when: false  # a new machine has none
+  changed_when: false  # read-only
+  failed_when: false  # a new node has none
   check_mode: false
   no_log: "{{ pair_heartbeat_secure_logging }}"
 

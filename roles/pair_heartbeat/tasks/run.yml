@@ -25,7 +25,7 @@
   when: __pair_heartbeat_installed.stat.exists
   notify: Start new services of the group
 
-# Not waited for: Heartbeat itself waits for the other machine, which starts at the same time.
+# no_block, because Heartbeat waits for the peer, which starts at the same time.
 - name: Start Heartbeat and enable it at boot
   ansible.builtin.systemd_service:
     name: heartbeat
@@ -46,7 +46,7 @@
 - name: Reload Heartbeat now if its configuration changed
   ansible.builtin.meta: flush_handlers
 
-# Later roles, such as that of the database, need to know which machine is active.
+# Later roles, such as that of the database, need to know which node is active.
 - name: Wait until one of the machines runs the group
   ansible.builtin.command:
     argv: [cl_status, rscstatus]
@@ -54,6 +54,6 @@
   until: __pair_heartbeat_group.stdout | trim in ['all', 'none', 'local', 'foreign']
   retries: 60
   delay: 2
-  changed_when: false  # it only asks
+  changed_when: false  # read-only
   failed_when: __pair_heartbeat_group.stdout | trim not in ['all', 'none', 'local', 'foreign']
   when: __pair_heartbeat_started is changed and not ansible_check_mode

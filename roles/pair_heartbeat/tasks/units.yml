@@ -3,7 +3,7 @@
   ansible.builtin.command:
     argv: "{{ ['systemctl', 'list-unit-files', '--state=enabled', '--plain', '--no-legend'] + pair_heartbeat_units }}"
   register: __pair_heartbeat_enabled
-  changed_when: false  # it only asks
+  changed_when: false  # read-only
   failed_when: false  # none is installed yet
   check_mode: false
   when: pair_heartbeat_units | length > 0

@@ -30,7 +30,7 @@
     file_type: link
   register: __pair_heartbeat_interfaces
 
-# The role network finds a card by its MAC address, whatever its name. In check mode it has not made its bonds yet.
+# The role network finds a NIC by its MAC address, whatever its name. In check mode it has not made its bonds yet.
 - name: Refuse a link whose interface is missing
   ansible.builtin.assert:
     that: __pair_heartbeat_missing | length == 0 or ansible_check_mode

@@ -29,7 +29,7 @@ refuse_old_copies() {
     done
 }
 
-# The constraint that DRBD's handler places in a failover, and removes when the other copy is current again.
+# Forbid promoting the peer. DRBD's fence handler adds the same constraint in a failover, and removes it when the peer's copy is current again.
 forbid_peer() {
     clone=b2ct-drbd-$1-clone prefix=drbd-fence-by-handler-$1
     cibadmin --modify --allow-create --scope constraints --xml-pipe <<END
@@ -59,7 +59,7 @@ until peer_state | grep -q ' unclean="false"'; do
 done
 crm_resource --wait --timeout=600
 
-# A monitor would count the promotion as a failure.
+# Enter maintenance mode, because a monitor operation would count the manual promotion as a failure.
 fenced=/run/b2ct-peer-fenced
 trap 'rm -f $fenced; maintenance --delete' EXIT
 trap 'exit 1' HUP INT TERM
@@ -68,7 +68,7 @@ until maintenance --query 2>/dev/null; do sleep 1; done
 crm_resource --wait --timeout=600
 # Fencing may have restarted the other node.
 refuse_old_copies
-# The other node's CIB may be newer, and name its abandoned copy as the only current one. It must lose when that node returns.
+# Raise admin_epoch, so that this CIB wins when the peer returns. The peer's CIB may be newer, and name its abandoned copy as the only current one.
 cibadmin --modify --xml-text "<cib admin_epoch=\"$(($(values admin_epoch /cib) + 1))\"/>"
 (umask 077 && touch $fenced)
 # Under SELinux, the fence handler may open only this type. In /run/lock, any user could take the lock.

@@ -6,7 +6,7 @@
     resources: "{{ __pair_pacemaker_configuration.resources }}"
     orders: "{{ __pair_pacemaker_configuration.orders }}"
     colocations: "{{ __pair_pacemaker_configuration.colocations }}"
-    # Weaker than the stickiness: the group starts on the preferred machine, but does not move back to it.
+    # Weaker than the stickiness: the group starts on the preferred node, but does not move back to it.
     locations: [{resource: "{{ __pair_pacemaker_group }}", node: "{{ __pair_pacemaker_first }}", score: "100"}]
     members: "{{ pair_pacemaker_nodes | map(attribute='host') }}"
     wait: "{{ pair_pacemaker_timeout }}"
@@ -15,7 +15,7 @@
   when: not ansible_check_mode
   vars: &variables
     __pair_pacemaker_hosts: "{{ pair_pacemaker_nodes | map(attribute='host') | map('extract', hostvars) | list }}"
-    # Only units that both machines have.
+    # Only units that both nodes have.
     __pair_pacemaker_units: >-
       {{ pair_pacemaker_units | select('in', __pair_pacemaker_hosts[0].__pair_pacemaker_here | default([]))
          | select('in', __pair_pacemaker_hosts[1].__pair_pacemaker_here | default([])) | list }}

@@ -3,7 +3,7 @@
   ansible.builtin.command:
     argv: "{{ ['systemctl', 'list-unit-files', '--plain', '--no-legend'] + pair_pacemaker_units }}"
   register: __pair_pacemaker_known
-  changed_when: false  # it only asks
+  changed_when: false  # read-only
   failed_when: false  # none is installed yet
   check_mode: false
   when: pair_pacemaker_units | length > 0
@@ -18,7 +18,7 @@
   ansible.builtin.command:
     argv: [cibadmin, --query, --xpath, "//primitive[@class='systemd']"]
   register: __pair_pacemaker_managed
-  changed_when: false  # it only asks
+  changed_when: false  # read-only
   # 105: there are none.
   failed_when: __pair_pacemaker_managed.rc not in [0, 105] and not ansible_check_mode
   check_mode: false

@@ -7,8 +7,8 @@ __pair_pacemaker_unconfigured: "{{ __pair_pacemaker_marks.files | map(attribute=
 # b2ct-unit of the role pair_heartbeat skips the same units.
 __pair_pacemaker_unready: >-
   {{ __pair_pacemaker_masked + pair_pacemaker_units | select('match', '(' ~ __pair_pacemaker_unconfigured ~ ')[-.]') | list }}
-# A failed service is restarted on the same machine; after three failures the group moves to the other one.
-# The priority belongs to the machine that runs the group, so that the other machine waits before it fences.
+# A failed service is restarted on the same node; after three failures the group moves to the other one.
+# The priority belongs to the node that runs the group, so that the other node waits before it fences.
 __pair_pacemaker_meta: {resource-stickiness: 1000, migration-threshold: 3, failure-timeout: 10min, priority: 10}
 __pair_pacemaker_clone:
   promotable: true

@@ -4,7 +4,7 @@
     argv: [sh, -c, "{{ __qdevice_arbitrator_script }}", arbitrator.sh, has-ca]
     expand_argument_vars: false
   register: __qdevice_has_ca
-  changed_when: false  # it only reads
+  changed_when: false  # read-only
   failed_when: false
   check_mode: false
 
@@ -19,7 +19,7 @@
   ansible.builtin.command:
     argv: [corosync-qnetd-tool, -s]
   register: __qdevice_status
-  changed_when: false  # it only reads
+  changed_when: false  # read-only
   failed_when: false
   check_mode: false
 

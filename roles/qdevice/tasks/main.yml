@@ -4,7 +4,7 @@
   ansible.builtin.command:
     argv: [sh, -c, corosync-cmapctl -g quorum.device.model]
   register: __qdevice_model
-  changed_when: false  # it only reads
+  changed_when: false  # read-only
   failed_when: false
   check_mode: false
   when: not __qdevice_is_arbitrator

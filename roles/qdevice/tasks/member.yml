@@ -27,7 +27,7 @@
         argv: [sh, -c, "{{ __qdevice_member_script }}", member.sh, has-vote]
         expand_argument_vars: false
       register: __qdevice_vote
-      changed_when: false  # it only reads
+      changed_when: false  # read-only
       until: __qdevice_vote.rc == 0
       retries: 30
       delay: 2

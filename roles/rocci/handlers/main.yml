@@ -25,7 +25,7 @@
 - name: Check nginx's configuration
   ansible.builtin.command:
     argv: [nginx, -t, -q]
-  changed_when: false  # it only reads
+  changed_when: false  # read-only
 
 - name: Reload nginx for rOCCI-server
   ansible.builtin.systemd_service:

@@ -30,7 +30,7 @@
     mode: "0600"
   when: not __rocci_installed.stat.exists
 
-# The folder gets its name when it is complete, so a killed run leaves nothing that would be taken for the system.
+# The directory is renamed only when it is complete, so that a killed run leaves no partial root file system under the final name.
 - name: Unpack the system
   ansible.builtin.shell:
     cmd: >-

@@ -9,7 +9,7 @@
   ansible.builtin.command:
     argv: [lvmdevices]
   register: __san_listed
-  changed_when: false  # it only reads
+  changed_when: false  # read-only
   check_mode: false
   when: __san_list.stat.exists
 

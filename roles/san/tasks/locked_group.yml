@@ -1,5 +1,5 @@
 ---
-# Without lvmlockd, only the drivers' lock files on the front-end guard the metadata. Of two changes at once, one is lost.
+# Without lvmlockd, only the drivers' lock files on the front-end protect the LVM metadata. Of two concurrent changes, one would be lost.
 - name: Check whether the front-ends answer
   b2ct.cloud.peer:
   delegate_to: "{{ item }}"

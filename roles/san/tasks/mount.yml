@@ -15,7 +15,7 @@
   ansible.builtin.command:
     argv: [cibadmin, --query, --scope, resources]
   register: __san_configured
-  changed_when: false  # it only reads
+  changed_when: false  # read-only
   check_mode: false
   failed_when: __san_configured.rc != 0 and not ansible_check_mode
   when: inventory_hostname == __san_first
@@ -33,7 +33,7 @@
   ansible.builtin.command:
     argv: [findmnt, --types, "{{ __san_type }}", --mountpoint, "{{ san_mount }}"]
   register: __san_covered
-  changed_when: false  # it only reads
+  changed_when: false  # read-only
   check_mode: false
   # 1: it does not.
   failed_when: __san_covered.rc > 1
@@ -48,7 +48,7 @@
     mode: "0750"
   when: inventory_hostname == __san_first and __san_covered.rc == 0
 
-# On every member: one without the rule would undo the labels for all when it relabels its files.
+# Runs on every member: one without this rule would reset the labels for all members when it relabels its files.
 - name: Label the shared folder for virtual machines under SELinux
   b2ct.cloud.selinux:
     folders: "{{ {san_mount: 'virt_image_t'} }}"

@@ -3,7 +3,7 @@
   ansible.builtin.command:
     argv: "{{ __san_mount_point + ['show', san_mount, __san_type] }}"
   register: __san_local
-  changed_when: false  # it only reads
+  changed_when: false  # read-only
   check_mode: false
 
 # Otherwise a member without the mount would store images and VMs on its own disk.
@@ -16,5 +16,5 @@
 - name: Report that the local directory would be closed to OpenNebula
   ansible.builtin.debug:
     msg: Only root could use {{ san_mount }} while the shared file system is not mounted.
-  changed_when: true  # as the task above
+  changed_when: true  # it stands in for the task above
   when: __san_local.stdout_lines[0] != 'protected' and ansible_check_mode

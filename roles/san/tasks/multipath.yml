@@ -3,7 +3,7 @@
   ansible.builtin.command:
     argv: [multipath, -t]
   register: __san_built_in
-  changed_when: false  # it only prints
+  changed_when: false  # read-only
   check_mode: false
   when: __san_ready and 'path_grouping_policy' in san_multipath
 

@@ -14,7 +14,7 @@
   register: __san_planned
   when: inventory_hostname == __san_first and san_driver == 'lvm' and not ansible_check_mode
 
-# No driver uses a group that does not exist yet, and lvmlockd guards that of GFS2.
+# The drivers' lock is needed only for an existing volume group of the LVM drivers: a new one is unused, and lvmlockd protects that of GFS2.
 - name: Create or change the volume group
   ansible.builtin.include_tasks: "{{ __san_planned.existed | default(false) | ternary('locked_group.yml', 'group.yml') }}"
   when:

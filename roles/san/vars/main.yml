@@ -40,7 +40,7 @@ __san_resources:
           device: "/dev/{{ san_volume_group }}/{{ san_filesystem }}"
           directory: "{{ san_mount }}"
           fstype: gfs2
-          # With other options Pacemaker would mount it again, and end the virtual machines on it.
+          # With other options Pacemaker would mount it again, and end the VMs on it.
           options: >-
             {{ 'noatime' if '"shared-files"' in __san_configured.stdout | default('') and 'nosuid' not in __san_configured.stdout
                else 'noatime,nosuid,nodev' }}

@@ -10,12 +10,12 @@
     path: "{{ __squid_chosen.cache }}/00"
   register: __squid_used
 
-# Debian has started it, with settings by which it has no clients, and waits 30 seconds for them when it is stopped.
+# Debian's package starts squid with its default settings. It has no clients yet, but a normal stop would wait 30 seconds for them.
 - name: End the squid of a new installation  # noqa: no-handler - it must end before its settings change
   ansible.builtin.command:
     argv: ["{{ __squid_chosen.program }}", -k, interrupt]
   changed_when: false  # it is started below
-  failed_when: false  # it need not run
+  failed_when: false  # squid may not be running
   when: __squid_packages is changed and not __squid_used.stat.exists
 
 - name: Check whether squid is installed

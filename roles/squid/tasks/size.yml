@@ -9,7 +9,7 @@
   environment:
     LC_ALL: C
   register: __squid_df
-  changed_when: false  # it only reads
+  changed_when: false  # read-only
   check_mode: false
   failed_when: __squid_df.stdout_lines | length < 2
 

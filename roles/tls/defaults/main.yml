@@ -10,7 +10,7 @@ tls_key_type: ec
 tls_days: 397
 tls_renew_days: 30
 
-# Certificates of this machine.
+# Certificates of this node.
 tls_certificates: []
 
 tls_secure_logging: true

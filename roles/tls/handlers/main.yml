@@ -2,7 +2,7 @@
 - name: Update the system's trust store
   ansible.builtin.command:
     argv: "{{ __tls_update_trust }}"
-  # Runs only after the authority's certificate changed.
+  # Runs only after the CA's certificate changed.
   changed_when: true
 
 - name: Reload systemd

@@ -1,5 +1,5 @@
 ---
-# These tasks run on the machine with the certificate authority, for every machine of the play.
+# These tasks run on the CA node, on behalf of every node of the play.
 - name: Check whether the authority's machine has b2ct-tls
   ansible.builtin.stat:
     path: /usr/local/sbin/b2ct-tls
@@ -21,7 +21,7 @@
          + ['authority', '--subject', tls_authority_name, '--key-type', tls_key_type, '--permit']
          + tls_permitted }}
   delegate_to: "{{ __tls_authority }}"
-  # At a site without a control node, each machine has its own.
+  # At a site without a control node, each node has its own.
   run_once: "{{ tls_authority | length > 0 }}"
   check_mode: false
   register: __tls_made

@@ -27,7 +27,7 @@
     group: root
     mode: "0644"
   vars:
-    # One expression: before ansible-core 2.19, a number in a template of its own becomes a text.
+    # One expression: before ansible-core 2.19, a number in a template of its own becomes a string.
     __tls_service: >-
       {{ {
         'host': inventory_hostname,

@@ -20,7 +20,7 @@
     # The system may have no Python at the usual path.
     interpreter: "{{ __tls_python }}"
 
-# In check mode on a new machine b2ct-tls is not installed yet.
+# In check mode on a new node b2ct-tls is not installed yet.
 - name: Check whether b2ct-tls is installed
   ansible.builtin.stat:
     path: "{{ item }}"

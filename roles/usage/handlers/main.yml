@@ -5,7 +5,7 @@
     chdir: /var/lib/one
   register: __usage_synced
   changed_when: true  # --force copies it in any case
-  failed_when: false  # one silent hypervisor must not end the stage; the next handler reports it
+  failed_when: false  # one unreachable hypervisor must not end the stage; the next handler reports it
   when: __usage_active and not ansible_check_mode
 
 - name: Report hypervisors that lack the probe for CPU time

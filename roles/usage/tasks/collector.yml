@@ -5,7 +5,7 @@
   register: __usage_oned
   check_mode: false
   changed_when: false
-  failed_when: false  # on a standby it does not
+  failed_when: false  # oned does not run on a standby node
 
 - name: Install the program that counts
   b2ct.cloud.node_program:

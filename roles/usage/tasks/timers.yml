@@ -19,7 +19,7 @@
     label: "{{ item.timer }}"
   register: __usage_timers
 
-# oned starts and stops them: on a standby, none runs.
+# The timers start and stop with oned, so none runs on a standby node.
 - name: Let the wanted timers run together with oned, and stop the others
   ansible.builtin.systemd_service:
     name: "{{ item.timer }}"

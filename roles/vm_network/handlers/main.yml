@@ -10,7 +10,7 @@
     daemon_reload: true
   when: not ansible_check_mode
 
-# In a failover pair it runs on one of the two machines: it must not start on the other one.
+# In an HA pair it runs on one of the two nodes: it must not start on the other one.
 - name: Restart the gateway
   ansible.builtin.command:
     argv: [python3, -I, "-", b2ct-vm-gateway]

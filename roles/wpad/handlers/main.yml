@@ -3,7 +3,7 @@
 - name: Check nginx's configuration
   ansible.builtin.command:
     argv: [nginx, -t, -q]
-  changed_when: false  # it only reads
+  changed_when: false  # read-only
 
 - name: Reload nginx for wpad.dat
   ansible.builtin.systemd_service:
