@@ -1,6 +1,6 @@
 ---
 # Check first: the base role would move the CA's port in the firewalls before the tls role could refuse the change.
-- name: Refuse another first control node
+- name: Refuse a change of the first control node
   hosts: all
   become: true
   gather_facts: false

@@ -1,5 +1,5 @@
 ---
-- name: Set up the tunnel of the workers in other clouds
+- name: Set up the VPN for remote workers
   hosts: all:&overflow
   become: true
   force_handlers: true

@@ -1,6 +1,6 @@
 ---
 # Another first control node would get an empty database.
-- name: Refuse another first control node
+- name: Refuse a change of the first control node
   hosts: database
   become: true
   gather_facts: false
@@ -24,7 +24,7 @@
   roles:
     - role: b2ct.cloud.mariadb
 
-- name: Let the failover pair manage the installed services
+- name: Let the HA pair manage the installed services
   hosts: pair_pacemaker
   become: true
   gather_subset: [min]

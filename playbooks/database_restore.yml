@@ -9,19 +9,19 @@
   gather_facts: false
   any_errors_fatal: true
   tasks:
-    - name: Check whether a lost hypervisor answers
+    - name: Check whether a hypervisor that was declared lost is reachable
       ansible.builtin.ping:
       register: database_restore_answer
       ignore_unreachable: true
       when: inventory_hostname in mariadb_restore_lost | default([])
 
-    - name: Refuse to take it for lost
+    - name: Refuse to treat a reachable hypervisor as lost
       ansible.builtin.fail:
         msg: "{{ inventory_hostname }} answers, so it is not lost: its VMs may run"
       when: database_restore_answer.ping is defined
 
     - &survey
-      name: Ask which machines and disks are here
+      name: List the VMs and disks on this node
       ansible.builtin.command:
         argv: >-
           {{ ['python3', '-Ic', lookup('b2ct.cloud.node_script', 'survey'), '--datastores',
@@ -62,13 +62,13 @@
         fail_msg: >-
           This replaces the whole database of OpenNebula by a dump; consent with: -e mariadb_restore_consent=true
 
-    - name: Find the active machine of the failover pair
+    - name: Find the active node of the HA pair
       b2ct.cloud.pair_active:
         address: "{{ database_restore_address }}"
       register: database_restore_held
       when: inventory_hostname in groups['ha']
 
-    - name: Refuse a pair without its database
+    - name: Refuse an HA pair without its database
       ansible.builtin.assert:
         that: database_restore_active | length == 1
         quiet: true
@@ -77,7 +77,7 @@
           {{ database_restore_active | join(' and ') | default('no node', true) }}: see how it stands with b2ct ha status
       when: groups['ha'] | length > 0
 
-    - name: Choose the machine whose database is replaced
+    - name: Choose the node whose database is replaced
       ansible.builtin.group_by:
         key: database_restore_here
       when: inventory_hostname == database_restore_node
@@ -131,7 +131,7 @@
       when: inventory_hostname in groups['control']
 
     # On all control nodes: the services of an HA pair may move before the next run.
-    - name: Note that a restore has begun
+    - name: Record that a restore has started
       ansible.builtin.lineinfile:
         line: "A restore of the database {{ 'has stopped OpenNebula' if database_restore_ran_on else 'has found OpenNebula stopped' }}."
         path: "{{ database_restore_mark }}"
@@ -146,7 +146,7 @@
       any_errors_fatal: true
       when: inventory_hostname in groups['control']
 
-- name: Find what the dump may not know
+- name: Find VMs and disks that the dump may lack
   hosts: hypervisor:control
   become: true
   gather_facts: false
@@ -167,7 +167,7 @@
   tasks:
     - name: Replace the database, or say what state it is left in
       block:
-        - name: Note that there is no way back
+        - name: Record that the database may be incomplete
           ansible.builtin.lineinfile:
             line: The database may be incomplete until a restore succeeds.
             path: "{{ database_restore_mark }}"
@@ -189,7 +189,7 @@
           changed_when: false  # read-only
           failed_when: database_restore_version.rc | default(0) == 3  # the dump is newer than the packages
 
-        - name: Migrate it
+        - name: Migrate a dump of an older release
           when: database_restore_version.rc | default(0) == 2 and 'Update required' in database_restore_version.stdout
           delegate_to: "{{ database_restore_front }}"
           block:
@@ -202,7 +202,7 @@
                 argv: [sh, -c, "{{ database_restore_upgrade }}", upgrade.sh, restored-database]
               changed_when: true  # it runs only for an older dump
 
-        - name: Keep IDs, addresses and machines from being used twice
+        - name: Keep IDs, addresses and VMs from being used twice
           ansible.builtin.command:
             argv:
               - python3
@@ -263,7 +263,7 @@
       register: database_restore_marked
       changed_when: false  # read-only
 
-    - name: Let OpenNebula run again where it is not started
+    - name: Unmask OpenNebula on the nodes where it stays stopped
       ansible.builtin.command:
         argv: [sh, -c, "{{ database_restore_services }}", services.sh, start, standby]
       changed_when: true  # it was masked
@@ -291,7 +291,7 @@
       when: [database_restore_home | bool, not database_restore_starts | bool, not ansible_check_mode]
       tags: [unfinished]
 
-    - name: Remove the note of the restore
+    - name: Remove the restore's marker file
       ansible.builtin.file:
         path: "{{ database_restore_mark }}"
         state: absent

@@ -1,5 +1,5 @@
 ---
-- name: Share service addresses between nodes
+- name: Share VIPs between nodes
   hosts: all:&lvs
   become: true
   force_handlers: true

@@ -1,6 +1,6 @@
 ---
 # With another first control node, oned would be stopped on the former one.
-- name: Refuse another first control node
+- name: Refuse a change of the first control node
   hosts: control:hypervisor
   become: true
   gather_facts: false
@@ -24,7 +24,7 @@
     - role: b2ct.cloud.fence
       tags: [fence]
 
-- name: Connect the nodes to the network of virtual machines
+- name: Connect the nodes to the network of VMs
   hosts: vm_network
   become: true
   force_handlers: true
@@ -34,7 +34,7 @@
     - role: b2ct.cloud.vm_network
       tags: [vm_network]
 
-- name: Set up the tunnel to other sites
+- name: Set up the site-to-site VPN
   hosts: all:&vpn
   become: true
   force_handlers: true
@@ -98,7 +98,7 @@
         __opennebula_frontend_just_installed: >-
           {{ __oneadmin.rc | default(0) != 0 and __opennebula_frontend_installed is defined }}
 
-- name: Let the failover pair manage the installed services
+- name: Let the HA pair manage the installed services
   hosts: pair_pacemaker
   become: true
   gather_subset: [min]
@@ -130,7 +130,7 @@
       tags: [ceph_client]
 
 # Runs before a new hypervisor is registered as a host and receives VMs.
-- name: Keep new virtual machines in the jail
+- name: Quarantine new VMs
   hosts: all:&jail
   become: true
   gather_facts: false
@@ -149,7 +149,7 @@
       opennebula_objects_fenced_hosts: "{{ opennebula_frontend_fenced_hosts | default([]) }}"
       tags: [opennebula_objects]
 
-- name: Set up logins with the directory and with certificates
+- name: Set up LDAP and X.509 authentication
   hosts: all:&identity
   become: true
   gather_facts: false
@@ -158,7 +158,7 @@
     - role: b2ct.cloud.identity
       tags: [identity]
 
-- name: Count what the virtual machines use
+- name: Set up usage accounting
   hosts: all:&usage
   become: true
   gather_facts: false
@@ -167,7 +167,7 @@
     - role: b2ct.cloud.usage
       tags: [usage]
 
-- name: Look after idle virtual machines
+- name: Manage idle VMs
   hosts: all:&idle
   become: true
   gather_facts: false
@@ -185,7 +185,7 @@
     - role: b2ct.cloud.ec2
       tags: [ec2]
 
-- name: Bring secrets to virtual machines
+- name: Deliver secrets to VMs
   hosts: all:&machine_secrets
   become: true
   gather_facts: false

@@ -6,7 +6,7 @@
   gather_facts: false
   tags: [storage, cluster, san]
   tasks:
-    - name: Look for members that do not answer
+    - name: Look for unreachable members
       ansible.builtin.include_role:
         name: b2ct.cloud.cluster
         tasks_from: members.yml

@@ -29,7 +29,7 @@
   notify: Reload firewalld
 
 # The filter would drop the VMs' IPv6 packets, for which this node has no route (firewalld issue 1235).
-- name: Switch off firewalld's reverse path filter for bridged virtual machines
+- name: Switch off firewalld's reverse path filter for bridged VMs
   ansible.builtin.lineinfile:
     path: /etc/firewalld/firewalld.conf
     regexp: ^IPv6_rpfilter=

@@ -1,14 +1,14 @@
 ---
 # A separate nftables table works with both firewall backends, and also covers bridges that OpenNebula creates later.
-- name: Look for earlier rules for virtual machines
+- name: Look for earlier rules for VMs
   ansible.builtin.stat:
     path: /etc/b2ct/guests.nft
   register: __base_guest_rules
 
-- name: Set up the rules for virtual machines
+- name: Set up the rules for VMs
   when: (base_firewall_guest_bridges + base_firewall_guest_links + base_firewall_guest_ports) | length > 0 or __base_guest_rules.stat.exists
   block:
-    - name: Create the folder of the rules for virtual machines
+    - name: Create the folder of the rules for VMs
       ansible.builtin.file:
         path: /etc/b2ct
         state: directory
@@ -16,7 +16,7 @@
         group: root
         mode: "0755"
 
-    - name: Write the rules for virtual machines
+    - name: Write the rules for VMs
       ansible.builtin.template:
         src: etc/b2ct/guests.nft.j2
         dest: /etc/b2ct/guests.nft
@@ -26,7 +26,7 @@
         validate: /usr/sbin/nft --check --file %s
       notify: Reload the rules for virtual machines
 
-    - name: Write the unit of the rules for virtual machines
+    - name: Write the unit of the rules for VMs
       ansible.builtin.template:
         src: etc/systemd/system/b2ct-guests.service.j2
         dest: /etc/systemd/system/b2ct-guests.service
@@ -36,7 +36,7 @@
       register: __base_guest_unit
       notify: Reload systemd
 
-    - name: Load the rules for virtual machines now and at boot
+    - name: Load the rules for VMs now and at boot
       ansible.builtin.systemd_service:
         name: b2ct-guests.service
         enabled: true
@@ -44,7 +44,7 @@
       when: not (ansible_check_mode and __base_guest_unit is changed)
 
     # The unit stays active if somebody flushes all rules.
-    - name: Find out whether the kernel has the rules for virtual machines
+    - name: Find out whether the kernel has the rules for VMs
       ansible.builtin.command:
         argv: [/usr/sbin/nft, list, tables]
       register: __base_guest_table

@@ -1,5 +1,5 @@
 ---
-- name: Know the distribution
+- name: Load the distribution's variables
   ansible.builtin.import_tasks: distribution.yml
 
 - name: Refuse changes that would harm a running site
@@ -9,7 +9,7 @@
   ansible.builtin.include_tasks: selinux.yml
   when: base_selinux | length > 0
 
-- name: Set the way to the package repositories
+- name: Configure access to the package repositories
   ansible.builtin.import_tasks: access.yml
 
 - name: Correct the package repositories
@@ -57,7 +57,7 @@
   ansible.builtin.include_tasks: "{{ __base_firewall_kind }}.yml"
   when: base_firewall and __base_complete
 
-- name: Close the machine to the networks of virtual machines
+- name: Isolate the node from the VM networks
   ansible.builtin.include_tasks: guests.yml
   when: base_firewall and __base_complete
 

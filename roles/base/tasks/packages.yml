@@ -15,7 +15,7 @@
   when: not __base_sources_pending
 
 # In check mode apt has not read a new repository, and would not find its packages.
-- name: Install the site's further packages
+- name: Install the site's extra packages
   b2ct.cloud.package:
     name: "{{ base_packages }}"
     state: present

@@ -38,7 +38,7 @@
       register: __base_sshd
       notify: Reload sshd
 
-    - name: Write the first lines of sshd_config
+    - name: Prepend the settings to sshd_config
       ansible.builtin.blockinfile:
         path: /etc/ssh/sshd_config
         block: "{{ lookup('ansible.builtin.template', 'etc/ssh/sshd_config.d/01-b2ct.conf.j2') }}"

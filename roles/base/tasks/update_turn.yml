@@ -9,7 +9,7 @@
       {{ ansible_play_batch | select('in', base_updates_groups | combine) | map('extract', hostvars)
          | selectattr('__base_own_window', 'defined') | map(attribute='inventory_hostname') | list }}
   block:
-    - name: Check which of the other peers answer
+    - name: Check which of the other peers are reachable
       b2ct.cloud.peer:
       delegate_to: "{{ item }}"
       loop: "{{ base_updates_groups | combine | reject('in', __base_readers) | list }}"
@@ -24,7 +24,7 @@
       run_once: true
       failed_when: false  # a broken peer counts as unknown
 
-    - name: Choose the turn for updates
+    - name: Choose this node's update window
       ansible.builtin.set_fact:
         __base_kept_turn: "{{ (__base_readers | b2ct.cloud.keep_turns(base_updates_groups, __base_windows, __base_updates_windows))[inventory_hostname] }}"
       vars:

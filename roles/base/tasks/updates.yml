@@ -1,5 +1,5 @@
 ---
-- name: Keep the turn for updates
+- name: Keep this node's update window
   ansible.builtin.include_tasks: update_turn.yml
   when:
     - base_updates

@@ -1,5 +1,5 @@
 ---
-- name: Tag the volumes that keep their data, and end the mark of an unfinished installation
+- name: Tag the volumes that keep their data, and remove the tag of an unfinished installation
   vars:
     __base_rows: "{{ __base_volumes.stdout_lines | map('trim') | map('split', ',') | selectattr(0, 'eq', __base_group) | list }}"
     __base_tags: "{{ (__base_rows | first | default([]))[2:] }}"

@@ -13,7 +13,7 @@
   register: __base_withdrawn
   tags: [risk_restart]
 
-- name: Report the access that still stands
+- name: Report the access that was not revoked
   ansible.builtin.debug:
     msg: "{{ __base_withdrawn.standing | map('regex_replace', '^', inventory_hostname ~ ': ') | join('\n') }}"
   when: __base_withdrawn.standing | length > 0

@@ -5,7 +5,7 @@
     enabled: true
     state: started
 
-- name: Find the partitions of today's and former clouds
+- name: Find the partitions of current and former clouds
   ansible.builtin.command:
     argv: [sed, -nE, 's/^PartitionName=(\S+) .*MaxNodes=1 .*/\1/p', /etc/slurm/slurm.conf]
   register: __batch_known_clouds

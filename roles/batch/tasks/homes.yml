@@ -7,7 +7,7 @@
     group: root
     mode: "0755"
 
-- name: Export the homes to the workers
+- name: Export the home directories to the workers
   ansible.builtin.template:
     src: etc/exports.d/b2ct-batch.exports.j2
     dest: /etc/exports.d/b2ct-batch.exports

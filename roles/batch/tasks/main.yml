@@ -8,16 +8,16 @@
 - name: Set up the accounts of the users
   ansible.builtin.include_tasks: users.yml
 
-- name: Serve the homes
+- name: Serve the home directories over NFS
   ansible.builtin.include_tasks: homes.yml
   when: batch_serve_homes
 
-- name: Set up the programs that start machines
-  ansible.builtin.include_tasks: machines.yml
+- name: Set up the programs that start worker VMs
+  ansible.builtin.include_tasks: workers.yml
   # In check mode the accounts and the key of the packages may not exist yet.
   when: not (ansible_check_mode and __batch_installed is changed)
 
-- name: Set up the overflow into other clouds
+- name: Set up cloud bursting
   ansible.builtin.include_tasks: overflow.yml
   when:
     - batch_clouds | length > 0

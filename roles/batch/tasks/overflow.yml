@@ -23,13 +23,13 @@
     group: root
     mode: "0644"
 
-- name: Install the program that starts and removes machines in other clouds
+- name: Install the program that starts and removes remote workers
   b2ct.cloud.node_program:
     name: overflow
     dest: /usr/local/sbin/b2ct-overflow
   notify: Restart the overflow
 
-- name: Write the clouds and their logins
+- name: Write the clouds and their credentials
   b2ct.cloud.config_file:
     src: etc/b2ct/overflow.json.j2
     dest: /etc/b2ct/overflow.json
@@ -40,7 +40,7 @@
   no_log: "{{ batch_secure_logging }}"
   notify: Restart the overflow
 
-- name: Write the unit of the overflow
+- name: Write the unit for cloud bursting
   b2ct.cloud.config_file:
     src: etc/systemd/system/b2ct-overflow.service.j2
     dest: /etc/systemd/system/b2ct-overflow.service
@@ -50,7 +50,7 @@
   register: __batch_overflow_unit
   notify: Restart the overflow
 
-- name: Start the overflow with the system
+- name: Start cloud bursting now and at boot
   ansible.builtin.systemd_service:
     name: b2ct-overflow.service
     daemon_reload: "{{ __batch_overflow_unit is changed }}"

@@ -1,5 +1,5 @@
 ---
-- name: Create the folder of the homes
+- name: Create the parent of the home directories
   ansible.builtin.file:
     path: "{{ __batch_homes }}"
     state: directory

@@ -1,5 +1,5 @@
 ---
-- name: Look for an unfinished change of the key
+- name: Look for an unfinished key rotation
   ansible.builtin.stat:
     path: /var/lib/b2ct/next-key/cluster
     get_checksum: false

@@ -17,7 +17,7 @@
   ansible.builtin.import_tasks: fence_library.yml
   when: cluster_locks
 
-- name: Let dlm use SCTP, which Enterprise Linux packs apart and blacklists
+- name: Let dlm use SCTP, which Enterprise Linux packages separately and blacklists
   when: __cluster_wants_sctp | bool and '.el' in ansible_facts.kernel
   block:
     - name: Find the newest kernel, which may not run yet

@@ -10,7 +10,7 @@
   register: __cluster_asked
 
 # The other members can neither coordinate a change with an unreachable member nor know whether it uses a disk.
-- name: Note the members that do not answer
+- name: Record the unreachable members
   ansible.builtin.set_fact:
     cluster_silent: "{{ __cluster_asked.results | rejectattr('answers') | map(attribute='item') | list }}"
 

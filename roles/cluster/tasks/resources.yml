@@ -1,5 +1,5 @@
 ---
-- name: Read how Pacemaker starts dlm now
+- name: Read Pacemaker's current dlm resource
   ansible.builtin.command:
     argv: [cibadmin, --query, --xpath, "//primitive[@id='dlm']"]
   register: __cluster_dlm

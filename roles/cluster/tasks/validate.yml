@@ -25,7 +25,7 @@
       SBD needs one disk or three, an msgwait of at least twice the watchdog's timeout, and a fence timeout of more than 1.2 times msgwait; there are
       {{ cluster_sbd_disks | length }} disks, and the times are {{ cluster_sbd_watchdog_timeout }}, {{ cluster_sbd_msgwait }} and {{ cluster_fence_timeout }} s
 
-- name: Refuse a watchdog timeout with which SBD distrusts the arbitrator
+- name: Refuse a watchdog timeout that is shorter than the arbitrator's vote can take
   ansible.builtin.assert:
     that: cluster_sbd_watchdog_timeout >= __cluster_vote_timeout | int
     quiet: true

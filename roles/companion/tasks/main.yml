@@ -27,7 +27,7 @@
   register: __companion_unit
 
 # Not a handler: this role runs several times in a play, and the files' timestamps also reveal a restart that a killed run has missed.
-- name: Check whether oned runs here, and the newest b2ct-{{ companion_name }}
+- name: Decide whether to start, restart or stop b2ct-{{ companion_name }}
   ansible.builtin.script: state.sh {{ companion_name }}
   register: __companion_state
   changed_when: false

@@ -5,7 +5,7 @@
 - name: Check the settings
   ansible.builtin.include_tasks: validate.yml
 
-- name: Set up the vendor's repository
+- name: Set up CernVM's package repository
   ansible.builtin.include_tasks: repository.yml
 
 - name: Install the client

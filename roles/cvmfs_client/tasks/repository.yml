@@ -1,5 +1,5 @@
 ---
-- name: Install the packages for TLS and the vendor's key
+- name: Install the packages for TLS and the signing key
   b2ct.cloud.package:
     name: "{{ __cvmfs_client_tools }}"
     state: present
@@ -12,7 +12,7 @@
     group: root
     mode: "0755"
 
-- name: Install the vendor's keys after checking their fingerprints
+- name: Install CernVM's signing keys after checking their fingerprints
   b2ct.cloud.openpgp_key:
     url: "{{ item.url }}"
     fingerprint: "{{ item.fingerprint }}"

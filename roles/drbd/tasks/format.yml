@@ -1,7 +1,7 @@
 ---
 # A copy whose synchronization was interrupted is inconsistent as well, and may be the last one of the data. DRBD writes the
 # generation 4 (UUID_JUST_CREATED) into new metadata only, and replaces it as soon as data are written.
-- name: Read the generation of both machines' data
+- name: Read the generation of both nodes' data
   ansible.builtin.command:
     argv: [drbdadm, get-gi, "{{ __drbd_new.item.name }}"]
   loop: "{{ drbd_nodes | map(attribute='host') }}"
@@ -36,7 +36,7 @@
     modification_time: preserve
     mode: "0600"
 
-- name: Make this machine's copy the primary one
+- name: Make this node's copy the primary one
   ansible.builtin.command:
     argv: "{{ ['drbdadm', 'primary'] + ([] if __drbd_begun else ['--force']) + [__drbd_new.item.name] }}"
   changed_when: true  # neither copy has any data

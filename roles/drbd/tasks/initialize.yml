@@ -1,6 +1,6 @@
 ---
 # Read from DRBD, not from the volume below it: the kernel's cache may still show the volume's former contents.
-- name: Wait for the state of the other machine's copy
+- name: Wait for the state of the other node's copy
   ansible.builtin.command:
     argv: [drbdadm, dstate, "{{ item.name }}"]
   loop: "{{ __drbd_resources }}"

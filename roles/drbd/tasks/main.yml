@@ -25,7 +25,7 @@
   ansible.builtin.include_tasks: connect.yml
   when: __drbd_installed.stat.exists
 
-- name: Initialize new volumes from the first machine
+- name: Initialize new volumes from the first node
   ansible.builtin.include_tasks: initialize.yml
   when:
     - __drbd_installed.stat.exists

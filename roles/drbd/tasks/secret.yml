@@ -1,5 +1,5 @@
 ---
-- name: Look for an unfinished change of the key
+- name: Look for an unfinished key rotation
   ansible.builtin.stat:
     path: /var/lib/b2ct/next-key/drbd
     get_checksum: false
@@ -19,7 +19,7 @@
     group: root
     mode: "0700"
 
-- name: Read the secret if this machine has it
+- name: Read the secret if this node has it
   ansible.builtin.command:
     argv: [cat, "{{ __drbd_secret }}"]
   register: __drbd_read
@@ -28,7 +28,7 @@
   check_mode: false
   no_log: "{{ drbd_secure_logging }}"
 
-- name: Refuse to make a secret while the other machine may have one
+- name: Refuse to make a secret while the other node may have one
   ansible.builtin.assert:
     that: __drbd_read.rc == 0 or drbd_nodes | map(attribute='host') | difference(ansible_play_hosts) | length == 0
     quiet: true

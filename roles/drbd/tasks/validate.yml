@@ -1,5 +1,5 @@
 ---
-- name: Refuse anything but a pair of machines
+- name: Require exactly two nodes
   ansible.builtin.assert:
     that:
       - drbd_nodes | length == 2
@@ -9,7 +9,7 @@
       Volumes are replicated between exactly two nodes; drbd_nodes has {{ drbd_nodes | length }}
       ({{ drbd_nodes | map(attribute='host') | join(', ') }}), this is {{ inventory_hostname }}
 
-- name: Refuse a machine whose host name differs
+- name: Refuse a node whose host name differs
   ansible.builtin.assert:
     that: ansible_facts['nodename'] == __drbd_here.name
     quiet: true

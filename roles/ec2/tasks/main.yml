@@ -2,7 +2,7 @@
 - name: Check the requirements
   ansible.builtin.import_tasks: validate.yml
 
-- name: Install the model of EC2, and the library that makes key pairs
+- name: Install the EC2 API model, and the library that generates key pairs
   b2ct.cloud.package:
     name: [python3-botocore, python3-cryptography]
     state: present

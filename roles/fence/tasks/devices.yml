@@ -13,7 +13,7 @@
     dest: /usr/local/sbin/b2ct-fence
 
 # The files contain BMC passwords.
-- name: Write the fence devices of each machine
+- name: Write the fence devices of each node
   ansible.builtin.template:
     src: etc/b2ct/fence/node.json.j2
     dest: /etc/b2ct/fence/{{ item.key }}.json

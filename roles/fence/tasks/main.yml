@@ -2,5 +2,5 @@
 - name: Install the fence agents
   ansible.builtin.import_tasks: agents.yml
 
-- name: Write the fence devices of each machine
+- name: Write the fence devices of each node
   ansible.builtin.import_tasks: devices.yml

@@ -7,7 +7,7 @@
   changed_when: false
   check_mode: false
 
-- name: Stop before a virtual machine can take what the node needs
+- name: Refuse to pass through a device that the node needs
   ansible.builtin.fail:
     msg: "{{ __hardware_devices.refused | join('\n') }}\nChange passthrough in site.yml (hardware_passthrough);
       see docs/reference/opennebula.md, PCI and GPU passthrough"

@@ -6,7 +6,7 @@
 
 # A VM may still use a device, so the devices stay bound to vfio-pci until the next boot. The program is removed last, because its
 # presence shows that files remain.
-- name: Stop taking PCI devices at each start
+- name: Stop binding PCI devices to vfio-pci at boot
   ansible.builtin.file:
     path: "{{ item }}"
     state: absent

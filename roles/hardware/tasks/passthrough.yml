@@ -18,7 +18,7 @@
     interpreter: "{{ ansible_facts['python']['executable'] }}"
 
 # OpenNebula has libvirt leave the owners of files alone (dynamic_ownership), and oneadmin is in this group.
-- name: Let virtual machines open the devices
+- name: Let VMs open the devices
   ansible.builtin.template:
     src: etc/udev/rules.d/90-b2ct-vfio.rules.j2
     dest: "{{ __hardware_rules }}"
@@ -27,7 +27,7 @@
     mode: "0644"
   notify: Apply the rules for vfio's devices
 
-- name: Write the unit that takes the devices at each start
+- name: Write the unit that binds the devices to vfio-pci at boot
   ansible.builtin.template:
     src: etc/systemd/system/b2ct-passthrough.service.j2
     dest: "{{ __hardware_unit }}"
@@ -36,14 +36,14 @@
     mode: "0644"
   register: __hardware_written
 
-- name: Take the devices at each start
+- name: Bind the devices to vfio-pci at boot
   ansible.builtin.systemd_service:
     name: "{{ __hardware_unit | basename }}"
     enabled: true
     daemon_reload: true
   when: not (ansible_check_mode and __hardware_written is changed)
 
-- name: Take the devices from their drivers now
+- name: Bind the devices to vfio-pci now
   ansible.builtin.command:
     argv: [systemctl, restart, "{{ __hardware_unit | basename }}"]
   changed_when: true  # vfio-pci did not have them

@@ -1,5 +1,5 @@
 ---
-- name: Check whether this machine has the failover address
+- name: Check whether this node has the VIP
   b2ct.cloud.pair_active:
     address: "{{ opennebula_frontend_failover_address }}"
   register: __identity_address
@@ -15,7 +15,7 @@
   register: __identity_asked
   when: __identity_address.active | default(opennebula_frontend_active | default(true))
 
-- name: Write which groups get in
+- name: Write the groups that may log in
   ansible.builtin.template:
     src: var/lib/one/b2ct-ldap-groups.yaml.j2
     dest: /var/lib/one/b2ct-ldap-groups.yaml

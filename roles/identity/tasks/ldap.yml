@@ -1,5 +1,5 @@
 ---
-- name: Write the authority of the directory's servers
+- name: Write the CA certificate of the LDAP servers
   ansible.builtin.copy:
     content: "{{ identity_ldap.authority }}\n"
     dest: "{{ __identity_ca_file }}"
@@ -14,7 +14,7 @@
     creates: /etc/one/auth/ldap_auth.conf.before-b2ct
     removes: /etc/one/auth/ldap_auth.conf
 
-- name: Keep other users from reading a password in them
+- name: Keep other users from reading a password in the former settings
   ansible.builtin.command:
     argv: [find, /etc/one/auth/ldap_auth.conf.before-b2ct, -perm, /o=rwx, -exec, chmod, o=, "{}", ";", -print]
     removes: /etc/one/auth/ldap_auth.conf.before-b2ct

@@ -1,5 +1,5 @@
 ---
-- name: Install the program that judges certificates
+- name: Install the program that validates certificates
   b2ct.cloud.node_program:
     name: x509
     dest: /usr/local/sbin/b2ct-x509
@@ -23,7 +23,7 @@
     group: oneadmin
     mode: "0750"
 
-- name: Write the authorities and the subjects
+- name: Write the CAs and the subject DNs
   ansible.builtin.copy:
     content: "{{ __identity_x509 | to_nice_json }}\n"
     dest: /etc/b2ct/identity/x509.json

@@ -10,7 +10,7 @@
     group: root
     mode: "0755"
 
-- name: Install the program that looks after idle machines
+- name: Install the program that manages idle VMs
   b2ct.cloud.node_program:
     name: idle
     dest: /usr/local/sbin/b2ct-idle

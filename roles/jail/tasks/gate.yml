@@ -4,12 +4,12 @@
     name: nftables
     state: present
 
-- name: Install the program that filters
+- name: Install the quarantine's packet filter program
   b2ct.cloud.node_program:
     name: jail
     dest: /usr/local/sbin/b2ct-jail
 
-- name: Let oneadmin run it
+- name: Let oneadmin run the filter program
   ansible.builtin.template:
     src: etc/sudoers.d/b2ct_jail.j2
     dest: /etc/sudoers.d/b2ct_jail

@@ -18,7 +18,7 @@
   check_mode: false
   register: __jail_hooks
 
-- name: Add the hook that shuts a machine's cards
+- name: Add the hook that blocks a VM's NICs
   ansible.builtin.copy:
     src: hook.sh
     dest: "{{ item }}/b2ct-jail"

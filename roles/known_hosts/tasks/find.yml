@@ -1,7 +1,7 @@
 ---
 # With --limit the facts of the other nodes are not gathered yet. Without site.yml, the facts also tell the FQDN,
 # which the role base may just have changed.
-- name: Gather the machines' host keys
+- name: Gather the nodes' host keys
   b2ct.cloud.peer:
     gather_subset: "{{ ['!all', '!min', 'ssh_pub_keys'] + ([] if hostvars[item].b2ct_fqdn | default('') else ['platform']) }}"
   delegate_to: "{{ item }}"
@@ -11,7 +11,7 @@
   register: __known_hosts_asked
 
 # An unreachable node gets the value none instead of a list of lines.
-- name: Make their lines of known_hosts
+- name: Build the nodes' known_hosts lines
   ansible.builtin.set_fact:
     __known_hosts_lines: >-
       {%- set made = dict(__known_hosts_found) -%}

@@ -1,20 +1,20 @@
 ---
 # All nodes of a site have the same peers, so the first node collects the keys for all.
-- name: Find the host keys, once for all machines
+- name: Find the host keys, once for all nodes
   ansible.builtin.import_tasks: find.yml
   vars:
     __known_hosts_new: "{{ known_hosts_peers }}"
     __known_hosts_found: {}
   run_once: true
 
-- name: Find those of this machine's other peers
+- name: Find the host keys of this node's other peers
   ansible.builtin.include_tasks: find.yml
   vars:
     __known_hosts_new: "{{ known_hosts_peers | reject('in', __known_hosts_lines) | list }}"
     __known_hosts_found: "{{ __known_hosts_lines }}"
   when: known_hosts_peers is not subset(__known_hosts_lines)
 
-- name: Read the known keys of the machines that do not answer
+- name: Read the known keys of unreachable nodes
   ansible.builtin.command:
     argv: [sed, -n, "/{{ __known_hosts_marker }}/,/{{ __known_hosts_marker }}/p", /etc/ssh/ssh_known_hosts]
   register: __known_hosts_before
@@ -24,7 +24,7 @@
   failed_when: __known_hosts_before.rc not in [0, 2]
   when: none in __known_hosts_lines.values()
 
-- name: Add the machines' host keys to known_hosts
+- name: Add the nodes' host keys to known_hosts
   ansible.builtin.blockinfile:
     path: /etc/ssh/ssh_known_hosts
     create: true

@@ -1,5 +1,5 @@
 ---
-- name: Check whether this machine was a director
+- name: Check whether this node was a director
   ansible.builtin.stat:
     path: "{{ __lvs_drop_in }}"
   register: __lvs_directed

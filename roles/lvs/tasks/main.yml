@@ -5,11 +5,11 @@
 - name: Write kernel parameters
   ansible.builtin.include_tasks: kernel.yml
 
-- name: Set up the service addresses of a real server
+- name: Set up the VIPs of a real server
   ansible.builtin.include_tasks: real_server.yml
   when: lvs_held_addresses | length > 0
 
-- name: Remove the service addresses of a real server
+- name: Remove the VIPs of a real server
   ansible.builtin.include_tasks: real_server_remove.yml
   when: lvs_held_addresses | length == 0
 

@@ -8,7 +8,7 @@
     group: root
     mode: "0755"
 
-- name: Write the firewall rules for service addresses
+- name: Write the firewall rules for VIPs
   b2ct.cloud.config_file:
     src: etc/b2ct/lvs/held.nft.j2
     dest: /etc/b2ct/lvs/held.nft
@@ -18,7 +18,7 @@
     validate: /usr/sbin/nft --check --file %s
   register: __lvs_held_rules
 
-- name: Write the unit that sets the service addresses
+- name: Write the unit that sets the VIPs
   b2ct.cloud.config_file:
     src: etc/systemd/system/b2ct-lvs-held.service.j2
     dest: "/etc/systemd/system/{{ __lvs_unit }}"
@@ -27,7 +27,7 @@
     mode: "0644"
   register: __lvs_held
 
-- name: Set the service addresses now and at boot
+- name: Set the VIPs now and at boot
   ansible.builtin.systemd_service:
     name: "{{ __lvs_unit }}"
     enabled: true

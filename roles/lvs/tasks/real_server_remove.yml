@@ -1,10 +1,10 @@
 ---
-- name: Check whether service addresses were set
+- name: Check whether VIPs were set
   ansible.builtin.stat:
     path: "/etc/systemd/system/{{ __lvs_unit }}"
   register: __lvs_held_before
 
-- name: Remove the service addresses
+- name: Remove the VIPs
   ansible.builtin.systemd_service:
     name: "{{ __lvs_unit }}"
     enabled: false

@@ -12,7 +12,7 @@
     state: present
   when: machine_secrets_hypervisor
 
-- name: Set up the program that brings the secrets
+- name: Set up the program that delivers the secrets
   ansible.builtin.include_role:
     name: b2ct.cloud.companion
   vars:

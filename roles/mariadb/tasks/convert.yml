@@ -12,7 +12,7 @@
       failed_when: false  # an adopted server has no such file
       check_mode: false
 
-    - name: Install the program that dumps it
+    - name: Install the backup program
       ansible.builtin.import_tasks: backup_programs.yml
 
     - name: Start the single server

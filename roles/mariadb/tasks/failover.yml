@@ -7,11 +7,11 @@
   failed_when: false  # the peer may have mounted it
   check_mode: false
 
-- name: Set whether the data are on this machine
+- name: Set whether the data are on this node
   ansible.builtin.set_fact:
     __mariadb_here: "{{ __mariadb_mounted.rc == 0 }}"
 
-- name: Refuse a failover pair of which no machine has the data
+- name: Refuse an HA pair in which no node has mounted the data
   ansible.builtin.fail:
     msg: no control node has mounted {{ __mariadb_data }}, so the database cannot be set up; b2ct ha status shows why
   when:
@@ -26,7 +26,7 @@
     creates: "{{ __mariadb_data }}/mysql/user.frm"
   when: __mariadb_here and __mariadb_package_creates_tables | default(false)
 
-- name: Let the pair start MariaDB
+- name: Let the HA pair start MariaDB
   ansible.builtin.file:
     path: "{{ __mariadb_unconfigured }}"
     state: absent

@@ -5,7 +5,7 @@
     argv: [install, -D, --mode=0644, /dev/null, "{{ __mariadb_unconfigured }}"]
     creates: "{{ __mariadb_program }}"
 
-- name: Keep it from starting while it is marked
+- name: Keep the service from starting until it is set up
   ansible.builtin.copy:
     src: mariadb.service.d/b2ct-unconfigured.conf
     dest: /etc/systemd/system/{{ __mariadb_service }}.service.d/

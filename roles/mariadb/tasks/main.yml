@@ -30,7 +30,7 @@
     - mariadb_galera
     - __mariadb_installed.stat.exists
 
-- name: Check whether the data are on this machine
+- name: Check whether the data are on this node
   ansible.builtin.include_tasks: failover.yml
   when: mariadb_failover
 

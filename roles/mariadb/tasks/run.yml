@@ -10,7 +10,7 @@
     path: "{{ __mariadb_pending_file }}"
   register: __mariadb_pending
 
-- name: Make up for the pending restart of MariaDB
+- name: Trigger the pending restart of MariaDB
   ansible.builtin.debug:
     msg: An earlier run has changed the configuration without restarting MariaDB.
   changed_when: true  # to notify the handlers

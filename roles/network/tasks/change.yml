@@ -11,7 +11,7 @@
 - name: Install the program that changes the network
   ansible.builtin.import_tasks: install.yml
 
-- name: Let the InfiniBand cards appear
+- name: Load the InfiniBand driver
   ansible.builtin.include_tasks: infiniband.yml
   when: network_interfaces | selectattr('infiniband', 'defined') | selectattr('infiniband') | list | length > 0
 

@@ -30,7 +30,7 @@
     mode: "0644"
   register: __network_unit
 
-- name: Enable that unit
+- name: Enable the unit that undoes an unconfirmed change
   ansible.builtin.systemd_service:
     name: b2ct-network-restore.service
     enabled: true

@@ -1,5 +1,5 @@
 ---
-- name: Compare the folders of all machines
+- name: Compare the folders of all nodes
   block:
     - name: Write a file as oneadmin
       ansible.builtin.command:
@@ -18,7 +18,7 @@
       loop_control:
         label: "{{ item.item.path }}"
 
-    - name: Look for the files of the other machines
+    - name: Look for the files of the other nodes
       ansible.builtin.command:
         argv: "{{ __nfs_client_probe + ['find', item.path] + __nfs_client_files }}"
       vars:

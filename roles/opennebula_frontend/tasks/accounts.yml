@@ -1,7 +1,7 @@
 ---
 # oned generates its services' passwords at its first start, and hypervisors accept one key of oneadmin. Both must be the same on
 # all nodes of the pair.
-- name: Find the service accounts' files on the active machine
+- name: Find the service accounts' files on the active node
   ansible.builtin.find:
     paths: [/var/lib/one/.one, /var/lib/one/.ssh]
     patterns: ["*_auth", "*_key", id_rsa, id_rsa.pub, authorized_keys]
@@ -19,10 +19,10 @@
   when: opennebula_frontend_active
   no_log: "{{ opennebula_frontend_secure_logging }}"
 
-- name: Check that they were read on the active machine
+- name: Check that the files were read on the active node
   ansible.builtin.import_tasks: not_moved.yml
 
-- name: Write them to the standby machine
+- name: Write the service accounts' files to the standby node
   ansible.builtin.copy:
     content: "{{ item.content | b64decode }}"
     dest: "{{ item.source }}"

@@ -18,7 +18,7 @@
   notify: Restart the dispatcher
 
 # The dispatcher starts and stops with oned, so neither runs on the standby node of an HA pair.
-- name: Start it together with oned
+- name: Start the dispatcher together with oned
   ansible.builtin.systemd_service:
     name: b2ct-dispatcher.service
     daemon_reload: "{{ __opennebula_frontend_dispatcher is changed }}"

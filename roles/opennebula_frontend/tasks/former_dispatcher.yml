@@ -5,7 +5,7 @@
   register: __opennebula_frontend_dispatcher
 
 # A leftover dispatcher would keep removing workers that are no longer opportunistic.
-- name: Stop it
+- name: Stop the former dispatcher
   ansible.builtin.systemd_service:
     name: b2ct-dispatcher.service
     enabled: false

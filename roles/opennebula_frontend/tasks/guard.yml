@@ -1,6 +1,6 @@
 ---
 # b2ct-guard filters API calls to oned; see docs/reference/api-filter.md. It is socket-activated, so an HA pair need not manage it.
-- name: Install the library with which the guard opens tokens, and the packet filter
+- name: Install nftables and the library with which the guard decrypts tokens
   b2ct.cloud.package:
     name: [python3-cryptography, nftables]
     state: present
@@ -22,7 +22,7 @@
     dest: /usr/local/sbin/b2ct-guard
   notify: Restart the guard
 
-- name: Install oned's driver that accepts only what the guard has vouched for
+- name: Install the auth driver that accepts only logins verified by the guard
   ansible.builtin.copy:
     src: authenticate.sh
     dest: /var/lib/one/remotes/auth/server_b2ct/authenticate
@@ -32,7 +32,7 @@
 
 # OpenNebula's programs fall back to oneadmin's credentials unless ONE_AUTH names a regular file. These credentials never match,
 # because no account name contains a space.
-- name: Write the login of FireEdge's programs, which oned refuses
+- name: Write invalid default credentials for FireEdge's subprocesses
   ansible.builtin.copy:
     content: |
       no login:none
@@ -52,7 +52,7 @@
   register: __opennebula_frontend_guard_units
   notify: Restart the guard
 
-- name: Send the services' programs to the guard
+- name: Route the API calls of the services' subprocesses through the guard
   b2ct.cloud.config_file:
     src: etc/systemd/system/opennebula-guard.conf.j2
     dest: /etc/systemd/system/{{ item.unit }}.service.d/b2ct.conf
@@ -65,7 +65,7 @@
   register: __opennebula_frontend_drop_ins
   notify: Restart {{ item.unit }}
 
-- name: Send the services to the guard
+- name: Route the services' API calls through the guard
   ansible.builtin.lineinfile:
     path: /etc/one/{{ item.file }}
     regexp: ^{{ key }}\s*:(\s|$)

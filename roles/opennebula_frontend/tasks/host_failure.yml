@@ -14,7 +14,7 @@
     group: oneadmin
     mode: "0750"
 
-- name: Allow the hook to fence machines
+- name: Allow the hook to fence hosts
   ansible.builtin.template:
     src: etc/sudoers.d/b2ct_fence.j2
     # Underscore in the name, because b2ct-* is reserved for the admins' sudoers files.
@@ -49,7 +49,7 @@
     group: oneadmin
     mode: "0750"
 
-- name: Write its service and timer
+- name: Write the service and timer for host recovery
   ansible.builtin.template:
     src: etc/systemd/system/{{ item }}.j2
     dest: /etc/systemd/system/{{ item }}

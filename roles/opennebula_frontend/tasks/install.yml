@@ -2,7 +2,7 @@
 - name: Load the variables of this distribution
   ansible.builtin.include_vars: "{{ ansible_facts['os_family'] }}.yml"
 
-- name: Check whether this machine of the pair is active
+- name: Check whether this node of the pair is active
   ansible.builtin.include_tasks: failover.yml
   when: opennebula_frontend_failover_address | length > 0
 

@@ -10,7 +10,7 @@
     validate: /usr/sbin/nft --check --file %s
   register: __opennebula_frontend_local_rules
 
-- name: Write the unit that loads them
+- name: Write the unit that loads the port rules
   b2ct.cloud.config_file:
     src: etc/systemd/system/b2ct-local-ports.service.j2
     dest: /etc/systemd/system/b2ct-local-ports.service
@@ -19,7 +19,7 @@
     mode: "0644"
   register: __opennebula_frontend_local_unit
 
-- name: Load them now and at boot
+- name: Load the port rules now and at boot
   ansible.builtin.systemd_service:
     name: b2ct-local-ports.service
     daemon_reload: "{{ __opennebula_frontend_local_unit is changed }}"
@@ -28,7 +28,7 @@
   when: not (ansible_check_mode and __opennebula_frontend_local_unit is changed)
 
 # Reload in every run: the previous run may have been killed, or somebody may have flushed the rules. nft replaces them atomically.
-- name: Load them again  # noqa: command-instead-of-module - the module would always report a change
+- name: Reload the port rules  # noqa: command-instead-of-module - the module would always report a change
   ansible.builtin.command:
     argv: [systemctl, reload, b2ct-local-ports.service]
   changed_when: __opennebula_frontend_local_rules is changed

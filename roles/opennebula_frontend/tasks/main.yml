@@ -8,10 +8,10 @@
 - name: Check the settings, and install the packages
   ansible.builtin.import_tasks: install.yml
 
-- name: Check that the same machine is active as before the installation
+- name: Check that the same node is active as before the installation
   ansible.builtin.import_tasks: not_moved.yml
 
-- name: Complete the replicated volume
+- name: Copy missing package files to the replicated volume
   ansible.builtin.import_tasks: drivers.yml
 
 - name: Refuse changes that would lose data
@@ -46,7 +46,7 @@
   ansible.builtin.include_tasks: uploads.yml
   when: __opennebula_frontend_installed.stat.exists
 
-- name: Start the services of the active machine
+- name: Start the services of the active node
   ansible.builtin.import_tasks: start.yml
 
 - name: Change oneadmin's password
@@ -55,11 +55,11 @@
     - opennebula_frontend_active
     - __opennebula_frontend_installed.stat.exists
 
-- name: Start to look after uploads
+- name: Start the cleanup timer for uploads
   ansible.builtin.import_tasks: uploads_started.yml
   when: not ansible_check_mode
 
-- name: Copy the service accounts to the standby machine
+- name: Copy the service accounts to the standby node
   ansible.builtin.include_tasks: accounts.yml
   when: opennebula_frontend_failover_hosts | length > 0
 
@@ -80,7 +80,7 @@
 - name: Set the filter for PCI devices
   ansible.builtin.import_tasks: pci.yml
 
-- name: Withdraw former rights to fence
+- name: Revoke fencing rights that are no longer needed
   ansible.builtin.import_tasks: former_fencing.yml
 
 - name: Set up nginx as reverse proxy

@@ -47,7 +47,7 @@
   when: __opennebula_frontend_installed.stat.exists
   notify: Restart opennebula-scheduler
 
-- name: Enable the dummy drivers for trials
+- name: Enable the dummy drivers for testing
   b2ct.cloud.oned_conf:
     path: /etc/one/{{ item.key }}
     settings: "{{ item.value }}"

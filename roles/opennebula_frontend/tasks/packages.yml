@@ -26,7 +26,7 @@
     creates: /etc/one/oned.conf
   when: opennebula_frontend_failover_address | length > 0
 
-- name: Keep it from starting while it is marked
+- name: Keep the service from starting until it is set up
   ansible.builtin.copy:
     src: opennebula.service.d/b2ct-unconfigured.conf
     dest: /etc/systemd/system/opennebula.service.d/

@@ -1,5 +1,5 @@
 ---
-- name: Add the machines' host keys to known_hosts
+- name: Add the nodes' host keys to known_hosts
   ansible.builtin.include_role:
     name: b2ct.cloud.known_hosts
     rolespec_validate: false  # its one variable comes from validated ones

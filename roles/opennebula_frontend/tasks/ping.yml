@@ -19,7 +19,7 @@
       check_mode: false
 
     # A wider range in the distribution's 50-default.conf takes precedence.
-    - name: Allow them at boot
+    - name: Allow ICMP sockets at boot
       ansible.builtin.copy:
         content: |
           net.ipv4.ping_group_range = {{ __opennebula_frontend_gid.stdout }} {{ __opennebula_frontend_gid.stdout }}
@@ -28,7 +28,7 @@
         group: root
         mode: "0644"
 
-    - name: Allow them now
+    - name: Allow ICMP sockets now
       ansible.builtin.command:
         argv: [sysctl, --load, /etc/sysctl.d/40-b2ct-ping.conf]
       changed_when: true  # ping has failed

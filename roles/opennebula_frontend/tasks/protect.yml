@@ -1,5 +1,5 @@
 ---
-- name: Refuse to leave the datastores behind
+- name: Refuse a datastore location that would abandon existing data
   b2ct.cloud.deployed:
     datastore_location: "{{ opennebula_frontend_settings.DATASTORE_LOCATION | default('') }}"
   register: __opennebula_frontend_deployed

@@ -1,5 +1,5 @@
 ---
-- name: Give oned the proxy
+- name: Configure oned's HTTP proxy
   b2ct.cloud.config_file:
     src: etc/systemd/system/opennebula-proxy.conf.j2
     dest: /etc/systemd/system/opennebula.service.d/b2ct-proxy.conf
@@ -9,7 +9,7 @@
   when: opennebula_frontend_proxy | length > 0
   notify: Restart oned
 
-- name: Take a former proxy from oned
+- name: Remove oned's former HTTP proxy
   ansible.builtin.file:
     path: /etc/systemd/system/opennebula.service.d/b2ct-proxy.conf
     state: absent

@@ -81,7 +81,7 @@
   register: __opennebula_frontend_authorized
 
 # The package authorizes the first key outside of b2ct's blocks, where it would stay valid after it was replaced.
-- name: Remove other copies of this machine's key  # noqa: no-handler
+- name: Remove other copies of this node's key  # noqa: no-handler
   ansible.builtin.replace:
     path: /var/lib/one/.ssh/authorized_keys
     regexp: ^ssh-rsa \S+ oneadmin@{{ ansible_facts['hostname'] | regex_escape }}(\.\S+)?\n(?!(ssh-.*\n)*\# END b2ct)
@@ -92,5 +92,5 @@
     - __opennebula_frontend_authorized is changed
     - not ansible_check_mode
 
-- name: Know the other machines
+- name: Collect the other nodes' host keys
   ansible.builtin.import_tasks: peers.yml

@@ -31,7 +31,7 @@
     path: "{{ __opennebula_frontend_pending_file }}"
   register: __opennebula_frontend_pending
 
-- name: Make up for the pending restart of oned
+- name: Trigger the pending restart of oned
   ansible.builtin.debug:
     msg: An earlier run has changed the configuration without restarting oned.
   changed_when: true  # to notify the handlers
@@ -47,10 +47,10 @@
     - Restart opennebula-sunstone
     - Reload oneadmin's ssh agent
 
-- name: Check that oned belongs on the same machine as before
+- name: Check that oned belongs on the same node as before
   ansible.builtin.import_tasks: not_moved.yml
 
-- name: Let the pair start OpenNebula
+- name: Let the HA pair start OpenNebula
   ansible.builtin.file:
     path: "{{ __opennebula_frontend_unconfigured }}"
     state: absent
@@ -105,7 +105,7 @@
 - name: Restart the other services now if their account has changed
   ansible.builtin.meta: flush_handlers
 
-- name: Check that the other services belong on the same machine as before
+- name: Check that the other services belong on the same node as before
   ansible.builtin.import_tasks: not_moved.yml
 
 - name: Start the other services, or keep them stopped

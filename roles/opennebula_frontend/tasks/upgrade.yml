@@ -5,7 +5,7 @@
     path: /etc/one/oned.conf
   register: __opennebula_frontend_installed
 
-- name: Refuse to leave the datastores behind
+- name: Refuse a datastore location that would abandon existing data
   b2ct.cloud.deployed:
     datastore_location: "{{ opennebula_frontend_settings.DATASTORE_LOCATION | default('') }}"
 
@@ -21,7 +21,7 @@
 - name: Load the variables of this distribution
   ansible.builtin.include_vars: "{{ ansible_facts['os_family'] }}.yml"
 
-- name: Complete the replicated volume
+- name: Copy missing package files to the replicated volume
   ansible.builtin.import_tasks: drivers.yml
 
 - name: Set up the guard between the services and oned

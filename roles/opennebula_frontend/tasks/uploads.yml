@@ -1,5 +1,5 @@
 ---
-- name: Install the program that looks after uploads
+- name: Install the program that manages uploads
   b2ct.cloud.node_program:
     name: uploads
     dest: /usr/local/sbin/b2ct-uploads

@@ -10,7 +10,7 @@
   ansible.builtin.include_tasks: hugepages.yml
   when: opennebula_node_hugepages | length > 0 or __opennebula_node_boot_units.files | selectattr('path', 'search', 'hugepages') | list | length > 0
 
-- name: Create virtual functions of network cards, or stop doing so
+- name: Create SR-IOV virtual functions, or stop doing so
   ansible.builtin.include_tasks: virtual_functions.yml
   when: >-
     opennebula_node_virtual_functions | length > 0

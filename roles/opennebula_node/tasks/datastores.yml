@@ -40,7 +40,7 @@
     state: absent
   when: not opennebula_node_image_cache and opennebula_node_datastore_folders | length > 0
 
-- name: Let virtual machines use the datastores under AppArmor
+- name: Let VMs use the datastores under AppArmor
   ansible.builtin.blockinfile:
     path: "{{ __opennebula_node_apparmor_file }}"
     create: true
@@ -55,6 +55,6 @@
       {% endfor %}
   when: __opennebula_node_apparmor_file | length > 0
 
-- name: Let virtual machines use the datastores under SELinux
+- name: Let VMs use the datastores under SELinux
   ansible.builtin.include_tasks: selinux.yml
   when: __opennebula_node_selinux_packages | length > 0

@@ -1,5 +1,5 @@
 ---
-- name: Run virtual machines as oneadmin, and set the migration ports
+- name: Run VMs as oneadmin, and set the migration ports
   ansible.builtin.lineinfile:
     path: /etc/libvirt/qemu.conf
     regexp: ^#?\s*{{ item.key }}\s*=
@@ -27,7 +27,7 @@
   notify: Restart libvirt
 
 # The trailing comment marks b2ct's line, so that an admin's own line is kept.
-- name: Switch AppArmor's confinement of virtual machines on or off
+- name: Switch AppArmor's confinement of VMs on or off
   ansible.builtin.lineinfile:
     path: /etc/libvirt/qemu.conf
     line: 'security_driver = "none" # b2ct: opennebula_node_apparmor'

@@ -54,5 +54,5 @@
     - __opennebula_node_installed.stat.exists
     - __opennebula_node_keys.results | length > 0
 
-- name: Know the other machines
+- name: Collect the other nodes' host keys
   ansible.builtin.import_tasks: peers.yml

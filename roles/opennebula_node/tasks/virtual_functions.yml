@@ -1,5 +1,5 @@
 ---
-- name: Refuse network cards with fewer virtual functions
+- name: Refuse NICs that support too few virtual functions
   ansible.builtin.command:
     argv: [cat, "/sys/class/net/{{ item.device }}/device/sriov_totalvfs"]
   loop: "{{ opennebula_node_virtual_functions }}"

@@ -9,7 +9,7 @@
   when: opennebula_objects_hosts | length > 0
 
 # This is slow: the hosts are checked one by one, each over its own ssh login.
-- name: Check which of them are ready for OpenNebula
+- name: Check which of these hosts are ready for OpenNebula
   b2ct.cloud.peer:
     # In check mode, a new host lacks the key that a real run installs.
     path: "{{ '/var/lib/one/.ssh/authorized_keys' if item in opennebula_objects_fenced_hosts and not ansible_check_mode else '' }}"

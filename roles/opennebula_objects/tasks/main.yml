@@ -1,17 +1,17 @@
 ---
-- name: Check whether this machine has the failover address
+- name: Check whether this node has the VIP
   b2ct.cloud.pair_active:
     address: "{{ opennebula_objects_failover_address }}"
   register: __opennebula_objects_address
   when: opennebula_objects_failover_address | length > 0
 
-- name: Set whether OpenNebula runs on this machine
+- name: Set whether OpenNebula runs on this node
   ansible.builtin.set_fact:
     __opennebula_objects_active: >-
       {{ opennebula_objects_here if opennebula_objects_failover_address | length == 0
          else __opennebula_objects_address.active }}
 
-- name: Tell if no machine of this run can manage the objects
+- name: Report if no node of this run can manage the objects
   ansible.builtin.include_tasks: nobody.yml
   when: ansible_play_hosts | map('extract', hostvars, '__opennebula_objects_active') | select | list | length == 0
 
@@ -48,7 +48,7 @@
         - not __opennebula_objects_login.stat.exists
 
     # The task that manages the users hides its errors with no_log.
-    - name: Require the login of oneadmin
+    - name: Require oneadmin's credentials
       ansible.builtin.fail:
         msg: "{{ opennebula_objects_auth_file }} does not exist. Run the role opennebula_frontend first."
       when:

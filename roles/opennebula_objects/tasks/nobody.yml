@@ -1,6 +1,6 @@
 ---
 # In check mode a new pair has no address yet.
-- name: Refuse a failover pair of which no machine is active
+- name: Refuse an HA pair without an active node
   ansible.builtin.fail:
     msg: >-
       no control node has the address {{ opennebula_objects_failover_address }}, so OpenNebula's objects cannot be managed;

@@ -92,7 +92,7 @@
     index_var: __opennebula_objects_index
     label: "{{ item.name }}"
 
-- name: Manage the templates of virtual machines
+- name: Manage the templates of VMs
   b2ct.cloud.opennebula_template:
     entries: >-
       {{ opennebula_objects_templates

@@ -9,7 +9,7 @@
          | default(hostvars[inventory_hostname].opennebula_node_version | default('')) | string }}
   block:
     # A new node has no packages, and must get those of the control nodes.
-    - name: Ask this node and the control nodes
+    - name: Check the installed version on this node and the control nodes
       ansible.builtin.command:
         argv: [sh, -c, "{{ lookup('ansible.builtin.file', 'installed.sh') }}", installed.sh, "{{ __opennebula_repository_line }}", alone]
       loop: >-

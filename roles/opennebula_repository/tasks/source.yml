@@ -18,7 +18,7 @@
     login: "{{ opennebula_repository_login }}"
   when: ansible_facts['os_family'] == 'RedHat'
 
-- name: Install the packages for TLS and the vendor's key
+- name: Install the packages for TLS and the signing key
   b2ct.cloud.package:
     name: "{{ __opennebula_repository_tools }}"
     state: present
@@ -31,7 +31,7 @@
     group: root
     mode: "0755"
 
-- name: Install the vendor's key after checking its fingerprint
+- name: Install OpenNebula's signing key after checking its fingerprint
   b2ct.cloud.openpgp_key:
     url: "{{ opennebula_repository_gpg_key }}"
     fingerprint: "{{ opennebula_repository_gpg_fingerprint }}"

@@ -1,5 +1,5 @@
 ---
-- name: Look for an unfinished change of the key
+- name: Look for an unfinished key rotation
   ansible.builtin.stat:
     path: /var/lib/b2ct/next-key/pair_heartbeat
     get_checksum: false
@@ -11,7 +11,7 @@
     quiet: true
     fail_msg: "a change of the key was interrupted; finish it with: b2ct rotate SITE pair"
 
-- name: Read the key if this machine has it
+- name: Read the key if this node has it
   ansible.builtin.command:
     argv: [sed, -n, "s/^1 sha1 //p", /etc/ha.d/authkeys]
   register: __pair_heartbeat_read
@@ -20,7 +20,7 @@
   check_mode: false
   no_log: "{{ pair_heartbeat_secure_logging }}"
 
-- name: Refuse to make a key while the other machine may have one
+- name: Refuse to make a key while the other node may have one
   ansible.builtin.assert:
     that: >-
       __pair_heartbeat_read.stdout | trim | length > 0
@@ -28,7 +28,7 @@
     quiet: true
     fail_msg: "this node is new, and {{ __pair_heartbeat_peer.host }} may already have the key: run the stage for both nodes"
 
-- name: Use the existing one, or generate a new one
+- name: Use the existing key, or generate a new one
   ansible.builtin.set_fact:
     __pair_heartbeat_password: "{{ __pair_heartbeat_known | select | first | default(__pair_heartbeat_new, true) }}"
   vars:

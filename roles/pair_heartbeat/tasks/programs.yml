@@ -38,7 +38,7 @@
     mode: "0755"
   notify: Restart the watcher of the VIP
 
-- name: Write Heartbeat's systemd drop-in, which waits for the other machine
+- name: Write Heartbeat's systemd drop-in, which waits for the other node
   ansible.builtin.template:
     src: etc/systemd/system/{{ item }}.j2
     dest: /etc/systemd/system/{{ item }}

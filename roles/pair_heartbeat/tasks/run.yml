@@ -47,7 +47,7 @@
   ansible.builtin.meta: flush_handlers
 
 # Later roles, such as that of the database, need to know which node is active.
-- name: Wait until one of the machines runs the group
+- name: Wait until one of the nodes runs the group
   ansible.builtin.command:
     argv: [cl_status, rscstatus]
   register: __pair_heartbeat_group

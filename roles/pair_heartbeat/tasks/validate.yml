@@ -10,7 +10,7 @@
     quiet: true
     fail_msg: "Heartbeat is not packaged for {{ ansible_facts['distribution'] }}; use pacemaker (site.yml, ha: engine; or the role pair_pacemaker)"
 
-- name: Refuse anything but a pair of machines
+- name: Require exactly two nodes
   ansible.builtin.assert:
     that:
       - pair_heartbeat_nodes | length == 2
@@ -42,12 +42,12 @@
     __pair_heartbeat_names: "{{ __pair_heartbeat_interfaces.files | map(attribute='path') | map('basename') | sort }}"
     __pair_heartbeat_missing: "{{ pair_heartbeat_links | map(attribute='interface') | difference(__pair_heartbeat_names) }}"
 
-- name: Check whether the other machine has a fence device
+- name: Check whether the other node has a fence device
   ansible.builtin.stat:
     path: /etc/b2ct/fence/{{ __pair_heartbeat_peer.host }}.json
   register: __pair_heartbeat_fence
 
-- name: Refuse a pair whose machines cannot fence each other
+- name: Refuse an HA pair whose nodes cannot fence each other
   ansible.builtin.assert:
     that: __pair_heartbeat_fence.stat.exists or ansible_check_mode
     quiet: true

@@ -1,5 +1,5 @@
 ---
-- name: Refuse anything but a pair of machines
+- name: Require exactly two nodes
   ansible.builtin.assert:
     that:
       - pair_pacemaker_nodes | length == 2

@@ -21,7 +21,7 @@
     mode: "0755"
   loop: [/etc/b2ct, /opt/b2ct, "{{ __rocci_home }}"]
 
-- name: Copy the system
+- name: Copy the archive of rOCCI-server's root file system
   ansible.builtin.copy:
     src: "{{ rocci_system }}"
     dest: "{{ __rocci_home }}/system.tar.gz"
@@ -31,7 +31,7 @@
   when: not __rocci_installed.stat.exists
 
 # The directory is renamed only when it is complete, so that a killed run leaves no partial root file system under the final name.
-- name: Unpack the system
+- name: Unpack the root file system
   ansible.builtin.shell:
     cmd: >-
       set -o pipefail
@@ -45,7 +45,7 @@
     creates: "{{ __rocci_root }}"
   when: not ansible_check_mode
 
-- name: Remove upstream's rate limits from a system that an earlier b2ct built
+- name: Remove upstream's rate limits from a root file system that an earlier b2ct built
   ansible.builtin.file:
     path: "{{ __rocci_root }}/opt/rocci/server/config/initializers/rack_attack.rb"
     state: absent

@@ -66,14 +66,14 @@
     state: started
   when: not (ansible_check_mode and __rocci_gate_unit.changed)
 
-- name: Find the systems of earlier versions
+- name: Find the root file systems of earlier versions
   ansible.builtin.find:
     paths: "{{ __rocci_home }}"
     file_type: directory
     excludes: "{{ __rocci_sha256 }}"
   register: __rocci_earlier
 
-- name: Remove them
+- name: Remove the earlier root file systems
   ansible.builtin.file:
     path: "{{ item.path }}"
     state: absent

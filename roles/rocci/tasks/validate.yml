@@ -1,5 +1,5 @@
 ---
-- name: Find the system that the service uses now
+- name: Find the root file system that the service uses now
   ansible.builtin.command:
     argv: [sed, -n, 's|^RootDirectory=.*/||p', "{{ __rocci_unit_file }}"]
   register: __rocci_in_use
@@ -8,12 +8,12 @@
   failed_when: __rocci_in_use.rc not in [0, 2]  # 2: there is no unit yet
   when: rocci_system | length == 0
 
-- name: Check whether the system is there
+- name: Check whether the root file system is installed
   ansible.builtin.stat:
     path: "{{ __rocci_root }}"
   register: __rocci_installed
 
-- name: Refuse to start without the system
+- name: Refuse to start without the root file system
   ansible.builtin.assert:
     that:
       - rocci_system | length > 0 or __rocci_installed.stat.exists

@@ -49,6 +49,6 @@
   when: inventory_hostname == __san_first and __san_covered.rc == 0
 
 # Runs on every member: one without this rule would reset the labels for all members when it relabels its files.
-- name: Label the shared folder for virtual machines under SELinux
+- name: Label the shared folder for VMs under SELinux
   b2ct.cloud.selinux:
     folders: "{{ {san_mount: 'virt_image_t'} }}"

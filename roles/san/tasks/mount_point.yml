@@ -7,7 +7,7 @@
   check_mode: false
 
 # Otherwise a member without the mount would store images and VMs on its own disk.
-- name: Close the local directory to OpenNebula
+- name: Deny OpenNebula access to the local directory
   ansible.builtin.command:
     argv: "{{ __san_mount_point + ['protect', san_mount, __san_type] }}"
   changed_when: true  # only if it is open

@@ -11,7 +11,7 @@
   register: __squid_used
 
 # Debian's package starts squid with its default settings. It has no clients yet, but a normal stop would wait 30 seconds for them.
-- name: End the squid of a new installation  # noqa: no-handler - it must end before its settings change
+- name: Stop the squid that a new installation has started  # noqa: no-handler - it must end before its settings change
   ansible.builtin.command:
     argv: ["{{ __squid_chosen.program }}", -k, interrupt]
   changed_when: false  # it is started below

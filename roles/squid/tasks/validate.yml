@@ -30,7 +30,7 @@
          + (__squid_named | select('regex', ':.*/([0-9]+)$')
             | select('regex', '/(' ~ (range(__squid_widest_ipv6) | join('|')) ~ ')$') | list) }}
 
-- name: Refuse a cache that may fetch from nowhere, or from everywhere
+- name: Refuse an empty or invalid list of destination hosts
   ansible.builtin.assert:
     that:
       - __squid_hosts | length > 0

@@ -1,12 +1,12 @@
 ---
 # These tasks run on the CA node, on behalf of every node of the play.
-- name: Check whether the authority's machine has b2ct-tls
+- name: Check whether the CA node has b2ct-tls
   ansible.builtin.stat:
     path: /usr/local/sbin/b2ct-tls
   delegate_to: "{{ __tls_authority }}"
   register: __tls_authority_tool
 
-- name: Refuse to go on without the authority
+- name: Refuse to continue without the CA
   ansible.builtin.assert:
     that: __tls_authority_tool.stat.exists or ansible_check_mode
     fail_msg: >-
@@ -14,7 +14,7 @@
       there first (without --limit, or with {{ __tls_authority }} in it)
     quiet: true
 
-- name: Create the authority's key and certificate
+- name: Create the CA's key and certificate
   ansible.builtin.command:
     argv: >-
       {{ __tls_call

@@ -56,7 +56,7 @@
   when: __tls_tools_installed
   changed_when: (__tls_requests.stdout | from_json).changed
 
-- name: Sign them with the authority
+- name: Sign the due certificates with the CA
   ansible.builtin.command:
     argv: >-
       {{ __tls_call

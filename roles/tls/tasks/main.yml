@@ -18,10 +18,10 @@
 - name: Write the units
   ansible.builtin.import_tasks: units.yml
 
-- name: Trust the authority
+- name: Trust the CA
   ansible.builtin.import_tasks: trust.yml
 
-- name: Get certificates from the authority
+- name: Get certificates from the CA
   ansible.builtin.include_tasks: authority_certificates.yml
   when: tls_certificates | length > 0
 

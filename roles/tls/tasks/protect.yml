@@ -1,5 +1,5 @@
 ---
-- name: Look for the key of a CA on other machines than the authority's
+- name: Look for a CA key on nodes other than the CA node
   b2ct.cloud.peer:
     path: "{{ __tls_key_file }}"
   delegate_to: "{{ item }}"
@@ -9,7 +9,7 @@
     __tls_asks_others: "{{ tls_authority in groups['control'] | default([]) and inventory_hostname == ansible_play_batch[0] }}"
   register: __tls_keys
 
-- name: Compare it with the key on the authority's machine
+- name: Compare that key with the one on the CA node
   ansible.builtin.include_tasks: second_authority.yml
   vars:
     __tls_holders: "{{ __tls_keys.results | selectattr('exists') | map(attribute='item') | list }}"

@@ -1,11 +1,11 @@
 ---
-- name: Read the CA of these machines
+- name: Read the CA of these nodes
   b2ct.cloud.deployed:
   delegate_to: "{{ item }}"
   loop: "{{ __tls_holders }}"
   register: __tls_old
 
-- name: Read the authority's CA
+- name: Read the CA certificate of the CA node
   b2ct.cloud.deployed:
   delegate_to: "{{ __tls_authority }}"
   register: __tls_new

@@ -1,5 +1,5 @@
 ---
-- name: Install the authority's certificate
+- name: Install the CA certificate
   ansible.builtin.copy:
     content: "{{ (__tls_made.stdout | from_json).certificate }}"
     dest: "{{ item }}"

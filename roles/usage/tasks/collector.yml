@@ -7,7 +7,7 @@
   changed_when: false
   failed_when: false  # oned does not run on a standby node
 
-- name: Install the program that counts
+- name: Install the usage accounting program
   b2ct.cloud.node_program:
     name: usage
     dest: /usr/local/sbin/b2ct-usage

@@ -2,7 +2,7 @@
 - name: Check the requirements
   ansible.builtin.import_tasks: validate.yml
 
-- name: Set up the counting
+- name: Set up usage accounting
   ansible.builtin.import_tasks: collector.yml
 
 - name: Set up the reports to APEL

@@ -1,5 +1,5 @@
 ---
-- name: Look for OpenNebula's probes of virtual machines
+- name: Look for OpenNebula's probes of VMs
   ansible.builtin.stat:
     path: "{{ item | dirname }}"
   loop:

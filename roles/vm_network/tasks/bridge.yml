@@ -7,7 +7,7 @@
     group: root
     mode: "0755"
 
-- name: Know the other machines
+- name: Write the bridge program with the current peers
   ansible.builtin.import_tasks: peers.yml
 
 - name: Write its unit

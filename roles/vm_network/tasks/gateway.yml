@@ -30,14 +30,14 @@
     - Reload the units of the network
     - Restart the gateway
 
-- name: Check whether this machine of an HA pair is active
+- name: Check whether this node of an HA pair is active
   b2ct.cloud.pair_active:
     address: "{{ vm_network_failover_address }}"
   register: __vm_network_pair
   when: vm_network_failover_address | length > 0
 
 # Heartbeat skips a unit that is not installed yet, and tries again only at the next failover.
-- name: Start the gateway, and enable it at boot unless a pair manages it
+- name: Start the gateway, and enable it at boot unless an HA pair manages it
   ansible.builtin.systemd_service:
     name: b2ct-vm-gateway.service
     enabled: "{{ vm_network_start_gateway }}"
@@ -46,7 +46,7 @@
     - vm_network_start_gateway or __vm_network_pair.active | default(false)
     - not (ansible_check_mode and __vm_network_gateway_unit is changed)
 
-- name: Find out whether this machine forwards packets, although it is not the gateway now
+- name: Find out whether this node forwards packets, although it is not the gateway now
   ansible.builtin.command:
     argv:
       - sh

@@ -2,7 +2,7 @@
 - name: Check the requirements
   ansible.builtin.import_tasks: validate.yml
 
-- name: Connect this machine to the network of virtual machines
+- name: Connect this node to the network of VMs
   ansible.builtin.include_tasks: bridge.yml
 
 - name: Set up the gateway

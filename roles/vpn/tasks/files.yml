@@ -42,7 +42,7 @@
     dest: /usr/local/sbin/b2ct-vpn
   notify: Restart the tunnel to sites
 
-- name: Install the program that answers another site's trial
+- name: Install the program that answers another site's VPN test
   ansible.builtin.copy:
     src: echo.sh
     dest: /usr/libexec/b2ct/tunnel-echo

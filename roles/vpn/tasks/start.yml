@@ -1,5 +1,5 @@
 ---
-- name: Check whether this machine is the gateway now
+- name: Check whether this node is the gateway now
   ansible.builtin.command:
     argv: [systemctl, is-active, b2ct-vm-gateway.service]
   register: __vpn_gateway

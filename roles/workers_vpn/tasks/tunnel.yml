@@ -37,7 +37,7 @@
   b2ct.cloud.deployed:
   register: __workers_vpn_deployed
 
-- name: Write the units that lead to the caches
+- name: Write the units that forward to the caches
   b2ct.cloud.config_file:
     src: etc/systemd/system/b2ct-tunnel-cache.{{ item.1 }}.j2
     dest: /etc/systemd/system/b2ct-tunnel-cache-{{ item.0.relay }}.{{ item.1 }}

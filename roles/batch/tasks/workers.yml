@@ -1,5 +1,5 @@
 ---
-- name: Read the key of the queue
+- name: Read the munge key
   ansible.builtin.slurp:
     path: /etc/munge/munge.key
   register: __batch_key
@@ -19,7 +19,7 @@
     label: "{{ item.path }}"
 
 # This file contains the passwords of the workers' OpenNebula users.
-- name: Write the kinds of workers
+- name: Write the worker pools
   ansible.builtin.template:
     src: etc/b2ct/batch/pools.json.j2
     dest: /etc/b2ct/batch/pools.json
@@ -33,7 +33,7 @@
   register: __batch_deployed
   when: batch_clouds | length > 0
 
-- name: Write what new workers get
+- name: Write the user data for new workers
   ansible.builtin.template:
     src: worker.cloud-config.j2
     dest: /etc/b2ct/batch/{{ item.name }}.cloud-config
@@ -53,13 +53,13 @@
     excludes: "{{ (batch_pools + batch_clouds) | map(attribute='name') | product(['.cloud-config']) | map('join') | list }}"
   register: __batch_former
 
-- name: Remove them
+- name: Remove that user data
   ansible.builtin.file:
     path: "{{ item }}"
     state: absent
   loop: "{{ __batch_former.files | map(attribute='path') | list }}"
 
-- name: Install the program that starts and removes machines
+- name: Install the program that starts and removes worker VMs
   b2ct.cloud.node_program:
     name: batch
     dest: /usr/local/sbin/b2ct-batch
