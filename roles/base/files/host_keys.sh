@@ -4,18 +4,18 @@
 set -eu
 umask 077
 # Staging directory. For each host key it holds the new key and the old public key.
-next=/etc/ssh/b2ct-next-keys
+staging=/etc/ssh/b2ct-next-keys
 
 fail() {
     echo "$*" >&2
     exit 1
 }
 
-public() { ssh-keygen -y -P '' -f "$1" | cut -d' ' -f1,2 | grep .; }
+public_key() { ssh-keygen -y -P '' -f "$1" | cut -d' ' -f1,2 | grep .; }
 
 if [ "$1" = end ]; then
-    [ ! -e $next ] || mv -T $next $next.part
-    exec rm -rf $next.part
+    [ ! -e $staging ] || mv -T $staging $staging.part
+    exec rm -rf $staging.part
 fi
 settings=$(sshd -T)
 files=$(printf '%s\n' "$settings" | sed -n 's/^hostkey //p' | sort -u | while read -r file; do [ ! -e "$file" ] || echo "$file"; done)
@@ -23,16 +23,16 @@ files=$(printf '%s\n' "$settings" | sed -n 's/^hostkey //p' | sort -u | while re
 case $1 in
 look)
     ! printf '%s\n' "$settings" | grep -q '^hostcertificate ' || fail "sshd has a certificate, which b2ct cannot renew"
-    [ ! -e $next ] || echo begun
-    for file in $files; do public "$file"; done
+    [ ! -e $staging ] || echo begun
+    for file in $files; do public_key "$file"; done
     ;;
 prepare)
-    if [ ! -e $next ]; then
-        rm -rf $next.part
-        mkdir $next.part
+    if [ ! -e $staging ]; then
+        rm -rf $staging.part
+        mkdir $staging.part
         for file in $files; do
-            new=$next.part/${file##*/}
-            public "$file" >"$new.old"
+            new=$staging.part/${file##*/}
+            public_key "$file" >"$new.old"
             read -r type _ <"$new.old"
             case $type in
             ssh-ed25519 | ssh-rsa) set -- -t "${type#ssh-}" ;;
@@ -41,18 +41,18 @@ prepare)
             esac
             ssh-keygen -q "$@" -N '' -C "root@$(uname -n)" -f "$new" </dev/null
         done
-        sync $next.part/*
-        mv -T $next.part $next
+        sync $staging.part/*
+        mv -T $staging.part $staging
     fi
-    for old in "$next"/*.old; do echo "$(cut -d' ' -f2 "$old") $(public "${old%.old}")"; done
+    for old in "$staging"/*.old; do echo "$(cut -d' ' -f2 "$old") $(public_key "${old%.old}")"; done
     ;;
 switch)
     for file in $files; do
-        for part in "" .pub; do
-            target=$(readlink -f "$file$part")
+        for suffix in "" .pub; do
+            target=$(readlink -f "$file$suffix")
             # Owner, mode and SELinux label stay.
             if [ -e "$target" ]; then cp -a "$target" "$target.part"; fi
-            cat "$next/${file##*/}$part" >"$target.part"
+            cat "$staging/${file##*/}$suffix" >"$target.part"
             sync "$target.part"
             mv -f "$target.part" "$target"
         done

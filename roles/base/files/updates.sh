@@ -3,14 +3,14 @@
 # Usage: updates.sh refresh | list | install | restart-needed | missing-modules | skipped-kernel
 set -eu
 export LC_ALL=C DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
-cache=/var/cache/b2ct-updates
+cache_file=/var/cache/b2ct-updates
 # Exists while the boot loader's default is an older kernel, and says why.
-skipped=/var/lib/b2ct/skipped-kernel
+skipped_file=/var/lib/b2ct/skipped-kernel
 # Third-party modules that were installed before an update, which may remove them from every kernel.
-before_update=/run/b2ct-modules
+modules_file=/run/b2ct-modules
 
 # Run a package manager command with the holds of the package_hold role lifted.
-with_held() {
+without_holds() {
     if [ -x /usr/local/sbin/b2ct-held-packages ]; then set -- /usr/local/sbin/b2ct-held-packages allow "$@"; fi
     "$@"
 }
@@ -21,16 +21,16 @@ apt_upgrade() {
     printf 'Package: opennebula*\nPin: release *\nPin-Priority: -1\n\n' >"$pins"
     [ ! -e /etc/apt/preferences ] || cat /etc/apt/preferences >>"$pins"
     # Unlike dist-upgrade, this removes no package.
-    with_held apt-get upgrade --with-new-pkgs --yes --quiet -o Dir::Etc::Preferences="$pins" -o DPkg::Lock::Timeout=1800 \
+    without_holds apt-get upgrade --with-new-pkgs --yes --quiet -o Dir::Etc::Preferences="$pins" -o DPkg::Lock::Timeout=1800 \
         -o Dpkg::Options::=--force-confdef -o Dpkg::Options::=--force-confold "$@"
 }
 
 pending() {
     if [ -e /etc/debian_version ]; then
-        said=$(apt_upgrade --simulate) || return
-        printf '%s\n' "$said" | sed -n 's/^Inst \([^ ]*\).*/\1/p'
+        output=$(apt_upgrade --simulate) || return
+        printf '%s\n' "$output" | sed -n 's/^Inst \([^ ]*\).*/\1/p'
     else
-        with_held dnf repoquery --quiet --cacheonly --upgrades --latest-limit=1 --exclude='opennebula*' --queryformat='%{name}'
+        without_holds dnf repoquery --quiet --cacheonly --upgrades --latest-limit=1 --exclude='opennebula*' --queryformat='%{name}'
     fi
 }
 
@@ -60,7 +60,7 @@ has_module() {
 third_party_modules() {
     awk '/\([A-Z]*O[A-Z]*\)$/ { print $1 }' /proc/modules 2>/dev/null | while read -r loaded; do
         for version in $(kernels); do
-            if has_module "$version" "$loaded" || grep -qsxF "$loaded" "$before_update"; then echo "$loaded"; fi
+            if has_module "$version" "$loaded" || grep -qsxF "$loaded" "$modules_file"; then echo "$loaded"; fi
         done
     done
 }
@@ -87,14 +87,14 @@ missing_modules() {
 choose_kernel() {
     next=$(next_kernel)
     [ -n "$next" ] || return 0
-    [ -e "$skipped" ] || [ -n "$(missing_modules "$next")" ] || return 0
+    [ -e "$skipped_file" ] || [ -n "$(missing_modules "$next")" ] || return 0
     reason=$(missing_modules "$(kernels | sed -n 1p)")
     for kernel in $(kernels); do
         if command -v grubby >/dev/null && [ -z "$(missing_modules "$kernel")" ]; then
-            mkdir -p "${skipped%/*}"
-            [ -z "$reason" ] || echo "$reason" >"$skipped"
+            mkdir -p "${skipped_file%/*}"
+            [ -z "$reason" ] || echo "$reason" >"$skipped_file"
             grubby --set-default "/boot/vmlinuz-$kernel"
-            [ -n "$reason" ] || rm -f "$skipped"
+            [ -n "$reason" ] || rm -f "$skipped_file"
             return
         fi
     done
@@ -110,28 +110,28 @@ list)
     # The query takes seconds, so its result is cached until the packages or package lists change.
     state=$(stat --format=%n%y /var/lib/dpkg/status /var/lib/apt/lists /etc/apt/preferences* /var/lib/rpm/ /var/lib/rpm/rpmdb.sqlite \
         /var/lib/rpm/Packages /var/cache/dnf/*.solv 2>/dev/null | cksum)
-    if [ "$(head -n 1 "$cache" 2>/dev/null)" != "$state" ]; then
+    if [ "$(head -n 1 "$cache_file" 2>/dev/null)" != "$state" ]; then
         names=$(pending)
-        printf '%s\n' "$state" "$names" >"$cache.$$"
-        mv "$cache.$$" "$cache"
+        printf '%s\n' "$state" "$names" >"$cache_file.$$"
+        mv "$cache_file.$$" "$cache_file"
     fi
-    sed 1d "$cache"
+    sed 1d "$cache_file"
     ;;
 install)
     modules=$(third_party_modules)
-    [ -z "$modules" ] || echo "$modules" >"$before_update"
+    [ -z "$modules" ] || echo "$modules" >"$modules_file"
     if [ -e /etc/debian_version ]; then
         # Finish an installation that a power cut interrupted. If another process has dpkg's lock, this fails, and apt waits for the lock.
         dpkg --configure --pending --force-confdef --force-confold || :
         apt_upgrade
     else
-        with_held dnf upgrade --assumeyes --exclude='opennebula*'
+        without_holds dnf upgrade --assumeyes --exclude='opennebula*'
     fi
     choose_kernel
     ;;
 restart-needed)
     newest=$(kernels | sed -n 1p)
-    if [ -e "$skipped" ] && [ -n "$(missing_modules "$newest")" ]; then newest=$(next_kernel); fi
+    if [ -e "$skipped_file" ] && [ -n "$(missing_modules "$newest")" ]; then newest=$(next_kernel); fi
     newest=${newest%%.el[0-9]*}
     case $(uname -r) in "$newest" | "$newest".el*) ;; *) [ -z "$newest" ] || echo 'a new kernel' ;; esac
     if [ -e /run/reboot-required ] || { [ ! -e /etc/debian_version ] && changed_since_boot; }; then echo 'updated packages'; fi
@@ -140,6 +140,6 @@ missing-modules)
     next=$(next_kernel)
     [ -z "$next" ] || missing_modules "$next"
     ;;
-skipped-kernel) [ ! -e "$skipped" ] || cat "$skipped" ;;
+skipped-kernel) [ ! -e "$skipped_file" ] || cat "$skipped_file" ;;
 *) exit 64 ;;
 esac

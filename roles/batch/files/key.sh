@@ -18,7 +18,7 @@ fi
 [ "$1" = write ] || exit 0
 
 # write_file FILE COMMAND...: atomically replace the file with the command's output, keeping its owner and mode.
-put() {
+write_file() {
     file=$1
     shift
     cp -p "$file" "$file.part"
@@ -31,11 +31,11 @@ with_key() {
     base64 -w0 "$1" | awk 'NR == FNR { key = $0; next } is_key { sub(/content: .*/, "content: " key) } { is_key = /encoding: b64/ } 1' - "$2"
 }
 
-for settings in /etc/b2ct/batch/*.cloud-config; do put "$settings" with_key "$2" "$settings"; done
+for settings in /etc/b2ct/batch/*.cloud-config; do write_file "$settings" with_key "$2" "$settings"; done
 tunnel=/etc/wireguard/b2ct-workers.key
 if [ -e $tunnel ] && ! cmp -s "$2" $key; then
-    put $tunnel wg genkey
+    write_file $tunnel wg genkey
     systemctl try-restart b2ct-tunnel-workers.service
 fi
-put $key cat "$2"
+write_file $key cat "$2"
 systemctl restart munge

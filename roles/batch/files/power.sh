@@ -17,8 +17,8 @@ start)
     if is_held b2ct-batch; then
         start slurmctld
         # The workers are gone. This queues their jobs again now, and not only when Slurm has given up on them.
-        shown=$(scontrol --oneliner show node)
-        nodes=$(printf '%s\n' "$shown" | sed -n '/ State=[^ ]*POWERED_DOWN/d; s/^NodeName=\([^ ]*\) .*/\1/p' | paste -sd,)
+        node_listing=$(scontrol --oneliner show node)
+        nodes=$(printf '%s\n' "$node_listing" | sed -n '/ State=[^ ]*POWERED_DOWN/d; s/^NodeName=\([^ ]*\) .*/\1/p' | paste -sd,)
         [ -z "$nodes" ] || scontrol update nodename="$nodes" state=power_down_force reason='power cut'
         release b2ct-batch
     fi

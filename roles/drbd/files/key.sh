@@ -5,7 +5,7 @@ set -eu
 umask 077
 secret=/etc/b2ct/ha/drbd.secret
 
-put() {
+write_file() {
     cat >"$1.part"
     sync "$1.part"
     mv -f "$1.part" "$1"
@@ -16,14 +16,14 @@ for file in /etc/drbd.d/*.res; do
     # Skip resources that b2ct does not manage: they have other secrets.
     grep -qF -f $secret -f "$2" "$file" || continue
     changed=$(awk -v new="$2" 'BEGIN { getline key <new } $1 == "shared-secret" { sub(/".*"/, "\"" key "\"") } 1' "$file")
-    printf '%s\n' "$changed" | put "$file"
+    printf '%s\n' "$changed" | write_file "$file"
     volume=$(basename "$file" .res)
     drbdadm cstate "$volume" >/dev/null 2>&1 || continue
     # drbdadm prints a failed command, including the secret, so its output is filtered.
-    if ! said=$(drbdadm adjust "$volume" 2>&1); then
-        printf '%s\n' "$said" | grep -vF -f $secret -f "$2" >&2 || :
+    if ! output=$(drbdadm adjust "$volume" 2>&1); then
+        printf '%s\n' "$output" | grep -vF -f $secret -f "$2" >&2 || :
         echo "drbdadm adjust $volume has failed" >&2
         exit 1
     fi
 done
-printf '%s\n' "$(cat "$2")" | put $secret
+printf '%s\n' "$(cat "$2")" | write_file $secret

@@ -33,17 +33,17 @@ class Server
 
   # Look some members of a group up by name, as the driver does: it takes the first entry. Return warnings.
   def check_group(group)
-    tried = members(group).map { |one| [one, people(Filter.equals(@login, one.first(@login))).map(&:dn)] }
+    tried = members(group).map { |person| [person, people(Filter.equals(@login, person.first(@login))).map(&:dn)] }
     return ["shows no member of #{group}; if it has some, check identity.ldap.membership"] if tried.empty?
 
     tried.reject! { |_, found| found.empty? }
     return ["has members of #{group} outside of identity.ldap.base, who cannot log in"] if tried.empty?
 
-    warnings = tried.select { |_, found| found.size > 1 }.map do |one, found|
-      "has several entries for #{one.first(@login).inspect}, and OpenNebula takes the first: " \
+    warnings = tried.select { |_, found| found.size > 1 }.map do |person, found|
+      "has several entries for #{person.first(@login).inspect}, and OpenNebula takes the first: " \
         "#{found.map(&:inspect).join(', ')}; choose an identity.ldap.base with only one (FreeIPA: cn=accounts,...)"
     end
-    return warnings if warnings.empty? || tried.any? { |one, found| one.dn.casecmp?(found.first) }
+    return warnings if warnings.empty? || tried.any? { |person, found| person.dn.casecmp?(found.first) }
 
     raise "lets no tried member of #{group} log in: it #{warnings.first}"
   end
@@ -60,7 +60,7 @@ class Server
     listed = found[@settings[:group_field]].lazy.map do |member|
       key == 'dn' ? entry(member, @login) : people(Filter.equals(key, member)).first
     end
-    listed.select { |one| one&.first(@login) }.first(SAMPLE)
+    listed.select { |person| person&.first(@login) }.first(SAMPLE)
   end
 
   def entry(name, attribute)
@@ -72,14 +72,14 @@ class Server
   end
 end
 
-all = YAML.load_file(ARGV[0] || '/etc/one/auth/ldap_auth.conf')
-good = all.values_at(*(all[:order] || all[:match_user_regex].values).flatten).map do |settings|
+config = YAML.load_file(ARGV[0] || '/etc/one/auth/ldap_auth.conf')
+results = config.values_at(*(config[:order] || config[:match_user_regex].values).flatten).map do |settings|
   name = "the directory #{settings[:host]}:#{settings[:port]}"
   encryption = settings[:encryption]
   unless encryption.is_a?(Hash) && encryption.dig(:tls_options, :verify_mode) == 1
     raise 'its certificate is not verified; deploy again'
   end
-  raise 'other spellings of a name get in; deploy again' if all[:order]
+  raise 'other spellings of a name get in; deploy again' if config[:order]
   raise 'people without a mapped group get in; deploy again' if settings.fetch(:mapping_default, 1)
 
   server = Server.new(settings)
@@ -92,4 +92,4 @@ rescue StandardError => e
   $stderr.puts "#{name}: #{e.message}#{hint}"
   false
 end
-exit good.all?
+exit results.all?

@@ -14,15 +14,15 @@
 - name: Build the nodes' known_hosts lines
   ansible.builtin.set_fact:
     __known_hosts_lines: >-
-      {%- set made = dict(__known_hosts_found) -%}
-      {%- for asked in __known_hosts_asked.results -%}
-      {%- set peer, lines = hostvars[asked.item], [] -%}
+      {%- set lines_by_host = dict(__known_hosts_found) -%}
+      {%- for result in __known_hosts_asked.results -%}
+      {%- set peer, lines = hostvars[result.item], [] -%}
       {%- set fqdn = peer.b2ct_fqdn | default('') or peer.ansible_facts.fqdn | default('') | regex_search('^(?!localhost)[A-Za-z0-9.-]+$') -%}
-      {%- set names = [asked.item, fqdn, peer.ansible_host | default('')] | select | unique | join(',') -%}
-      {%- for short, long in __known_hosts_types.items() if peer.ansible_facts['ssh_host_key_' ~ short ~ '_public'] | default('') -%}
-      {%- set key = 'ssh_host_key_' ~ short ~ '_public' -%}
-      {%- set _ = lines.append([names, peer.ansible_facts[key ~ '_keytype'] | default(long), peer.ansible_facts[key]] | join(' ')) -%}
+      {%- set names = [result.item, fqdn, peer.ansible_host | default('')] | select | unique | join(',') -%}
+      {%- for fact_type, key_type in __known_hosts_types.items() if peer.ansible_facts['ssh_host_key_' ~ fact_type ~ '_public'] | default('') -%}
+      {%- set key = 'ssh_host_key_' ~ fact_type ~ '_public' -%}
+      {%- set _ = lines.append([names, peer.ansible_facts[key ~ '_keytype'] | default(key_type), peer.ansible_facts[key]] | join(' ')) -%}
       {%- endfor -%}
-      {%- set _ = made.update({asked.item: lines if asked.answers | default(true) else none}) -%}
+      {%- set _ = lines_by_host.update({result.item: lines if result.answers | default(true) else none}) -%}
       {%- endfor -%}
-      {{ made }}
+      {{ lines_by_host }}

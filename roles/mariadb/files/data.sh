@@ -15,12 +15,12 @@ database=$3
 status=$(mariadb --batch --skip-column-names --execute \
     "SHOW GLOBAL VARIABLES LIKE 'wsrep_on'; SHOW GLOBAL STATUS LIKE 'wsrep%'" 2>/dev/null) || status=
 
-value() { printf '%s\n' "$status" | sed -n "s/^$1\t//p"; }
-saved() { [ ! -e "$data/grastate.dat" ] || sed -n "s/^$1: *//p" "$data/grastate.dat"; }
+status_value() { printf '%s\n' "$status" | sed -n "s/^$1\t//p"; }
+grastate_value() { [ ! -e "$data/grastate.dat" ] || sed -n "s/^$1: *//p" "$data/grastate.dat"; }
 
 # A former Galera member keeps its grastate.dat, so that file alone proves nothing.
 uses_galera() {
-    [ "$(value wsrep_on)" != OFF ] && "$program" --print-defaults 2>/dev/null | grep -q 'wsrep.cluster.address=.\?gcomm:'
+    [ "$(status_value wsrep_on)" != OFF ] && "$program" --print-defaults 2>/dev/null | grep -q 'wsrep.cluster.address=.\?gcomm:'
 }
 
 table=
@@ -28,20 +28,20 @@ if [ -d "$data" ]; then
     table=$(find -L "$data" -mindepth 2 -maxdepth 2 -name '*.frm' ! -path "$data/mysql/*" ! -path "$data/sys/*" \
         ! -path "$data/performance_schema/*" ! -path "$data/test/*" -print -quit)
 fi
-cluster=$(saved uuid | grep -vx 00000000-0000-0000-0000-000000000000) || cluster=
+cluster=$(grastate_value uuid | grep -vx 00000000-0000-0000-0000-000000000000) || cluster=
 primary=false
 current=false
 cloud=false
 ! ls "$data/$database"/*.frm >/dev/null 2>&1 || cloud=true
 
-if [ "$(value wsrep_cluster_status)" = Primary ]; then
+if [ "$(status_value wsrep_cluster_status)" = Primary ]; then
     kind=member
-    cluster=$(value wsrep_cluster_state_uuid)
+    cluster=$(status_value wsrep_cluster_state_uuid)
     primary=true
-    case $(value wsrep_local_state_comment) in Synced | Donor*) current=true ;; esac
+    case $(status_value wsrep_local_state_comment) in Synced | Donor*) current=true ;; esac
 elif uses_galera && [ -n "$cluster" ]; then
     kind=member
-    [ "$(saved safe_to_bootstrap)" != 1 ] || current=true
+    [ "$(grastate_value safe_to_bootstrap)" != 1 ] || current=true
 elif [ -z "$table" ]; then
     kind=empty
 elif uses_galera && [ -e "$data/galera.cache" ]; then

@@ -5,8 +5,8 @@
 [ "${2:-server}" = server ] && units=mariadb || units='garb garbd'
 
 case $1 in
-stop) for one in $units; do stop "$one"; done ;;
-start) for one in $units; do start "$one"; done ;;
+stop) for service in $units; do stop "$service"; done ;;
+start) for service in $units; do start "$service"; done ;;
 state)
     case $(systemctl is-active mariadb) in
     inactive | failed) if grep -qx 'safe_to_bootstrap: 1' /var/lib/mysql/grastate.dat; then echo last; else echo stopped; fi ;;

@@ -4,15 +4,15 @@
 set -eu
 
 fail() { echo "$*" >&2; exit 1; }
-ask() { mariadb --batch --skip-column-names --execute "$@"; }
+query() { mariadb --batch --skip-column-names --execute "$@"; }
 
 case $1 in
 tables)
     grep -qs -e --discard-current /usr/local/sbin/b2ct-database-restore ||
         fail 'b2ct-database-restore is missing or old; first deploy with the installed version in site.yml'
-    state=$(ask "SHOW STATUS LIKE 'wsrep_local_state_comment'" | cut -f 2)
+    state=$(query "SHOW STATUS LIKE 'wsrep_local_state_comment'" | cut -f 2)
     [ "${state:-Synced}" = Synced ] || fail "this server of the Galera cluster is $state, and not Synced"
-    ask 'SHOW TABLES' "$2"
+    query 'SHOW TABLES' "$2"
     ;;
 dump)
     /usr/local/sbin/b2ct-database-backup before-upgrade

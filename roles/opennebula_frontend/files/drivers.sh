@@ -6,13 +6,13 @@
 set -eu
 export LC_ALL=C
 home=/var/lib/one
-version=$home/remotes/VERSION
+version_file=$home/remotes/VERSION
 
 installed=$(dpkg-query --show --showformat='${Version}' opennebula 2>/dev/null || rpm -q --queryformat '%{VERSION}' opennebula)
 # Keep only X.Y.Z: OpenNebula's manual tells admins who edit a probe to append a fourth number to VERSION.
-three_numbers() { grep --no-messages --only-matching --max-count=1 -E '^[0-9]+\.[0-9]+\.[0-9]+' "$@" || :; }
-installed=$(echo "$installed" | three_numbers)
-on_volume=$(three_numbers $version)
+release_number() { grep --no-messages --only-matching --max-count=1 -E '^[0-9]+\.[0-9]+\.[0-9]+' "$@" || :; }
+installed=$(echo "$installed" | release_number)
+on_volume=$(release_number $version_file)
 
 differences() {
     if [ -e /etc/debian_version ]; then verify='dpkg --verify'; else verify='rpm --verify --nodeps --noscripts'; fi
@@ -22,7 +22,7 @@ differences() {
 }
 
 copy() {
-    original=$below/one${1#"$home"}
+    original=$bind_mount/one${1#"$home"}
     [ -e "$original" ] || [ -L "$original" ] || return 0
     # oneadmin could have replaced a folder by a link.
     case $(realpath --canonicalize-missing "${1%/*}")/ in "$home"/*) ;; *) return 0 ;; esac
@@ -47,21 +47,21 @@ repair() {
     # Within one release, a changed driver is an admin's edit.
     [ "$on_volume" != "$installed" ] || listing=$(printf '%s\n' "$listing" | sed '/^changed/d')
     [ -n "$listing" ] || return 0
-    below=$(mktemp --directory /run/b2ct-drivers.XXXXXX)
+    bind_mount=$(mktemp --directory /run/b2ct-drivers.XXXXXX)
     # A bind mount leaves out the mounts below it.
-    mount --bind --make-private ${home%/*} "$below"
-    trap 'umount "$below" && rmdir "$below"' EXIT
+    mount --bind --make-private ${home%/*} "$bind_mount"
+    trap 'umount "$bind_mount" && rmdir "$bind_mount"' EXIT
     # After an upgrade on the active node, the files below the mount point are those of the old release.
-    hidden=$(three_numbers "$below/one/remotes/VERSION")
-    [ "${hidden:-$installed}" = "$installed" ] || return 0
+    hidden_version=$(release_number "$bind_mount/one/remotes/VERSION")
+    [ "${hidden_version:-$installed}" = "$installed" ] || return 0
     printf '%s\n' "$listing" | while read -r _ path; do
-        [ "$path" = $version ] || copy "$path"
+        [ "$path" = $version_file ] || copy "$path"
     done
     # The package's post-install script creates this file, so verifying the package does not report it.
     [ -e $home/.ssh/config ] || { copy $home/.ssh >/dev/null; copy $home/.ssh/config; }
     # Copy VERSION last, so that an interrupted repair is repeated.
     sync --file-system $home
-    case $listing in *" $version"*) copy $version ;; esac
+    case $listing in *" $version_file"*) copy $version_file ;; esac
 }
 
 case $1 in

@@ -8,28 +8,28 @@ export SSH_AUTH_SOCK=/var/run/one/ssh-agent.sock
 cd /var/lib/one/.ssh
 
 # write_file FILE COMMAND...: atomically replace the file with the command's output. Nodes may share this directory.
-put() {
-    file=$1 part=$(mktemp "$1.XXXXXX")
+write_file() {
+    file=$1 temporary=$(mktemp "$1.XXXXXX")
     shift
-    "$@" >"$part" || { rm -f "$part" && false; }
-    sync "$part"
-    mv -f "$part" "$file"
+    "$@" >"$temporary" || { rm -f "$temporary" && false; }
+    sync "$temporary"
+    mv -f "$temporary" "$file"
 }
 
-public() { ssh-keygen -y -P '' -f "$1"; }
+public_key() { ssh-keygen -y -P '' -f "$1"; }
 
-old_keys() { { public id_rsa && awk 1 id_rsa.pub && cat id_rsa.former 2>/dev/null; } | sort -u; }
+old_keys() { { public_key id_rsa && awk 1 id_rsa.pub && cat id_rsa.former 2>/dev/null; } | sort -u; }
 
 # The standby node of an HA pair runs no ssh agent.
 has_agent() { ssh-add -l >/dev/null 2>&1 || [ $? = 1 ]; }
 
-logs_in() {
-    said=$(ssh -n -o BatchMode=yes -o ConnectTimeout=10 -o ControlPath=none -o IdentityAgent=none -o IdentitiesOnly=yes -i "$1" -- "$2" true 2>&1) ||
+can_log_in() {
+    output=$(ssh -n -o BatchMode=yes -o ConnectTimeout=10 -o ControlPath=none -o IdentityAgent=none -o IdentitiesOnly=yes -i "$1" -- "$2" true 2>&1) ||
         [ $? != 255 ]
 }
 
 # Print the updated authorized_keys. A deployment rewrites b2ct's blocks, so during the rotation the new key is kept outside them.
-authorized() {
+updated_authorized_keys() {
     awk -v verb="$1" '
         function is_old(field) { for (field = 1; field <= NF; field++) if ($field in old) return 1 }
         FILENAME == "-" { if (FNR == 1) { new = $0; body = $2; extra = $1 " " $2 " b2ct" } else old[$2] = 1; next }
@@ -45,7 +45,7 @@ verb=$1
 shift
 case $verb in
 look)
-    public id_rsa >/dev/null 2>&1 || { echo "$PWD/id_rsa is missing or has a passphrase; b2ct makes only keys without one" >&2 && false; }
+    public_key id_rsa >/dev/null 2>&1 || { echo "$PWD/id_rsa is missing or has a passphrase; b2ct makes only keys without one" >&2 && false; }
     [ ! -e id_rsa.next ] || echo begun
     ;;
 make)
@@ -57,22 +57,22 @@ make)
     mv id_rsa.part id_rsa.next
     ;;
 show) cat id_rsa.next ;;
-take) put id_rsa.next cat ;;
+take) write_file id_rsa.next cat ;;
 prepare)
-    put id_rsa.next.pub public id_rsa.next
-    put id_rsa.former old_keys
+    write_file id_rsa.next.pub public_key id_rsa.next
+    write_file id_rsa.former old_keys
     cat id_rsa.next.pub id_rsa.former
     ;;
 authorize | retire)
     [ -e authorized_keys ] || : >authorized_keys
-    put authorized_keys authorized "$verb"
+    write_file authorized_keys updated_authorized_keys "$verb"
     ;;
 try)
     for host; do
         {
-            if ! logs_in id_rsa.next "$host"; then
-                why=$(printf '%s\n' "$said" | tail -n 1)
-                if logs_in id_rsa "$host"; then echo "$host only-old $why"; else echo "$host neither $why"; fi
+            if ! can_log_in id_rsa.next "$host"; then
+                reason=$(printf '%s\n' "$output" | tail -n 1)
+                if can_log_in id_rsa "$host"; then echo "$host only-old $reason"; else echo "$host neither $reason"; fi
             fi
         } &
     done
@@ -81,8 +81,8 @@ try)
 switch)
     # The agent keeps the old key, and any other one: a reload would drop them.
     ! has_agent || ssh-add -q id_rsa.next
-    put id_rsa cat id_rsa.next
-    put id_rsa.pub cat id_rsa.next.pub
+    write_file id_rsa cat id_rsa.next
+    write_file id_rsa.pub cat id_rsa.next.pub
     ;;
 end)
     if has_agent; then

@@ -22,13 +22,13 @@ load)
     rm -f $database.new $database.new-journal
     runuser -u oneadmin -- python3 -c 'import sqlite3, sys
 sqlite3.connect(sys.argv[1]).executescript(sys.stdin.buffer.read().decode())' $database.new <"$2"
-    kept=$database.before-restore-$(date --utc +%Y%m%dT%H%M%S.%3NZ)
-    for end in -journal -wal -shm ''; do
-        [ ! -e $database$end ] || mv $database$end "$kept$end"
+    previous=$database.before-restore-$(date --utc +%Y%m%dT%H%M%S.%3NZ)
+    for suffix in -journal -wal -shm ''; do
+        [ ! -e $database$suffix ] || mv $database$suffix "$previous$suffix"
     done
     mv $database.new $database
     sync -f $database
-    [ ! -e "$kept" ] || echo "the previous database stays as $kept"
+    [ ! -e "$previous" ] || echo "the previous database stays as $previous"
     ;;
 *) exit 64 ;;
 esac

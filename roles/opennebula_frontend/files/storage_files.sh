@@ -41,7 +41,7 @@ discard() {
 }
 
 # Prints how many KiB a copy may take. Oned and running VMs keep 2 %, up to 1 GiB.
-room() {
+usable_kib() {
     local total free reserve
     read -r total free < <(df -k --output=size,avail "$1" | tail -n 1)
     reserve=$((total / 50 < 1048576 ? total / 50 : 1048576))
@@ -50,7 +50,7 @@ room() {
 
 require_room() {
     local staging=$1 needed=$2
-    [ "$(room "$staging")" -ge "$needed" ] ||
+    [ "$(usable_kib "$staging")" -ge "$needed" ] ||
         fail "not enough free space in ${staging%/*}. Free some, and try again"
 }
 
@@ -94,16 +94,16 @@ install_folder() {
 
 # Writes standard input, or a device, to a sparse file. Its size on disk is not known in advance, so free space is checked before each chunk.
 dump() {
-    local file=$1 size=$2 device=${3:-} written=0 blocks part
+    local file=$1 size=$2 device=${3:-} written=0 blocks chunk
     [ -z "$device" ] || exec <"$device"
     while [ "$written" -lt "$size" ]; do
         require_room "${file%/*}" 128
-        blocks=$(($(room "${file%/*}") / 128)) # half of the room
-        part=$((blocks * 65536))
-        part=$((part < size - written ? part : size - written))
-        dd of="$file" bs=64k seek="$written" count="$part" status=none \
+        blocks=$(($(usable_kib "${file%/*}") / 128)) # half of the usable space
+        chunk=$((blocks * 65536))
+        chunk=$((chunk < size - written ? chunk : size - written))
+        dd of="$file" bs=64k seek="$written" count="$chunk" status=none \
             iflag=fullblock,count_bytes oflag=seek_bytes conv=sparse
-        written=$((written + part))
+        written=$((written + chunk))
         [ "$(stat -c %s "$file")" = "$written" ] || fail "the volume was not read to its end"
     done
 }

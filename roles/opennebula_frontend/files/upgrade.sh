@@ -5,8 +5,8 @@
 set -eu
 umask 022
 cd /
-kept=/var/backups/b2ct/upgrade
-marks=/var/lib/b2ct/upgrade
+backup=/var/backups/b2ct/upgrade
+state_dir=/var/lib/b2ct/upgrade
 log=/var/log/b2ct-onedb.log
 folders='/etc/one /var/lib/one/remotes'
 
@@ -15,17 +15,17 @@ fail() { echo "$*" >&2; exit 1; }
 # Run onedb, and log its output. onedb puts the password on a command line only when it makes a dump itself; its output is hidden anyway.
 onedb() {
     code=0
-    said=$(runuser -u oneadmin -- onedb "$@" 2>&1) || code=$?
-    (umask 077 && printf '%s\n' "$(date -Iseconds) onedb $*" "$said" | sed "s/ -p'.*/ [hidden]/" >>$log)
+    output=$(runuser -u oneadmin -- onedb "$@" 2>&1) || code=$?
+    (umask 077 && printf '%s\n' "$(date -Iseconds) onedb $*" "$output" | sed "s/ -p'.*/ [hidden]/" >>$log)
     return $code
 }
 
 # Print the number of errors that onedb fsck finds. Exit code 1 can also mean a Ruby error, so the summary line decides.
 fsck() {
     onedb fsck --dry || :
-    found=$(printf '%s\n' "$said" | sed -n 's/^Total errors found: //p')
-    [ -n "$found" ] || fail "onedb fsck has failed; see $log"
-    echo "$found"
+    errors=$(printf '%s\n' "$output" | sed -n 's/^Total errors found: //p')
+    [ -n "$errors" ] || fail "onedb fsck has failed; see $log"
+    echo "$errors"
 }
 
 case $1 in
@@ -39,37 +39,37 @@ keep)
     # A standby node lacks this directory if /var/lib/one is a replicated volume of the HA pair.
     [ -e /var/lib/one/remotes ] || mkdir -p /var/lib/one/remotes/etc
     # shellcheck disable=SC2086 # a list of words
-    cp -a --parents $folders $kept
-    [ ! -e /etc/onecfg.conf ] || cp -a /etc/onecfg.conf $kept/etc
+    cp -a --parents $folders $backup
+    [ ! -e /etc/onecfg.conf ] || cp -a /etc/onecfg.conf $backup/etc
     version=$(sed -n "s/^version: *['\"]*\([0-9.]*\).*/\1/p" /etc/onecfg.conf 2>/dev/null) || :
-    echo "${version:-$(sed -n 's/^opennebula \([^-]*\).*/\1/p' $kept/installed)}" >$kept/configuration
-    sync -f $kept
+    echo "${version:-$(sed -n 's/^opennebula \([^-]*\).*/\1/p' $backup/installed)}" >$backup/configuration
+    sync -f $backup
     ;;
 configure)
     # Migrate from b2ct's saved copy: that can be repeated, and does not depend on the state that the packages have left for onecfg.
-    onecfg init --force --to "$(cat $kept/configuration)"
-    onecfg upgrade --read-from $kept
+    onecfg init --force --to "$(cat $backup/configuration)"
+    onecfg upgrade --read-from $backup
     onecfg status
     ;;
 migrate)
-    [ ! -e $marks/migrated ] || exit 0
+    [ ! -e $state_dir/migrated ] || exit 0
     # onedb would mistake a half-migrated database for a complete one.
-    [ ! -e $marks/migrating ] || exit 75
-    echo yes >$marks/migrating
-    sync -f $marks
+    [ ! -e $state_dir/migrating ] || exit 75
+    echo yes >$state_dir/migrating
+    sync -f $state_dir
     onedb upgrade --verbose --no-backup || fail "onedb upgrade has failed; see $log"
     onedb version || fail "onedb upgrade has not reached the new version; see $log"
-    found=$(fsck)
-    echo "$found" >$marks/migrated
-    sync -f $marks
+    errors=$(fsck)
+    echo "$errors" >$state_dir/migrated
+    sync -f $state_dir
     ;;
 old-configuration)
     for folder in $folders; do
         rm -rf "$folder"
-        cp -a "$kept$folder" "$folder"
+        cp -a "$backup$folder" "$folder"
     done
     rm -f /etc/onecfg.conf
-    [ ! -e $kept/etc/onecfg.conf ] || cp -a $kept/etc/onecfg.conf /etc
+    [ ! -e $backup/etc/onecfg.conf ] || cp -a $backup/etc/onecfg.conf /etc
     sync
     ;;
 drivers)
@@ -79,8 +79,8 @@ restored-database)
     # A repeated restore loads the dump again, so a killed migration needs no marker file.
     onedb upgrade --verbose --no-backup || fail "onedb upgrade has failed; see $log"
     onedb version || fail "onedb upgrade has not reached the new version; see $log"
-    found=$(fsck)
-    [ "$found" = 0 ] || echo "onedb fsck finds $found errors; see /var/log/one/onedb-fsck.log"
+    errors=$(fsck)
+    [ "$errors" = 0 ] || echo "onedb fsck finds $errors errors; see /var/log/one/onedb-fsck.log"
     ;;
 restored-configuration)
     old=$3/not-restored

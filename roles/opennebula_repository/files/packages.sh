@@ -9,12 +9,12 @@ set -eu
 export LC_ALL=C DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
 # cp --parents of coreutils 9.1 fails in any other working directory.
 cd /
-kept=/var/backups/b2ct/upgrade
+backup=/var/backups/b2ct/upgrade
 verb=$1
 shift
 
 fail() { echo "$*" >&2; exit 1; }
-has() { installed | grep -q "^$1 "; }
+is_installed() { installed | grep -q "^$1 "; }
 
 if [ -e /etc/debian_version ]; then
     sources='etc/apt/sources.list.d/opennebula.sources etc/apt/auth.conf.d/b2ct-opennebula.conf etc/apt/keyrings/opennebula.asc'
@@ -31,39 +31,39 @@ if [ -e /etc/debian_version ]; then
         apt-get install --yes --quiet -o DPkg::Lock::Timeout=1800 -o Dpkg::Options::=--force-confdef \
             -o Dpkg::Options::=--force-confold "$@"
     }
-    get() { apt-get download --quiet "$1=$2" || { { command -v dpkg-repack || apt_install dpkg-repack; } && dpkg-repack "$1"; }; }
-    exactly() { echo "$1=$2"; }
+    download() { apt-get download --quiet "$1=$2" || { { command -v dpkg-repack || apt_install dpkg-repack; } && dpkg-repack "$1"; }; }
+    version_spec() { echo "$1=$2"; }
     # Install the given packages, and remove those in $obsolete.
-    put() {
-        for name in $gone; do set -- "$@" "$name-"; done
+    install_packages() {
+        for name in $obsolete; do set -- "$@" "$name-"; done
         apt_install "$@"
     }
-    in_the_way() { :; }
-    only_fetch=--download-only
-    put_old() { put --allow-downgrades --reinstall ./*.deb; }
+    conflicting_nodejs() { :; }
+    download_only=--download-only
+    reinstall_old() { install_packages --allow-downgrades --reinstall ./*.deb; }
 else
     sources='etc/yum.repos.d/opennebula.repo etc/pki/rpm-gpg/RPM-GPG-KEY-opennebula'
     installed() { rpm -qa --qf '%{NAME} %{VERSION}-%{RELEASE}\n' 'opennebula*'; }
     refresh() { dnf makecache --assumeyes --quiet --refresh; }
     offered() { dnf repoquery --assumeyes --quiet --latest-limit=1 --queryformat='%{version}-%{release}' "$@"; }
     newer() { offered --upgrades "$1"; }
-    need() { rpm --quiet -q "$1" || dnf install --assumeyes "$1"; }
-    get() {
+    ensure_installed() { rpm --quiet -q "$1" || dnf install --assumeyes "$1"; }
+    download() {
         # A standby node may lack the files in /var/lib/one.
-        { need dnf-plugins-core && dnf download --assumeyes --quiet "$1-$2"; } || {
-            need rpmrebuild && rpmrebuild --batch --notest-install --comment-missing=yes --directory="$PWD" "$1" && mv ./*/*.rpm .
+        { ensure_installed dnf-plugins-core && dnf download --assumeyes --quiet "$1-$2"; } || {
+            ensure_installed rpmrebuild && rpmrebuild --batch --notest-install --comment-missing=yes --directory="$PWD" "$1" && mv ./*/*.rpm .
         }
     }
-    exactly() { echo "$1-$2"; }
-    put() {
+    version_spec() { echo "$1-$2"; }
+    install_packages() {
         # A power cut leaves packages in two versions, and dnf would take either for installed.
         installed | sort -k 1,1 -k 2,2V | awk '$1 == last { print $1 "-" $2 } { last = $1 }' | xargs -r rpm --erase --nodeps --noscripts
         dnf install --assumeyes --allowerasing "$@"
-        [ "$1" != "$only_fetch" ] || return 0
-        for name in $gone; do ! has "$name" || dnf remove --assumeyes --noautoremove "$name"; done
+        [ "$1" != "$download_only" ] || return 0
+        for name in $obsolete; do ! is_installed "$name" || dnf remove --assumeyes --noautoremove "$name"; done
         # OpenNebula's %config lacks noreplace, so rpm has put edited files aside.
         rpm -qa --configfiles 'opennebula*' | while read -r file; do
-            [ -n "$(find "$file.rpmsave" -cnewer $kept/names 2>/dev/null)" ] || continue
+            [ -n "$(find "$file.rpmsave" -cnewer $backup/names 2>/dev/null)" ] || continue
             cp -a "$file" "$file.rpmnew"
             mv "$file.rpmsave" "$file"
         done
@@ -71,24 +71,24 @@ else
     # Print the installed Node.js packages that block the upgrade. From 7.2 on, OpenNebula ships NodeSource's Node.js. It has
     # directories where EL 9's npm has symlinks, which rpm cannot swap in one transaction, even with --allowerasing (OpenNebula issue
     # 7620).
-    in_the_way() {
+    conflicting_nodejs() {
         rpm -qa nodejs | grep -q '^nodejs-16\.' || return 0
         # nodejs is listed last, so that the next run finishes a killed removal. Without the architecture, dnf would download i686 too.
         rpm -qa --qf '%{NAME} %{VERSION}-%{RELEASE}.%{ARCH}\n' nodejs nodejs-docs nodejs-full-i18n nodejs-libs npm | sort -r
     }
-    make_way() {
+    remove_conflicting_nodejs() {
         version=$(offered nodejs)
         case $version in '' | 16.*) return ;; esac
         # Query again instead of using the recorded versions: a nightly update may have changed them.
-        in_the_way | while read -r name version; do rpm --erase --nodeps "$name-$version"; done
+        conflicting_nodejs | while read -r name version; do rpm --erase --nodeps "$name-$version"; done
         wanted="$wanted nodejs"
     }
-    only_fetch=--downloadonly
-    put_old() {
-        [ ! -s $kept/in-the-way ] || rpm -qa nodejs | grep -v '^nodejs-16\.' | xargs -r rpm --erase --nodeps
+    download_only=--downloadonly
+    reinstall_old() {
+        [ ! -s $backup/in-the-way ] || rpm -qa nodejs | grep -v '^nodejs-16\.' | xargs -r rpm --erase --nodeps
         # A rebuilt package has no signature.
         set -- --setopt=localpkg_gpgcheck=0 ./*.rpm
-        put "$@"
+        install_packages "$@"
         # After a power cut, a package of the old version can have files of the new one.
         dnf reinstall --assumeyes "$@"
     }
@@ -100,56 +100,56 @@ newer)
     newer opennebula-common
     ;;
 keep)
-    rm -rf $kept
-    mkdir -p ${kept%/*}
-    mkdir -m 700 $kept $kept/packages $kept/repository
-    for file in $sources; do [ ! -e "/$file" ] || cp -a --parents "/$file" $kept/repository; done
+    rm -rf $backup
+    mkdir -p ${backup%/*}
+    mkdir -m 700 $backup $backup/packages $backup/repository
+    for file in $sources; do [ ! -e "/$file" ] || cp -a --parents "/$file" $backup/repository; done
     # Add-ons and the guests' package have versions of their own.
     version=$(installed | sed -n 's/^opennebula-common \([^-]*\).*/\1/p')
-    installed | awk -v version="$version-" 'index($2 "-", version) == 1' >$kept/installed
-    installed | cut -d ' ' -f 1 >$kept/names
-    cd $kept/packages
+    installed | awk -v version="$version-" 'index($2 "-", version) == 1' >$backup/installed
+    installed | cut -d ' ' -f 1 >$backup/names
+    cd $backup/packages
     # OpenNebula's repository drops a release when the next one of that line appears. In that case the installed files are repackaged.
     if [ $# != 0 ]; then
-        in_the_way >$kept/in-the-way
-        cat $kept/installed $kept/in-the-way | while read -r name version; do
-            get "$name" "$version" </dev/null || fail "cannot get $name $version, which a roll-back would need"
+        conflicting_nodejs >$backup/in-the-way
+        cat $backup/installed $backup/in-the-way | while read -r name version; do
+            download "$name" "$version" </dev/null || fail "cannot get $name $version, which a roll-back would need"
         done
     fi
-    sync -f $kept
+    sync -f $backup
     ;;
 fetch | install)
-    line=$1 wanted='' gone=''
+    line=$1 wanted='' obsolete=''
     shift
     [ "$verb" = install ] || refresh
-    for name in $({ cut -d ' ' -f 1 $kept/installed; printf '%s\n' "$@"; } | sort -u); do
+    for name in $({ cut -d ' ' -f 1 $backup/installed; printf '%s\n' "$@"; } | sort -u); do
         version=$(offered "$name")
-        case $version in "$line" | "$line"[.-]*) wanted="$wanted $(exactly "$name" "$version")"; continue ;; esac
+        case $version in "$line" | "$line"[.-]*) wanted="$wanted $(version_spec "$name" "$version")"; continue ;; esac
         case " $* " in *" $name "*) fail "the repository has no $name $line${version:+, only $version}" ;; esac
         # The new release line lacks this package; Sunstone, for example, ended with 6.10.
-        ! has "$name" || gone="$gone $name"
+        ! is_installed "$name" || obsolete="$obsolete $name"
     done
-    [ "$verb" = install ] || wanted="$only_fetch $wanted"
-    [ "$verb" = fetch ] || { touch $kept/changed; sync -f $kept; }
-    [ "$verb" = fetch ] || [ ! -s $kept/in-the-way ] || make_way
+    [ "$verb" = install ] || wanted="$download_only $wanted"
+    [ "$verb" = fetch ] || { touch $backup/changed; sync -f $backup; }
+    [ "$verb" = fetch ] || [ ! -s $backup/in-the-way ] || remove_conflicting_nodejs
     # shellcheck disable=SC2086 # a list of words
-    put $wanted
+    install_packages $wanted
     ;;
 old-repository)
     for file in $sources; do
-        if [ -e "$kept/repository/$file" ]; then cp -a "$kept/repository/$file" "/$file"; else rm -f "/$file"; fi
+        if [ -e "$backup/repository/$file" ]; then cp -a "$backup/repository/$file" "/$file"; else rm -f "/$file"; fi
     done
     refresh || :
     ;;
 old-packages)
-    [ -e $kept/changed ] || exit 0
-    gone=$(installed | cut -d ' ' -f 1 | grep -vxFf $kept/names) || :
-    cd $kept/packages
-    put_old
+    [ -e $backup/changed ] || exit 0
+    obsolete=$(installed | cut -d ' ' -f 1 | grep -vxFf $backup/names) || :
+    cd $backup/packages
+    reinstall_old
     ;;
 add)
-    gone=''
-    for name; do has "$name" || { refresh && put "$name"; }; done
+    obsolete=''
+    for name; do is_installed "$name" || { refresh && install_packages "$name"; }; done
     ;;
 *) exit 64 ;;
 esac

@@ -6,13 +6,13 @@ fail() { echo "b2ct-ha-alone: $1" >&2; exit 1; }
 case ${1-} in '' | --peer-is-off) ;; *) fail 'usage: b2ct-ha-alone [--peer-is-off]' ;; esac
 
 # Print an attribute of the CIB's elements that match an XPath.
-values() { cibadmin --query --xpath "$2" 2>/dev/null | sed -n "s/.* $1=\"\([^\"]*\)\".*/\1/p"; }
+cib_values() { cibadmin --query --xpath "$2" 2>/dev/null | sed -n "s/.* $1=\"\([^\"]*\)\".*/\1/p"; }
 maintenance() { crm_attribute --name maintenance --lifetime reboot "$@" >/dev/null; }
 peer_state() { crm_mon --output-as=xml | grep "<node name=\"$peer\" .* online="; }
 
 refuse_old_copies() {
     # DRBD's fence handler records in the CIB which node has the only current copy.
-    if values value "//rsc_location[starts-with(@id, 'drbd-fence-by-handler')]//expression" | grep -qxF "$peer"; then
+    if cib_values value "//rsc_location[starts-with(@id, 'drbd-fence-by-handler')]//expression" | grep -qxF "$peer"; then
         fail "this node's copy is outdated: $peer has newer data; start that one"
     fi
     for resource in $resources; do
@@ -42,8 +42,8 @@ END
 }
 
 crm_mon --output-as=xml | grep -q '<current_dc present="true"' || fail 'Pacemaker is stopped, or still starting'
-peer=$(values uname //nodes/node | grep -vxF "$(crm_node --name)")
-resources=$(values value "//nvpair[@name='drbd_resource']")
+peer=$(cib_values uname //nodes/node | grep -vxF "$(crm_node --name)")
+resources=$(cib_values value "//nvpair[@name='drbd_resource']")
 if peer_state | grep -q ' online="true"'; then fail "$peer is running"; fi
 refuse_old_copies
 
@@ -69,7 +69,7 @@ crm_resource --wait --timeout=600
 # Fencing may have restarted the other node.
 refuse_old_copies
 # Raise admin_epoch, so that this CIB wins when the peer returns. The peer's CIB may be newer, and name its abandoned copy as the only current one.
-cibadmin --modify --xml-text "<cib admin_epoch=\"$(($(values admin_epoch /cib) + 1))\"/>"
+cibadmin --modify --xml-text "<cib admin_epoch=\"$(($(cib_values admin_epoch /cib) + 1))\"/>"
 (umask 077 && touch $fenced)
 # Under SELinux, the fence handler may open only this type. In /run/lock, any user could take the lock.
 if selinuxenabled 2>/dev/null; then chcon --type=var_lock_t $fenced; fi
