@@ -13,7 +13,7 @@
   when: batch_serve_homes
 
 - name: Set up the programs that start worker VMs
-  ansible.builtin.include_tasks: workers.yml
+  ansible.builtin.include_tasks: machines.yml
   # In check mode the accounts and the key of the packages may not exist yet.
   when: not (ansible_check_mode and __batch_installed is changed)
 
