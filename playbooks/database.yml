@@ -1,12 +1,12 @@
 ---
 # Another first control node would get an empty database.
-- name: Refuse another first control node
+- name: Refuse a change of the first control node
   hosts: database
   become: true
   gather_facts: false
   tags: [database]
   vars:
-    b2ct_guard: true  # b2ct deploy leaves it out
+    b2ct_guard: true  # b2ct deploy skips this play
   tasks:
     - name: Look for the site CA
       ansible.builtin.include_role:
@@ -24,7 +24,7 @@
   roles:
     - role: b2ct.cloud.mariadb
 
-- name: Let the failover pair manage the installed services
+- name: Let the HA pair manage the installed services
   hosts: pair_pacemaker
   become: true
   gather_subset: [min]

@@ -9,19 +9,19 @@
   gather_facts: false
   any_errors_fatal: true
   tasks:
-    - name: Check whether a lost hypervisor answers
+    - name: Check whether a hypervisor that was declared lost is reachable
       ansible.builtin.ping:
       register: database_restore_answer
       ignore_unreachable: true
       when: inventory_hostname in mariadb_restore_lost | default([])
 
-    - name: Refuse to take it for lost
+    - name: Refuse to treat a reachable hypervisor as lost
       ansible.builtin.fail:
         msg: "{{ inventory_hostname }} answers, so it is not lost: its VMs may run"
       when: database_restore_answer.ping is defined
 
     - &survey
-      name: Ask which machines and disks are here
+      name: List the VMs and disks on this node
       ansible.builtin.command:
         argv: >-
           {{ ['python3', '-Ic', lookup('b2ct.cloud.node_script', 'survey'), '--datastores',
@@ -29,7 +29,7 @@
               | default(opennebula_node_datastore_folders | default(['/var/lib/one/datastores']) | first),
               ceph_client_user | default('libvirt')] + ceph_client_pools | default([]) }}
       register: database_restore_survey
-      changed_when: false  # it only asks
+      changed_when: false  # read-only
       check_mode: false
       when:
         - mariadb_restore_consent | default(false) | bool
@@ -41,7 +41,7 @@
   become: true
   gather_facts: false
   vars:
-    # Of a failover pair: it is where the services are.
+    # The VIP of an HA pair, which identifies the active node.
     database_restore_address: >-
       {{ (pair_heartbeat_address | default('', true) or pair_pacemaker_address | default('', true)).split('/') | first }}
     database_restore_active: >-
@@ -51,7 +51,7 @@
     database_restore_ran_on: &ran_on >-
       {{ groups['control'] | map('extract', hostvars) | selectattr('database_restore_opennebula.stdout', 'defined')
          | selectattr('database_restore_opennebula.stdout', 'eq', 'active') | map(attribute='inventory_hostname') | list }}
-    # It keeps b2ct's other commands out, and tells a later run whether OpenNebula was stopped on purpose.
+    # This marker file blocks b2ct's other commands, and tells a later run whether OpenNebula was stopped on purpose.
     database_restore_mark: &mark /var/lib/b2ct-database-restore.stopped
     database_restore_services: &services "{{ lookup('ansible.builtin.file', '../roles/opennebula_frontend/files/services.sh') }}"
   tasks:
@@ -62,13 +62,13 @@
         fail_msg: >-
           This replaces the whole database of OpenNebula by a dump; consent with: -e mariadb_restore_consent=true
 
-    - name: Find the active machine of the failover pair
+    - name: Find the active node of the HA pair
       b2ct.cloud.pair_active:
         address: "{{ database_restore_address }}"
       register: database_restore_held
       when: inventory_hostname in groups['ha']
 
-    - name: Refuse a pair without its database
+    - name: Refuse an HA pair without its database
       ansible.builtin.assert:
         that: database_restore_active | length == 1
         quiet: true
@@ -77,7 +77,7 @@
           {{ database_restore_active | join(' and ') | default('no node', true) }}: see how it stands with b2ct ha status
       when: groups['ha'] | length > 0
 
-    - name: Choose the machine whose database is replaced
+    - name: Choose the node whose database is replaced
       ansible.builtin.group_by:
         key: database_restore_here
       when: inventory_hostname == database_restore_node
@@ -92,7 +92,7 @@
       ansible.builtin.meta: end_host
       when: not hostvars[database_restore_node]['__mariadb_dump']['stat']['isreg'] | default(false)
 
-    # Once the load has begun, OpenNebula starts only with a dump.
+    # Check the dump first: once loading has begun, OpenNebula cannot start until a complete dump is restored.
     - name: Change nothing with a damaged dump
       ansible.builtin.command:
         argv:
@@ -103,7 +103,7 @@
             && gzip --decompress --stdout "$0" | tail --lines=3 | grep --quiet '^-- Dump completed'
             || { echo "$0 is damaged or incomplete" >&2; exit 1; }
           - "{{ __mariadb_dump.stat.path }}"
-      changed_when: false  # it only reads
+      changed_when: false  # read-only
       check_mode: false
       any_errors_fatal: true
       when: inventory_hostname == database_restore_node
@@ -125,13 +125,13 @@
       ansible.builtin.command:
         argv: [systemctl, is-active, opennebula]
       register: database_restore_opennebula
-      changed_when: false  # it only asks
+      changed_when: false  # read-only
       failed_when: false
       check_mode: false
       when: inventory_hostname in groups['control']
 
-    # On all control nodes: the services of a pair may move before the next run.
-    - name: Note that a restore has begun
+    # On all control nodes: the services of an HA pair may move before the next run.
+    - name: Record that a restore has started
       ansible.builtin.lineinfile:
         line: "A restore of the database {{ 'has stopped OpenNebula' if database_restore_ran_on else 'has found OpenNebula stopped' }}."
         path: "{{ database_restore_mark }}"
@@ -146,7 +146,7 @@
       any_errors_fatal: true
       when: inventory_hostname in groups['control']
 
-- name: Find what the dump may not know
+- name: Find VMs and disks that the dump may lack
   hosts: hypervisor:control
   become: true
   gather_facts: false
@@ -167,7 +167,7 @@
   tasks:
     - name: Replace the database, or say what state it is left in
       block:
-        - name: Note that there is no way back
+        - name: Record that the database may be incomplete
           ansible.builtin.lineinfile:
             line: The database may be incomplete until a restore succeeds.
             path: "{{ database_restore_mark }}"
@@ -186,10 +186,10 @@
             argv: [runuser, -u, oneadmin, --, onedb, version]
           delegate_to: "{{ database_restore_front }}"
           register: database_restore_version
-          changed_when: false  # it only asks
+          changed_when: false  # read-only
           failed_when: database_restore_version.rc | default(0) == 3  # the dump is newer than the packages
 
-        - name: Migrate it
+        - name: Migrate a dump of an older release
           when: database_restore_version.rc | default(0) == 2 and 'Update required' in database_restore_version.stdout
           delegate_to: "{{ database_restore_front }}"
           block:
@@ -200,9 +200,9 @@
             - name: Migrate the database
               ansible.builtin.command:
                 argv: [sh, -c, "{{ database_restore_upgrade }}", upgrade.sh, restored-database]
-              changed_when: true  # it is older
+              changed_when: true  # it runs only for an older dump
 
-        - name: Keep IDs, addresses and machines from being used twice
+        - name: Keep IDs, addresses and VMs from being used twice
           ansible.builtin.command:
             argv:
               - python3
@@ -261,9 +261,9 @@
       ansible.builtin.command:
         argv: [cat, "{{ database_restore_mark }}"]
       register: database_restore_marked
-      changed_when: false  # it only asks
+      changed_when: false  # read-only
 
-    - name: Let OpenNebula run again where it is not started
+    - name: Unmask OpenNebula on the nodes where it stays stopped
       ansible.builtin.command:
         argv: [sh, -c, "{{ database_restore_services }}", services.sh, start, standby]
       changed_when: true  # it was masked
@@ -282,7 +282,7 @@
       until: database_restore_started.rc == 0
       retries: 60
       delay: 2
-      changed_when: false  # it only asks
+      changed_when: false  # read-only
       when: [database_restore_starts | bool, not ansible_check_mode]
 
     - name: Report that OpenNebula is stopped
@@ -291,7 +291,7 @@
       when: [database_restore_home | bool, not database_restore_starts | bool, not ansible_check_mode]
       tags: [unfinished]
 
-    - name: Remove the note of the restore
+    - name: Remove the restore's marker file
       ansible.builtin.file:
         path: "{{ database_restore_mark }}"
         state: absent

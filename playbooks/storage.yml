@@ -6,7 +6,7 @@
   gather_facts: false
   tags: [storage, cluster, san]
   tasks:
-    - name: Look for members that do not answer
+    - name: Look for unreachable members
       ansible.builtin.include_role:
         name: b2ct.cloud.cluster
         tasks_from: members.yml
@@ -50,7 +50,7 @@
   hosts: all:&san
   become: true
   gather_facts: false
-  # A disk that one member does not see is shared by none.
+  # If one member does not see a disk, no member may use it.
   any_errors_fatal: true
   module_defaults: {ansible.builtin.apt: {install_recommends: false}}
   tags: [storage]

@@ -1,16 +1,16 @@
 #!/bin/sh
-# The updates of the system. OpenNebula's packages are left out: they need a migration of its database.
+# Update the operating system. OpenNebula's packages are excluded, because they need a database migration.
 # Usage: updates.sh refresh | list | install | restart-needed | missing-modules | skipped-kernel
 set -eu
 export LC_ALL=C DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
-cache=/var/cache/b2ct-updates
+cache_file=/var/cache/b2ct-updates
 # Exists while the boot loader's default is an older kernel, and says why.
-skipped=/var/lib/b2ct/skipped-kernel
+skipped_file=/var/lib/b2ct/skipped-kernel
 # Third-party modules that were installed before an update, which may remove them from every kernel.
-before_update=/run/b2ct-modules
+modules_file=/run/b2ct-modules
 
-# The role package_hold keeps some packages from everybody else.
-with_held() {
+# Run a package manager command with the holds of the package_hold role lifted.
+without_holds() {
     if [ -x /usr/local/sbin/b2ct-held-packages ]; then set -- /usr/local/sbin/b2ct-held-packages allow "$@"; fi
     "$@"
 }
@@ -21,20 +21,21 @@ apt_upgrade() {
     printf 'Package: opennebula*\nPin: release *\nPin-Priority: -1\n\n' >"$pins"
     [ ! -e /etc/apt/preferences ] || cat /etc/apt/preferences >>"$pins"
     # Unlike dist-upgrade, this removes no package.
-    with_held apt-get upgrade --with-new-pkgs --yes --quiet -o Dir::Etc::Preferences="$pins" -o DPkg::Lock::Timeout=1800 \
+    without_holds apt-get upgrade --with-new-pkgs --yes --quiet -o Dir::Etc::Preferences="$pins" -o DPkg::Lock::Timeout=1800 \
         -o Dpkg::Options::=--force-confdef -o Dpkg::Options::=--force-confold "$@"
 }
 
 pending() {
     if [ -e /etc/debian_version ]; then
-        said=$(apt_upgrade --simulate) || return
-        printf '%s\n' "$said" | sed -n 's/^Inst \([^ ]*\).*/\1/p'
+        output=$(apt_upgrade --simulate) || return
+        printf '%s\n' "$output" | sed -n 's/^Inst \([^ ]*\).*/\1/p'
     else
-        with_held dnf repoquery --quiet --cacheonly --upgrades --latest-limit=1 --exclude='opennebula*' --queryformat='%{name}'
+        without_holds dnf repoquery --quiet --cacheonly --upgrades --latest-limit=1 --exclude='opennebula*' --queryformat='%{name}'
     fi
 }
 
-# The rule and the packages of `dnf needs-restarting -r`, which is a plugin and takes seconds. A time in the future is from a wrong clock.
+# Same test and package list as `dnf needs-restarting -r`, which needs a plugin and takes seconds. An install time in the future comes
+# from a wrong clock, and is ignored.
 changed_since_boot() {
     rpm -q --queryformat '%{INSTALLTIME}\n' glibc linux-firmware systemd dbus dbus-broker dbus-daemon microcode_ctl |
         awk -v boot="$(sed -n 's/^btime //p' /proc/stat)" -v now="$(date +%s)" '$1 + 0 > boot && $1 + 0 <= now { found = 1 } END { exit !found }'
@@ -54,16 +55,18 @@ has_module() {
     modprobe --set-version "$1" --show-depends "$2" >/dev/null 2>&1
 }
 
-# Loaded modules that the kernel does not ship (taint O). No kernel has those that a program loads from its own folder, such as live patches.
+# Print the loaded out-of-tree modules (taint O). Modules that a program loads from its own directory, such as live patches, belong to
+# no installed kernel and are skipped.
 third_party_modules() {
     awk '/\([A-Z]*O[A-Z]*\)$/ { print $1 }' /proc/modules 2>/dev/null | while read -r loaded; do
         for version in $(kernels); do
-            if has_module "$version" "$loaded" || grep -qsxF "$loaded" "$before_update"; then echo "$loaded"; fi
+            if has_module "$version" "$loaded" || grep -qsxF "$loaded" "$modules_file"; then echo "$loaded"; fi
         done
     done
 }
 
-# Those that b2ct loads at boot; and of the loaded ones, those of third parties and of b2ct's services.
+# Print the modules that the next kernel must have: those that b2ct loads at boot, and the loaded ones that come from third parties or
+# that b2ct's services use.
 needed_modules() {
     {
         cat /etc/modules-load.d/b2ct*.conf || :
@@ -79,18 +82,19 @@ missing_modules() {
     done
 }
 
-# A repository such as ELRepo rebuilds its modules some days after a new kernel, and dnf does not wait for that.
+# Make the newest kernel that has all needed modules the default. A repository such as ELRepo rebuilds its modules some days after a
+# new kernel, and dnf does not wait for that.
 choose_kernel() {
     next=$(next_kernel)
     [ -n "$next" ] || return 0
-    [ -e "$skipped" ] || [ -n "$(missing_modules "$next")" ] || return 0
+    [ -e "$skipped_file" ] || [ -n "$(missing_modules "$next")" ] || return 0
     reason=$(missing_modules "$(kernels | sed -n 1p)")
     for kernel in $(kernels); do
         if command -v grubby >/dev/null && [ -z "$(missing_modules "$kernel")" ]; then
-            mkdir -p "${skipped%/*}"
-            [ -z "$reason" ] || echo "$reason" >"$skipped"
+            mkdir -p "${skipped_file%/*}"
+            [ -z "$reason" ] || echo "$reason" >"$skipped_file"
             grubby --set-default "/boot/vmlinuz-$kernel"
-            [ -n "$reason" ] || rm -f "$skipped"
+            [ -n "$reason" ] || rm -f "$skipped_file"
             return
         fi
     done
@@ -103,31 +107,31 @@ refresh)
     if [ -e /etc/debian_version ]; then apt-get update --quiet --error-on=any; else dnf makecache --assumeyes --quiet --refresh; fi
     ;;
 list)
-    # Asking takes seconds, so the answer is kept until packages or their lists change.
+    # The query takes seconds, so its result is cached until the packages or package lists change.
     state=$(stat --format=%n%y /var/lib/dpkg/status /var/lib/apt/lists /etc/apt/preferences* /var/lib/rpm/ /var/lib/rpm/rpmdb.sqlite \
         /var/lib/rpm/Packages /var/cache/dnf/*.solv 2>/dev/null | cksum)
-    if [ "$(head -n 1 "$cache" 2>/dev/null)" != "$state" ]; then
+    if [ "$(head -n 1 "$cache_file" 2>/dev/null)" != "$state" ]; then
         names=$(pending)
-        printf '%s\n' "$state" "$names" >"$cache.$$"
-        mv "$cache.$$" "$cache"
+        printf '%s\n' "$state" "$names" >"$cache_file.$$"
+        mv "$cache_file.$$" "$cache_file"
     fi
-    sed 1d "$cache"
+    sed 1d "$cache_file"
     ;;
 install)
     modules=$(third_party_modules)
-    [ -z "$modules" ] || echo "$modules" >"$before_update"
+    [ -z "$modules" ] || echo "$modules" >"$modules_file"
     if [ -e /etc/debian_version ]; then
-        # Only after a power cut does it find something. If it lacks dpkg's lock, apt waits for that.
+        # Finish an installation that a power cut interrupted. If another process has dpkg's lock, this fails, and apt waits for the lock.
         dpkg --configure --pending --force-confdef --force-confold || :
         apt_upgrade
     else
-        with_held dnf upgrade --assumeyes --exclude='opennebula*'
+        without_holds dnf upgrade --assumeyes --exclude='opennebula*'
     fi
     choose_kernel
     ;;
 restart-needed)
     newest=$(kernels | sed -n 1p)
-    if [ -e "$skipped" ] && [ -n "$(missing_modules "$newest")" ]; then newest=$(next_kernel); fi
+    if [ -e "$skipped_file" ] && [ -n "$(missing_modules "$newest")" ]; then newest=$(next_kernel); fi
     newest=${newest%%.el[0-9]*}
     case $(uname -r) in "$newest" | "$newest".el*) ;; *) [ -z "$newest" ] || echo 'a new kernel' ;; esac
     if [ -e /run/reboot-required ] || { [ ! -e /etc/debian_version ] && changed_since_boot; }; then echo 'updated packages'; fi
@@ -136,6 +140,6 @@ missing-modules)
     next=$(next_kernel)
     [ -z "$next" ] || missing_modules "$next"
     ;;
-skipped-kernel) [ ! -e "$skipped" ] || cat "$skipped" ;;
+skipped-kernel) [ ! -e "$skipped_file" ] || cat "$skipped_file" ;;
 *) exit 64 ;;
 esac

@@ -4,7 +4,7 @@
     update_cache: true
     cache_valid_time: "{{ (__base_sources_added is changed or __base_access.sources_changed) | ternary(0, 86400) }}"
   when: ansible_facts['pkg_mgr'] == 'apt' and not __base_sources_pending
-  # Updated package lists do not change the machine.
+  # Updated package lists do not change the node.
   changed_when: false
 
 - name: Install the packages that this role configures
@@ -15,7 +15,7 @@
   when: not __base_sources_pending
 
 # In check mode apt has not read a new repository, and would not find its packages.
-- name: Install the site's further packages
+- name: Install the site's extra packages
   b2ct.cloud.package:
     name: "{{ base_packages }}"
     state: present

@@ -1,6 +1,6 @@
 ---
-# A step of b2ct deploy, for a machine on which the whole role has run.
-- name: Know the distribution
+# Entry point for b2ct deploy. It requires that the whole role has run on the node before.
+- name: Load the distribution's variables
   ansible.builtin.import_tasks: distribution.yml
 
 - name: Set up the firewall

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Replaces munge's key, and that of the workers' tunnel. munge knows only one key, and a worker gets it when it is created: so none may run.
+# Rotates the munge key and the key of the workers' VPN. munge has only one key, which a worker gets when it is created, so no worker may be running.
 # Usage: key.sh check | write, and the file with the new key
 set -eu
 key=/etc/munge/munge.key
@@ -17,8 +17,8 @@ if ! cmp -s "$2" $key; then
 fi
 [ "$1" = write ] || exit 0
 
-# put FILE COMMAND...: the output replaces the file, whose owner and mode stay.
-put() {
+# write_file FILE COMMAND...: atomically replace the file with the command's output, keeping its owner and mode.
+write_file() {
     file=$1
     shift
     cp -p "$file" "$file.part"
@@ -31,11 +31,11 @@ with_key() {
     base64 -w0 "$1" | awk 'NR == FNR { key = $0; next } is_key { sub(/content: .*/, "content: " key) } { is_key = /encoding: b64/ } 1' - "$2"
 }
 
-for settings in /etc/b2ct/batch/*.cloud-config; do put "$settings" with_key "$2" "$settings"; done
+for settings in /etc/b2ct/batch/*.cloud-config; do write_file "$settings" with_key "$2" "$settings"; done
 tunnel=/etc/wireguard/b2ct-workers.key
 if [ -e $tunnel ] && ! cmp -s "$2" $key; then
-    put $tunnel wg genkey
+    write_file $tunnel wg genkey
     systemctl try-restart b2ct-tunnel-workers.service
 fi
-put $key cat "$2"
+write_file $key cat "$2"
 systemctl restart munge

@@ -9,7 +9,7 @@ stop)
     stop slurmctld b2ct-batch
     if systemctl --quiet is-enabled b2ct-overflow 2>/dev/null; then
         stop b2ct-overflow
-        # Those that cannot be removed now switch themselves off.
+        # Remote workers that cannot be removed now power themselves off.
         /usr/local/sbin/b2ct-overflow clear || :
     fi
     ;;
@@ -17,8 +17,8 @@ start)
     if is_held b2ct-batch; then
         start slurmctld
         # The workers are gone. This queues their jobs again now, and not only when Slurm has given up on them.
-        shown=$(scontrol --oneliner show node)
-        nodes=$(printf '%s\n' "$shown" | sed -n '/ State=[^ ]*POWERED_DOWN/d; s/^NodeName=\([^ ]*\) .*/\1/p' | paste -sd,)
+        node_listing=$(scontrol --oneliner show node)
+        nodes=$(printf '%s\n' "$node_listing" | sed -n '/ State=[^ ]*POWERED_DOWN/d; s/^NodeName=\([^ ]*\) .*/\1/p' | paste -sd,)
         [ -z "$nodes" ] || scontrol update nodename="$nodes" state=power_down_force reason='power cut'
         release b2ct-batch
     fi

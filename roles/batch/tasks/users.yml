@@ -1,5 +1,5 @@
 ---
-- name: Create the folder of the homes
+- name: Create the parent of the home directories
   ansible.builtin.file:
     path: "{{ __batch_homes }}"
     state: directory
@@ -19,7 +19,7 @@
     groups: [batch]
     append: true
     shell: /bin/bash
-    # An account that was locked as a former user's works again.
+    # Reactivate the account if it was locked when its owner stopped being a user.
     expires: -1
   loop: "{{ batch_users }}"
   loop_control:

@@ -1,5 +1,5 @@
 ---
-- name: Install the packages for TLS and the vendor's key
+- name: Install the packages for TLS and the signing key
   b2ct.cloud.package:
     name: "{{ __cvmfs_client_tools }}"
     state: present
@@ -12,7 +12,7 @@
     group: root
     mode: "0755"
 
-- name: Install the vendor's keys after checking their fingerprints
+- name: Install CernVM's signing keys after checking their fingerprints
   b2ct.cloud.openpgp_key:
     url: "{{ item.url }}"
     fingerprint: "{{ item.fingerprint }}"
@@ -43,7 +43,7 @@
       when:
         - ansible_facts['os_family'] == 'Debian'
         - __cvmfs_client_repository_file is changed
-      changed_when: false  # the packages are what counts
+      changed_when: false  # refreshed lists are not a change
 
   rescue:
     # A broken repository would make every other use of apt fail, and the next run would not read its unchanged file again.

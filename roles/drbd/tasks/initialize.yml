@@ -1,6 +1,6 @@
 ---
 # Read from DRBD, not from the volume below it: the kernel's cache may still show the volume's former contents.
-- name: Wait for the state of the other machine's copy
+- name: Wait for the state of the other node's copy
   ansible.builtin.command:
     argv: [drbdadm, dstate, "{{ item.name }}"]
   loop: "{{ __drbd_resources }}"
@@ -10,7 +10,7 @@
   until: __drbd_states.stdout is not search('Inconsistent/DUnknown')
   retries: 60
   delay: 2
-  changed_when: false  # it only asks
+  changed_when: false  # read-only
   failed_when: >-
     not ansible_check_mode
     and (__drbd_states.rc | default(1) != 0 or __drbd_states.stdout is search('Inconsistent/DUnknown'))

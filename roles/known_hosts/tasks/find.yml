@@ -1,7 +1,7 @@
 ---
-# With --limit the facts of the other machines are not gathered yet. Without site.yml, the facts also tell the FQDN,
+# With --limit the facts of the other nodes are not gathered yet. Without site.yml, the facts also tell the FQDN,
 # which the role base may just have changed.
-- name: Gather the machines' host keys
+- name: Gather the nodes' host keys
   b2ct.cloud.peer:
     gather_subset: "{{ ['!all', '!min', 'ssh_pub_keys'] + ([] if hostvars[item].b2ct_fqdn | default('') else ['platform']) }}"
   delegate_to: "{{ item }}"
@@ -10,19 +10,19 @@
   when: hostvars[item].ansible_facts.ssh_host_key_ed25519_public is not defined or not hostvars[item].b2ct_fqdn | default('')
   register: __known_hosts_asked
 
-# A machine that does not answer gets none in place of its lines.
-- name: Make their lines of known_hosts
+# An unreachable node gets the value none instead of a list of lines.
+- name: Build the nodes' known_hosts lines
   ansible.builtin.set_fact:
     __known_hosts_lines: >-
-      {%- set made = dict(__known_hosts_found) -%}
-      {%- for asked in __known_hosts_asked.results -%}
-      {%- set peer, lines = hostvars[asked.item], [] -%}
+      {%- set lines_by_host = dict(__known_hosts_found) -%}
+      {%- for result in __known_hosts_asked.results -%}
+      {%- set peer, lines = hostvars[result.item], [] -%}
       {%- set fqdn = peer.b2ct_fqdn | default('') or peer.ansible_facts.fqdn | default('') | regex_search('^(?!localhost)[A-Za-z0-9.-]+$') -%}
-      {%- set names = [asked.item, fqdn, peer.ansible_host | default('')] | select | unique | join(',') -%}
-      {%- for short, long in __known_hosts_types.items() if peer.ansible_facts['ssh_host_key_' ~ short ~ '_public'] | default('') -%}
-      {%- set key = 'ssh_host_key_' ~ short ~ '_public' -%}
-      {%- set _ = lines.append([names, peer.ansible_facts[key ~ '_keytype'] | default(long), peer.ansible_facts[key]] | join(' ')) -%}
+      {%- set names = [result.item, fqdn, peer.ansible_host | default('')] | select | unique | join(',') -%}
+      {%- for fact_type, key_type in __known_hosts_types.items() if peer.ansible_facts['ssh_host_key_' ~ fact_type ~ '_public'] | default('') -%}
+      {%- set key = 'ssh_host_key_' ~ fact_type ~ '_public' -%}
+      {%- set _ = lines.append([names, peer.ansible_facts[key ~ '_keytype'] | default(key_type), peer.ansible_facts[key]] | join(' ')) -%}
       {%- endfor -%}
-      {%- set _ = made.update({asked.item: lines if asked.answers | default(true) else none}) -%}
+      {%- set _ = lines_by_host.update({result.item: lines if result.answers | default(true) else none}) -%}
       {%- endfor -%}
-      {{ made }}
+      {{ lines_by_host }}

@@ -3,15 +3,15 @@
   ansible.builtin.command:
     argv: [mountpoint, "{{ __mariadb_data }}"]
   register: __mariadb_mounted
-  changed_when: false  # it only looks
-  failed_when: false  # the other machine has it
+  changed_when: false  # read-only
+  failed_when: false  # the peer may have mounted it
   check_mode: false
 
-- name: Set whether the data are on this machine
+- name: Set whether the data are on this node
   ansible.builtin.set_fact:
     __mariadb_here: "{{ __mariadb_mounted.rc == 0 }}"
 
-- name: Refuse a failover pair of which no machine has the data
+- name: Refuse an HA pair in which no node has mounted the data
   ansible.builtin.fail:
     msg: no control node has mounted {{ __mariadb_data }}, so the database cannot be set up; b2ct ha status shows why
   when:
@@ -19,14 +19,14 @@
     - groups['ha'] is defined and groups['ha'] | difference(ansible_play_hosts) | length == 0
     - not ansible_check_mode
 
-# After a failover during the installation, the package has created them below the mount point.
+# If a failover happened during the installation, the package has created the tables under the mount point, not on the volume.
 - name: Create the system tables on the replicated volume
   ansible.builtin.command:
     argv: [mariadb-install-db, --user=mysql, --skip-test-db, --skip-name-resolve, "--datadir={{ __mariadb_data }}"]
     creates: "{{ __mariadb_data }}/mysql/user.frm"
   when: __mariadb_here and __mariadb_package_creates_tables | default(false)
 
-- name: Let the pair start MariaDB
+- name: Let the HA pair start MariaDB
   ansible.builtin.file:
     path: "{{ __mariadb_unconfigured }}"
     state: absent

@@ -10,10 +10,10 @@
     path: "{{ __mariadb_pending_file }}"
   register: __mariadb_pending
 
-- name: Make up for the pending restart of MariaDB
+- name: Trigger the pending restart of MariaDB
   ansible.builtin.debug:
     msg: An earlier run has changed the configuration without restarting MariaDB.
-  changed_when: true  # for the handlers
+  changed_when: true  # to notify the handlers
   when: __mariadb_pending.stat.exists
   notify: Restart MariaDB
 

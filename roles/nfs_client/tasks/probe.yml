@@ -1,5 +1,5 @@
 ---
-- name: Compare the folders of all machines
+- name: Compare the folders of all nodes
   block:
     - name: Write a file as oneadmin
       ansible.builtin.command:
@@ -9,7 +9,7 @@
         label: "{{ item.path }}"
       register: __nfs_client_written
       changed_when: false  # it is removed below
-      failed_when: false  # the next task tells why
+      failed_when: false  # the next task reports the error
 
     - name: Refuse a folder in which oneadmin cannot keep files
       ansible.builtin.fail:
@@ -18,7 +18,7 @@
       loop_control:
         label: "{{ item.item.path }}"
 
-    - name: Look for the files of the other machines
+    - name: Look for the files of the other nodes
       ansible.builtin.command:
         argv: "{{ __nfs_client_probe + ['find', item.path] + __nfs_client_files }}"
       vars:
@@ -30,8 +30,8 @@
       loop_control:
         label: "{{ item.path }}"
       register: __nfs_client_found
-      changed_when: false  # it only reads
-      failed_when: false  # the next task tells why
+      changed_when: false  # read-only
+      failed_when: false  # the next task reports the error
 
     - name: Refuse a folder that is not the same for all
       ansible.builtin.fail:

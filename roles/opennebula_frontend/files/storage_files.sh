@@ -31,7 +31,7 @@ new_staging() {
     mktemp -d "${destination%/*}/.b2ct-${destination##*/}.XXXXXXXXXX"
 }
 
-# Renames first: a half-removed folder would look like one that is still to be moved.
+# Removes a directory. Renames it first, because a half-removed directory would look like one that still has to be moved.
 discard() {
     local folder=$1
     clear_staging "$folder"
@@ -41,7 +41,7 @@ discard() {
 }
 
 # Prints how many KiB a copy may take. Oned and running VMs keep 2 %, up to 1 GiB.
-room() {
+usable_kib() {
     local total free reserve
     read -r total free < <(df -k --output=size,avail "$1" | tail -n 1)
     reserve=$((total / 50 < 1048576 ? total / 50 : 1048576))
@@ -50,7 +50,7 @@ room() {
 
 require_room() {
     local staging=$1 needed=$2
-    [ "$(room "$staging")" -ge "$needed" ] ||
+    [ "$(usable_kib "$staging")" -ge "$needed" ] ||
         fail "not enough free space in ${staging%/*}. Free some, and try again"
 }
 
@@ -92,23 +92,23 @@ install_folder() {
     sync "${folder%/*}"
 }
 
-# Writes standard input, or a device, to a sparse file. Nobody knows beforehand how much is holes.
+# Writes standard input, or a device, to a sparse file. Its size on disk is not known in advance, so free space is checked before each chunk.
 dump() {
-    local file=$1 size=$2 device=${3:-} written=0 blocks part
+    local file=$1 size=$2 device=${3:-} written=0 blocks chunk
     [ -z "$device" ] || exec <"$device"
     while [ "$written" -lt "$size" ]; do
         require_room "${file%/*}" 128
-        blocks=$(($(room "${file%/*}") / 128)) # half of the room
-        part=$((blocks * 65536))
-        part=$((part < size - written ? part : size - written))
-        dd of="$file" bs=64k seek="$written" count="$part" status=none \
+        blocks=$(($(usable_kib "${file%/*}") / 128)) # half of the usable space
+        chunk=$((blocks * 65536))
+        chunk=$((chunk < size - written ? chunk : size - written))
+        dd of="$file" bs=64k seek="$written" count="$chunk" status=none \
             iflag=fullblock,count_bytes oflag=seek_bytes conv=sparse
-        written=$((written + part))
+        written=$((written + chunk))
         [ "$(stat -c %s "$file")" = "$written" ] || fail "the volume was not read to its end"
     done
 }
 
-# The driver ssh takes only images that are single files.
+# Converts a qcow2 chain to a single file, the only kind of image that the ssh driver accepts.
 flatten() {
     local disk=$1
     [ -L "$disk" ] || return 0
@@ -163,13 +163,13 @@ replace_image() {
     [ -z "$top" ] || replace_link "$staging" "${image##*/}.snap/$top" "$image"
 }
 
-# The disk goes first, so that no retry saves a part of its chain.
+# Removes the disk before its snapshots, so that a retry cannot save a partial chain.
 remove_disk() {
     rm -f "$1"
     rm -rf "$1.snap"
 }
 
-# A live copy of a disk is named by mktemp, and stays if its script is killed.
+# Removes live copies of a disk. They have mktemp names, and are left behind if their script is killed.
 remove_exports() {
     rm -f "$1".[[:alnum:]][[:alnum:]][[:alnum:]][[:alnum:]][[:alnum:]][[:alnum:]][[:alnum:]][[:alnum:]]
 }
@@ -188,7 +188,7 @@ replace_file() {
     clear_staging "$disk"
 }
 
-# Without the guard, a revert puts a file in the place of the link to a persistent image.
+# Without the storage guard, reverting a snapshot replaces the link to a persistent image with a file. This saves that file to the image.
 save_unlinked_disk() {
     local disk=$1 image=$2
     [[ -f $disk && ! -L $disk ]] || return 0
@@ -217,7 +217,7 @@ remove_link_and_empty_folder() {
     [ ! -d "${1%/*}" ] || rmdir --ignore-fail-on-non-empty "${1%/*}"
 }
 
-# By this file, a rebooted host finds the VMs whose volumes it must activate.
+# Writes .host, by which a rebooted host finds the VMs whose volumes it must activate.
 claim_folder() {
     [ ! -d "$1" ] || hostname -f >"$1/.host" || :
 }

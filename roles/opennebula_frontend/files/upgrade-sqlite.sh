@@ -1,23 +1,23 @@
 #!/bin/sh
-# OpenNebula's database in an upgrade, if it is SQLite. The role mariadb has the same steps in upgrade.sh.
+# Database steps of an OpenNebula upgrade, for SQLite. upgrade.sh of the mariadb role has the same steps.
 # Usage: upgrade-sqlite.sh tables | dump | load FILE
 set -eu
 cd /
 database=/var/lib/one/one.db
 dump=/var/backups/b2ct/upgrade/one.db
 
-ask() {
+query() {
     runuser -u oneadmin -- python3 -ISc 'import sqlite3, sys
 for row in sqlite3.connect("file:%s?mode=rw" % sys.argv[1], timeout=600, uri=True).execute(sys.argv[2]): print(*row)' $database "$1"
 }
 
 case $1 in
 tables)
-    ask "SELECT name FROM sqlite_master WHERE type = 'table'"
+    query "SELECT name FROM sqlite_master WHERE type = 'table'"
     ;;
 dump)
-    # This also undoes the half transaction of a killed oned.
-    [ "$(ask 'PRAGMA quick_check')" = ok ] || { echo "$database is damaged" >&2; exit 1; }
+    # The check also rolls back a transaction that a killed oned left open.
+    [ "$(query 'PRAGMA quick_check')" = ok ] || { echo "$database is damaged" >&2; exit 1; }
     cp -a $database $dump
     sync -f $dump
     echo $dump
@@ -25,10 +25,10 @@ dump)
 load)
     cp -a "$2" $database.new
     sync -f $database.new
-    # With its journal, which SQLite would apply to the copy.
-    kept=$database.before-restore-$(date --utc +%Y%m%dT%H%M%S.%3NZ)
-    for end in -journal -wal -shm ''; do
-        [ ! -e $database$end ] || mv $database$end "$kept$end"
+    # Move the old database aside together with its journal, which SQLite would otherwise apply to the restored copy.
+    previous=$database.before-restore-$(date --utc +%Y%m%dT%H%M%S.%3NZ)
+    for suffix in -journal -wal -shm ''; do
+        [ ! -e $database$suffix ] || mv $database$suffix "$previous$suffix"
     done
     mv $database.new $database
     sync -f $database

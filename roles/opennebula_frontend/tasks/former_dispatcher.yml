@@ -4,8 +4,8 @@
     path: /etc/systemd/system/b2ct-dispatcher.service
   register: __opennebula_frontend_dispatcher
 
-# It would go on removing workers that are no longer opportunistic.
-- name: Stop it
+# A leftover dispatcher would keep removing workers that are no longer opportunistic.
+- name: Stop the former dispatcher
   ansible.builtin.systemd_service:
     name: b2ct-dispatcher.service
     enabled: false

@@ -2,14 +2,14 @@
 - name: Load the variables of this distribution
   ansible.builtin.include_vars: "{{ ansible_facts['os_family'] }}.yml"
 
-- name: Check whether this machine of the pair is active
+- name: Check whether this node of the pair is active
   ansible.builtin.include_tasks: failover.yml
   when: opennebula_frontend_failover_address | length > 0
 
 - name: Check the settings
   ansible.builtin.import_tasks: validate.yml
 
-# On new nodes, the stage opennebula has just done this.
+# On new nodes, the opennebula stage has just installed the packages.
 - name: Install OpenNebula
   ansible.builtin.include_tasks: packages.yml
   when: not __opennebula_frontend_just_installed | default(false) | bool

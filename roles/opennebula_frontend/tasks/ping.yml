@@ -4,7 +4,7 @@
   ansible.builtin.command:
     argv: [runuser, -u, oneadmin, --, ping, -c1, -W3, 127.0.0.1]
   register: __opennebula_frontend_pinged
-  changed_when: false  # it only asks
+  changed_when: false  # read-only
   failed_when: false  # the next tasks repair it
   check_mode: false
 
@@ -15,11 +15,11 @@
       ansible.builtin.command:
         argv: [id, --group, oneadmin]
       register: __opennebula_frontend_gid
-      changed_when: false  # it only reads
+      changed_when: false  # read-only
       check_mode: false
 
     # A wider range in the distribution's 50-default.conf takes precedence.
-    - name: Allow them at boot
+    - name: Allow ICMP sockets at boot
       ansible.builtin.copy:
         content: |
           net.ipv4.ping_group_range = {{ __opennebula_frontend_gid.stdout }} {{ __opennebula_frontend_gid.stdout }}
@@ -28,7 +28,7 @@
         group: root
         mode: "0644"
 
-    - name: Allow them now
+    - name: Allow ICMP sockets now
       ansible.builtin.command:
         argv: [sysctl, --load, /etc/sysctl.d/40-b2ct-ping.conf]
       changed_when: true  # ping has failed

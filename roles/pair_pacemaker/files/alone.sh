@@ -6,13 +6,13 @@ fail() { echo "b2ct-ha-alone: $1" >&2; exit 1; }
 case ${1-} in '' | --peer-is-off) ;; *) fail 'usage: b2ct-ha-alone [--peer-is-off]' ;; esac
 
 # Print an attribute of the CIB's elements that match an XPath.
-values() { cibadmin --query --xpath "$2" 2>/dev/null | sed -n "s/.* $1=\"\([^\"]*\)\".*/\1/p"; }
+cib_values() { cibadmin --query --xpath "$2" 2>/dev/null | sed -n "s/.* $1=\"\([^\"]*\)\".*/\1/p"; }
 maintenance() { crm_attribute --name maintenance --lifetime reboot "$@" >/dev/null; }
 peer_state() { crm_mon --output-as=xml | grep "<node name=\"$peer\" .* online="; }
 
 refuse_old_copies() {
     # DRBD's fence handler records in the CIB which node has the only current copy.
-    if values value "//rsc_location[starts-with(@id, 'drbd-fence-by-handler')]//expression" | grep -qxF "$peer"; then
+    if cib_values value "//rsc_location[starts-with(@id, 'drbd-fence-by-handler')]//expression" | grep -qxF "$peer"; then
         fail "this node's copy is outdated: $peer has newer data; start that one"
     fi
     for resource in $resources; do
@@ -29,7 +29,7 @@ refuse_old_copies() {
     done
 }
 
-# The constraint that DRBD's handler places in a failover, and removes when the other copy is current again.
+# Forbid promoting the peer. DRBD's fence handler adds the same constraint in a failover, and removes it when the peer's copy is current again.
 forbid_peer() {
     clone=b2ct-drbd-$1-clone prefix=drbd-fence-by-handler-$1
     cibadmin --modify --allow-create --scope constraints --xml-pipe <<END
@@ -42,8 +42,8 @@ END
 }
 
 crm_mon --output-as=xml | grep -q '<current_dc present="true"' || fail 'Pacemaker is stopped, or still starting'
-peer=$(values uname //nodes/node | grep -vxF "$(crm_node --name)")
-resources=$(values value "//nvpair[@name='drbd_resource']")
+peer=$(cib_values uname //nodes/node | grep -vxF "$(crm_node --name)")
+resources=$(cib_values value "//nvpair[@name='drbd_resource']")
 if peer_state | grep -q ' online="true"'; then fail "$peer is running"; fi
 refuse_old_copies
 
@@ -59,7 +59,7 @@ until peer_state | grep -q ' unclean="false"'; do
 done
 crm_resource --wait --timeout=600
 
-# A monitor would count the promotion as a failure.
+# Enter maintenance mode, because a monitor operation would count the manual promotion as a failure.
 fenced=/run/b2ct-peer-fenced
 trap 'rm -f $fenced; maintenance --delete' EXIT
 trap 'exit 1' HUP INT TERM
@@ -68,8 +68,8 @@ until maintenance --query 2>/dev/null; do sleep 1; done
 crm_resource --wait --timeout=600
 # Fencing may have restarted the other node.
 refuse_old_copies
-# The other node's CIB may be newer, and name its abandoned copy as the only current one. It must lose when that node returns.
-cibadmin --modify --xml-text "<cib admin_epoch=\"$(($(values admin_epoch /cib) + 1))\"/>"
+# Raise admin_epoch, so that this CIB wins when the peer returns. The peer's CIB may be newer, and name its abandoned copy as the only current one.
+cibadmin --modify --xml-text "<cib admin_epoch=\"$(($(cib_values admin_epoch /cib) + 1))\"/>"
 (umask 077 && touch $fenced)
 # Under SELinux, the fence handler may open only this type. In /run/lock, any user could take the lock.
 if selinuxenabled 2>/dev/null; then chcon --type=var_lock_t $fenced; fi

@@ -1,12 +1,12 @@
 ---
-# These tasks run on the machine with the certificate authority, for every machine of the play.
-- name: Check whether the authority's machine has b2ct-tls
+# These tasks run on the CA node, on behalf of every node of the play.
+- name: Check whether the CA node has b2ct-tls
   ansible.builtin.stat:
     path: /usr/local/sbin/b2ct-tls
   delegate_to: "{{ __tls_authority }}"
   register: __tls_authority_tool
 
-- name: Refuse to go on without the authority
+- name: Refuse to continue without the CA
   ansible.builtin.assert:
     that: __tls_authority_tool.stat.exists or ansible_check_mode
     fail_msg: >-
@@ -14,14 +14,14 @@
       there first (without --limit, or with {{ __tls_authority }} in it)
     quiet: true
 
-- name: Create the authority's key and certificate
+- name: Create the CA's key and certificate
   ansible.builtin.command:
     argv: >-
       {{ __tls_call
          + ['authority', '--subject', tls_authority_name, '--key-type', tls_key_type, '--permit']
          + tls_permitted }}
   delegate_to: "{{ __tls_authority }}"
-  # At a site without a control node, each machine has its own.
+  # At a site without a control node, each node has its own.
   run_once: "{{ tls_authority | length > 0 }}"
   check_mode: false
   register: __tls_made

@@ -27,7 +27,7 @@
     group: root
     mode: "0644"
   vars:
-    # One expression: before ansible-core 2.19, a number in a template of its own becomes a text.
+    # One expression: before ansible-core 2.19, a number in a template of its own becomes a string.
     __tls_service: >-
       {{ {
         'host': inventory_hostname,
@@ -56,7 +56,7 @@
   when: __tls_tools_installed
   changed_when: (__tls_requests.stdout | from_json).changed
 
-- name: Sign them with the authority
+- name: Sign the due certificates with the CA
   ansible.builtin.command:
     argv: >-
       {{ __tls_call
