@@ -76,7 +76,8 @@ def _edit_configs(medium: Medium, plan: MediaPlan, media_check: bool) -> _Texts:
         except MediaError as error:
             raise MediaError(f"{config.name}: {error.message}", error.hint) from error
         if text != config.text:
-            (fat if config.in_fat else tree)[config.path] = encode(text)
+            changed_menus = fat if config.in_fat else tree
+            changed_menus[config.path] = encode(text)
         lines += command_lines(config, text)
     if not fat and not any(path.casefold().startswith("/efi/") for path in tree):
         raise MediaError("the base has no boot menu for UEFI", UNKNOWN_LAYOUT_HINT)
@@ -211,9 +212,9 @@ def _check_result(part: Path, before: Medium, plan: MediaPlan, texts: _Texts) ->
         lost = before.volume.paths() - after.volume.paths()
         if lost:
             problems.append(f"{len(lost)} files are gone, {min(lost)} among them")
-        if (before.mbr is None) != (after.mbr is None) or (before.gpt is None) != (
-            after.gpt is None
-        ):
+        mbr_differs = (before.mbr is None) != (after.mbr is None)
+        gpt_differs = (before.gpt is None) != (after.gpt is None)
+        if mbr_differs or gpt_differs:
             problems.append("a partition table is gone")
         if after.gpt is not None:
             problems += after.gpt.problems

@@ -36,11 +36,12 @@ def copy_range(
     lead = -source_offset % _BLOCK
     middle = (size - lead) // _BLOCK * _BLOCK
     alike = (source_offset - target_offset) % _BLOCK == 0
-    if not (
+    is_cloned = (
         alike
         and middle > 0
         and _clone(source, source_offset + lead, target, target_offset + lead, middle)
-    ):
+    )
+    if not is_cloned:
         return _copy(source, source_offset, target, target_offset, size, moved)
     done = _copy(source, source_offset, target, target_offset, lead, moved)
     moved(middle)

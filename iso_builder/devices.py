@@ -132,10 +132,11 @@ def list_devices(host: Host | None = None) -> tuple[BlockDevice, ...]:
                 holders=tuple(sorted(layers | btrfs)),
             )
         )
-    return tuple(
-        replace(one, twins=tuple(other.name for other in devices if _are_twins(one, other)))
-        for one in devices
-    )
+    disks = []
+    for device in devices:
+        twins = tuple(other.name for other in devices if _are_twins(device, other))
+        disks.append(replace(device, twins=twins))
+    return tuple(disks)
 
 
 def _are_twins(one: BlockDevice, other: BlockDevice) -> bool:
@@ -164,18 +165,19 @@ def _describe(
         return None
     usb = _usb_parent(real)
     names = sorted(links.get(name, []))
+    model = _text(real / "device/model") or _text(real / "device/name")
+    if not model and usb:
+        model = _text(usb / "product")
+    usb_serial = _text(usb / "serial") if usb else ""
+    serial = usb_serial or _text(real / "device/serial") or _text(real / "serial")
     return BlockDevice(
         name=name,
         path=host.dev / name,
         number=number,
         size=_integer(real / "size") * _SECTOR,
         vendor=_text(real / "device/vendor") if usb else "",
-        model=_text(real / "device/model")
-        or _text(real / "device/name")
-        or (_text(usb / "product") if usb else ""),
-        serial=(_text(usb / "serial") if usb else "")
-        or _text(real / "device/serial")
-        or _text(real / "serial"),
+        model=model,
+        serial=serial,
         bus=_bus(name, real),
         removable=_integer(real / "removable") == 1,
         read_only=_integer(real / "ro") == 1,
@@ -242,7 +244,9 @@ def _mounts(host: Host) -> list[tuple[Number, str, str]]:
                 major, _, minor = fields[2].partition(":")
                 source = _unescape(fields[fields.index("-") + 2])
                 name = _source_name(host, source)
-                mounts.append(((int(major), int(minor)), name, _unescape(fields[4])))
+                device_number = (int(major), int(minor))
+                mount_point = _unescape(fields[4])
+                mounts.append((device_number, name, mount_point))
     return mounts
 
 
@@ -255,7 +259,8 @@ def _source_name(host: Host, source: str) -> str:
 
 def _swaps(host: Host) -> set[str]:
     sources = (_unescape(line.split()[0]) for line in _lines(host.proc / "swaps") if line.strip())
-    return {name for name in (_source_name(host, source) for source in sources) if name}
+    names = (_source_name(host, source) for source in sources)
+    return {name for name in names if name}
 
 
 def _links(host: Host) -> dict[str, list[Path]]:

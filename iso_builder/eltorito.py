@@ -50,7 +50,10 @@ class BootCatalog:
 
     def image(self, platform: Platform) -> BootImage | None:
         """Return the first bootable entry for a platform."""
-        return next((i for i in self.images if i.platform is platform and i.bootable), None)
+        for entry in self.images:
+            if entry.platform is platform and entry.bootable:
+                return entry
+        return None
 
 
 class InfoTable(StrEnum):
@@ -84,9 +87,12 @@ def _validation_problems(raw: bytes) -> list[str]:
 
 def read_catalog(image: Image) -> BootCatalog | None:
     """Return the boot catalogue; None if the image has no El Torito boot record."""
-    record = next(
-        (b for _, b in descriptors(image) if b[0] == 0 and b[7:39].rstrip(b"\0 ") == _NAME), None
-    )
+    record = None
+    for _, descriptor in descriptors(image):
+        is_boot_record = descriptor[0] == 0
+        if is_boot_record and descriptor[7:39].rstrip(b"\0 ") == _NAME:
+            record = descriptor
+            break
     if record is None:
         return None
     offset = int.from_bytes(record[71:75], "little") * BLOCK
@@ -97,11 +103,11 @@ def read_catalog(image: Image) -> BootCatalog | None:
     position = 64
     more = True
     while more and position + 32 <= BLOCK and len(images) < _MAX_IMAGES:
-        kind, number, count = struct.unpack_from("<BBH", raw, position)
-        if kind not in (0x90, 0x91):
+        kind, platform_id, count = struct.unpack_from("<BBH", raw, position)
+        if kind not in (0x90, 0x91):  # a section header, or the final section header
             break
         more = kind == 0x90
-        platform = _PLATFORMS.get(number, Platform.OTHER)
+        platform = _PLATFORMS.get(platform_id, Platform.OTHER)
         position += 32
         for _ in range(count):
             if position + 32 > BLOCK or len(images) >= _MAX_IMAGES:

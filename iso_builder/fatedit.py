@@ -15,7 +15,8 @@ def check_room(fat: FatVolume, contents: Mapping[str, bytes]) -> None:
     def clusters(size: int) -> int:
         return -(-size // fat.cluster) * fat.cluster
 
-    free = fat.free + sum(clusters(fat.files[p].size) for p in contents if p in fat.files)
+    replaced_files = [fat.files[path] for path in contents if path in fat.files]
+    free = fat.free + sum(clusters(file.size) for file in replaced_files)
     needed = sum(clusters(len(content)) for content in contents.values())
     if needed > free:
         raise MediaError(

@@ -113,7 +113,8 @@ class _Reader:
         seen = 0
         while left > 0:
             if not 2 <= cluster < self.clusters + 2:
-                if size is None and seen and cluster >= (1 << min(self.bits, 28)) - 8:
+                is_end_mark = cluster >= (1 << min(self.bits, 28)) - 8
+                if size is None and seen and is_end_mark:
                     break
                 raise self._damaged("a chain of clusters ends before its file does")
             # No cluster belongs to two files: all chains together are no longer than the FAT.
@@ -133,12 +134,15 @@ class _Reader:
 
     def free(self) -> int:
         """Return the number of free bytes."""
-        unused = sum(self._next(c) == 0 for c in range(2, self.clusters + 2))
+        data_clusters = range(2, self.clusters + 2)
+        unused = sum(1 for cluster in data_clusters if self._next(cluster) == 0)
         return unused * int(self.cluster)
 
     def walk_root(self) -> None:
         """Collect every file."""
-        place = self.chain(self._root_cluster, None) if self.bits == 32 else (self._root,)
+        place: tuple[Extent, ...] = (self._root,)
+        if self.bits == 32:  # only FAT32 stores the root folder in clusters
+            place = self.chain(self._root_cluster, None)
         self._walk(place, "", {0})
 
     def _walk(self, place: tuple[Extent, ...], path: str, above: set[int]) -> None:
@@ -165,12 +169,12 @@ class _Reader:
                     self._add(entry, f"{path}/{name}", above)
 
     def _add(self, entry: bytes, path: str, above: set[int]) -> None:
-        high, low, size = struct.unpack_from("<H", entry, 20) + struct.unpack_from("<HI", entry, 26)
+        (high,) = struct.unpack_from("<H", entry, 20)
+        low, size = struct.unpack_from("<HI", entry, 26)
         first = low | (high << 16 if self.bits == 32 else 0)
         is_folder = bool(entry[11] & _FOLDER)
-        if len(self.files) >= _MAX_FILES or (
-            is_folder and (first in above or len(above) > _MAX_DEPTH)
-        ):
+        is_loop = is_folder and (first in above or len(above) > _MAX_DEPTH)
+        if len(self.files) >= _MAX_FILES or is_loop:
             raise self._damaged("its folders lead in circles")
         if is_folder:
             self._walk(self.chain(first, None), path, above | {first})

@@ -77,7 +77,8 @@ def build_iso_from_files(
         target = handle.fileno()
         head = _beginning(plan.label, mbr, small, FatTree(efi), files)
         write_all(target, head, 0)
-        blocks = int.from_bytes(head[_VOLUME_BLOCKS : _VOLUME_BLOCKS + 4], "little")
+        block_count_field = head[_VOLUME_BLOCKS : _VOLUME_BLOCKS + 4]
+        blocks = int.from_bytes(block_count_field, "little")
         os.truncate(target, blocks * BLOCK)
         with Image(part) as image:
             placed = read_volume(image).files

@@ -142,20 +142,25 @@ def command_lines(config: ConfigFile, text: str | None = None) -> tuple[CommandL
     """Return every kernel command line of a configuration, or of its edited ``text``."""
     if config.dialect is None or config.is_dead:
         return ()
+    entries = bootconfig.read_entries(config.text if text is None else text, config.dialect)
     return tuple(
         CommandLine(config.name, entry.line, entry.title, entry.command_line, entry.is_default)
-        for entry in bootconfig.read_entries(config.text if text is None else text, config.dialect)
+        for entry in entries
         if entry.kernel
     )
 
 
 def _labels(configs: tuple[ConfigFile, ...], volume: Volume) -> tuple[LabelUse, ...]:
-    return tuple(
-        LabelUse(config.name, found.line, found.where, found.label, found.label == volume.label)
-        for config in configs
-        if config.dialect is not None
-        for found in bootconfig.label_references(config.text, config.dialect)
-    )
+    uses = []
+    for config in configs:
+        if config.dialect is None:
+            continue
+        for reference in bootconfig.label_references(config.text, config.dialect):
+            fits = reference.label == volume.label
+            uses.append(
+                LabelUse(config.name, reference.line, reference.where, reference.label, fits)
+            )
+    return tuple(uses)
 
 
 def _kickstarts(
@@ -164,7 +169,8 @@ def _kickstarts(
     titles: dict[tuple[str, str], list[str]] = {}
     for line in lines:
         for word in commandline.words(line.text):
-            match = _ON_VOLUME.match(word.text.partition("=")[2])
+            _, _, location = word.text.partition("=")
+            match = _ON_VOLUME.match(location)
             if word.name not in _KICKSTART or not match:
                 continue
             label = commandline.unescape(match["label"] or volume.label)
@@ -186,11 +192,11 @@ def _programs(image: Image, volume: Volume, fat: FatVolume | None) -> tuple[Prog
     for path, inner in sorted(fat.files.items() if fat else ()):
         if path.casefold().endswith(".efi"):
             program = read_program(read_fat_file(image, inner, _LARGEST_PROGRAM))
-            found.append(ProgramReport(path, True, program))
+            found.append(ProgramReport(path, in_fat=True, program=program))
     for path, file in sorted(volume.files.items()):
         if path.casefold().endswith(".efi"):
             program = read_program(read_file(image, file, _LARGEST_PROGRAM))
-            found.append(ProgramReport(path, False, program))
+            found.append(ProgramReport(path, in_fat=False, program=program))
     return tuple(found)
 
 
@@ -213,28 +219,46 @@ def _boot_methods(parts: _Parts) -> tuple[BootMethod, ...]:
     bios = parts.boot_image(Platform.BIOS)
     uefi = parts.boot_image(Platform.UEFI)
     loader = parts.fat.find("/EFI/BOOT/BOOTX64.EFI") if parts.fat else None
-    no_loader = "" if loader else parts.fat_reason or "no EFI/BOOT/BOOTX64.EFI in the boot image"
-    wrong = any(
-        i.platform is Platform.BIOS and i.info_table is InfoTable.WRONG for i in parts.images
+    # Each problem is the reason why booting fails, or empty.
+    loader_problem = ""
+    if not loader:
+        loader_problem = parts.fat_reason or "no EFI/BOOT/BOOTX64.EFI in the boot image"
+    has_wrong_table = any(
+        image.platform is Platform.BIOS and image.info_table is InfoTable.WRONG
+        for image in parts.images
     )
-    bios_reason = "the boot info table is wrong" if wrong else ""
-    cd_bios = bios_reason if bios else "no El Torito entry for BIOS"
-    cd_uefi = no_loader if uefi else "no El Torito entry for UEFI"
-    disk_bios = "" if parts.mbr and parts.mbr.has_code else "no boot code in the MBR"
-    starts = {p.extent.offset for p in parts.gpt.partitions} if parts.gpt else set()
-    if parts.mbr:
-        starts |= {p.start * SECTOR for p in parts.mbr.partitions if p.kind == _EFI_MBR_TYPE}
-    if parts.gpt and parts.gpt.problems:
-        disk_uefi = parts.gpt.problems[0]
-    elif uefi and uefi.offset in starts:
-        disk_uefi = no_loader
+    table_problem = "the boot info table is wrong" if has_wrong_table else ""
+    bios_cd_problem = table_problem if bios else "no El Torito entry for BIOS"
+    uefi_cd_problem = loader_problem if uefi else "no El Torito entry for UEFI"
+
+    if not (parts.mbr and parts.mbr.has_code):
+        bios_usb_problem = "no boot code in the MBR"
+    elif not bios:
+        bios_usb_problem = "no boot image for BIOS"
     else:
-        disk_uefi = "no partition is the EFI boot image"
+        bios_usb_problem = table_problem
+
+    partition_offsets: set[int] = set()
+    if parts.gpt:
+        partition_offsets |= {partition.extent.offset for partition in parts.gpt.partitions}
+    if parts.mbr:
+        partition_offsets |= {
+            partition.start * SECTOR
+            for partition in parts.mbr.partitions
+            if partition.kind == _EFI_MBR_TYPE
+        }
+    if parts.gpt and parts.gpt.problems:
+        uefi_usb_problem = parts.gpt.problems[0]
+    elif uefi and uefi.offset in partition_offsets:
+        uefi_usb_problem = loader_problem
+    else:
+        uefi_usb_problem = "no partition is the EFI boot image"
+
     reasons = (
-        ("BIOS, as CD", cd_bios),
-        ("UEFI, as CD", cd_uefi),
-        ("BIOS, as USB stick", disk_bios or (bios_reason if bios else "no boot image for BIOS")),
-        ("UEFI, as USB stick", disk_uefi),
+        ("BIOS, as CD", bios_cd_problem),
+        ("UEFI, as CD", uefi_cd_problem),
+        ("BIOS, as USB stick", bios_usb_problem),
+        ("UEFI, as USB stick", uefi_usb_problem),
     )
     return tuple(BootMethod(name, not reason, reason) for name, reason in reasons)
 
@@ -314,11 +338,12 @@ def inspect_iso(path: Path, *, full: bool = False, progress: Progress = silent) 
         mbr = read_mbr(image)
         gpt = read_gpt(image)
         problems += gpt.problems if gpt else ()
-        problems += [
-            f"MBR partition {p.number} ends after the ISO does"
-            for p in (mbr.partitions if mbr and not mbr.is_protective else ())
-            if (p.start + p.sectors) * SECTOR > image.size
-        ]
+        if mbr and not mbr.is_protective:
+            problems += [
+                f"MBR partition {partition.number} ends after the ISO does"
+                for partition in mbr.partitions
+                if (partition.start + partition.sectors) * SECTOR > image.size
+            ]
         boot_images = tuple(
             BootImageReport(
                 platform=boot.platform,

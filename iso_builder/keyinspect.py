@@ -170,15 +170,17 @@ def _partition(image: Path) -> tuple[int, int, int, bool]:
     hint = "give an image that `b2ct usb image` or `b2ct oemdrv` made; for an ISO: b2ct iso inspect"
     if len(head) < _SECTOR or head[510:] != b"\x55\xaa":
         raise MediaError(f"{image} is not an image of a USB key: it has no partition table", hint)
-    kind = head[446 + 4]
-    start, sectors = struct.unpack_from("<II", head, 446 + 8)
+    first_entry = 446  # offset of the partition table in the MBR
+    kind = head[first_entry + 4]
+    start, sectors = struct.unpack_from("<II", head, first_entry + 8)
     if kind not in _FAT_TYPES or not start or not sectors:
         raise MediaError(
             f"{image} is not an image of a USB key: its first partition is not FAT", hint
         )
     if start * _SECTOR >= size:
         raise MediaError(f"{image} is truncated: its partition begins after its end", hint)
-    return size, start * _SECTOR, sectors * _SECTOR, head[446] == 0x80
+    is_active = head[first_entry] == 0x80
+    return size, start * _SECTOR, sectors * _SECTOR, is_active
 
 
 class _Volume:
@@ -197,9 +199,12 @@ class _Volume:
         at = 43 if self.bits == 16 else 71
         self._boot_label = self._boot[at : at + 11].decode("ascii", "replace").rstrip()
         backup = struct.unpack_from("<H", self._boot, 50)[0] if self.bits == 32 else 0
-        self._backup = reserved[backup * _SECTOR : (backup + 1) * _SECTOR] if backup else None
+        self._backup = None
+        if backup:
+            self._backup = reserved[backup * _SECTOR : (backup + 1) * _SECTOR]
         output = self._run("mlabel", "-s", "::")
-        self.label = output.split(" is ", 1)[1].split("(")[0].strip() if " is " in output else ""
+        _, _, label_text = output.partition(" is ")  # "Volume label is NAME"
+        self.label = label_text.split("(")[0].strip()
 
     def _run(self, program: str, *arguments: str) -> str:
         return run_program([program, "-i", self._drive, *arguments], _MTOOLS)
@@ -259,7 +264,8 @@ def _results(volume: _Volume, files: list[str]) -> tuple[KeyResult, ...]:
             results.append(KeyResult(node, "unreadable"))
             continue
         logs = tuple(log for log in files if log.startswith(f"{_LOGS}{node}/"))
-        results.append(KeyResult(node, lines[0], lines[1], tuple(lines[2:]), logs))
+        state, time, *message = lines
+        results.append(KeyResult(node, state, time, tuple(message), logs))
     return tuple(results)
 
 
@@ -269,7 +275,8 @@ def _is_text(path: str, manifest: dict[str, str]) -> bool:
 
 def _text(volume: _Volume, path: str, manifest: dict[str, str]) -> KeyFile:
     digest = hashlib.sha256(volume.read(path)).hexdigest()
-    return KeyFile(path, digest, manifest[path] == digest if path in manifest else None)
+    matches_manifest = manifest[path] == digest if path in manifest else None
+    return KeyFile(path, digest, matches_manifest)
 
 
 def _menu(volume: _Volume, path: str) -> KeyMenu | None:
@@ -281,11 +288,12 @@ def _menu(volume: _Volume, path: str) -> KeyMenu | None:
         return None
     entries = bootconfig.read_entries(text, dialect)
     references = bootconfig.label_references(text, dialect)
+    wrong_labels = [reference.label for reference in references if reference.label != volume.label]
     return KeyMenu(
         path,
         dialect.value,
-        tuple((entry.title, entry.command_line) for entry in entries if entry.kernel),
-        tuple(dict.fromkeys(r.label for r in references if r.label != volume.label)),
+        command_lines=tuple((entry.title, entry.command_line) for entry in entries if entry.kernel),
+        wrong_labels=tuple(dict.fromkeys(wrong_labels)),
     )
 
 

@@ -132,11 +132,13 @@ def read_configs(image: Image, volume: Volume, fat: FatVolume | None) -> tuple[C
     for path, file in sorted(volume.files.items()):
         if _is_config(path):
             text = decode(read_file(image, file, _LONGEST_CONFIG))
-            configs.append(ConfigFile(path, False, bootconfig.dialect_of(text), text))
+            dialect = bootconfig.dialect_of(text)
+            configs.append(ConfigFile(path, in_fat=False, dialect=dialect, text=text))
     for path, inner in sorted(fat.files.items() if fat else ()):
         if _is_config(path):
             text = decode(read_fat_file(image, inner, _LONGEST_CONFIG))
-            configs.append(ConfigFile(path, True, bootconfig.dialect_of(text), text))
+            dialect = bootconfig.dialect_of(text)
+            configs.append(ConfigFile(path, in_fat=True, dialect=dialect, text=text))
     return tuple(configs)
 
 
@@ -205,7 +207,10 @@ def _refuse(image: Image, volume: Volume, reason: str) -> MediaError:
 
 
 def _uefi_file(volume: Volume, boot: BootImage) -> VolumeFile | None:
-    return next((f for f in volume.files.values() if f.offset == boot.offset and f.size), None)
+    for file in volume.files.values():
+        if file.offset == boot.offset and file.size:
+            return file
+    return None
 
 
 def _is_isolinux(image: Image, boot: BootImage) -> bool:
@@ -251,15 +256,18 @@ def read_medium(image: Image) -> Medium:
     mbr = read_mbr(image)
     gpt = read_gpt(image)
     release = read_release(image, volume)
-    appended = next(
-        (p for p in (gpt.partitions if gpt else ()) if p.extent.offset == uefi.offset), None
-    )
+    partitions = gpt.partitions if gpt else ()
+    has_efi_partition = any(partition.extent.offset == uefi.offset for partition in partitions)
     layout: Layout | None = None
     file = _uefi_file(volume, uefi)
     if _is_isolinux(image, bios) and file is not None:
-        efi = {c.dialect for c in configs if c.in_fat or c.path.casefold().startswith("/efi/")}
+        efi = {
+            config.dialect
+            for config in configs
+            if config.in_fat or config.path.casefold().startswith("/efi/")
+        }
         layout = _isolinux_layout(gpt, efi, release)
-    elif file is None and appended is not None and volume.find("/boot/grub2/grub.cfg"):
+    elif file is None and has_efi_partition and volume.find("/boot/grub2/grub.cfg"):
         layout = Layout.EL10
     if layout is None:
         raise _refuse(image, volume, "its boot loaders are not in the usual places")

@@ -58,4 +58,6 @@ def _chs(sector: int) -> bytes:
     if cylinder > 1023:
         return b"\xfe\xff\xff"
     head, number = divmod(rest, _TRACK)
-    return bytes([head, (number + 1) | (cylinder >> 2 & 0xC0), cylinder & 0xFF])
+    # Sectors count from 1, and share their byte with the two high bits of the cylinder.
+    cylinder_high_bits = cylinder >> 2 & 0xC0
+    return bytes([head, (number + 1) | cylinder_high_bits, cylinder & 0xFF])

@@ -75,9 +75,12 @@ class Digest:
         self._fragment = self.total // (_FRAGMENTS + 1)
         if self._fragment < _READ:
             raise MediaError("the ISO is too small for a media check", "build without it")
-        # The bytes after which a fragment's sum is taken.
-        starts = [-(-n * self._fragment // _READ) * _READ for n in range(1, _FRAGMENTS + 1)]
-        self._marks = [min(start + _READ, self.total) for start in starts if start < self.total]
+        # A fragment's checksum is taken after the first read that starts at or beyond its end.
+        self._marks: list[int] = []
+        for fragment in range(1, _FRAGMENTS + 1):
+            read_start = -(-fragment * self._fragment // _READ) * _READ
+            if read_start < self.total:
+                self._marks.append(min(read_start + _READ, self.total))
         self._md5 = hashlib.md5(usedforsecurity=False)
         self._digits: list[str] = []
         self._done = 0
@@ -120,10 +123,10 @@ def read_implant(image: Image) -> Implant | None:
         return None
     fragments = re.search(r"FRAGMENT SUMS = ([0-9a-f]{1,60});FRAGMENT COUNT = ([0-9]{1,2});", text)
     return Implant(
-        md5[1],
-        fragments[1] if fragments else "",
-        int(skipped[1]),
-        int(fragments[2]) if fragments else 0,
+        md5=md5[1],
+        fragments=fragments[1] if fragments else "",
+        skipped_blocks=int(skipped[1]),
+        fragment_count=int(fragments[2]) if fragments else 0,
     )
 
 

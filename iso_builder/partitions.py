@@ -63,7 +63,10 @@ class Gpt:
 
     def partition(self, number: int) -> GptPartition | None:
         """Return the partition with this number."""
-        return next((p for p in self.partitions if p.number == number), None)
+        for partition in self.partitions:
+            if partition.number == number:
+                return partition
+        return None
 
 
 @dataclass(frozen=True)
@@ -87,9 +90,11 @@ def read_mbr(image: Image) -> Mbr | None:
         return None
     partitions = []
     for number in range(4):
-        status, _, kind, _, start, sectors = struct.unpack_from("<B3sB3sII", raw, 446 + 16 * number)
+        entry_offset = 446 + 16 * number
+        status, _, kind, _, start, sectors = struct.unpack_from("<B3sB3sII", raw, entry_offset)
         if sectors:
-            partitions.append(MbrPartition(number + 1, status == 0x80, kind, start, sectors))
+            is_active = status == 0x80
+            partitions.append(MbrPartition(number + 1, is_active, kind, start, sectors))
     return Mbr(
         partitions=tuple(partitions),
         has_code=any(raw[:440]),
@@ -101,15 +106,37 @@ def _read_header(image: Image, sector: int) -> _Header | None:
     raw = image.read_some(sector * SECTOR, SECTOR)
     if len(raw) < SECTOR or raw[:8] != b"EFI PART":
         return None
-    fields = _HEADER.unpack_from(raw)
-    _, _, size, expected, _, own, other, first, last, disk, table, count, entry_size, table_sum = (
-        fields
-    )
-    right = False
-    if _HEADER.size <= size <= SECTOR:
-        right = zlib.crc32(raw[:16] + bytes(4) + raw[20:size]) == expected
+    (
+        _signature,
+        _revision,
+        header_size,
+        header_crc,
+        _reserved,
+        own_lba,
+        other_lba,
+        first_usable,
+        last_usable,
+        disk_guid,
+        table_lba,
+        entry_count,
+        entry_size,
+        table_crc,
+    ) = _HEADER.unpack_from(raw)
+    crc_is_valid = False
+    if _HEADER.size <= header_size <= SECTOR:
+        with_crc_zeroed = raw[:16] + bytes(4) + raw[20:header_size]
+        crc_is_valid = zlib.crc32(with_crc_zeroed) == header_crc
     return _Header(
-        own, other, first, last, table, count, entry_size, table_sum, disk, sum_is_right=right
+        own_lba,
+        other_lba,
+        first_usable,
+        last_usable,
+        table_lba,
+        entry_count,
+        entry_size,
+        table_crc,
+        disk_guid,
+        crc_is_valid,
     )
 
 

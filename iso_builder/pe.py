@@ -29,12 +29,15 @@ def _certificate_table(raw: bytes) -> bytes | None:
     if raw[header : header + 4] != b"PE\0\0" or header + 24 + 2 > len(raw):
         return None
     (magic,) = struct.unpack_from("<H", raw, header + 24)
-    directories = header + 24 + {0x10B: 96, 0x20B: 112}.get(magic, len(raw))
+    # The data directories follow the fixed fields of the PE32 (0x10B) or PE32+ optional header.
+    fixed_fields_size = {0x10B: 96, 0x20B: 112}.get(magic, len(raw))
+    directories = header + 24 + fixed_fields_size
     if directories + 5 * 8 > len(raw):
         return None
     (count,) = struct.unpack_from("<I", raw, directories - 4)
     if count < 5:
         return b""
+    # Each directory has eight bytes; the fifth locates the certificate table.
     offset, size = struct.unpack_from("<II", raw, directories + 4 * 8)
     return raw[offset : offset + size] if size else b""
 
@@ -44,7 +47,8 @@ def _without_padding(blob: bytes) -> bytes:
     if len(blob) < 2 or not 0x81 <= blob[1] <= 0x84:
         return blob
     digits = blob[1] & 0x7F
-    return blob[: 2 + digits + int.from_bytes(blob[2 : 2 + digits], "big")]
+    content_length = int.from_bytes(blob[2 : 2 + digits], "big")
+    return blob[: 2 + digits + content_length]
 
 
 def _signer(blob: bytes) -> str:
@@ -80,5 +84,6 @@ def read_program(raw: bytes) -> EfiProgram:
         if kind == _PKCS:
             found += 1
             signers.append(_signer(table[position + 8 : position + length]))
-        position += -(-length // 8) * 8
-    return EfiProgram(True, found > 0, tuple(name for name in signers if name))
+        position += -(-length // 8) * 8  # entries are aligned to eight bytes
+    signer_names = tuple(name for name in signers if name)
+    return EfiProgram(is_program=True, is_signed=found > 0, signers=signer_names)

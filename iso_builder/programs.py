@@ -98,8 +98,9 @@ def run_limited(
     program = _find(argv[0], path)
     starter = _find("setpriv", path)
     with memory_file(content) as stdin, memory_file() as errors:
+        _, *setpriv_arguments = tied([program, *argv[1:]])
         with subprocess.Popen(
-            [starter, *tied([program, *argv[1:]])[1:]],
+            [starter, *setpriv_arguments],
             env={**os.environ, "PATH": path, "LC_ALL": "C.UTF-8", **(environment or {})},
             stdin=stdin,
             stdout=subprocess.PIPE,

@@ -96,8 +96,12 @@ def grow(
 
 def _folders(files: tuple[NewFile, ...]) -> set[str]:
     """Return every folder of the files, including the root."""
-    inner = {f.path[:at] for f in files for at in range(1, len(f.path)) if f.path[at] == "/"}
-    return {"/", *inner}
+    folders = {"/"}
+    for file in files:
+        for index in range(1, len(file.path)):
+            if file.path[index] == "/":
+                folders.add(file.path[:index])
+    return folders
 
 
 def place(volume: Volume, file: NewFile) -> int:

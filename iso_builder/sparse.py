@@ -37,22 +37,22 @@ def content_extents(image: Image, volume: Volume, keep: Iterable[int]) -> tuple[
     """
     kept = set(keep)
     folders = sorted(volume.folders.values())
-    candidates = sorted(
-        {
-            extent
-            for file in volume.files.values()
-            for extent in file.extents
-            if extent.size >= _SMALLEST_HOLE and extent.offset >= _HEAD and file.offset not in kept
-        }
-    )
+    candidates: set[Extent] = set()
+    for file in volume.files.values():
+        if file.offset in kept:
+            continue
+        for extent in file.extents:
+            if extent.size >= _SMALLEST_HOLE and extent.offset >= _HEAD:
+                candidates.add(extent)
     found: list[Extent] = []
-    for extent in candidates:
-        after = bisect.bisect_left(folders, Extent(extent.end, 0))
-        if any(folder.end > extent.offset for folder in folders[max(0, after - 1) : after]):
+    for extent in sorted(candidates):
+        # Skip the extent if the last folder that starts before its end overlaps it.
+        folders_before = bisect.bisect_left(folders, Extent(extent.end, 0))
+        if folders_before and folders[folders_before - 1].end > extent.offset:
             continue
         if found and extent.offset < found[-1].end:
-            joined = max(extent.end, found[-1].end) - found[-1].offset
-            found[-1] = Extent(found[-1].offset, joined)
+            previous = found[-1]
+            found[-1] = Extent(previous.offset, max(extent.end, previous.end) - previous.offset)
         elif extent.end <= image.size:
             found.append(extent)
     return tuple(found)
@@ -176,7 +176,8 @@ def copy_and_sum(
     copier = _Copier(image, part, pieces)
     copier.start()
     try:
-        for piece in sorted([*_pieces(gaps_between(contents, volume.size), _CHUNK), *pieces]):
+        gap_chunks = _pieces(gaps_between(contents, volume.size), _CHUNK)
+        for piece in sorted([*gap_chunks, *pieces]):
             source = image.fd if piece in copied else part
             for offset in range(piece.offset, piece.end, _BUFFER):
                 view = buffer[: min(_BUFFER, piece.end - offset)]

@@ -88,7 +88,10 @@ def menu_text(
     local disk the second: ``swap`` exchanges them.
     """
     port = serial_port(plan.serial) if plan.serial else None
-    lines = [f"serial {port[0]} {port[1]}"] if port else []
+    lines = []
+    if port:
+        unit, baud_rate = port
+        lines.append(f"serial {unit} {baud_rate}")
     lines += [
         "default menu.c32",
         "prompt 0",

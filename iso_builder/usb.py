@@ -162,7 +162,10 @@ def grub_menu(
     text = _grub_text(plan, kernel, initrd, arguments, rescue_arguments)
     change = BootChange(plan, plan.label, kickstart_argument, media_check=False)
     text = edit(text, Dialect.GRUB2, change)
-    return text if plain_entry else text[: text.index(f"menuentry '{_PLAIN_TITLE}'")]
+    if plain_entry:
+        return text
+    plain_entry_start = text.index(f"menuentry '{_PLAIN_TITLE}'")
+    return text[:plain_entry_start]
 
 
 def _check(plan: MediaPlan, sources: Mapping[str, Source]) -> None:
@@ -216,7 +219,9 @@ def _base_sources(base: Path, medium: Medium) -> dict[str, Source]:
         lower = path.lower()
         if lower in _CD_BOOT_FILES or lower.startswith(_CD_BOOT_FOLDERS):
             continue
-        if path.rpartition("/")[2] == _NAME_LIST or (file.size and file.offset in boot_images):
+        _, _, file_name = path.rpartition("/")
+        is_boot_image = file.size > 0 and file.offset in boot_images
+        if file_name == _NAME_LIST or is_boot_image:
             continue
         if len(file.extents) > 1:
             problems.append(f"{path}: {file.size / 1e9:.1f} GB, but a file on FAT ends below 4 GiB")
@@ -240,11 +245,8 @@ def _edited_menus(
     entries: tuple[MenuEntry, ...] = ()
     for config in medium.configs:
         lower = config.path.lower()
-        if (
-            config.in_fat
-            or config.dialect is None
-            or not lower.startswith(f"{_EFI_FOLDER}/".lower())
-        ):
+        is_in_efi_folder = lower.startswith(f"{_EFI_FOLDER}/".lower())
+        if config.in_fat or config.dialect is None or not is_in_efi_folder:
             continue
         text = _edited(config.text, config.dialect, medium, plan)
         menus[config.path] = Data(encode(text))

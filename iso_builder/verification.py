@@ -130,8 +130,9 @@ class _Comparison:
             return False
         key = (new.extents, old.extents)
         if key not in self._compared:  # hard links are compared once
-            pair = _Stream(self.iso, new.extents), _Stream(self.base, old.extents)
-            self._compared[key] = _equal(*pair, old.size)
+            new_reader = _Stream(self.iso, new.extents)
+            old_reader = _Stream(self.base, old.extents)
+            self._compared[key] = _equal(new_reader, old_reader, old.size)
         return self._compared[key]
 
     def _kind(self, medium: Medium, path: str) -> Change:
@@ -152,7 +153,7 @@ class _Comparison:
         for path, old in self.old.volume.files.items():
             new = self.new.volume.files.get(path)
             if new is None:
-                self.changes.append(FileChange(path, False, Change.REMOVED, 0))
+                self.changes.append(FileChange(path, in_fat=False, change=Change.REMOVED, size=0))
             elif self._same(new, old):
                 self.unchanged += 1
             else:
@@ -160,12 +161,14 @@ class _Comparison:
                 is_bios = old.offset == self.old.bios.offset
                 if is_bios and not self._is_relocated(new, old):
                     kind = Change.DAMAGED
-                self.changes.append(FileChange(path, False, kind, new.size))
+                self.changes.append(FileChange(path, in_fat=False, change=kind, size=new.size))
             self._done += old.size
             self._progress("comparing with the base", self._done, self._total)
         for path, new in self.new.volume.files.items():
             if path not in self.old.volume.files:
-                self.changes.append(FileChange(path, False, Change.ADDED, new.size))
+                self.changes.append(
+                    FileChange(path, in_fat=False, change=Change.ADDED, size=new.size)
+                )
         if self.old.volume.symlinks.items() - self.new.volume.symlinks.items():
             self.problems.append("symbolic links are gone or changed")
 
@@ -174,8 +177,9 @@ class _Comparison:
         if new.size != old.size:
             return False
         masks = (_INFO_TABLE, _GRUB2_INFO) if self.old.layout is Layout.EL10 else (_INFO_TABLE,)
-        pair = _Stream(self.iso, new.extents), _Stream(self.base, old.extents)
-        return _equal(*pair, old.size, masks)
+        new_reader = _Stream(self.iso, new.extents)
+        old_reader = _Stream(self.base, old.extents)
+        return _equal(new_reader, old_reader, old.size, masks)
 
     def fat(self) -> None:
         """Compare the files in the EFI boot images."""
@@ -183,15 +187,17 @@ class _Comparison:
         for path, old in self.old.fat.files.items():
             new = self.new.fat.files.get(path)
             if new is None:
-                self.changes.append(FileChange(path, True, Change.REMOVED, 0))
+                self.changes.append(FileChange(path, in_fat=True, change=Change.REMOVED, size=0))
             elif self._same(new, old):
                 self.unchanged += 1
             else:
                 kind = Change.CONFIG if path in menus else Change.DAMAGED
-                self.changes.append(FileChange(path, True, kind, new.size))
+                self.changes.append(FileChange(path, in_fat=True, change=kind, size=new.size))
         for path, new in self.new.fat.files.items():
             if path not in self.old.fat.files:
-                self.changes.append(FileChange(path, True, Change.ADDED, new.size))
+                self.changes.append(
+                    FileChange(path, in_fat=True, change=Change.ADDED, size=new.size)
+                )
         if self.new.fat.label != self.old.fat.label:
             self.problems.append("the label of the EFI boot image changed")
 

@@ -140,7 +140,7 @@ def descriptors(image: Image, start: int = 0) -> Iterator[tuple[int, bytes]]:
         if len(block) < BLOCK or block[1:6] != b"CD001":
             return
         yield offset, block
-        if block[0] == 255:
+        if block[0] == 255:  # the terminator of the descriptor set
             return
 
 
@@ -235,6 +235,7 @@ def read_volume(image: Image, start: int = 0) -> Volume:
     Raises :class:`MediaError` for anything that is not a whole, readable ISO 9660 volume.
     """
     every = list(descriptors(image, start))
+    # The first byte of a descriptor is its type: 1 is the primary one, 0 a boot record.
     primary = next(((offset, block) for offset, block in every if block[0] == 1), None)
     if primary is None:
         raise MediaError(f"{image.path} is not an ISO 9660 image", "name a distribution's boot ISO")

@@ -117,7 +117,8 @@ def write_image(
 
 def _named(target: Path, devices: tuple[BlockDevice, ...], host: Host) -> BlockDevice:
     name = resolve_name(host, target)
-    whole = next((d for d in devices if name == d.name or name in d.partitions), None)
+    matches = (device for device in devices if name == device.name or name in device.partitions)
+    whole = next(matches, None)
     if whole is None:
         raise MediaError(
             f"{target} is not a disk of this workstation",
@@ -254,7 +255,13 @@ def _write(
             " will not boot",
             f"{gone}plug it in again and repeat, or use another USB key",
         ) from error
-    return WriteResult(device, size, written - begun, ended - written, stick.reread_partitions())
+    return WriteResult(
+        device,
+        written=size,
+        write_s=written - begun,
+        verify_s=ended - written,
+        partitions_reread=stick.reread_partitions(),
+    )
 
 
 class _Stick:
@@ -275,13 +282,15 @@ class _Stick:
 
     def empty_head(self) -> None:
         """Remove the old partition table."""
-        write_all(self._handle, memoryview(mmap.mmap(-1, self._whole(self.head))), 0)
+        zeros = mmap.mmap(-1, self._whole(self.head))
+        write_all(self._handle, memoryview(zeros), 0)
         os.fsync(self._handle)
 
     def copy(self, start: int, end: int, progress: Progress | None = None) -> None:
         """Write the image's bytes from ``start`` to ``end`` and flush them to the device."""
         for offset, length in self._chunks(start, end):
-            write_all(self._handle, memoryview(self._expected)[: self._whole(length)], offset)
+            chunk = memoryview(self._expected)[: self._whole(length)]
+            write_all(self._handle, chunk, offset)
             if not self._direct:
                 os.fdatasync(self._handle)  # otherwise the progress would be that of the cache
             if progress:
@@ -307,8 +316,9 @@ class _Stick:
             shown = ", ".join(f"{sector:,}" for sector in first)
             self.empty_head()
             raise MediaError(
-                f"the data read back differs from what was written: {wrong:,} sectors of 512 bytes"
-                f" differ (the first: {shown}); the USB key is incomplete and will not boot",
+                f"the data read back differs from what was written: {wrong:,} sectors"
+                f" of 512 bytes differ (the first: {shown});"
+                " the USB key is incomplete and will not boot",
                 "the USB key is defective or smaller than it claims: use another one",
             )
 
@@ -336,8 +346,9 @@ class _Stick:
                         "build the image again, then write it",
                     )
                 filled += count
-            if length < self._whole(length):
-                view[length : self._whole(length)] = bytes(self._whole(length) - length)
+            padded_length = self._whole(length)
+            if length < padded_length:
+                view[length:padded_length] = bytes(padded_length - length)
             yield offset, length
             offset += length
 
@@ -355,5 +366,6 @@ class _Stick:
 
     def _differing(self, offset: int, length: int) -> Iterator[int]:
         for at in range(0, length, 512):
-            if self._actual[at : at + 512] != self._expected[at : at + 512]:
+            sector = slice(at, at + 512)
+            if self._actual[sector] != self._expected[sector]:
                 yield (offset + at) // 512

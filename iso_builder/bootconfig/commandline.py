@@ -96,7 +96,10 @@ def unescape(label: str) -> str:
         lambda match: chr(int(match[1], 16)),
         label,
     )
-    return raw.encode("latin-1", "replace").decode("utf-8", "replace") if raw != label else label
+    if raw == label:
+        return label
+    # Each escape stands for one byte of UTF-8.
+    return raw.encode("latin-1", "replace").decode("utf-8", "replace")
 
 
 def labels(text: str) -> Iterator[tuple[str, str]]:

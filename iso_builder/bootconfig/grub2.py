@@ -103,12 +103,12 @@ def read_entries(text: str) -> tuple[MenuEntry, ...]:
             if kind == "menuentry":
                 entries.append(_read_one(lines, first, number))
     entries.sort(key=lambda entry: entry.first)
-    return tuple(
-        model.with_default(
-            entry, default in (numbers.get(entry.first, "-"), entry.ident or "-", entry.title)
-        )
-        for entry in entries
-    )
+    marked_entries = []
+    for entry in entries:
+        # The default entry is named by its position, its ID or its title.
+        entry_names = (numbers.get(entry.first, "-"), entry.ident or "-", entry.title)
+        marked_entries.append(model.with_default(entry, default in entry_names))
+    return tuple(marked_entries)
 
 
 def label_references(text: str) -> tuple[LabelReference, ...]:
@@ -131,9 +131,10 @@ def relabel(text: str, old: str, new: str) -> str:
     for line in text.splitlines(keepends=True):
         match = _search(line)
         if match and _unquoted(match["label"]) == old:
-            label = f"{match['label'][0]}{new}{match['label'][0]}"
+            quote = match["label"][0]
+            new_label = f"{quote}{new}{quote}" if quote in "'\"" else new
             start, end = match.span("label")
-            out.append(line[:start] + (label if label[0] in "'\"" else new) + line[end:])
+            out.append(line[:start] + new_label + line[end:])
         elif _KERNEL.match(line):
             out.append(commandline.move_label(line, old, new))
         else:
@@ -208,8 +209,9 @@ def _serial(console: str) -> list[str]:
     port = model.serial_port(console)
     if port is None:
         return []
+    unit, baud_rate = port
     return [
-        f"if serial --unit={port[0]} --speed={port[1]}; then",
+        f"if serial --unit={unit} --speed={baud_rate}; then",
         "  terminal_input --append serial",
         "  terminal_output --append serial",
         "fi",

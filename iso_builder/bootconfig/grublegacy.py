@@ -31,7 +31,10 @@ def _default(lines: list[str]) -> int:
 
 def _ident(title: str, lines: list[str]) -> str:
     """Return the ident of our own entries, from a comment: this GRUB has no names for entries."""
-    return next((m[1] for line in lines if (m := re.match(rf"\s*#\s*({model.OWN}\S+)", line))), "")
+    for line in lines:
+        if match := re.match(rf"\s*#\s*({model.OWN}\S+)", line):
+            return match[1]
+    return ""
 
 
 def read_entries(text: str) -> tuple[MenuEntry, ...]:
@@ -72,12 +75,12 @@ def read_entries(text: str) -> tuple[MenuEntry, ...]:
 
 def label_references(text: str) -> tuple[LabelReference, ...]:
     """Return the labels in ``kernel`` lines."""
-    return tuple(
-        LabelReference(number + 1, name, label)
-        for number, line in enumerate(text.splitlines())
-        if (match := _KERNEL.match(line))
-        for name, label in commandline.labels(match["args"])
-    )
+    references = []
+    for line_number, line in enumerate(text.splitlines(), 1):
+        if match := _KERNEL.match(line):
+            for name, label in commandline.labels(match["args"]):
+                references.append(LabelReference(line_number, name, label))
+    return tuple(references)
 
 
 def relabel(text: str, old: str, new: str) -> str:

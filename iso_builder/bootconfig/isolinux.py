@@ -13,7 +13,17 @@ SIGNATURE = re.compile(r"(?im)^\s*(?:label\s+\S+|append\s+\S+)\s*$|^\s*default\s
 _KERNELS = ("kernel", "linux")
 # Keywords that belong to the entry begun by the last `label`.
 _OF_ENTRY = (*_KERNELS, "append", "initrd", "localboot", "com32", "boot", "ipappend", "sysappend")
-_MENU_OF_ENTRY = ("label", "default", "indent", "hide", "disable", "passwd", "exit", "quit", "goto")
+_MENU_OF_ENTRY = (
+    "label",
+    "default",
+    "indent",
+    "hide",
+    "disable",
+    "passwd",
+    "exit",
+    "quit",
+    "goto",
+)
 
 
 def _keyword(line: str) -> tuple[str, str]:
@@ -86,7 +96,7 @@ def _entry(lines: list[str], first: int, last: int) -> MenuEntry:
 def read_entries(text: str) -> tuple[MenuEntry, ...]:
     """Return every ``label`` entry of the file."""
     lines = text.splitlines()
-    spans: list[list[int]] = []
+    spans: list[list[int]] = []  # the first and last line of each entry
     default = ""
     is_open = False
     for number, (keyword, rest) in enumerate(_keywords(lines)):
@@ -106,17 +116,19 @@ def read_entries(text: str) -> tuple[MenuEntry, ...]:
 
 
 def _is_command(line: str) -> bool:
-    return _keyword(line)[0] in ("append", *_KERNELS)
+    keyword, _ = _keyword(line)
+    return keyword in ("append", *_KERNELS)
 
 
 def label_references(text: str) -> tuple[LabelReference, ...]:
     """Return the labels in ``append`` lines, including the global one."""
-    return tuple(
-        LabelReference(number + 1, name, label)
-        for number, line in enumerate(text.splitlines())
-        if _is_command(line)
-        for name, label in commandline.labels(_keyword(line)[1])
-    )
+    references = []
+    for line_number, line in enumerate(text.splitlines(), 1):
+        if _is_command(line):
+            _, arguments = _keyword(line)
+            for name, label in commandline.labels(arguments):
+                references.append(LabelReference(line_number, name, label))
+    return tuple(references)
 
 
 def relabel(text: str, old: str, new: str) -> str:
@@ -193,14 +205,22 @@ def edit(text: str, change: BootChange) -> str:
     ]
     keywords = _keywords(lines)
     begin = next(n for n, (word, _) in enumerate(keywords) if word in ("label", "menu begin"))
-    out: list[str] = [f"serial {port[0]} {port[1]}"] if port else []
+    out: list[str] = []
+    if port:
+        unit, baud_rate = port
+        out.append(f"serial {unit} {baud_rate}")
     kernels = model.kernel_lines(entries)
     depth = 0
     for number, (line, (keyword, rest)) in enumerate(zip(lines, keywords, strict=True)):
         if number == begin:
             out += [*head, "", *ours]
-        depth += (keyword == "menu begin") - (keyword == "menu end")
-        if number in dropped or not _kept(keyword, depth > 0, port is not None):
+        if keyword == "menu begin":
+            depth += 1
+        elif keyword == "menu end":
+            depth -= 1
+        if number in dropped:
+            continue
+        if not _kept(keyword, in_submenu=depth > 0, has_serial=port is not None):
             continue
         if keyword == "default" and not rest.lower().endswith(".c32"):
             out.append(f"default {model.OWN}{plan.entries[0].ident}")

@@ -131,10 +131,13 @@ class BootChange:
 def printable_title(title: str) -> str:
     """Return a title in printable ASCII, which every boot menu can show."""
     folded = unicodedata.normalize("NFKD", title)
-    text = "".join(
-        c if " " <= c <= "~" else "" if unicodedata.combining(c) else "?" for c in folded
-    )
-    return " ".join(text.split())
+    characters = []
+    for character in folded:
+        if " " <= character <= "~":
+            characters.append(character)
+        elif not unicodedata.combining(character):  # accents are dropped
+            characters.append("?")
+    return " ".join("".join(characters).split())
 
 
 def serial_port(console: str) -> tuple[int, int] | None:
@@ -172,12 +175,11 @@ def dropped_lines(entries: Iterable[MenuEntry], change: BootChange) -> set[int]:
     """Return the 0-based lines of the entries that an edit removes."""
     listed = list(entries)
     useless = [] if change.media_check else duplicate_checks(listed)
-    return {
-        number
-        for entry in listed
-        if entry.is_own or entry in useless
-        for number in range(entry.first, entry.last + 1)
-    }
+    line_indexes: set[int] = set()
+    for entry in listed:
+        if entry.is_own or entry in useless:
+            line_indexes.update(range(entry.first, entry.last + 1))
+    return line_indexes
 
 
 def kernel_lines(entries: Iterable[MenuEntry]) -> set[int]:

@@ -21,7 +21,8 @@ def dos_time(timestamp: int) -> tuple[int, int]:
     latest = int(datetime(2107, 12, 31, 23, 59, 58, tzinfo=UTC).timestamp())
     when = datetime.fromtimestamp(min(max(timestamp, earliest), latest), UTC)
     date = (when.year - 1980) << 9 | when.month << 5 | when.day
-    return date, when.hour << 11 | when.minute << 5 | when.second // 2
+    time = when.hour << 11 | when.minute << 5 | when.second // 2
+    return date, time
 
 
 def _short(short: bytes, attribute: int, cluster: int, size: int, timestamp: int) -> bytes:
@@ -38,9 +39,9 @@ def label_entry(label: str, timestamp: int) -> bytes:
 
 def dot_entries(own: int, parent: int, timestamp: int) -> bytes:
     """Return "." and ".."; ``parent`` is 0 when it is the root folder."""
-    return _short(b".          ", _FOLDER, own, 0, timestamp) + _short(
-        b"..         ", _FOLDER, parent, 0, timestamp
-    )
+    dot = _short(b".          ", _FOLDER, own, 0, timestamp)
+    dot_dot = _short(b"..         ", _FOLDER, parent, 0, timestamp)
+    return dot + dot_dot
 
 
 def folder_entry(name: str, short: bytes, cluster: int, timestamp: int) -> bytes:
@@ -60,13 +61,14 @@ def _long(name: str, short: bytes) -> bytes:
     for byte in short:
         checksum = ((checksum & 1) << 7) + (checksum >> 1) + byte & 0xFF
     text = name.encode("utf-16-le")
-    count = -(-len(text) // (2 * _UNITS))
-    if len(text) % (2 * _UNITS):
-        text = (text + b"\0\0").ljust(count * 2 * _UNITS, b"\xff")
+    bytes_per_entry = 2 * _UNITS
+    count = -(-len(text) // bytes_per_entry)
+    if len(text) % bytes_per_entry:
+        text = (text + b"\0\0").ljust(count * bytes_per_entry, b"\xff")
     entries = []
     for number in range(count, 0, -1):
-        part = text[(number - 1) * 2 * _UNITS : number * 2 * _UNITS]
-        order = number | (0x40 if number == count else 0)
+        part = text[(number - 1) * bytes_per_entry : number * bytes_per_entry]
+        order = number | (0x40 if number == count else 0)  # 0x40 marks the last part
         entries.append(
             struct.pack(
                 "<B10sBBB12sH4s", order, part[:10], _LONG, 0, checksum, part[10:22], 0, part[22:]

@@ -95,12 +95,14 @@ def choose_geometry(
         return choose_geometry(tree, slack=slack, size=size, bits=32)
     least = _with_clusters(bits, per_cluster, root_entries, clusters)
     mib = (1 << 20) // SECTOR
-    sectors = size // SECTOR if size is not None else -(-least.total_sectors // mib) * mib
+    rounded_up_to_mib = -(-least.total_sectors // mib) * mib
+    sectors = size // SECTOR if size is not None else rounded_up_to_mib
     if sectors < least.total_sectors:
+        needed_mib = _mib(least.total_sectors)
         raise MediaError(
-            f"the content needs {_mib(least.total_sectors)} MiB, but the requested size leaves"
+            f"the content needs {needed_mib} MiB, but the requested size leaves"
             f" {sectors * SECTOR >> 20} MiB",
-            f"ask for {_mib(least.total_sectors) + 1} MiB or more, or leave --size out",
+            f"ask for {needed_mib + 1} MiB or more, or leave --size out",
         )
     if sectors > _SECTORS_LIMIT:
         raise MediaError("an MBR partition ends below 2 TiB", "ask for a smaller --size")
@@ -119,9 +121,10 @@ def _mib(sectors: int) -> int:
 def _cluster_sectors(bits: int, size: int) -> int:
     if bits == 32:
         return next((n for limit, n in _FAT32_CLUSTER_TABLE if size <= limit), 64)
+    _, max_clusters = _FAT16_CLUSTERS
     per_cluster = 1
-    # Half of the limit: the slack of small files may double what they occupy.
-    while size > per_cluster * SECTOR * _FAT16_CLUSTERS[1] // 2 and per_cluster < 64:
+    # Use half of the limit: rounding small files up to clusters may double their size.
+    while size > per_cluster * SECTOR * max_clusters // 2 and per_cluster < 64:
         per_cluster *= 2
     return per_cluster
 
@@ -145,7 +148,8 @@ def _reserved(bits: int, per_cluster: int) -> int:
 def _with_clusters(bits: int, per_cluster: int, root_entries: int, clusters: int) -> Geometry:
     reserved = _reserved(bits, per_cluster)
     fat = _fat_sectors(bits, per_cluster, clusters)
-    total = reserved + FAT_COPIES * fat + root_entries * 32 // SECTOR + clusters * per_cluster
+    root_sectors = root_entries * 32 // SECTOR
+    total = reserved + FAT_COPIES * fat + root_sectors + clusters * per_cluster
     return Geometry(bits, per_cluster, reserved, fat, root_entries, total)
 
 

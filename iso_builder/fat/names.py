@@ -43,7 +43,8 @@ def name_problem(name: str) -> str | None:
         return f"its name is longer than {LONG_NAME_LIMIT} characters"
     bad = sorted({c for c in name if c in _LONG_ILLEGAL or ord(c) < 0x20})
     if bad:
-        return f"its name holds {', '.join(repr(c) for c in bad)}, which FAT does not allow"
+        quoted = ", ".join(repr(char) for char in bad)
+        return f"its name holds {quoted}, which FAT does not allow"
     if name[-1] in ". " or name[0] == " ":
         return "its name begins with a blank or ends with a blank or dot, which FAT drops"
     return None
@@ -51,7 +52,11 @@ def name_problem(name: str) -> str | None:
 
 def fold(name: str) -> str:
     """Return the form in which FAT compares names: two names with equal folds collide."""
-    return "".join(up if len(up := c.upper()) == 1 else c for c in name)
+    folded = []
+    for char in name:
+        upper = char.upper()
+        folded.append(upper if len(upper) == 1 else char)
+    return "".join(folded)
 
 
 def short_names(names: Sequence[str]) -> list[bytes]:

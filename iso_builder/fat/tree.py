@@ -43,7 +43,9 @@ class Folder:
     def entry_count(self, *, is_root: bool) -> int:
         """Return how many 32-byte entries this folder needs at most, including long names."""
         fixed = 1 if is_root else 2  # the label, or "." and ".."
-        return fixed + sum(1 + -(-_units(name) // 13) for name in self.names)
+        # Each name takes one short entry, and one long entry per 13 UTF-16 code units.
+        long_entries = sum(-(-_units(name) // 13) for name in self.names)
+        return fixed + len(self.names) + long_entries
 
 
 class FatTree:
@@ -109,9 +111,8 @@ class FatTree:
                 if name in folder.folders and name in folder.files:
                     self._problems.append(f"{folder.folders[name].path}: is a file and a folder")
                 elif other != name:
-                    self._problems.append(
-                        f"{folder.path.rstrip('/')}/{name}: differs only by case from {other}"
-                    )
+                    path = f"{folder.path.rstrip('/')}/{name}"
+                    self._problems.append(f"{path}: differs only by case from {other}")
             if folder.entry_count(is_root=folder is self.root) > _FOLDER_LIMIT:
                 self._problems.append(f"{folder.path}: has more names than a FAT folder holds")
 

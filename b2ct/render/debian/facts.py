@@ -76,7 +76,9 @@ def packages(site: Site, release: Release, roles: Iterable[Role]) -> tuple[str, 
 def language(site: Site) -> str:
     """Return the locale with its character set."""
     name, at, modifier = site.site.language.partition("@")
-    return (name if "." in name else f"{name}.UTF-8") + at + modifier
+    if "." not in name:
+        name = f"{name}.UTF-8"
+    return name + at + modifier
 
 
 def keyboard(site: Site) -> tuple[str, str]:

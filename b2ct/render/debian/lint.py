@@ -75,9 +75,10 @@ def _disks(parsed: ParsedPreseed) -> Findings:
                 f"let the script set it ({ANSWERS}), after it has checked the disk and its content",
             )
         for device in _KERNEL_NAME.findall(answer.value):
-            if not (
+            is_placeholder = (
                 answer.guarded and device == _SAMPLE_DISK and _is_disk_placeholder(parsed, answer)
-            ):
+            )
+            if not is_placeholder:
                 yield (
                     answer.number,
                     f"{answer.question} names {device}, which may be another disk next time",
@@ -192,12 +193,12 @@ def _address(number: int, text: str, own: str | None) -> Findings:
 
 
 def _cards(parsed: ParsedPreseed) -> Findings:
-    known = {
-        card.partition("=")[0]
-        for line in parsed.script
-        if (match := _NODE_CARDS.match(line.text))
-        for card in shell_unquote(match[1]).split()
-    }
+    known: set[str] = set()
+    for line in parsed.script:
+        if match := _NODE_CARDS.match(line.text):
+            for nic_entry in shell_unquote(match[1]).split():
+                nic_name, _, _ = nic_entry.partition("=")
+                known.add(nic_name)
     for line in parsed.script:
         if "@{" not in line.text or line.text.lstrip().startswith("#"):
             continue

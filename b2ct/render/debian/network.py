@@ -187,9 +187,10 @@ def _netdev(interface: Interface) -> list[str]:
     if interface.layer is Layer.BOND:
         assert interface.mode is not None
         lines += ["", "[Bond]", f"Mode={interface.mode.value}"]
-        for name, value in in_order(with_defaults(interface.mode, interface.options)).items():
-            if line := OPTIONS[name].networkd:
-                lines.append(line.format(value.replace(",", " ")))
+        bond_options = in_order(with_defaults(interface.mode, interface.options))
+        for name, value in bond_options.items():
+            if template := OPTIONS[name].networkd:
+                lines.append(template.format(value.replace(",", " ")))
     elif interface.layer is Layer.VLAN:
         lines += ["", "[VLAN]", f"Id={interface.vlan}"]
     elif interface.layer is Layer.BRIDGE:
@@ -223,11 +224,10 @@ def _network(interface: Interface, attached: list[str]) -> list[str]:
 
 
 def _routes(routes: Iterable[Route]) -> list[str]:
-    return [
-        line
-        for route in routes
-        for line in ("", "[Route]", f"Destination={route.to}", f"Gateway={route.via}")
-    ]
+    lines = []
+    for route in routes:
+        lines += ["", "[Route]", f"Destination={route.to}", f"Gateway={route.via}"]
+    return lines
 
 
 def _ip(ip: Ip) -> list[str]:

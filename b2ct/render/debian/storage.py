@@ -66,7 +66,9 @@ def needed_mib(volumes: Mapping[str, Volume]) -> int:
 
 def least_mib(volume: Volume) -> int:
     """Return the size of a volume in MiB, the smallest useful one if it takes the rest."""
-    return whole_extents(size_mib(volume)) or (LEAST_ROOT if volume.mount == "/" else LEAST_REST)
+    if size := whole_extents(size_mib(volume)):
+        return size
+    return LEAST_ROOT if volume.mount == "/" else LEAST_REST
 
 
 def raw_volumes(volumes: Mapping[str, Volume]) -> tuple[str, ...]:
@@ -103,10 +105,11 @@ def storage_lines(volumes: Mapping[str, Volume]) -> tuple[str, ...]:
     if not any(volume.mount == "/" for volume in volumes.values()):
         raise B2ctError("no volume is mounted on /", "give one volume `mount: /`")
     # partman gives the remaining space to the last volume.
-    order = sorted(volumes.items(), key=lambda item: item[1].size == "rest")
+    order = _rest_volume_last(volumes)
     lines = [_volume(name, volume) for name, volume in order]
     size = f"{sum(line.mb for line in lines)} MB" if lines[-1].mb else "max"
     group = " ".join(line.text() for line in lines)
+    shared_recipe = f"{_COMMON} {group}"
     return (
         "d-i partman-auto/disk string /dev/@{disk}",
         "d-i grub-installer/bootdev string /dev/@{disk}",
@@ -114,8 +117,8 @@ def storage_lines(volumes: Mapping[str, Volume]) -> tuple[str, ...]:
         f"d-i partman-auto-lvm/new_vg_name string {VOLUME_GROUP}",
         f"d-i partman-auto-lvm/guided_size string {size}",
         "d-i partman-partitioning/default_label string gpt",
-        f"@bios d-i partman-auto/expert_recipe string b2ct :: {_BIOS} {_COMMON} {group}",
-        f"@efi d-i partman-auto/expert_recipe string b2ct :: {_EFI} {_COMMON} {group}",
+        f"@bios d-i partman-auto/expert_recipe string b2ct :: {_BIOS} {shared_recipe}",
+        f"@efi d-i partman-auto/expert_recipe string b2ct :: {_EFI} {shared_recipe}",
         "d-i partman-auto/choose_recipe select b2ct",
         "d-i partman/choose_partition select finish",
         *(f"d-i {name} boolean {answer}" for name, answer in _CONSENTS),
@@ -128,7 +131,7 @@ def volume_lines(volumes: Mapping[str, Volume]) -> tuple[str, ...]:
     SIZE is an option of lvcreate. Without a file system the format is ``none``, without a mount
     point the folder is ``-``. The line of a volume that keeps its data ends with ``keep``.
     """
-    order = sorted(volumes.items(), key=lambda item: item[1].size == "rest")
+    order = _rest_volume_last(volumes)
     lines = []
     for name, volume in order:
         mib = whole_extents(size_mib(volume))
@@ -136,6 +139,11 @@ def volume_lines(volumes: Mapping[str, Volume]) -> tuple[str, ...]:
         keep = " keep" if volume.keep else ""
         lines.append(f"{name} {size} {_format(volume)} {volume.mount or '-'}{keep}")
     return tuple(lines)
+
+
+def _rest_volume_last(volumes: Mapping[str, Volume]) -> list[tuple[str, Volume]]:
+    """Return (name, volume) pairs in their order, but with the volume of size ``rest`` last."""
+    return sorted(volumes.items(), key=lambda item: item[1].size == "rest")
 
 
 def _format(volume: Volume) -> str:
@@ -150,17 +158,19 @@ def _mb(mib: int) -> int:
     return -(-mib * MIB // _MB)
 
 
+_EFI_MB = _mb(EFI_MIB)
+_BOOT_MB = _mb(BOOT_MIB)
 _EFI = (
-    f"{_mb(EFI_MIB)} {_mb(EFI_MIB)} {_mb(EFI_MIB)} fat32 $primary{{ }} $iflabel{{ gpt }}"
+    f"{_EFI_MB} {_EFI_MB} {_EFI_MB} fat32 $primary{{ }} $iflabel{{ gpt }}"
     " method{ efi } format{ } ."
 )
 _BIOS = "1 1 1 free $bios_boot{ } $primary{ } $iflabel{ gpt } method{ biosgrub } ."
 _COMMON = (
-    f"{_mb(BOOT_MIB)} {_mb(BOOT_MIB)} {_mb(BOOT_MIB)} {FILE_SYSTEM} $primary{{ }}"
+    f"{_BOOT_MB} {_BOOT_MB} {_BOOT_MB} {FILE_SYSTEM} $primary{{ }}"
     f" $defaultignore{{ }} method{{ format }} format{{ }} use_filesystem{{ }}"
     f" filesystem{{ {FILE_SYSTEM} }} mountpoint{{ /boot }} ."
-    f" {_mb(LEAST_REST)} {_GREEDY} -1 {FILE_SYSTEM} $primary{{ }} $defaultignore{{ }}"
-    f" method{{ lvm }} vg_name{{ {VOLUME_GROUP} }} ."
+    f" {_mb(LEAST_REST)} {_GREEDY} -1 {FILE_SYSTEM} $primary{{ }}"
+    f" $defaultignore{{ }} method{{ lvm }} vg_name{{ {VOLUME_GROUP} }} ."
 )
 
 

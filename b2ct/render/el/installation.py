@@ -28,13 +28,13 @@ def installation(
         files = unknown_network.network_files(facts, site, machine)
     files = (*files, installed_json(site, machine))
     groups = machine.groups
-    raw = tuple(
-        f"{volume.name} {volume.mib}" + (f" {group.name}" if group.key else "")
-        for group in groups
-        for volume in raw_volumes(group.volumes)
-    )
-    # %post creates the first volumes, mounts the others, and removes both lists.
-    for name, lines in (("volumes", raw), ("fstab", kept_mounts(groups))):
+    raw_volume_lines = []
+    for group in groups:
+        for volume in raw_volumes(group.volumes):
+            group_suffix = f" {group.name}" if group.key else ""
+            raw_volume_lines.append(f"{volume.name} {volume.mib}{group_suffix}")
+    # %post creates the raw volumes, mounts the kept ones, and removes both lists.
+    for name, lines in (("volumes", tuple(raw_volume_lines)), ("fstab", kept_mounts(groups))):
         if lines:
             files = (*files, TargetFile(f"/etc/b2ct/{name}", "0644", lines))
     files = (*files, *kernel.record(site, machine))
@@ -61,7 +61,8 @@ def package_lines(
     environment = (f"@^{base.environment}",) if base.environment else ()
     groups = tuple(f"@{group}" for group in base.groups)
     own = {*distribution_packages(site, release)} - {*later_packages(site, release), *groups}
-    own.update("mdadm" for group in machine.groups if group.raid is not None)
+    if any(group.raid is not None for group in machine.groups):
+        own.add("mdadm")
     return (*environment, *groups, *sorted({*base.packages, *own}))
 
 
@@ -72,13 +73,13 @@ def later_packages(site: Site, release: Release) -> tuple[str, ...]:
     does not exist.
     """
     sources = {source.name for source in media_sources(site, release)}
-    return tuple(
-        one.name
-        for one in own_packages(site, release)
-        if not release.legacy
-        and (
-            one.repository in sources
-            if one.repository
-            else one.is_group and one.name[1:] not in GROUPS[release.major]
-        )
-    )
+    names = []
+    for package in own_packages(site, release):
+        if release.legacy:
+            continue
+        if package.repository:
+            if package.repository in sources:
+                names.append(package.name)
+        elif package.is_group and package.name[1:] not in GROUPS[release.major]:
+            names.append(package.name)
+    return tuple(names)

@@ -46,7 +46,10 @@ def network_lines(facts: Facts, site: Site, node: ResolvedNode) -> tuple[str, ..
 def vlan_words(device: str, tag: int) -> list[str]:
     """Return the options for a VLAN; Anaconda's own name for it can be too long for the kernel."""
     name = vlan_device(device, tag)
-    return [f"--vlanid={tag}", *([] if name == f"{device}.{tag}" else [f"--interfacename={name}"])]
+    options = [f"--vlanid={tag}"]
+    if name != f"{device}.{tag}":
+        options.append(f"--interfacename={name}")
+    return options
 
 
 def node_routes(node: ResolvedNode) -> tuple[Fragment, ...]:
@@ -85,16 +88,13 @@ def _link_lines(
         members = ",".join(card(member) for member in bond.members)
         words = bond_options(bond.mode, bond.options)
         # Anaconda splits at semicolons if there are any, so that a value can have commas.
-        options = (";" if any("," in word for word in words) else ",").join(words)
-        of_bond = [f"--bondslaves={members}", f"--bondopts={options}"]
+        separator = ";" if any("," in option for option in words) else ","
+        of_bond = [f"--bondslaves={members}", f"--bondopts={separator.join(words)}"]
         if link.vlan is None:
             own += of_bond
         else:
-            lines.append(
-                " ".join(
-                    ["network", *own, *of_bond, "--noipv4 --noipv6", mtu, "--onboot=yes --activate"]
-                )
-            )
+            bond_line = ["network", *own, *of_bond, "--noipv4 --noipv6", mtu]
+            lines.append(" ".join([*bond_line, "--onboot=yes --activate"]))
     if link.vlan is not None:
         own += vlan_words(device, link.vlan)
     lines.append(" ".join(["network", *own, *address_words, mtu, "--onboot=yes --activate"]))

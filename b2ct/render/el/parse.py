@@ -49,13 +49,19 @@ class Command:
         """The line split at blanks. This is right for option names, but not for quoted values."""
         return tuple(self.text.split())
 
+    @property
+    def name(self) -> str:
+        """The command's first word, such as ``network``."""
+        return self.words[0]
+
     def option(self, name: str) -> str | None:
         """Return the value of ``--name=value`` or ``--name value``; None without it."""
         for index, word in enumerate(self.words):
             if word == name:
-                return "".join(self.words[index + 1 : index + 2]).strip("\"'")
+                value = self.words[index + 1] if index + 1 < len(self.words) else ""
+                return value.strip("\"'")
             if word.startswith(f"{name}="):
-                return word[len(name) + 1 :].strip("\"'")
+                return word.removeprefix(f"{name}=").strip("\"'")
         return None
 
 
@@ -199,7 +205,8 @@ class _Parser(KickstartParser):  # type: ignore[misc]
         try:
             return super().handleCommand(lineno, args)
         finally:
-            self.lines.update(dict.fromkeys(range(before, len(self.caught)), lineno))
+            for warning_index in range(before, len(self.caught)):
+                self.lines[warning_index] = lineno
 
     def _tryFunc(self, fn: Callable[[], Any]) -> None:  # noqa: N802 - pykickstart's name
         try:
@@ -227,9 +234,11 @@ def _validate(handler: str, lines: Sequence[str]) -> _Messages:
     found = list(parser.found)
     for index, warning in enumerate(caught):
         message = _one_line(warning.message)
-        if _BIOS_BOOT_TWICE not in message and not _is_vlan_of_same_device(parser.handler, message):
-            match = _ON_LINE.search(message)
-            found.append((int(match[1]) if match else parser.lines.get(index, 0), message))
+        if _BIOS_BOOT_TWICE in message or _is_vlan_of_same_device(parser.handler, message):
+            continue
+        match = _ON_LINE.search(message)
+        line_number = int(match[1]) if match else parser.lines.get(index, 0)
+        found.append((line_number, message))
     return tuple(found)
 
 

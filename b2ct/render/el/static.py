@@ -120,12 +120,11 @@ def _text(site: Site, hashes: Hashes, node: ResolvedNode, firmware: str | None) 
 
 def _values(node: ResolvedNode) -> dict[str, str]:
     """Return the placeholders with the values that %pre would look up on the server."""
-    disks = {
-        f"@{{disk:{group.name}-{number}}}": f"{BY_ID}{drive.by_id}"
-        for group in node.groups
-        if group.disk
-        for number, drive in enumerate(group.disk.drives, 1)
-    }
+    disks: dict[str, str] = {}
+    for group in node.groups:
+        if group.disk:
+            for number, drive in enumerate(group.disk.drives, 1):
+                disks[f"@{{disk:{group.name}-{number}}}"] = f"{BY_ID}{drive.by_id}"
     return {
         **disks,
         "@{disk}": next(iter(disks.values())),

@@ -15,13 +15,13 @@ _CARD = re.compile(r"@\{nic:([^}]*)\}")
 def problems(parsed: ParsedKickstart) -> Findings:
     """Yield the problems of the ``network`` lines."""
     for fragments in parsed.sets:
-        lines = fragments.fragments.get("network.ks", ())
         if fragments.cards is not None:
-            yield from _cards(fragments, lines)
+            yield from _cards(fragments, _network(fragments))
     for command in parsed.commands:
-        if command.words[0] == "network" and "--activate" in command.words:
+        if command.name == "network" and "--activate" in command.words:
             return
-    if not any("--activate" in line.text for part in parsed.sets for line in _network(part)):
+    fragment_lines = [line for fragments in parsed.sets for line in _network(fragments)]
+    if not any("--activate" in line.text for line in fragment_lines):
         yield (
             0,
             "no network line has --activate: a netinstall finds no packages",
@@ -44,12 +44,17 @@ def _cards(fragments: FragmentSet, lines: tuple[NumberedLine, ...]) -> Findings:
         named = [device[1]] if device else []
         named += members[1].split(",") if members else []
         for name in named:
-            card = _CARD.fullmatch(name)
-            if (card and card[1] not in cards) or (not card and name not in made):
-                shown = card[1] if card else name
+            placeholder = _CARD.fullmatch(name)
+            if placeholder:
+                nic_name = placeholder[1]
+                is_known = nic_name in cards
+            else:
+                nic_name = name
+                is_known = name in made
+            if not is_known:
+                nic_list = f" ({', '.join(sorted(cards))})" if cards else ""
                 yield (
                     line.number,
-                    f"{shown} is not a NIC of this node in site.yml"
-                    + (f" ({', '.join(sorted(cards))})" if cards else ""),
+                    f"{nic_name} is not a NIC of this node in site.yml{nic_list}",
                     "name it below nics: or macs:, or correct attach: and bonds:",
                 )

@@ -50,7 +50,8 @@ def _lines(section: Section) -> Findings:
     for offset, line in enumerate(section.body, 1):
         match = _UNSAFE.search(line)
         if match and match.lastgroup and not line.lstrip().startswith("#"):
-            yield (section.number + offset, *_PROBLEMS[match.lastgroup])
+            message, hint = _PROBLEMS[match.lastgroup]
+            yield section.number + offset, message, hint
 
 
 def _includes(parsed: ParsedKickstart) -> Findings:

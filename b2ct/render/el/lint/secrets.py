@@ -19,7 +19,7 @@ _SCRIPT = re.compile(
 def problems(parsed: ParsedKickstart) -> Findings:
     """Yield the places of passwords that can be read from the medium."""
     for command in parsed.commands:
-        name = command.words[0]
+        name = command.name
         message = None
         if name in {"rootpw", "user"}:
             message = _account(command)
@@ -36,7 +36,8 @@ def problems(parsed: ParsedKickstart) -> Findings:
         if section.name == "%packages":
             continue
         for offset, line in enumerate(section.body, 1):
-            if ("passw" in line or "useradd" in line or "PRIVATE" in line) and _SCRIPT.search(line):
+            has_keyword = "passw" in line or "useradd" in line or "PRIVATE" in line
+            if has_keyword and _SCRIPT.search(line):
                 yield (
                     section.number + offset,
                     "a script holds a password or a private key in plaintext",
@@ -46,19 +47,17 @@ def problems(parsed: ParsedKickstart) -> Findings:
 
 def _account(command: Command) -> str | None:
     words = command.words
-    password = command.option("--password") if words[0] == "user" else _root_password(words)
+    password = command.option("--password") if command.name == "user" else _root_password(words)
     if not password or password in {"*", "!"}:
         return None
-    who = "root" if words[0] == "rootpw" else command.option("--name")
+    who = "root" if command.name == "rootpw" else command.option("--name")
     if "--iscrypted" not in words:
         return f"the password of {who} stands here in plaintext"
-    if not _STRONG.fullmatch(password):
-        return (
-            f"the password hash of {who} is of a weak kind"
-            if _WEAK.match(password)
-            else (f"the password of {who} is marked as a hash, but is not one")
-        )
-    return None
+    if _STRONG.fullmatch(password):
+        return None
+    if _WEAK.match(password):
+        return f"the password hash of {who} is of a weak kind"
+    return f"the password of {who} is marked as a hash, but is not one"
 
 
 def _root_password(words: tuple[str, ...]) -> str:

@@ -14,7 +14,7 @@ _ADDRESSES = ("--url", "--baseurl", "--mirrorlist", "--metalink")
 def problems(parsed: ParsedKickstart) -> Findings:
     """Yield the problems of the install source and of %packages."""
     for command in parsed.commands:
-        if command.words[0] not in {"url", "repo"}:
+        if command.name not in {"url", "repo"}:
             continue
         if "--noverifyssl" in command.words:
             yield (
@@ -51,7 +51,8 @@ def _groups(parsed: ParsedKickstart) -> Findings:
         if section.name != "%packages":
             continue
         for offset, line in enumerate(section.body, 1):
-            name = line.split("#")[0].strip().split(" --")[0]
+            without_comment = line.split("#")[0].strip()
+            name, _, _ = without_comment.partition(" --")
             if not name.startswith(("@", "-@")):
                 continue
             name = name.lstrip("-").removeprefix("@")
@@ -59,9 +60,9 @@ def _groups(parsed: ParsedKickstart) -> Findings:
             name = name.removeprefix("^")
             if name in known:
                 continue
-            close = get_close_matches(name, known, 1) or get_close_matches(
-                name, groups | environments, 1
-            )
+            close = get_close_matches(name, known, n=1)
+            if not close:
+                close = get_close_matches(name, groups | environments, n=1)
             guess = f"did you mean {close[0]}?" if close else f"known: {', '.join(sorted(known))}"
             kind = "environment" if known is environments else "package group"
             yield (

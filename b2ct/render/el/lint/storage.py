@@ -34,7 +34,7 @@ def problems(parsed: ParsedKickstart) -> Findings:
     limited = [
         command
         for command in parsed.commands
-        if command.words[0] == "ignoredisk" and command.option("--only-use")
+        if command.name == "ignoredisk" and command.option("--only-use")
     ]
     for command in parsed.commands:
         if command.in_fragment:
@@ -45,7 +45,7 @@ def problems(parsed: ParsedKickstart) -> Findings:
 
 
 def _erasing(command: Command, limited: list[Command]) -> Findings:
-    name = command.words[0]
+    name = command.name
     if name not in _ERASING or "--none" in command.words or _is_limited_by_id(limited):
         return
     yield (
@@ -64,14 +64,14 @@ def _erasing(command: Command, limited: list[Command]) -> Findings:
 
 def _is_limited_by_id(limited: list[Command]) -> bool:
     """Return whether the installer sees only disks that have these names on no other server."""
-    disks = [
-        disk for command in limited for disk in (command.option("--only-use") or "").split(",")
-    ]
+    disks: list[str] = []
+    for command in limited:
+        disks += (command.option("--only-use") or "").split(",")
     return bool(disks) and all(_ONE_BY_ID.fullmatch(disk) for disk in disks)
 
 
 def _placing(command: Command) -> Findings:
-    if command.words[0] not in _PLACING:
+    if command.name not in _PLACING:
         return
     for name in _OPTIONS:
         for disk in (command.option(name) or "").split(","):

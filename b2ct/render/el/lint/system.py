@@ -21,7 +21,7 @@ def problems(parsed: ParsedKickstart) -> Findings:
     """Yield the problems of SELinux, of the firewall, and of questions without an answer."""
     seen: set[str] = set()
     for command in parsed.commands:
-        name = command.words[0]
+        name = command.name
         words = command.words
         seen.add(name)
         if name == "selinux" and {"--enforcing", "--permissive"}.isdisjoint(words):
