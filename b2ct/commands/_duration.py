@@ -41,8 +41,10 @@ class Duration(click.ParamType):  # type: ignore[type-arg] # not generic in olde
             seconds = sum(float(number) * _UNITS[unit[0]] for number, unit in parts)
         if not seconds > 0:
             self.fail(f"{value!r} is not a time above 0; write it like 90s, 10m or 2h", param, ctx)
-        if self._limits and not self._limits[0] <= seconds <= self._limits[1]:
-            self.fail(f"{value!r} is not from {self._limits[0]}s to {self._limits[1]}s", param, ctx)
+        if self._limits:
+            minimum, maximum = self._limits
+            if not minimum <= seconds <= maximum:
+                self.fail(f"{value!r} is not from {minimum}s to {maximum}s", param, ctx)
         return seconds
 
 

@@ -67,7 +67,8 @@ def report(found: Sequence[Image], *, as_json: bool) -> None:
             title = f"Disk {manifest.release} for VMs"
         else:
             title = RELEASES[ReleaseId(manifest.release)].title
-            title += " for workers" * (manifest.kind is Kind.WORKER)
+            if manifest.kind is Kind.WORKER:
+                title += " for workers"
         packed = human_size(manifest.size)
         installed = human_size(manifest.unpacked)
         click.echo(f"{title} of {manifest.date[:10]}: {packed}, {installed} when installed")

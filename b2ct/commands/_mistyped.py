@@ -84,9 +84,11 @@ def _meant(word: str, group: str, ctx: click.Context) -> list[str]:
         return [f"{group} --help"]
     usual = [command for command, words in _USUAL_WORDS.items() if word in words.split()]
     in_group = [command for command in usual if command.rpartition(" ")[0] == group]
-    if in_group or group:
+    if in_group:
+        return in_group
+    if group:
         near = nearest(word, _names(ctx.command, ctx), likeness=_LIKENESS)
-        return in_group or ([f"{group} {near}"] if near else [])
+        return [f"{group} {near}"] if near else []
     below = [
         command
         for command in _subcommands(ctx)

@@ -35,8 +35,11 @@ def _for_argument(argument: click.Parameter, row: OldName) -> click.Option:
     """Return an option whose values become those of the argument."""
 
     def keep(ctx: click.Context, _: click.Parameter, value: str | Sequence[str] | None) -> None:
-        # An empty --limit is no limit, as in Ansible. An empty name of a node is an error.
-        ctx.meta[row.old] = (value,) if isinstance(value, str) and value else tuple(value or ())
+        # An empty --limit is no limit, as in Ansible. An empty node name is an error.
+        if isinstance(value, str) and value:
+            ctx.meta[row.old] = (value,)
+        else:
+            ctx.meta[row.old] = tuple(value or ())
 
     def merged(ctx: click.Context, _: click.Parameter, values: Sequence[str]) -> Sequence[str]:
         old = ctx.meta.pop(row.old, ())

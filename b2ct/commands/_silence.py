@@ -92,7 +92,8 @@ def no_node_answers(*, ask: bool = False) -> Silence | None:
     from b2ct.remote.hosts import HEARD, RemoteHosts, open_hosts
     from b2ct.remote.silence import silence_of
 
-    if not all(HEARD.values()) or not (HEARD or ask) or command_name() in _FOR_SILENT_NODES:
+    any_node_answered = not all(HEARD.values())
+    if any_node_answered or not (HEARD or ask) or command_name() in _FOR_SILENT_NODES:
         return None
     site, vault, login = click.get_current_context().meta[_ACCESS]
     with (

@@ -50,8 +50,9 @@ def host_pattern(site: Site, nodes: Sequence[str], stages: Sequence[str] = ()) -
 
     :param stages: those that the admin has named.
     """
-    for word in {*nodes} & {*STAGES} - {*stages} if stages else ():
-        say(f"note: {word} selects nodes here; for that stage, write --stage {word}")
+    if stages:
+        for word in {*nodes} & ({*STAGES} - {*stages}):
+            say(f"note: {word} selects nodes here; for that stage, write --stage {word}")
     known = [*site.nodes, "all", *(group.name for group in groups(site))]
     for word in nodes:
         # Ansible passes over an unknown name, if another one selects a node.

@@ -137,7 +137,10 @@ def _waiting(running: RunningSite, name: str) -> Work | None:
     from b2ct.deploy import unfinished
     from b2ct.maintain.work import Work
 
-    if name in unfinished.ALWAYS or not (entries := unfinished.in_the_way(running.record, name)):
+    if name in unfinished.ALWAYS:
+        return None
+    entries = unfinished.in_the_way(running.record, name)
+    if not entries:
         return None
     remedy = unfinished.remedy(entries, running.site, running.loaded.path.parent)
     return Work(obstacles=[str(one) for one in entries], remedy=remedy)

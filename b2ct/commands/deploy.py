@@ -128,7 +128,8 @@ def deploy(
             say(f"Not done: {one.host}: {one.message.strip()}")
         if outcome.stopped:
             say(f"The stage {outcome.stopped} failed, and the stages after it were not started.")
-            say(f"{_again(site, names and chosen[len(outcome.ends) - 1 :], nodes)}\n{log}")
+            remaining_stages = chosen[len(outcome.ends) - 1 :] if names else ()
+            say(f"{_again(site, remaining_stages, nodes)}\n{log}")
             return False
         if found := outcome.leftovers:
             if not as_json:
@@ -140,7 +141,8 @@ def deploy(
     unfinished = {one.host for one in outcome.unfinished}
     behind = [name for name in hosts if name in unfinished]
     count = human_count(len(hosts) - len(behind), "host")
-    done = ", ".join({end.stage: 0 for end in outcome.ends if not end.skipped}) or "nothing"
+    stages_run = dict.fromkeys(end.stage for end in outcome.ends if not end.skipped)
+    done = ", ".join(stages_run) or "nothing"
     took = human_time(time.monotonic() - begun)
     say(f"{loaded.site.site.name}: {done} done on {count} in {took}.")
     if behind:
@@ -153,5 +155,7 @@ command.help = f"{inspect.cleandoc(command.help or '')}\n\n\b\nStages:\n{_STAGES
 
 
 def _again(site: Path, names: tuple[str, ...], nodes: tuple[str, ...]) -> str:
-    stages = (word for name in names for word in ("--stage", name))
-    return f"Continue with: {shlex.join(['b2ct', 'deploy', str(site), *nodes, *stages])}"
+    argv = ["b2ct", "deploy", str(site), *nodes]
+    for stage in names:
+        argv += ["--stage", stage]
+    return f"Continue with: {shlex.join(argv)}"

@@ -212,7 +212,8 @@ def command(
     writes = after != text and not dry_run
     if writes:
         _confirm(file, asks=asks, yes=yes)
-        replace_file(file, raw, raw[: len(raw) - len(text.encode())] + after.encode())
+        bom = raw[: len(raw) - len(text.encode())]
+        replace_file(file, raw, bom + after.encode())
     if as_json:
         rows = [_as_json(finding, plan) for finding in findings]
         report: dict[str, Any] = {"written": writes, "servers": rows}
@@ -278,13 +279,15 @@ def _cards(findings: Sequence[Finding], plan: Plan, site: Site) -> Mapping[str, 
     """Return which cards of site.yml have or get the MAC addresses of each card of a list."""
     written = [node.macs for node in site.nodes.values()]
     written += [one.entries["macs"] for one in plan.placements]
-    written += [{card: new for card, (_, new) in one.changed.items() if new} for one in findings]
-    by_mac = {mac: card for macs in written for card, mac in macs.items()}
+    for finding in findings:
+        written.append({name: mac for name, (_, mac) in finding.changed.items() if mac})
+    by_mac = {mac: name for macs in written for name, mac in macs.items()}
     cards: dict[str, set[str]] = {}
-    for card in (card for finding in findings for card in finding.record.cards):
-        if card.mac in by_mac:
-            cards.setdefault(card.name, set()).add(by_mac[card.mac])
-    return {name: sorted(found) for name, found in cards.items()}
+    for finding in findings:
+        for card in finding.record.cards:
+            if card.mac in by_mac:
+                cards.setdefault(card.name, set()).add(by_mac[card.mac])
+    return {list_nic: sorted(names) for list_nic, names in cards.items()}
 
 
 def _reading(listed: ServerList, cards: Mapping[str, Sequence[str]]) -> Iterator[str]:
@@ -342,7 +345,12 @@ def _check_like(like: str | None, site: Site) -> None:
 def _check_numbers(nodes: Mapping[int, str], findings: Sequence[Finding]) -> None:
     new = {finding.record.number for finding in findings if finding.node is None}
     known = {finding.record.number: finding.node for finding in findings}
-    if strange := [str(n) for n, name in nodes.items() if n not in new and known.get(n) != name]:
+    strange = [
+        str(number)
+        for number, name in nodes.items()
+        if number not in new and known.get(number) != name
+    ]
+    if strange:
         raise B2ctError(
             f"--node: not among the new servers: {', '.join(strange)}",
             f"new servers: {', '.join(map(str, sorted(new))) or 'none'}",
@@ -412,11 +420,12 @@ def _place(record: ServerRecord, plan: Plan, before: Site) -> str:
         old = before.nodes[one.node]
         history = "replaced" if old.macs or old.serial else "which had no MAC address"
         return f"{one.node}, {history}{terms}"
-    addresses = [
-        address
-        for value in one.entries["addresses"].values()
-        for address in (value.values() if isinstance(value, dict) else [value])
-    ]
+    addresses: list[str] = []
+    for value in one.entries["addresses"].values():
+        if isinstance(value, dict):
+            addresses += value.values()
+        else:
+            addresses.append(value)
     roles = f" ({', '.join(one.entries['roles'])})" if getattr(record, "roles", ()) else ""
     return f"new: {', '.join([one.node, *addresses])}{roles}{terms}"
 
@@ -427,10 +436,16 @@ def _node(finding: Finding, plan: Plan) -> str:
 
 def _as_json(finding: Finding, plan: Plan) -> Mapping[str, Any]:
     record = finding.record
+    if finding.changed:
+        state = "changed"
+    elif finding.node:
+        state = "known"
+    else:
+        state = "new"
     return {
         **record.model_dump(mode="json", exclude={"node"}),
         "node": _node(finding, plan),
-        "state": "changed" if finding.changed else "known" if finding.node else "new",
+        "state": state,
         "changed": {card: {"old": old, "new": new} for card, (old, new) in finding.changed.items()},
     }
 

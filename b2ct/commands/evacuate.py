@@ -72,5 +72,10 @@ def command(
         work = drain.resume(running, names, moving, bring_back=True, checked=True)
     else:
         work = evacuate.evacuate(running, building, moving)
-    job = running.job("evacuate", building, [building, *["--lost"] * lost, *["--back"] * back])
+    job_args = [building]
+    if lost:
+        job_args.append("--lost")
+    if back:
+        job_args.append("--back")
+    job = running.job("evacuate", building, job_args)
     return drain.as_job(running, job, names, work)

@@ -190,9 +190,10 @@ def _lines(report: IsoReport) -> Iterator[str]:
     yield from _loaders(report)
     matching = sum(use.fits for use in report.labels)
     other = sorted({use.label for use in report.labels if not use.fits})
-    yield f"  labels: {matching} references to {report.label!r}" + (
-        f", {len(report.labels) - matching} to {', '.join(map(repr, other))}" if other else ""
-    )
+    labels_line = f"  labels: {matching} references to {report.label!r}"
+    if other:
+        labels_line += f", {len(report.labels) - matching} to {', '.join(map(repr, other))}"
+    yield labels_line
     for use in report.kickstarts:
         source = f"SHA256 {use.sha256}" if use.sha256 else f"on another volume, {use.label!r}"
         yield f"  kickstart {use.path}: {source}"
@@ -257,9 +258,10 @@ def _comparison(report: VerifyReport) -> Iterator[str]:
     yield f"  base: {report.base}, label {report.base_label!r}"
     counts = Counter(change.change for change in report.changes)
     differences = ", ".join(f"{counts[kind]} {kind}" for kind in Change if counts[kind])
-    yield f"  files: {report.unchanged} as in the base" + (
-        f", {differences}" if differences else ""
-    )
+    files_line = f"  files: {report.unchanged} as in the base"
+    if differences:
+        files_line += f", {differences}"
+    yield files_line
     for change in report.changes:
         where = "EFI boot image:" if change.in_fat else ""
         yield f"    {where}{change.path}: {change.change}"

@@ -179,8 +179,9 @@ def _row(text: Rendered, site: Site) -> dict[str, object]:
 def _report(texts: Sequence[Rendered], site: Site, folder: Path | None) -> None:
     width = max(len(text.path) for text in texts)
     roles = [", ".join(_roles(text, site)) or "all nodes" for text in texts]
+    roles_width = max(10, *map(len, roles))
     for text, its in zip(texts, roles, strict=True):
-        start = f"{text.path:<{width}}  {its:<{max(10, *map(len, roles))}}"
+        start = f"{text.path:<{width}}  {its:<{roles_width}}"
         click.echo(f"{start}  {text.release.title:<16}  {text.sha256[:16]}  valid")
     count = human_count(len(texts), "valid file")
     if folder is None:

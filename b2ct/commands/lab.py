@@ -201,8 +201,12 @@ def cable_command(site: Path, node: str, card: str, action: str) -> None:
       b2ct lab cable torino node1 eno2 pull
     """
     lab = _find(site)
-    (lab.pull if action == "pull" else lab.plug)(node, card)
-    click.echo(f"{node}: {card} {'pulled' if action == 'pull' else 'plugged in'}")
+    if action == "pull":
+        lab.pull(node, card)
+        click.echo(f"{node}: {card} pulled")
+    else:
+        lab.plug(node, card)
+        click.echo(f"{node}: {card} plugged in")
 
 
 @command.command("disk")
@@ -222,8 +226,12 @@ def disk_command(site: Path, node: str, disk: str, action: str) -> None:
       b2ct lab disk torino node1 lun0-path1 break
     """
     lab = _find(site)
-    (lab.break_disk if action == "break" else lab.mend_disk)(node, disk)
-    click.echo(f"{node}: {disk} {'fails' if action == 'break' else 'works'}")
+    if action == "break":
+        lab.break_disk(node, disk)
+        click.echo(f"{node}: {disk} fails")
+    else:
+        lab.mend_disk(node, disk)
+        click.echo(f"{node}: {disk} works")
 
 
 @command.command("freeze")
@@ -239,8 +247,12 @@ def freeze_command(site: Path, node: str, *, thaw: bool) -> None:
       b2ct lab freeze torino node1 --thaw
     """
     lab = _find(site)
-    (lab.thaw if thaw else lab.freeze)(node)
-    click.echo(f"{node}: {'running' if thaw else 'frozen'}")
+    if thaw:
+        lab.thaw(node)
+        click.echo(f"{node}: running")
+    else:
+        lab.freeze(node)
+        click.echo(f"{node}: frozen")
 
 
 @command.command("down")

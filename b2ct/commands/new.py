@@ -148,7 +148,8 @@ def _checked(field: Field, text: str, before: Mapping[str, str]) -> str:
 def _notes(answers: Answers, values: Mapping[str, str | None]) -> Iterator[str]:
     """Name the defaults that nobody has chosen, and that may not fit."""
     if doubt := BARE_LETTER.about(answers.disk.rpartition(" ")[2]):
-        yield f"{doubt[0]}; the rule at disk: in site.yml has that size"
+        message, _hint = doubt
+        yield f"{message}; the rule at disk: in site.yml has that size"
     if values["release"] is None:
         yield (
             f"without --release, the site gets {answers.release}, but Enterprise Linux was never"

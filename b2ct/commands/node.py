@@ -48,7 +48,8 @@ def drain(running: RunningSite, *, nodes: tuple[str, ...], partly: bool, moving:
     from b2ct.maintain.evacuation import drain
 
     names = drain.hypervisors(running, nodes)
-    job = running.job("node drain", " ".join(names), [*names, *["--partly"] * partly])
+    job_args = [*names, "--partly"] if partly else [*names]
+    job = running.job("node drain", " ".join(names), job_args)
     return drain.as_job(running, job, names, drain.drain(running, names, moving, partly=partly))
 
 
@@ -71,7 +72,8 @@ def resume(
     from b2ct.maintain.evacuation import drain
 
     names = drain.hypervisors(running, nodes)
-    job = running.job("node resume", " ".join(names), [*names, *["--bring-back"] * bring_back])
+    job_args = [*names, "--bring-back"] if bring_back else [*names]
+    job = running.job("node resume", " ".join(names), job_args)
     work = drain.resume(running, names, moving, bring_back=bring_back, checked=not force)
     return drain.as_job(running, job, names, work)
 

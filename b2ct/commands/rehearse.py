@@ -130,13 +130,17 @@ def command(
 
 def _run(step: str, folder: str, report: Path, vault: VaultOptions, login: Login) -> bool:
     """Show the command of a step, and do what it does; return whether that succeeds."""
-    words = [
-        *(step, folder, *(["--html", str(report)] if step == "verify" else [])),
-        *(word for ident in vault.ids for word in ("--vault-id", ident)),
-        *(word for file in vault.password_files for word in ("--vault-password-file", file)),
-        *(["--ask-vault-pass"] if vault.ask else []),
-        *(["-K"] if login.become_password is not None else []),
-    ]
+    words = [step, folder]
+    if step == "verify":
+        words += ["--html", str(report)]
+    for vault_id in vault.ids:
+        words += ["--vault-id", vault_id]
+    for file in vault.password_files:
+        words += ["--vault-password-file", file]
+    if vault.ask:
+        words.append("--ask-vault-pass")
+    if login.become_password is not None:
+        words.append("-K")
     say(f"\n$ {shlex.join(['b2ct', *words])}")
     if step == "verify":
         b2ct = click.get_current_context().find_root().command

@@ -60,5 +60,10 @@ def command(
             f"this switches off all VMs and nodes of {running.site.site.name}",
             "see the plan with --dry-run, warn the users, then add --consent",
         )
-    patience = Patience(grace_s, ["suspend"] * suspend + ["poweroff-hard"] * force_off)
+    fallback_actions = []
+    if suspend:
+        fallback_actions.append("suspend")
+    if force_off:
+        fallback_actions.append("poweroff-hard")
+    patience = Patience(grace_s, fallback_actions)
     return shutdown(running, running.known(is_off), patience, limit_s)

@@ -105,7 +105,8 @@ def rekey(site: Path, new: str | None, vault: VaultOptions) -> None:
     Example:
       b2ct vault rekey torino
     """
-    _run("rekey", site, vault, *([f"--new-vault-password-file={new}"] if new else []))
+    extra_args = [f"--new-vault-password-file={new}"] if new else []
+    _run("rekey", site, vault, *extra_args)
 
 
 def _file(verb: str, site: Path) -> Path:

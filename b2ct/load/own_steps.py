@@ -31,7 +31,10 @@ def own_step_faults(site: Site, document: Document) -> Iterator[Fault]:
         files["install", "script"] = Path(site.install.script)
     for path, file in files.items():
         try:
-            (read_script if path[0] == "install" else check_playbook)(file)
+            if path[0] == "install":
+                read_script(file)
+            else:
+                check_playbook(file)
         except ProblemsError as error:
             yield from (Fault(*astuple(problem)) for problem in error.problems)
         except B2ctError as error:
@@ -41,7 +44,8 @@ def own_step_faults(site: Site, document: Document) -> Iterator[Fault]:
 
 def check_playbook(file: Path) -> None:
     """Raise an error unless a file is a list of plays. Ansible judges what is in them."""
-    if problems := list(_problems(decode(read_own_file(file, _LARGEST), str(file)), file)):
+    text = decode(read_own_file(file, _LARGEST), str(file))
+    if problems := list(_problems(text, file)):
         raise ProblemsError(problems)
 
 

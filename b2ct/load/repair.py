@@ -96,9 +96,8 @@ def without_faults(data: Any, error: ValidationError) -> tuple[Site, frozenset[Y
     if not isinstance(data, dict):
         return None
     for _ in range(_ROUNDS):
-        for path in sorted(
-            _faulty_paths(error.errors(include_url=False), data), key=len, reverse=True
-        ):
+        faulty_paths = _faulty_paths(error.errors(include_url=False), data)
+        for path in sorted(faulty_paths, key=len, reverse=True):
             broken.add(path)
             data = _replaced(data, path, _stand_in(path))
         if not isinstance(data, dict):

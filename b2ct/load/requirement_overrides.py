@@ -44,7 +44,9 @@ def _owners(folder: Path, site: Site) -> Iterator[tuple[Path, str, tuple[str, ..
         by_name = {group.name: group for group in groups(site)}
         children = {child for group in by_name.values() for child in group.children}
         for name in sorted(by_name, key=lambda name: (name in children, name)):
-            below = (node for child in by_name[name].children for node in by_name[child].hosts)
-            yield group_vars, name, (*by_name[name].hosts, *below)
+            hosts = list(by_name[name].hosts)
+            for child in by_name[name].children:
+                hosts += by_name[child].hosts
+            yield group_vars, name, tuple(hosts)
     if host_vars.is_dir():
         yield from ((host_vars, name, (name,)) for name in site.nodes)

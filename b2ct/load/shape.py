@@ -59,15 +59,19 @@ def marks(annotation: Any, kind: type[_Mark]) -> list[_Mark]:  # noqa: ANN401 - 
     """Return the marks of one kind that a type has."""
     parts = get_args(annotation)
     if get_origin(annotation) is Annotated:
-        return [*marks(parts[0], kind), *(one for one in parts[1:] if isinstance(one, kind))]
-    is_union = get_origin(annotation) in (Union, types.UnionType)
-    return [one for part in parts if is_union for one in marks(part, kind)]
+        outer_marks = [metadata for metadata in parts[1:] if isinstance(metadata, kind)]
+        return [*marks(parts[0], kind), *outer_marks]
+    if get_origin(annotation) in (Union, types.UnionType):
+        return [mark for member in parts for mark in marks(member, kind)]
+    return []
 
 
 def entry(annotation: Any) -> Any:  # noqa: ANN401 - types
     """Return the type of the entries if a type allows only a list, else None."""
     kinds = list(alternatives(annotation))
-    return get_args(kinds[0])[0] if [get_origin(kind) for kind in kinds] == [tuple] else None
+    if len(kinds) == 1 and get_origin(kinds[0]) is tuple:
+        return get_args(kinds[0])[0]
+    return None
 
 
 def choices(annotation: Any) -> Iterator[str]:  # noqa: ANN401 - a type

@@ -74,12 +74,13 @@ def check_document(document: Document, file: Path) -> LoadedSite:
     """Turn a document of :func:`parse_site` into a checked site; raise all its problems."""
     problems = list(document.problems)
     if not isinstance(document.data, dict):
-        empty = document.data is None
-        message = "the file is empty" if empty else "this is not a site file: it has no sections"
-        hint = (
-            "create a site with: b2ct new SITE" if empty else "begin with 'plugin: b2ct.cloud.site'"
-        )
-        raise ProblemsError([*problems, Problem(document.file, 0 if empty else 1, message, hint)])
+        if document.data is None:
+            hint = "create a site with: b2ct new SITE"
+            problem = Problem(document.file, 0, "the file is empty", hint)
+        else:
+            hint = "begin with 'plugin: b2ct.cloud.site'"
+            problem = Problem(document.file, 1, "this is not a site file: it has no sections", hint)
+        raise ProblemsError([*problems, problem])
     notes: tuple[Note, ...] = ()
     site: Site | None = None
     try:

@@ -74,11 +74,10 @@ class _Speller:
         if (entry := shape.entry(kind)) is None:
             return _spelling(value, kind, path) if isinstance(value, str) else value
         if isinstance(value, list):
-            return [
-                one
-                for position, part in enumerate(value)
-                for one in self._in_list(part, entry, (*path, position))
-            ]
+            entries = []
+            for position, item in enumerate(value):
+                entries += self._in_list(item, entry, (*path, position))
+            return entries
         is_text = isinstance(value, str) and value.strip()
         return self._as_list(value, kind, path) if is_text else value
 
@@ -97,9 +96,12 @@ class _Speller:
         entry = shape.entry(kind)
         word = value.strip()
         if word.lower() in _NO_ENTRY | _EACH_ENTRY and shape.takes(entry, word):
-            none = word.lower() in _NO_ENTRY
-            other, how = ("no entry", "[]") if none else ("every entry", "each of them")
-            self._refuse(path, f"{word!r} can mean {other}, or one of this name", how, f"[{word}]")
+            if word.lower() in _NO_ENTRY:
+                meaning, spelling = "no entry", "[]"
+            else:
+                meaning, spelling = "every entry", "each of them"
+            message = f"{word!r} can mean {meaning}, or one of this name"
+            self._refuse(path, message, spelling, f"[{word}]")
             return value
         entries = self._entries(word, entry, path)
         # A key that reads a text by itself says best what is wrong with it.

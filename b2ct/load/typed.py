@@ -78,13 +78,16 @@ class _Reader:
 
     def read(self, value: Any, kind: Any, path: YamlPath, text: str | None) -> Any:  # noqa: ANN401 - raw YAML
         if not isinstance(value, dict | list):
-            return value if text is None or value is None else self._scalar(value, kind, path, text)
+            if text is None or value is None:
+                return value
+            return self._scalar(value, kind, path, text)
         entry = shape.entry(kind) if isinstance(value, dict) else None
         if entry and any(shape.step(entry, key)[1] for key in value):  # the only one of a list
             return [self.read(value, entry, (*path, 0), None)]
         texts = self.document.texts(value)
         parts = {}
-        for key, part in value.items() if isinstance(value, dict) else enumerate(value):
+        items = value.items() if isinstance(value, dict) else enumerate(value)
+        for key, part in items:
             below, field = shape.step(kind, key)
             parts[key] = self.read(part, below, (*path, key), texts.get(key))
             if isinstance(part, str):
@@ -103,7 +106,8 @@ class _Reader:
         for doubt in _doubts(kind):
             if (found := doubt.about(text)) and shape.takes(kind, text):
                 severity = Fault if doubt.is_fault else Note
-                self.notes.append(severity(*self._at(path, found[0]), found[1]))
+                message, hint = found
+                self.notes.append(severity(*self._at(path, message), hint))
 
     def _comma(self, path: YamlPath, pieces: list[str], kind: Any) -> None:  # noqa: ANN401 - a type
         whole = ",".join(pieces)
@@ -113,8 +117,8 @@ class _Reader:
         if shape.entry(kind):
             hint = f"put a list in brackets: [{', '.join(pieces)}]"
         elif comma := decimal_comma(whole):
-            message = comma[0]
-            hint = comma[1] + (f", or {hint}" if takes_text else "")
+            message, decimal_hint = comma
+            hint = f"{decimal_hint}, or {hint}" if takes_text else decimal_hint
         self.problems[path] = Problem(*self._at(path, message), hint)
 
     def _at(self, path: YamlPath, message: str) -> tuple[str, int, str]:
@@ -148,14 +152,18 @@ class _Reader:
         """Read an attribute, a setting or an option, whose type b2ct does not know."""
         key = next(step for step in reversed(path) if isinstance(step, str))
         if not isinstance(value, bool):
-            amount = path[1] == "settings" or AMOUNT.fullmatch(key)
-            return value if str(value) == text or (amount and _GROUPED.fullmatch(text)) else text
-        truth = text.lower() in ("true", "false")
+            is_quantity = path[1] == "settings" or AMOUNT.fullmatch(key)
+            if str(value) == text or (is_quantity and _GROUPED.fullmatch(text)):
+                return value
+            return text
+        is_true_or_false = text.lower() in ("true", "false")
         if not SWITCH.fullmatch(key):
-            return value if truth else text
+            return value if is_true_or_false else text
         if path[:2] != _ONED_SETTINGS:
             return value
-        if truth and value:
+        if not is_true_or_false:
+            return "YES" if value else "NO"
+        if value:
             message = f"{text} is written to oned.conf as 1, which oned reads as NO"
             self.notes.append(Fault(*self._at(path, message), "write YES"))
-        return value if truth else "YES" if value else "NO"
+        return value

@@ -104,7 +104,8 @@ class _Reader:
             if hosts is None:
                 self._note(path, 0, *_unknown(name, kind, members))
                 continue
-            first = next(filter(Path.exists, (folder / f"{name}{end}" for end in _SUFFIXES)), path)
+            candidates = (folder / f"{name}{end}" for end in _SUFFIXES)
+            first = next(filter(Path.exists, candidates), path)
             if first != path:
                 hint = f"move its variables into {first}"
                 self._note(path, 0, f"is ignored: Ansible reads only {first.name}", hint)
@@ -155,8 +156,10 @@ def _files(path: Path) -> Iterator[Path]:
         yield path
         return
     for one in sorted(path.iterdir()):
-        hidden = one.name.startswith(".") or one.name.endswith("~")
-        if not hidden and one.suffix in (("",) if one.is_dir() else _SUFFIXES):
+        if one.name.startswith(".") or one.name.endswith("~"):
+            continue
+        suffixes = ("",) if one.is_dir() else _SUFFIXES
+        if one.suffix in suffixes:
             yield from _files(one)
 
 
@@ -197,7 +200,10 @@ def _name_notes(settings: list[_Setting], words: Counter[str]) -> Iterator[Note]
             of_role = one.name.startswith(prefixes)
             near = nearest(one.name, [*declared, *old], likeness=0.8 if of_role else _MISSPELT)
             if near is not None:
-                hint = f"did you mean {old[near].new or near if near in old else near!r}?"
+                suggestion = near
+                if near in old and old[near].new:
+                    suggestion = old[near].new
+                hint = f"did you mean {suggestion!r}?"
             elif of_role:
                 hint = "docs/reference/roles.md says where the variables of the roles are listed"
             else:
@@ -220,12 +226,13 @@ def _override_notes(settings: list[_Setting], known: Inventory) -> Iterator[Note
         name = aliases.get(one.name, one.name)
         if name == "ansible_python_interpreter":  # b2ct's default, not a setting of site.yml
             continue
-        hosts = [
-            host
-            for host in one.hosts
-            if (host, name) not in own
-            and known.host_variables[host].get(name, secrets.get(name, one.value)) != one.value
-        ]
+        hosts = []
+        for host in one.hosts:
+            if (host, name) in own:
+                continue
+            site_value = known.host_variables[host].get(name, secrets.get(name, one.value))
+            if site_value != one.value:
+                hosts.append(host)
         if hosts:
             yield Note(
                 str(one.file),

@@ -127,13 +127,8 @@ def check_vault(
     document = _document(raw, file, options or VaultOptions(), site)
     problems = _unfit(site, document, file)
     notes: list[Note] = []
-    if isinstance(document.data, dict) and document.data.keys() <= {
-        FORMAT_KEY,
-        ROOT,
-        ADMINS,
-        BOOTLOADER,
-        BOARDS,
-    }:
+    install_keys = {FORMAT_KEY, ROOT, ADMINS, BOOTLOADER, BOARDS}
+    if isinstance(document.data, dict) and document.data.keys() <= install_keys:
         # A vault for the installation only is as good as none; the precheck demands the rest.
         notes = [Note(one.file, 0, f"for b2ct deploy, {one.message}", one.hint) for one in problems]
         problems = []
@@ -151,19 +146,15 @@ def check_vault(
 def _unfit(site: Site, document: Document, file: Path) -> list[Problem]:
     """Return problems of the secrets that the roles of this site take from the vault."""
     data = document.data if isinstance(document.data, dict) else {}
-    return [
-        Problem(
-            document.file,
-            document.line(fault.path) if fault.path[0] in data else 0,
-            fault.message,
-            fault.hint,
-        )
-        for need in needed_secrets(site)
-        if need.name in data or not may_stand_elsewhere(need, file.parent)
-        for fault in check_needed(
-            need.name, data.get(need.name), str(file), need.keys, lines=need.lines
-        )
-    ]
+    problems = []
+    for secret in needed_secrets(site):
+        if secret.name not in data and may_stand_elsewhere(secret, file.parent):
+            continue
+        value = data.get(secret.name)
+        for fault in check_needed(secret.name, value, str(file), secret.keys, lines=secret.lines):
+            line = document.line(fault.path) if fault.path[0] in data else 0
+            problems.append(Problem(document.file, line, fault.message, fault.hint))
+    return problems
 
 
 def _unusable_board_passwords(site: Site, document: Document) -> Iterator[Problem]:
@@ -203,10 +194,11 @@ def may_stand_elsewhere(need: NeededSecret, folder: Path) -> bool:
         if file.is_file()
     ]
     names = [name.encode() for name in (need.name, *need.variables)]
-    return any(
-        raw.startswith(_HEADER) or any(name in raw for name in names)
-        for raw in (file.read_bytes() for file in files)
-    )
+    for file in files:
+        raw = file.read_bytes()
+        if raw.startswith(_HEADER) or any(name in raw for name in names):
+            return True
+    return False
 
 
 class _Decrypted(str):
@@ -348,11 +340,10 @@ class _Reader:
                 return None
             line = self.document.line(path)
             self.notes.append(Note(self.document.file, line, fault.message, fault.hint))
-        whole, maker = (
-            (GRUB_HASH, "grub-mkpasswd-pbkdf2")
-            if path[0] == BOOTLOADER
-            else (CRYPT_HASH, "openssl passwd -6")
-        )
+        if path[0] == BOOTLOADER:
+            whole, maker = GRUB_HASH, "grub-mkpasswd-pbkdf2"
+        else:
+            whole, maker = CRYPT_HASH, "openssl passwd -6"
         if LIKE_A_HASH.match(value) and not whole.fullmatch(value):
             message = f"{'.'.join(path)} is a hash that is cut, weak or of another kind"
             self.report(path, message, f"give the password, or all that {maker} prints")
@@ -406,9 +397,11 @@ def _secrets(document: Document, site: Site, notes: list[Note] | None = None) ->
 def _by_node(data: Mapping[str, Any], name: str) -> dict[str, SecretStr]:
     """Return the usable passwords of a variable with one for each node."""
     given = data.get(name)
+    if not isinstance(given, dict):
+        return {}
     return {
         str(node): SecretStr(str(value))
-        for node, value in (given.items() if isinstance(given, dict) else ())
+        for node, value in given.items()
         if isinstance(value, str) and value
     }
 
@@ -420,8 +413,11 @@ def _in_script(data: dict[str, Any], site: Site) -> Iterator[Problem]:
     except B2ctError:
         return  # the command that needs the script reports it
     for name, value in data.items():
-        # Of a login, the password alone is enough.
-        for text in {part for one in _texts(value) for part in (one, one.partition(":")[2])}:
+        candidates: set[str] = set()
+        for vault_string in _texts(value):
+            # In "user:password" credentials, the password alone is a leak too.
+            candidates.update((vault_string, vault_string.partition(":")[2]))
+        for text in candidates:
             secret = text.strip().encode()
             if len(secret) >= _TELLING and (place := script.find(secret)) >= 0:
                 line = script.count(b"\n", 0, place) + 1

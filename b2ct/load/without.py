@@ -60,7 +60,8 @@ def without_node(file: Path, name: str) -> Without:
         is_right = parse_site(text, str(file)).data == data
     except (ProblemsError, yaml.YAMLError):
         is_right = False
-    written = raw[: len(raw) - len(before.encode())] + text.encode() if is_right else None
+    bom = raw[: len(raw) - len(before.encode())]
+    written = bom + text.encode() if is_right else None
     lines = tuple(sorted({document.line(path) for path in paths}))
     return Without(None if problems else site, problems, lines, written, raw)
 
@@ -81,8 +82,9 @@ def _entries(data: object, name: str, path: YamlPath) -> Iterator[YamlPath]:
     elif isinstance(data, dict):
         for step, value in data.items():
             for found in _entries(value, name, (*path, step)):
-                # A section without entries would be null.
-                yield path if path and len(data) == 1 and found == (*path, step) else found
+                # Remove a section along with its only entry: an empty section would be null.
+                is_only_entry = path and len(data) == 1 and found == (*path, step)
+                yield path if is_only_entry else found
 
 
 def _pruned(data: Any, path: YamlPath) -> Any:  # noqa: ANN401 - raw YAML
