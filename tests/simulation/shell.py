@@ -24,6 +24,8 @@ _SECTION = re.compile(r"^echo '?(@@.*?)'?\n", re.MULTILINE)
 #: The text of a role's program is replaced by +ROLE.
 _PROGRAM = re.compile(r"sh -c \S*\+(\w+) ([\w-]+)\.sh([^&|;'>\n]*)")
 
+_SIMULATED_UNITS = ("heartbeat", "opennebula", "corosync", "pacemaker")
+
 
 class UnknownCommandError(Exception):
     """b2ct has sent something new; teach it to tests/simulation/shell.py or programs.py."""
@@ -179,6 +181,19 @@ class Shell:
 
         return "\n\n".join(map(state, names.split()))
 
+    def needed_units(self, names):
+        """Answer the question of `b2ct status`. A unit that is not simulated always runs."""
+        lines = []
+        for unit in names.split():
+            name = unit.removesuffix(".service")
+            is_up = name in self.node.active or name not in _SIMULATED_UNITS
+            state = "active" if is_up else "inactive"
+            lines.append(f"Id={unit}\nLoadState=loaded\nActiveState={state}")
+        return "\n\n".join(lines)
+
+    def user_login(self):
+        need("opennebula" in self.node.active, "Connection refused")
+
     def volume(self):
         if "heartbeat" not in self.node.active:
             return ""
@@ -241,6 +256,9 @@ _SCRIPTS = {
     r"^\S+/b2ct-fence (\S+) (off|status)$": Shell.fence,
     r"^crm_mon ": Shell.cluster,
     r"^crm_node --quorum$": Shell.quorum,
+    r"systemctl show --all \S+ (.*)": Shell.needed_units,
+    r"^python3 -c client_": Shell.user_login,
+    r"^date \+%s$": lambda shell: str(int(shell.world.now)),
     r"^ip -oneline address": lambda it: "inet" * (it.node is it.world.holder),
     r"^systemctl show \S+ (.*)": Shell.units,
     r"^echo \$\(drbdadm role": Shell.volume,
@@ -266,6 +284,7 @@ _SCRIPTS = {
     r"list-units --failed|^df |/md/degraded|openssl x509|\.kept\.part|^read -r key|awk -v name=": (
         lambda _: ""
     ),
+    r"b2ct-held-packages security": lambda _: "",
     r"^cat >\S+ && .*\.before-|restored\.txt\.part": lambda _: "",
 }
 

@@ -21,6 +21,7 @@ import pytest
 import b2ct.maintain
 from b2ct import data, load, verify
 from b2ct.collection.stages import STAGES
+from b2ct.commands import _workstation
 from b2ct.commands import deploy as deploy_command
 from b2ct.deploy import lock, session, site_lock
 from b2ct.errors import B2ctError
@@ -34,6 +35,7 @@ from b2ct.opennebula import oned as relay
 from b2ct.remote import connection
 from b2ct.remote.hosts import RemoteHosts
 from b2ct.text.console import say
+from b2ct.verify import clients
 from tests.simulation import shell
 from tests.simulation.cloud import empty_database
 from tests.simulation.repository import packed
@@ -42,6 +44,7 @@ from tests.support.doubles.oned import Oned
 
 #: Waits pass so many times as fast, so that a time limit is reached after a few looks.
 _HASTE = 12
+_USER_CLIENTS = ("XMLRPC", "FIREEDGE", "ONEFLOW", "SUNSTONE")
 _FOLDERS = {"authority": ("/etc/b2ct/ca/",), "opennebula": ("/var/lib/one/", "/etc/one/")}
 
 
@@ -131,6 +134,8 @@ class Wiring:
             (site_lock, "hold", lambda *_: contextlib.nullcontext("")),
             (session, "warn_of_other_run", lambda *_: None),
             (work, "say", self._hear),
+            (_workstation, "require_setpriv", lambda: None),
+            *((clients, name, f"client_{name}") for name in _USER_CLIENTS),
             (time, "sleep", lambda seconds: self.life.pause(seconds * _HASTE)),
             (time, "time", lambda: self.world.now),
             (time, "monotonic", lambda: self.world.now),
