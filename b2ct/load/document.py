@@ -305,6 +305,7 @@ class _Builder:
 
     def alias(self, event: AliasEvent) -> None:
         line = _line(event)
+        # self is the sentinel for an unknown anchor, because None is a valid value.
         target = self.anchors.get(str(event.anchor), self)
         if target is self:
             raise self.stop(

@@ -97,9 +97,11 @@ def add_entries(
         # At its beginning: at its end there may be a comma, or a comment.
         begin = section.start_mark.index + 1
         comma = ", " if section.value else ""
-        return text[:begin] + _dump(dict(entries), flow=True)[1:-1] + comma + text[begin:]
+        flow_entries = _dump(dict(entries), flow=True)[1:-1]  # without the braces
+        return text[:begin] + flow_entries + comma + text[begin:]
     newline = "\r\n" if "\r\n" in text else "\n"
-    column = section.value[0][0].start_mark.column
+    first_key, _ = section.value[0]
+    column = first_key.start_mark.column
     lines = text[: section.end_mark.index].splitlines(keepends=True)
     # The block ends where the next one begins: leave the comments before that to it.
     while not lines[-1].strip() or _is_comment_of_next(lines[-1], column):
@@ -107,7 +109,8 @@ def add_entries(
     end = sum(map(len, lines))
     if not lines[-1].endswith("\n"):
         lines.append(newline)
-    first_of_last = section.value[-1][0].start_mark.line
+    last_key, _ = section.value[-1]
+    first_of_last = last_key.start_mark.line
     spaced = len(section.value) > 1 and not lines[first_of_last - 1].strip()
     for key, value in entries.items():
         written = _dump({key: value}, flow=False).split("\n")

@@ -60,13 +60,11 @@ def data_path(location: Sequence[str | int], data: Any) -> YamlPath:  # noqa: AN
     path: list[str | int] = []
     here = data
     for step in location:
-        known = (
-            here if isinstance(here, dict) else range(len(here) if isinstance(here, list) else 0)
-        )
-        if step not in known:
-            continue
-        here = here[step]
-        path.append(step)
+        is_key = isinstance(here, dict) and step in here
+        is_index = isinstance(here, list) and step in range(len(here))
+        if is_key or is_index:
+            here = here[step]
+            path.append(step)
     return tuple(path)
 
 
@@ -75,11 +73,11 @@ def explain(
 ) -> list[Problem]:
     """Turn pydantic's errors into problems, one for each place of the file."""
     problems: dict[YamlPath, Problem] = {}
-    meant = {
-        (*error["loc"][:-1], _meant_key(data_path(error["loc"], document.data), document, root))
-        for error in errors
-        if error["type"] == "extra_forbidden"
-    }
+    meant = set()
+    for error in errors:
+        if error["type"] == "extra_forbidden":
+            intended_key = _meant_key(data_path(error["loc"], document.data), document, root)
+            meant.add((*error["loc"][:-1], intended_key))
     for error in errors:
         if error["type"] == "missing" and error["loc"] in meant:
             continue  # reported at the misspelt key
@@ -153,8 +151,11 @@ def _first_settings(fields: Mapping[str, FieldInfo]) -> str:
     """Return how to begin a section: with its required settings, or else with its first ones."""
     required = [name for name, field in fields.items() if field.is_required()]
     if required:
-        return f"write it as {{{', '.join(f'{name}: …' for name in required)}}}"
-    return f"indent its settings, such as {', '.join(list(fields)[:5])}" if fields else ""
+        entries = ", ".join(f"{name}: …" for name in required)
+        return f"write it as {{{entries}}}"
+    if fields:
+        return f"indent its settings, such as {', '.join(list(fields)[:5])}"
+    return ""
 
 
 def _as_section(value: object, fields: Mapping[str, FieldInfo]) -> str:
@@ -181,15 +182,20 @@ def _not_a_number(
     if kind.startswith("float"):
         return f"{shown} is not a number", "write one without a unit, such as 2 or 14.5"
     message = f"{shown} is not a whole number"
-    for own in shape.marks(shape.marked(shape.at(path[:-1], root)[0], path[-1]), Unit):
-        hint = f"write the number of {own.name}"
-        for unit in DURATIONS if own.seconds else ():
+    parent_type, _ = shape.at(path[:-1], root)
+    units = shape.marks(shape.marked(parent_type, path[-1]), Unit)
+    if not units:
+        return message, "write digits only"
+    own = units[0]
+    hint = f"write the number of {own.name}"
+    if own.seconds:
+        for unit in DURATIONS:
             number = unit.without(text) or ""
-            if own.seconds and unit.seconds and re.fullmatch(r"\d{1,9}(\.\d+)?", number):
+            if unit.seconds and re.fullmatch(r"\d{1,9}(\.\d+)?", number):
                 converted = round(float(number) * unit.seconds / own.seconds, 6)
-                hint += f", such as {converted:.0f}" if converted.is_integer() else ""
-        return message, hint
-    return message, "write digits only"
+                if converted.is_integer():
+                    hint += f", such as {converted:.0f}"
+    return message, hint
 
 
 def _split(text: str) -> tuple[str, str]:
@@ -280,7 +286,8 @@ def _places(path: YamlPath, root: type[BaseModel]) -> list[str]:
 
 def _may_hold(place: str, value: object, root: type[BaseModel]) -> bool:
     """Whether a value could stand at a place: a text may be meant as a section, a number not."""
-    kinds = shape.alternatives(shape.at(tuple(place.split(".")), root)[0])
+    annotation, _ = shape.at(tuple(place.split(".")), root)
+    kinds = shape.alternatives(annotation)
     only_mappings = all(shape.section(kind) or get_origin(kind) is dict for kind in kinds)
     return not only_mappings or not str(value).isdecimal()
 
@@ -300,7 +307,7 @@ def _bad_key(key: str, kind: str, context: Mapping[str, Any]) -> tuple[str, str]
 def _empty(path: YamlPath, raw: str | None, root: type[BaseModel]) -> tuple[str, str]:
     if raw is not None and raw.isalpha():
         return f"is empty: {raw} means no value", f'give a value; for the word, write "{raw}"'
-    field = shape.at(path, root)[1]
+    _, field = shape.at(path, root)
     if field is not None and not field.is_required():
         return "is empty", "give a value or remove the line"
     return "is empty", "give a value"
@@ -392,11 +399,9 @@ def _out_of_bounds(kind: str, shown: str, context: Mapping[str, Any]) -> tuple[s
         ),
     }
     describe = describers.get(kind)
-    return (
-        describe()
-        if describe
-        else (f"{shown} is not valid here", "see docs/reference/the-site-file.md")
-    )
+    if describe is None:
+        return f"{shown} is not valid here", "see docs/reference/the-site-file.md"
+    return describe()
 
 
 def _not_text(
@@ -410,4 +415,5 @@ def _not_text(
         is_single = isinstance(value, list) and len(value) == 1 and isinstance(value[0], str)
         hint = f"write {value[0]} without brackets or '- '" if is_single else ""
         return f"this must be {what}, not {_shown(value, raw)}", hint
-    return f"{_shown(value, raw)} is not a valid value", _meant(raw or str(value), known)
+    message = f"{_shown(value, raw)} is not a valid value"
+    return message, _meant(raw or str(value), known)

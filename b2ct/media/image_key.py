@@ -67,8 +67,11 @@ def image_archive(
     :param keys: the signing keys of further package repositories, by address.
     """
     site = selection.site
-    # A server that is not in site.yml gets the site's own release, if that is on the key.
-    usual = next((r for r in selection.releases if r.id is site.install.release), selection.release)
+    # A server that is not in site.yml gets the site's default release, if the medium has it.
+    usual = next(
+        (release for release in selection.releases if release.id is site.install.release),
+        selection.release,
+    )
     common = {"LABEL": selection.label, "USUAL_RELEASE": usual.id}
     facts = {
         "IMAGE": f"{_KEY}{image_path(image)}",
@@ -211,7 +214,8 @@ def demand_volumes(selection: Selection, image: Image) -> None:
         if node.release.id != image.manifest.release:
             continue
         holding = [volume for volume in node.volumes.values() if volume.mount in _SYSTEM_FOLDERS]
-        if (size := sum(map(least_mib, holding))) < needed:
+        size = sum(map(least_mib, holding))
+        if size < needed:
             small.append(f"{node.name} ({size} MiB)")
     if small:
         raise B2ctError(

@@ -108,7 +108,8 @@ def prepare(
             f"{base.name} is not a boot ISO, but {selection.release.title} is installed from one",
             f"use --base {selection.release.id}",
         )
-    require_release(selection, base.id, None if base.id else _major(base.path))
+    layout_major = None if base.id else _major(base.path)
+    require_release(selection, base.id, layout_major)
     _refuse_other_cpu_level(base, selection.release)
     refuse_kept_volumes(selection, request)
     if image is None:
@@ -269,7 +270,8 @@ def _prepare_images(
         archive_path(text): image_archive(selection, text, chosen[text.release], keys, arguments)
         for text in texts
     }
-    return selection, manifest, media_plan(selection, manifest, texts, archives), [*chosen.values()]
+    plan = media_plan(selection, manifest, texts, archives)
+    return selection, manifest, plan, list(chosen.values())
 
 
 def make_iso(

@@ -96,9 +96,8 @@ def select_nodes(
             f"the chosen nodes use several releases: {', '.join(candidates)}",
             "a USB key or ISO carries one installer: choose one with --release, or name the nodes",
         )
-    releases = tuple(
-        sorted(map(RELEASES.__getitem__, candidates), key=lambda one: one.major, reverse=True)
-    )
+    unsorted_releases = [RELEASES[ident] for ident in candidates]
+    releases = tuple(sorted(unsorted_releases, key=lambda entry: entry.major, reverse=True))
     nodes = tuple(node for node in chosen if node.release.id in candidates)
     left_out = tuple(node for node in chosen if node.release.id not in candidates)
     if names and left_out:
@@ -202,10 +201,11 @@ def media_plan(
     """
     install = selection.site.install
     files = {text_path(rendered): rendered.text.encode() for rendered in texts}
+    kickstart_path = None if archives else next(iter(files))
     return MediaPlan(
         label=selection.label,
         title=selection.title,
-        entries=menu(selection, None if archives else next(iter(files)), tuple(archives)),
+        entries=menu(selection, kickstart_path, tuple(archives)),
         files={**archives, **files, MANIFEST_PATH: manifest.text().encode()},
         timeout_s=install.menu_timeout,
         serial=_menu_console(selection),
@@ -230,7 +230,9 @@ def menu(
 
     def choosing(node: ResolvedNode) -> str:
         serial = node.kernel.serial(selection.site.install.serial_console)
-        consoles = () if serial == common else console_arguments(serial) or ("console=tty0",)
+        consoles: tuple[str, ...] = ()
+        if serial != common:
+            consoles = console_arguments(serial) or ("console=tty0",)
         return " ".join((f"b2ct.node={node.name}", *consoles))
 
     common = _menu_console(selection)

@@ -80,7 +80,8 @@ class Link:
     @property
     def fixed(self) -> tuple[str, ...]:
         """The addresses that the site file gives the node here, IPv4 first."""
-        return tuple(str(ip.ip) for ip in (self.ipv4, self.ipv6) if ip and not isinstance(ip, str))
+        static = [ip for ip in (self.ipv4, self.ipv6) if ip and not isinstance(ip, str)]
+        return tuple(str(interface.ip) for interface in static)
 
     @property
     def has_route(self) -> bool:
@@ -228,10 +229,10 @@ def merged_hardware(site: Sections, node: Node) -> Hardware:
     """Return a node's hardware: its description, with what the node itself sets on top."""
     base = (site.hardware.get(node.hardware) if node.hardware else None) or Hardware()
     volumes = {**base.volumes, **node.volumes}
-    disks = {
-        **base.disks,
-        **{key: own and _merged_disk(base.disks.get(key), own) for key, own in node.disks.items()},
-    }
+    disks: dict[str, Disk | None] = dict(base.disks)
+    for key, node_disk in node.disks.items():
+        # None removes the profile's disk.
+        disks[key] = None if node_disk is None else _merged_disk(base.disks.get(key), node_disk)
     return Hardware.model_construct(
         nics=tuple(dict.fromkeys((*base.nics, *node.nics, *node.macs))),
         bonds={**base.bonds, **node.bonds},
@@ -248,7 +249,10 @@ def _merged_attachments(site: Sections, base: Hardware, node: Node) -> dict[str,
     """A service network that a node attaches itself replaces that of its hardware."""
     service = set(site.service_networks)
     replaced = service - set(node.attach) if service & set(node.attach) else set()
-    return {name: one for name, one in base.attach.items() if name not in replaced} | node.attach
+    inherited = {
+        name: attachment for name, attachment in base.attach.items() if name not in replaced
+    }
+    return inherited | node.attach
 
 
 def _merged_disk(base: Disk | None, own: Disk | None) -> Disk | None:
@@ -304,12 +308,11 @@ def resolve(site: Sections, name: str, node: Node) -> ResolvedNode:
 
 def _routes(site: Sections, link: Link, links: Sequence[Link]) -> tuple[Route, ...]:
     """Return a network's routes without those that a node on ``links`` has no use for."""
-    direct = [
-        side.subnet
-        for other in links
-        for version, side in other.network.sides.items()
-        if version in other.ip_versions
-    ]
+    direct = []
+    for other_link in links:
+        for version, settings in other_link.network.sides.items():
+            if version in other_link.ip_versions:
+                direct.append(settings.subnet)
     return tuple(
         route
         for route in network_routes(site, link.network_name)
@@ -328,9 +331,10 @@ def network_routes(site: Sections, name: str) -> Iterator[Route]:
     others = [site.networks[other] for other in service if other != name and name in service]
     for version, side in site.networks[name].sides.items():
         yield from side.routes
-        for far in (other.sides[version].subnet for other in others if version in other.sides):
-            if side.gateway and not any(route.leads_to(far) for route in side.routes):
-                yield Route(to=far, via=side.gateway)
+        peer_subnets = (peer.sides[version].subnet for peer in others if version in peer.sides)
+        for subnet in peer_subnets:
+            if side.gateway and not any(route.leads_to(subnet) for route in side.routes):
+                yield Route(to=subnet, via=side.gateway)
 
 
 def _trunks(site: Sections, hardware: Hardware) -> dict[str, int]:

@@ -129,7 +129,9 @@ class Sections(Model):
         # If the defaults are refused, that is the problem: not each node that then lacks roles.
         defaults = info.data.get("node_defaults", {"roles": (Role.HYPERVISOR,)})
         given = {key: value for key, value in dict(defaults).items() if value}
-        return {name: given | one if isinstance(one, dict) else one for name, one in nodes.items()}
+        return {
+            name: (given | node) if isinstance(node, dict) else node for name, node in nodes.items()
+        }
 
     @cached_property
     def service_networks(self) -> tuple[str, ...]:

@@ -36,7 +36,9 @@ class Site(Sections):
     def service_network_of(self, nodes: Iterable[str]) -> str | None:
         """Return the service network that some nodes share; None if they are on several."""
         found = self.by_service_network(nodes)
-        return None if len(found) > 1 else next(iter(found), self.service_network)
+        if len(found) > 1:
+            return None
+        return next(iter(found), self.service_network)
 
     @cached_property
     def service_subnets(self) -> tuple[str, ...]:
@@ -49,10 +51,13 @@ class Site(Sections):
         return self._subnets(self.networks)
 
     def _subnets(self, names: Iterable[str]) -> tuple[str, ...]:
-        sides = [
-            side for name in names for side in (self.networks[name].ipv4, self.networks[name].ipv6)
-        ]
-        return tuple(str(side.subnet) for side in sides if side is not None)
+        subnets = []
+        for name in names:
+            network = self.networks[name]
+            for settings in (network.ipv4, network.ipv6):
+                if settings is not None:
+                    subnets.append(str(settings.subnet))
+        return tuple(subnets)
 
     def with_role(self, *roles: Role) -> tuple[str, ...]:
         """Return the names of the nodes that have one of these roles."""
@@ -173,7 +178,8 @@ class Site(Sections):
         merged: list[tuple[int, int]] = []
         for first, last in sorted(ranges):
             if merged and first <= merged[-1][1] + 1:
-                merged[-1] = (merged[-1][0], max(last, merged[-1][1]))
+                previous_first, previous_last = merged[-1]
+                merged[-1] = (previous_first, max(last, previous_last))
             else:
                 merged.append((first, last))
         return tuple(merged)

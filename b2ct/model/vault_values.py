@@ -29,10 +29,13 @@ def with_secrets(value: Any) -> Any:  # noqa: ANN401 - attributes and their part
 
 def secret_keys(value: Any, key: str = "") -> list[str]:  # noqa: ANN401 - as above
     """Return the keys of all levels whose values are from the vault."""
+    names: list[str] = []
     if isinstance(value, Mapping):
-        found = [name for inner, part in value.items() for name in secret_keys(part, inner)]
+        for inner_key, item in value.items():
+            names += secret_keys(item, inner_key)
     elif isinstance(value, list | tuple):
-        found = [name for part in value for name in secret_keys(part, key)]
-    else:
-        found = [key] if vault_variable(value) else []
-    return list(dict.fromkeys(found))
+        for item in value:
+            names += secret_keys(item, key)
+    elif vault_variable(value):
+        names.append(key)
+    return list(dict.fromkeys(names))

@@ -63,11 +63,11 @@ class FragmentSet:
 def fragment_sets(lines: Sequence[str]) -> tuple[FragmentSet, ...]:
     """Return every set of fragments in the lines of a kickstart that b2ct wrote."""
     sets: list[FragmentSet] = []
-    cards = [
-        frozenset(card.split("=")[0] for card in shell_unquote(match[1]).split())
-        for line in lines
-        if "NODE_CARDS=" in line and (match := _CARDS.match(line))
-    ]
+    cards: list[frozenset[str]] = []
+    for line in lines:
+        if "NODE_CARDS=" in line and (match := _CARDS.match(line)):
+            assignments = shell_unquote(match[1]).split()  # NAME=MAC
+            cards.append(frozenset(assignment.split("=")[0] for assignment in assignments))
     current: dict[str, tuple[NumberedLine, ...]] = {}
     index = 0
     while index < len(lines):
@@ -83,7 +83,9 @@ def fragment_sets(lines: Sequence[str]) -> tuple[FragmentSet, ...]:
                 index += 1
             current[match[1]] = tuple(found)
         elif current and line.strip() in {";;", "}"}:
-            sets.append(FragmentSet(cards[len(sets)] if len(sets) < len(cards) else None, current))
+            # The nodes' branches come first; those of unknown servers name no NICs.
+            nics = cards[len(sets)] if len(sets) < len(cards) else None
+            sets.append(FragmentSet(nics, current))
             current = {}
     return tuple(sets)
 

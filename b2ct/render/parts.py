@@ -122,14 +122,21 @@ def disk_rows(node: ResolvedNode, system_mib: int) -> tuple[str, ...]:
         disk = group.disk
         assert disk is not None
         level = "none" if disk.raid is None else disk.raid
-        need = member_mib(disk, volumes_mib(group.volumes) + OVERHEAD if group.key else system_mib)
-        # A key with a system image keeps single volumes, and has its own list of them.
+        group_mib = volumes_mib(group.volumes) + OVERHEAD if group.key else system_mib
+        need = member_mib(disk, group_mib)
+        # A USB key with a system image keeps single volumes, and has its own list of them.
         keeps = "+".join(group.kept) if group.key and node.release.family is Family.EL else ""
         for drive in disk.members or (disk,):
-            one = _selector(disk, drive)
-            head = (group.name, level, disk.erase.value, need, keeps, disk.count or 1)
-            tail = (one.kind, one.disk_type, one.min_size, one.max_size, one.value)
-            rows.append(",".join(map(str, (*head, *tail))))
+            drive_selector = _selector(disk, drive)
+            group_columns = (group.name, level, disk.erase.value, need, keeps, disk.count or 1)
+            drive_columns = (
+                drive_selector.kind,
+                drive_selector.disk_type,
+                drive_selector.min_size,
+                drive_selector.max_size,
+                drive_selector.value,
+            )
+            rows.append(",".join(map(str, (*group_columns, *drive_columns))))
     return tuple(rows)
 
 
@@ -140,7 +147,11 @@ def volumes_mib(volumes: Mapping[str, Volume]) -> int:
 
 def member_mib(disk: Disk, mib: int) -> int:
     """Return how large each disk must be, in MiB, to hold ``mib`` together."""
-    return mib if disk.raid is None else -(-2 * mib // disk.usable(2)) + RAID_OVERHEAD
+    if disk.raid is None:
+        return mib
+    # The capacity of RAID 10 can be 2.5 disks, so count in half disks, and round up.
+    usable_halves = disk.usable(2)
+    return -(-2 * mib // usable_halves) + RAID_OVERHEAD
 
 
 def node_cards(node: ResolvedNode) -> tuple[str, ...]:

@@ -89,9 +89,8 @@ def render_all(
     processes = min(jobs or processors(), len(chosen) // _WORTH_A_PROCESS)
     done: list[Rendered] = []
     problems: list[Problem] = []
-    for count, (rendered, new_problems) in enumerate(
-        _validated(site, secrets, chosen, processes), 1
-    ):
+    results = _validated(site, secrets, chosen, processes)
+    for count, (rendered, new_problems) in enumerate(results, 1):
         if rendered is not None:
             refuse_logins(rendered.text)
             done.append(rendered)

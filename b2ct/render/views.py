@@ -191,7 +191,10 @@ def install_view(
     """
     general = site.site
     what = f"node {node.name}" if node else "every node and unknown machines"
-    nodes = [node] if node else [one for one in site.resolved.values() if one.release == release]
+    if node:
+        nodes = [node]
+    else:
+        nodes = [other for other in site.resolved.values() if other.release == release]
     kinds = [node.kind] if node else list(Kind)
     unknown = [_unknown_machine(site, release, kind, vlans=vlans) for kind in kinds]
     order = list(Question)

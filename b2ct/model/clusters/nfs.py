@@ -29,7 +29,8 @@ def _source(value: str) -> str:
         )
     # As the kernel lists it.
     server, _, folder = value.partition(":/")
-    return f"{server}:/{'/'.join(filter(None, folder.split('/')))}"
+    components = [component for component in folder.split("/") if component]
+    return f"{server}:/{'/'.join(components)}"
 
 
 def _option(value: str) -> str:

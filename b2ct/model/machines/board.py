@@ -100,7 +100,9 @@ def resolved_board(
     if board is None and not devices:
         return None
     board = board or Board.model_validate({})
-    url = (board.url or "").replace(NODE_PLACEHOLDER, node) or _only({*map(_address, devices)})
+    url = (board.url or "").replace(NODE_PLACEHOLDER, node)
+    if not url:
+        url = _only({_address(device) for device in devices})
     same = [one for one in devices if _is_at(one, url)]
     user = board.user or _only({one.options.get("username", "") for one in same})
     fences = any(
@@ -120,8 +122,10 @@ def _address(device: ResolvedDevice) -> str:
     host = device.options["ip"].strip("[]")
     port = device.options.get("ipport")
     url = f"https://[{host}]" if ":" in host else f"https://{host}"
+    if port and device.agent == "fence_redfish":
+        url = f"{url}:{port}"
     try:
-        return _url(f"{url}:{port}" if port and device.agent == "fence_redfish" else url).lower()
+        return _url(url).lower()
     except ValueError:
         return ""
 

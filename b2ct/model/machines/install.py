@@ -58,7 +58,9 @@ class UrlType(StrEnum):
     @classmethod
     def of(cls, url: str) -> UrlType:
         """Return what an address is by its words, as the distributions' lists are named."""
-        host, _, path = url.partition("?")[0].partition("//")[2].partition("/")
+        without_query = url.partition("?")[0]
+        without_scheme = without_query.partition("//")[2]
+        host, _, path = without_scheme.partition("/")
         if re.search(r"(^|[/.])metalink(\.xml)?/?$", path):
             return cls.METALINK
         if not path:

@@ -116,11 +116,10 @@ class Kernel:
         def giver(key: str) -> KernelKeys:
             return node if key in node.model_fields_set else hardware or node
 
-        return cls(
-            giver("kernel_arguments").kernel_arguments,
-            node.serial_console or (hardware or node).serial_console,
-            tuple(dict.fromkeys(giver("passthrough").passthrough)) if hypervisor else (),
-        )
+        arguments = giver("kernel_arguments").kernel_arguments
+        console = node.serial_console or (hardware or node).serial_console
+        pci_ids = giver("passthrough").passthrough if hypervisor else ()
+        return cls(arguments, console, tuple(dict.fromkeys(pci_ids)))
 
     def serial(self, of_site: str | None) -> str | None:
         """Return the serial console, if there is one."""
@@ -131,8 +130,10 @@ class Kernel:
         """All arguments that these settings ask for."""
         names = set(map(argument_name, self.own_arguments))
         iommu = [one for one in IOMMU if self.passthrough and argument_name(one) not in names]
-        consoles = console_arguments(self.serial(None)) or ("console=tty0",)
-        return (*(consoles if self.console else ()), *iommu, *self.own_arguments)
+        consoles: tuple[str, ...] = ()
+        if self.console:
+            consoles = console_arguments(self.serial(None)) or ("console=tty0",)
+        return (*consoles, *iommu, *self.own_arguments)
 
 
 def console_arguments(serial: str | None) -> tuple[str, ...]:

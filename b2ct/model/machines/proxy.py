@@ -30,10 +30,11 @@ def _proxy_url(value: str) -> str:
     found = re.fullmatch(rf"http://(?:{_NAME}|\[([0-9a-f:]+)\])(?::(\d{{1,5}}))?", url)
     if found is None:
         raise ValueError(f"{value!r} is not the address of an HTTP proxy; write it like {_EXAMPLE}")
-    if found[1]:
-        ip_address(found[1])
-    # Without one, apt takes port 80, and dnf 1080.
-    if not 0 < int(found[2] or 0) < 1 << 16:
+    ipv6_host, port = found.groups()
+    if ipv6_host:
+        ip_address(ipv6_host)  # raises ValueError if it is malformed
+    # The port is required: without one, apt uses port 80, and dnf 1080.
+    if not 0 < int(port or 0) < 1 << 16:
         raise ValueError(f"{value!r} has no valid port; write it like {_EXAMPLE}")
     return url
 

@@ -135,7 +135,7 @@ def _of_line(text: str) -> PublicKey:
 
 
 def _line(text: str) -> str:
-    return " ".join(filter(None, public_key(text)))
+    return " ".join(part for part in public_key(text) if part)
 
 
 SshKey = Annotated[

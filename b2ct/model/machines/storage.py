@@ -149,6 +149,7 @@ class Disk(Drive):
     def usable(self, each: int) -> int:
         """Return the space for data if each disk has ``each``."""
         number = len(self.drives)
+        # The capacity by RAID level, in half disks: RAID 10 can have an odd number of members.
         halves = {None: 2, 0: 2 * number, 1: 2, 5: 2 * number - 2, 6: 2 * number - 4, 10: number}
         return each * halves[self.raid] // 2
 
@@ -256,9 +257,8 @@ def volume_groups(
     disk: Disk | None, disks: Mapping[str, Disk], volumes: Mapping[str, Volume]
 ) -> tuple[VolumeGroup, ...]:
     """Return the volume groups of a machine, the system's first."""
-    return tuple(
-        VolumeGroup(
-            key, one, {name: volume for name, volume in volumes.items() if volume.disk == key}
-        )
-        for key, one in ((None, disk), *disks.items())
-    )
+    groups = []
+    for key, group_disk in ((None, disk), *disks.items()):
+        group_volumes = {name: volume for name, volume in volumes.items() if volume.disk == key}
+        groups.append(VolumeGroup(key, group_disk, group_volumes))
+    return tuple(groups)

@@ -98,12 +98,14 @@ def option_problems(
     mode: BondMode, options: Mapping[str, str], members: Collection[str]
 ) -> Iterator[tuple[str, str, str]]:
     """Yield name, message and hint of each option that the kernel would refuse or not use."""
-    wrong = [
-        (name, *found)
-        for name, value in options.items()
-        if (found := _problem(name, value, mode, members))
-    ]
-    yield from wrong or _conflicts(options, with_defaults(mode, options))
+    invalid_options = []
+    for name, value in options.items():
+        if problem := _problem(name, value, mode, members):
+            invalid_options.append((name, *problem))
+    if invalid_options:
+        yield from invalid_options
+    else:
+        yield from _conflicts(options, with_defaults(mode, options))
 
 
 def _problem(

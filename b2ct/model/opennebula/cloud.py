@@ -67,11 +67,10 @@ NO_CLUSTER_IDS: Final = (
 
 def _without_list_of_clusters(limits: object) -> object:
     """Refuse several IDs, which would look like a fraction. A rule reports a single one."""
-    if (
-        isinstance(limits, dict)
-        and not str(limits.get("CLUSTER_IDS", 0)).replace(".", "").isdigit()
-    ):
-        raise ValueError("; ".join(NO_CLUSTER_IDS))
+    if isinstance(limits, dict):
+        cluster_ids = str(limits.get("CLUSTER_IDS", 0))
+        if not cluster_ids.replace(".", "").isdigit():
+            raise ValueError("; ".join(NO_CLUSTER_IDS))
     return limits
 
 
@@ -332,7 +331,8 @@ class CloudAcl(Model):
     @property
     def scope(self) -> tuple[object, ...]:
         """Whom and what it concerns. A deployment keeps one rule for each scope."""
-        which = self.which if self.resources != ("USER",) else _by_id(self.which, "#")
+        # In a rule about users, '#name' selects a user.
+        which = _by_id(self.which, "#") if self.resources == ("USER",) else self.which
         return _by_id(self.users, "@#"), frozenset(self.resources), _by_id(which, "@%")
 
 
@@ -340,10 +340,13 @@ def _by_id(selector: str, signs: str) -> str:
     """Return a selector with the ID in place of a name, if each OpenNebula has that object."""
     sign = selector[:1]
     name = selector[1:]
-    known = {"@": OWN_GROUPS, "#": OWN_USERS, "%": ("default",)}[sign] if sign in signs else ()
+    builtins_by_prefix = {"@": OWN_GROUPS, "#": OWN_USERS, "%": ("default",)}
+    known = builtins_by_prefix[sign] if sign in signs else ()
     if name in known:
         return f"{sign}{known.index(name)}"
-    return sign + (name.lstrip("0") or "0") if name.isdigit() else selector
+    if name.isdigit():
+        return sign + (name.lstrip("0") or "0")
+    return selector
 
 
 class SecurityRule(Model):

@@ -57,7 +57,8 @@ def note_command(backup: Backup, ages_s: Mapping[str, float | None]) -> str:
     :param ages_s: of the parts that are not up to date. None, for a part without any copy, makes
         the backup overdue at once.
     """
-    known = {part: backup.hours * 3600 if age is None else age for part, age in ages_s.items()}
+    overdue_s = backup.hours * 3600
+    known = {part: overdue_s if age is None else age for part, age in ages_s.items()}
     oldest_s = int(max([0, *known.values()]))
     oldest = max(known, key=known.__getitem__, default=None)
     unsaved = [part for part, age in ages_s.items() if age is None]
@@ -87,4 +88,6 @@ def overdue(backup: Backup | None, hours: int | None, note: str = "") -> str:
     if unsaved := facts.get("unsaved"):
         return f"the last backup lacks the part {', '.join(unsaved)}: run b2ct backup"
     what = f"backup of the part {facts['oldest']}" if facts.get("oldest") else "backup"
-    return f"the last {what} is {hours} hours old: run b2ct backup" if hours >= backup.hours else ""
+    if hours >= backup.hours:
+        return f"the last {what} is {hours} hours old: run b2ct backup"
+    return ""

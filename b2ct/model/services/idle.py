@@ -47,9 +47,9 @@ class Wake(Model):
     @property
     def span(self) -> tuple[int, int]:
         """The window's first minute of the day, and its length in minutes."""
-        times = (one.split(":") for one in self.window.split("-"))
+        times = (clock_time.split(":") for clock_time in self.window.split("-"))
         start, end = (int(hour) * 60 + int(minute) for hour, minute in times)
-        return start, (end - start) % 1440
+        return start, (end - start) % (24 * 60)
 
 
 class Idle(Model):

@@ -136,9 +136,10 @@ def _group(facts: Facts, group: VolumeGroup, physical: str) -> list[str]:
         reserved += _ESTIMATE_MIB * len(_disks(group))
     # A striped array can be made of members that are smaller than any volume.
     least = 256 if group.key else 1024
+    reserve_option = f" --reserved-space={reserved}" if reserved else ""
     return [
         *_device(group, physical, f"--size={least} --grow", "pv"),
-        f"volgroup {group.name} {physical}" + (f" --reserved-space={reserved}" if reserved else ""),
+        f"volgroup {group.name} {physical}{reserve_option}",
         *(
             _logvol(facts, group.name, name, volume)
             for name, volume in group.volumes.items()
