@@ -105,7 +105,9 @@ class DrillReport:
         lost = "none was lost"
         if self.lost:
             named = ", ".join(map(str, self.lost[:_FEW]))
-            lost = f"{len(self.lost)} WERE LOST: {named}{', …' if len(self.lost) > _FEW else ''}"
+            if len(self.lost) > _FEW:
+                named += ", …"
+            lost = f"{len(self.lost)} WERE LOST: {named}"
         lines.append(f"  {self.acknowledged} records were acknowledged, {lost}")
         if self.doubtful:
             lines.append(f"  {len(self.doubtful)} were sent and got no answer")
@@ -219,7 +221,8 @@ def _wait_for_client(recorder: Recorder, connections: int, target: str, progress
 
 
 def _read_back(nodes: PairNodes, target: str, name: str) -> set[int]:
-    file = f"{next(iter(nodes.mounts.values()))}/{FOLDER}/{name}"
+    first_mount = next(iter(nodes.mounts.values()))
+    file = f"{first_mount}/{FOLDER}/{name}"
     answer = nodes.run(target, "cat %s", file, timeout_s=120)
     if answer.code != 0:
         raise B2ctError(f"{target} cannot read the records back: {answer.reason}")

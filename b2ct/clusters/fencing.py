@@ -119,8 +119,8 @@ class FenceReport:
     def as_text(self) -> str:
         """Return it as one line."""
         return (
-            f"{self.node}: off and on by {self.by} in {self.off_and_on:.0f} s, as before after"
-            f" {self.back:.0f} s"
+            f"{self.node}: off and on by {self.by} in {self.off_and_on:.0f} s,"
+            f" as before after {self.back:.0f} s"
         )
 
 
@@ -149,7 +149,9 @@ def status(
             timeout_s=DEVICE_S,
         )
         failures = "; ".join(str(one) for one in state.failures if one.resource == device.name)
-        error = "" if result.code == 0 else result.error or failures or result.text or _UNUSED
+        error = ""
+        if result.code != 0:
+            error = result.error or failures or result.text or _UNUSED
         watched_by = places[0] if places else ""
         answers.append(
             DeviceStatus(device.name, name, device.agent, device.level, watched_by, error)
@@ -178,7 +180,8 @@ def refuse_unless_ready(members: ClusterMembers, nodes: Sequence[str], progress:
             raise B2ctError(
                 f"{name!r} is not a member of the cluster", did_you_mean(name, members.names)
             )
-    if missing := members.cluster()[1].missing({}, members.names):
+    _, state = members.cluster()
+    if missing := state.missing({}, members.names):
         raise B2ctError(f"the cluster is incomplete: {missing[0]}", "bring all members back first")
     problems = status(members, progress).problems
     if problems:
@@ -206,7 +209,8 @@ def test(members: ClusterMembers, node: str, progress: Progress) -> FenceReport:
     missing = ["its state is unknown"]
     while (waited := time.monotonic() - begun) < RETURN_S:
         progress(f"waiting for {node}", int(waited), 0)
-        missing = _missing(before, members.cluster(without=node)[1], node)
+        _, state_now = members.cluster(without=node)
+        missing = _missing(before, state_now, node)
         if not missing:
             return FenceReport(node, place, cycled, time.monotonic() - begun)
         time.sleep(_PAUSE_S)

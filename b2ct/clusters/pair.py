@@ -77,8 +77,13 @@ def _node_lines(node: NodeStatus) -> Iterator[str]:
     if node.error:
         yield f"  {node.name}: no answer: {node.error}"
         return
-    part = "active" if node.active else "partly active" if node.holds_anything else "standby"
-    yield f"  {node.name}: {part}, engine {node.engine}, sees the other one {node.sees_peer}"
+    if node.active:
+        role = "active"
+    elif node.holds_anything:
+        role = "partly active"
+    else:
+        role = "standby"
+    yield f"  {node.name}: {role}, engine {node.engine}, sees the other one {node.sees_peer}"
     for name, volume in node.volumes.items():
         yield (
             f"    volume {name}: {volume.role}, {volume.connection}, {volume.disk}/"
@@ -102,9 +107,8 @@ def status(nodes: PairNodes, *, fencing: bool = False) -> PairStatus:
             name: f"/usr/local/sbin/b2ct-fence {nodes.other(name)} status" for name in errors
         }
         for name, done in nodes.run_each(commands).items():
-            errors[name] = (
-                "" if done.code in _POWER_IS_KNOWN else done.reason or "no reason is given"
-            )
+            if done.code not in _POWER_IS_KNOWN:
+                errors[name] = done.reason or "no reason is given"
     first, second = (read(nodes, name, answers[name], errors[name]) for name in nodes.names)
     return PairStatus(
         site=nodes.site.site.name,
@@ -124,11 +128,10 @@ def _check_place(nodes: Nodes) -> Iterator[str]:
             " see docs/guides/repair-the-ha-pair.md, Split brain"
         )
     elif not any(node.active for node in nodes):
-        yield "the services run on no node" + (
-            " that answers"
-            if any(node.error for node in nodes)
-            else ": see docs/guides/repair-the-ha-pair.md"
-        )
+        if any(node.error for node in nodes):
+            yield "the services run on no node that answers"
+        else:
+            yield "the services run on no node: see docs/guides/repair-the-ha-pair.md"
 
 
 def _check_answers(nodes: Nodes) -> Iterator[str]:

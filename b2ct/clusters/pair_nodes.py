@@ -164,26 +164,34 @@ def read(nodes: PairNodes, name: str, answer: CommandResult, fencing: str = "") 
         barred = peer in _allowed_by_drbd(parts.get("constraints", ""))
         links = _corosync_links(parts.get("links", ""))
     address = bool(re.search(r"\binet\b", parts.get("address", "")))
-    blocks = [_properties(block) for block in re.split(r"\n\s*\n", parts.get("units", ""))]
+    # systemctl prints one block for each unit; the cluster engine's comes first.
+    blocks = re.split(r"\n\s*\n", parts.get("units", ""))
+    engine_unit, *service_units = map(_properties, blocks)
     installed = {
         unit: block
-        for unit, block in zip(units(nodes.site), blocks[1:], strict=False)
+        for unit, block in zip(units(nodes.site), service_units, strict=False)
         if block.get("LoadState") != "not-found"
     }
     boot = [f"systemctl disable {unit}" for unit, block in installed.items()
             if block.get("UnitFileState") == "enabled"]  # fmt: skip
-    if blocks[0].get("UnitFileState") == "disabled":
+    if engine_unit.get("UnitFileState") == "disabled":
         boot.append(f"systemctl enable {nodes.pair.engine.value}")
+    # Heartbeat reports local and foreign resources even for a node without any: only its
+    # state "transition" means something.
+    if parts.get("group") == "transition":
+        holds = "moving"
+    elif address:
+        holds = "all"
+    else:
+        holds = "none"
     notes = parts.get("notes", "").split()
     return NodeStatus(
         name=name,
-        engine=blocks[0].get("ActiveState", "unknown"),
+        engine=engine_unit.get("ActiveState", "unknown"),
         alone="alone" in notes,
         peer_is_off="peer-is-off" in notes,
         barred=barred,
-        # Heartbeat reports local and foreign resources even for a node without any: only its
-        # state "transition" means something.
-        holds="moving" if parts.get("group") == "transition" else "all" if address else "none",
+        holds=holds,
         sees_peer=sees_peer,
         address=address,
         links=links,

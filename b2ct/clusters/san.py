@@ -72,7 +72,9 @@ class SanStatus:
             parts = [f"paths: {paths}" if paths else "", room or "no shared storage"]
             lines.append(f"{one.name}: {'; '.join(part for part in parts if part)}")
         lines += [f"problem: {problem}" for problem in self.problems]
-        return "\n".join([*lines, *([] if self.problems else ["no problems"])]) + "\n"
+        if not self.problems:
+            lines.append("no problems")
+        return "\n".join(lines) + "\n"
 
 
 def status(members: ClusterMembers, names: Sequence[str] = ()) -> SanStatus:
@@ -80,10 +82,10 @@ def status(members: ClusterMembers, names: Sequence[str] = ()) -> SanStatus:
     san = _section(members.site)
     answers = members.run_each(dict.fromkeys(names or members.names, _question(san)))
     seen = tuple(_read(san, name, answer) for name, answer in answers.items())
-    problems = [
-        problem for member in seen for check in CHECKS.values()
-        for problem in check(members.site, member)
-    ]  # fmt: skip
+    problems: list[str] = []
+    for member in seen:
+        for check in CHECKS.values():
+            problems += check(members.site, member)
     # All members report the same problems of the file system.
     return SanStatus(members.site.site.name, seen, tuple(dict.fromkeys(problems)))
 
@@ -122,8 +124,9 @@ def _read(san: San, name: str, answer: CommandResult) -> MemberStatus:
         waits = "Activity blocked" in parts.get("quorum", "")
         return MemberStatus(name, "", paths, group, waits_for_quorum=waits)
     size, used = (int(word) for word in parts["room"].split())
+    is_writable = "rw" in options.strip().split(",")
     return MemberStatus(
-        name, "", paths, group, True, "rw" in options.strip().split(","), size, used
+        name, "", paths, group, mounted=True, writable=is_writable, size=size, used=used
     )
 
 

@@ -91,10 +91,12 @@ def _read(name: str, answer: CommandResult) -> SbdStatus:
     parts = sections(answer.text)
     held = re.search(r"/(watchdog\d*)\s*$", parts.get("held", ""))
     device = kernel_name(held[1]) if held else ""
-    rows = [line.split("|", 3) for line in parts.get("watchdogs", "").splitlines()]
-    _, state, timeout, identity = next(
-        (row for row in rows if len(row) == 4 and row[0] == device), ("", "", "0", "")
-    )
+    state, timeout, identity = "", "0", ""
+    for line in parts.get("watchdogs", "").splitlines():
+        columns = line.split("|", 3)
+        if len(columns) == 4 and columns[0] == device:
+            _, state, timeout, identity = columns
+            break
     return SbdStatus(
         name,
         running=parts.get("state") == "active",
@@ -155,7 +157,9 @@ def _check_disks(site: Site, member: SbdStatus) -> Iterator[str]:
 
 def _check_slots(site: Site, member: SbdStatus) -> Iterator[str]:
     for disk in member.disks:
-        for name in site.cluster_nodes if disk.is_read else ():
+        if not disk.is_read:
+            continue
+        for name in site.cluster_nodes:
             if name not in disk.slots:
                 yield f"{name} has no slot on {disk.device}: SBD never ran there"
             elif disk.slots[name] != "clear":

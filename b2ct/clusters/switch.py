@@ -67,7 +67,8 @@ def command(nodes: PairNodes, target: str) -> str:
     # the constraint of --move would keep the services on their new node.
     return (
         f"{group} --move --node {nodes.engine_name(target)} || exit;"
-        f" crm_resource --wait --timeout={LIMIT_S:.0f}; code=$?; {group} --clear; exit $code"
+        f" crm_resource --wait --timeout={LIMIT_S:.0f}; code=$?;"
+        f" {group} --clear; exit $code"
     )
 
 
@@ -107,7 +108,12 @@ def wait_active(
         late = [f"{unit} is {state}" for unit, state in node.units.items() if state != "active"]
         if node.active and node.holds != "moving" and not late:
             return time.monotonic() - begun
-        last = node.error or (late[0] if node.active and late else f"it holds {node.holds}")
+        if node.error:
+            last = node.error
+        elif node.active and late:
+            last = late[0]
+        else:
+            last = f"it holds {node.holds}"
         time.sleep(_PAUSE_S)
     raise B2ctError(
         f"the services did not come up on {target} within {limit_s:.0f} s: {last}",

@@ -78,8 +78,9 @@ class Checks:
                 continue
             # A host that stops answering is in no area.
             area = self._areas.get(check.area)
-            mine = {*roles[check.host]}
-            for role in mine & {*area.menders(check.name)} if area else mine:
+            checked_roles = {*roles[check.host]}
+            repair_roles = checked_roles & {*area.menders(check.name)} if area else checked_roles
+            for role in repair_roles:
                 found.setdefault((check.host, role), []).append(check)
         self._failed |= found
         return {key: checks[0].title for key, checks in found.items()}
@@ -161,15 +162,21 @@ class Checks:
 
         plan = []
         for target in self._fleet.targets:
-            names = asked.get(target.name, ())
-            mine = [it for it in self._areas.values() if it.name in names]
-            mine = [it for it in mine if it.concerns(target.groups)]
-            slow = tuple(it for it in mine if it.name == _SLOW)
-            parts = slow, slow, tuple(it for it in mine if it not in slow)
-            plan += [(target, part) for part in parts if part]
+            area_names = asked.get(target.name, ())
+            host_areas = [
+                area
+                for area in self._areas.values()
+                if area.name in area_names and area.concerns(target.groups)
+            ]
+            slow_areas = tuple(area for area in host_areas if area.name == _SLOW)
+            other_areas = tuple(area for area in host_areas if area not in slow_areas)
+            # The slow area is listed twice, once for each of its halves.
+            batches = slow_areas, slow_areas, other_areas
+            plan += [(target, batch) for batch in batches if batch]
         limits = Limits(explain=False, old_checks=False, advice=False)
         results = run_areas(self._loaded.site, self._fleet, plan, limits, shared=sockets)
-        return [it for one in results for it in one.checks if it.outcome is Outcome.FAILED]
+        checks = (check for result in results for check in result.checks)
+        return [check for check in checks if check.outcome is Outcome.FAILED]
 
 
 def _key(check: Check) -> tuple[str, str, str]:

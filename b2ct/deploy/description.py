@@ -26,12 +26,15 @@ def describe(task: Task, item: Item, *, hidden: bool = False, certain: bool = Tr
     if task.module in WITH_ENTRIES and item.diffs and item.diffs[0].after_header:
         return f"{_plain(task)}: {item.diffs[0].after_header}"
     describe_item = _DESCRIPTIONS.get(task.module)
-    return (describe_item and describe_item(item.arguments, item)) or _plain(task)
+    description = describe_item(item.arguments, item) if describe_item else ""
+    return description or _plain(task)
 
 
 def _plain(task: Task) -> str:
     name = task.name.rpartition(" | ")[2]
-    return name[:1].lower() + name[1:] if name[1:2].islower() else name
+    if name[1:2].islower():  # an acronym such as SSH keeps its capitals
+        return name[0].lower() + name[1:]
+    return name
 
 
 def _file(arguments: Mapping[str, Any], item: Item) -> str:
@@ -80,8 +83,10 @@ def _service(arguments: Mapping[str, Any], item: Item) -> str:
     name = arguments.get("name") or arguments.get("unit")
     if not name:
         return "reload systemd"
-    enabled = arguments.get("enabled") in {True, "True", "yes", "true"}
-    verbs = [] if arguments.get("enabled") is None else ["enable" if enabled else "disable"]
+    verbs = []
+    if arguments.get("enabled") is not None:
+        is_enabled = arguments["enabled"] in {True, "True", "yes", "true"}
+        verbs.append("enable" if is_enabled else "disable")
     state = str(arguments.get("state") or "")
     if state in _STATES:
         verbs.append(_STATES[state])

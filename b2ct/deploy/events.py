@@ -160,8 +160,12 @@ def parse(line: str) -> Event | None:
     if kind == "start":
         return HostBegun(data["host"], data["task"])
     if kind == "stats":
-        bad = {name: it["failures"] + it["unreachable"] for name, it in data["hosts"].items()}
-        return Recap(frozenset(name for name in bad if not bad[name]))
+        succeeded = (
+            host
+            for host, stats in data["hosts"].items()
+            if not stats["failures"] + stats["unreachable"]
+        )
+        return Recap(frozenset(succeeded))
     return _of_task(kind, data) if kind in {"task", "notify", "result"} else None
 
 

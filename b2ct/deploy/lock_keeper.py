@@ -85,7 +85,9 @@ class _Link:
         self._last = ""
 
     def connect(self) -> None:
-        self._rest, self._last, self.due = b"", "", _now() + _LOGIN_S
+        self._rest = b""
+        self._last = ""
+        self.due = _now() + _LOGIN_S
         try:
             self.process = subprocess.Popen(
                 self.node["argv"],
@@ -141,7 +143,11 @@ class _Link:
             self.answer = "failed"
             self.details = why
         hopeless = not self.was_granted and _REFUSED_LOGIN.search(why)
-        self.due = float("inf") if hopeless else _now() + _RETRY_S * (1 if self.was_granted else 5)
+        if hopeless:
+            self.due = float("inf")
+        else:
+            retry_delay_s = _RETRY_S if self.was_granted else 5 * _RETRY_S
+            self.due = _now() + retry_delay_s
 
     def close(self) -> None:
         if self.process is not None:
@@ -190,7 +196,8 @@ class _Keeper:
                 return other
             good = [link.answer in {"granted", "free"} for link in self._links]
             # The first node breaks a tie.
-            most = 2 * sum(good) + good[0] > len(good)
+            votes = sum(good)
+            most = 2 * votes > len(good) or (2 * votes == len(good) and good[0])
             if most:
                 enough = min(enough, _now() + _GRACE_S)
             waits = not all(link.answer for link in self._links)
@@ -230,6 +237,7 @@ class _Keeper:
     def _other(self, state: str) -> dict[str, Any] | None:
         for link in self._links:
             if link.answer == "other" and link.details.startswith(state):
+                # The details are "STATE AGE LEFT HOLDER"; the holder may be missing.
                 _, age, left, who = (*link.details.split(" ", 3), "")[:4]
                 return {"is": "other", "age_s": int(age), "left_s": int(left), "who": who}
         return None
@@ -256,8 +264,16 @@ class _Keeper:
         return not any(other in readable for other in others)
 
     def _ask(self, link: _Link, verb: str = "") -> None:
-        owner, lease_s, who = (self._request[key] for key in ("owner", "lease_s", "who"))
-        verb = verb or ("look" if not owner else "renew" if link.was_granted else "take")
+        owner = self._request["owner"]
+        lease_s = self._request["lease_s"]
+        who = self._request["who"]
+        if not verb:
+            if not owner:
+                verb = "look"
+            elif link.was_granted:
+                verb = "renew"
+            else:
+                verb = "take"
         age_s = int(_now() - self._begun)
         link.ask(f"{verb} {self._token} {owner or '-'} {self._state} {lease_s} {age_s} {who}")
 

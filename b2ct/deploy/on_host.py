@@ -106,10 +106,11 @@ def about_host() -> dict[str, Any]:
     keys = sorted(Path("/etc/ssh").glob("ssh_host_*_key.pub"))
     sizes = {}
     for line in text("/etc/fstab").splitlines():
-        place = line.partition("#")[0].split()[1:2]
-        if place and os.path.ismount(place[0]):
-            found = os.statvfs(place[0])
-            sizes[place[0]] = found.f_blocks * found.f_frsize
+        fields = line.partition("#")[0].split()
+        if len(fields) > 1 and os.path.ismount(fields[1]):
+            mount_point = fields[1]
+            found = os.statvfs(mount_point)
+            sizes[mount_point] = found.f_blocks * found.f_frsize
     return {
         "identity": [text("/etc/machine-id"), *(text(key) for key in keys)],
         "system": [text("/etc/os-release"), os.uname().machine, sizes],
@@ -118,16 +119,19 @@ def about_host() -> dict[str, Any]:
 
 def checked(receipts: Receipts) -> Receipts:
     """Return each receipt with its files' names, and the first that is not as the role left it."""
-    return {
-        role: {
+    summaries = {}
+    for role, receipt in receipts.items():
+        if "hash" not in receipt:
+            continue  # an in-progress mark
+        files = receipt["files"]
+        changed_paths = (path for path, recorded in files.items() if state(path) != recorded)
+        summaries[role] = {
             "hash": receipt["hash"],
             "time": receipt.get("time", 0),
-            "paths": list(receipt["files"]),
-            "changed": next((p for p, was in receipt["files"].items() if state(p) != was), ""),
+            "paths": list(files),
+            "changed": next(changed_paths, ""),
         }
-        for role, receipt in receipts.items()
-        if "hash" in receipt
-    }
+    return summaries
 
 
 def state(path: str) -> list[int] | None:

@@ -107,7 +107,7 @@ class Planner(Live):
 
     def show_begin(self) -> None:
         """Begin a stage, or begin it again: drawn at a terminal, elsewhere as one line."""
-        self._results = [one for one in self._results if one[0] != self.now]
+        self._results = [(stage, result) for stage, result in self._results if stage != self.now]
         if self.stream.isatty():
             self._draw(force=True)
         else:
@@ -136,9 +136,12 @@ class Planner(Live):
 
     def plan(self, hosts: tuple[str, ...], outcome: Outcome) -> Plan:
         """Return the plan of a run; a failure ends what can be foreseen of its host."""
-        changes = tuple(one for found in self._results for one in self._changes(*found))
-        failures = [one for end in outcome.ends for one in end.failures]
-        unknown = _unknown([*failures, *(one for one in outcome.unfinished if one.host in hosts)])
+        changes = tuple(
+            change for stage, result in self._results for change in self._changes(stage, result)
+        )
+        failures = [failure for end in outcome.ends for failure in end.failures]
+        failures += [failure for failure in outcome.unfinished if failure.host in hosts]
+        unknown = _unknown(failures)
         unfinished = _unknown(outcome.unfinished)
         plan = Plan(hosts, changes, unknown, outcome.stopped, unfinished)
         return replace(plan, notes=self._notes, settings=outcome.settings)

@@ -245,7 +245,9 @@ def _environment(events: int, call: Call) -> Mapping[str, str]:
         kept["ANSIBLE_SSH_EXTRA_ARGS"] = f"{ssh_setting('ssh_extra_args')} -o IdentitiesOnly=yes"
     if not call.inject_facts and _is_default("INJECT_FACTS_AS_VARS"):
         kept["ANSIBLE_INJECT_FACT_VARS"] = "false"
-    return kept | mitogen.settings() if call.mitogen else kept
+    if call.mitogen:
+        kept |= mitogen.settings()
+    return kept
 
 
 def _jinja_plugin_paths() -> dict[str, str]:

@@ -152,23 +152,28 @@ class Receipts:
 
         :param prepare: is called before the checks, with the hosts that have work in any case.
         """
-        due = {
-            role: {name: why for name in hosts if (why := self._difference(role, name))}
-            for role, hosts in self.every(stages).items()
-        }
-        if busy := {name for hosts in self._with_others(due, {}).values() for name in hosts}:
+        changed_roles: dict[StageRole, dict[str, str]] = {}
+        for stage_role, role_hosts in self.every(stages).items():
+            changed_roles[stage_role] = {
+                name: why for name in role_hosts if (why := self._difference(stage_role, name))
+            }
+        certain_roles = self._with_others(changed_roles, {})
+        if busy := {name for hosts in certain_roles.values() for name in hosts}:
             prepare(busy & self._answers.keys())
         fitting = self._hosts_roles(
-            {role: set(self.members(role)) - due[role].keys() for role in due}
+            {role: set(self.members(role)) - hosts.keys() for role, hosts in changed_roles.items()}
         )
-        return self._with_others(due, failed_checks(fitting))
+        return self._with_others(changed_roles, failed_checks(fitting))
 
     def after_steps(self, ran: Due, failed_checks: FailedChecks) -> Due:
         """Return what must run because a check fails of a role of which only steps have run.
 
         Before the steps, its checks would have failed for what the steps were about to do.
         """
-        stepped = {role: [name for name in ran[role] if steps(ran[role][name])] for role in ran}
+        stepped = {
+            role: [host for host, reason in reason_by_host.items() if steps(reason)]
+            for role, reason_by_host in ran.items()
+        }
         failed = failed_checks(self._hosts_roles(stepped)) if any(stepped.values()) else {}
         return self._with_others({role: {} for role in ran}, failed)
 
@@ -198,12 +203,13 @@ class Receipts:
                 if (name, role.name) in failed
             }
             due[role] = failures | due[role]
-            if source.others and any(
-                other.stage == role.stage
-                and other.play < role.play
-                and not _NO_REPAIR.issuperset(due[other].values())
-                for other in own
-            ):
+            follows_repair = source.others and any(
+                earlier.stage == role.stage
+                and earlier.play < role.play
+                and not _NO_REPAIR.issuperset(due[earlier].values())
+                for earlier in own
+            )
+            if follows_repair:
                 due[role] = dict.fromkeys(members, FOLLOWS) | due[role]
             if role.stage == AFTER and any([*due.values(), *own.values()]):
                 due[role] = dict.fromkeys(members, LAST) | due[role]
@@ -211,9 +217,9 @@ class Receipts:
                 due[role] = dict.fromkeys(members, TOGETHER) | due[role]
         for role in own:
             if role.stage == PRECHECK:
-                hosts = {name for others in due.values() for name in others}
-                everywhere = {name: "" for name in self.members(role) if name in hosts}
-                due[role] = everywhere | due[role]
+                busy_hosts = {name for hosts in due.values() for name in hosts}
+                precheck_hosts = {name: "" for name in self.members(role) if name in busy_hosts}
+                due[role] = precheck_hosts | due[role]
         return {role: {**own[role], **due[role]} for role in own}
 
     def begin(
@@ -225,13 +231,20 @@ class Receipts:
         :return: what earlier runs have left unfinished, by host; and the hosts that did not
             answer, with the reasons.
         """
-        early = self._early[1] if self._early[0] == due else {}
+        prestarted_roles, prestarted_replies = self._early
+        early = prestarted_replies if prestarted_roles == due else {}
         self._early = {}, {}
-        missing = {name: one for name, one in self._beginning(due).items() if name not in early}
+        missing = {
+            host: request for host, request in self._beginning(due).items() if host not in early
+        }
         answers, failures = self._ask("look" if check else "write", missing, _BEGIN_S)
-        silent = {name: failure.reason for name, failure in failures.items()}
-        found = {name: one["unfinished"] for name, one in (early | answers).items()}
-        return {name: one for name, one in found.items() if one}, {} if check else silent
+        unreachable = {host: failure.reason for host, failure in failures.items()}
+        unfinished = {
+            host: reply["unfinished"]
+            for host, reply in (early | answers).items()
+            if reply["unfinished"]
+        }
+        return unfinished, {} if check else unreachable
 
     def finish(
         self,
@@ -259,16 +272,15 @@ class Receipts:
             return {*kept, *files.get((name, role.name), ())}
 
         beginning = self._beginning(following)
-        requests = {
-            name: {
-                **beginning.get(name, {}),
-                "receipts": {
-                    str(role): [hashed(role, name), sorted(paths(role, name))] for role in roles
-                },
+        requests = {}
+        for host_name, roles in self._by_host(due).items():
+            new_receipts = {
+                str(role): [hashed(role, host_name), sorted(paths(role, host_name))]
+                for role in roles
             }
-            for name, roles in self._by_host(due).items()
-        }
-        self._early = following, self._ask("write", requests)[0]
+            requests[host_name] = {**beginning.get(host_name, {}), "receipts": new_receipts}
+        replies, _ = self._ask("write", requests)
+        self._early = following, replies
 
     def unmark(self, due: Due) -> None:
         """Remove the marks of roles that have nothing to make up for, although the stage failed."""
@@ -368,9 +380,14 @@ class Receipts:
         """Hash what only one file of a role's tasks applies. What is not known never fits."""
         source = _source(role.name)
         values = self._values(name, source.steps[file])
-        both = self._others(role, _ALL) if source.others else ("", "")
-        others = None if source.others and self.absent else both and both[0]
-        return self._keyed([file, values, others, self._run if None in (values, others) else ""])
+        if source.others:
+            peer_hashes = self._others(role, _ALL)
+            peers_hash = peer_hashes[0] if peer_hashes and not self.absent else None
+        else:
+            peers_hash = ""
+        # No later run has this run's ID, so the step runs again.
+        salt = self._run if None in (values, peers_hash) else ""
+        return self._keyed([file, values, peers_hash, salt])
 
     def _main_hash(self, role: StageRole, name: str) -> str | None:
         source = _source(role.name)
@@ -384,13 +401,14 @@ class Receipts:
         others = self._others(role, source.others) if source.others else ("", "")
         if values is None or not source.hash or others is None:
             return None
+        peer_identities, peer_groups = others
         answer = self._answers[name]
-        host = [name, answer["system"], answer["identity"], others[0]]
+        host_details = [name, answer["system"], answer["identity"], peer_identities]
         if "groups" in source.inputs:
-            host.append([others[1], self._targets[name].groups])
+            host_details.append([peer_groups, self._targets[name].groups])
         # A workstation's system for the role follows the hash: without one, any receipt's fits.
         system: str = self._local.get(f"roles/{role.name}", {}).get("sha256", "")
-        return self._keyed([str(role), _release(), source.hash, host, values]) + system
+        return self._keyed([str(role), _release(), source.hash, host_details, values]) + system
 
     def _keyed(self, content: object) -> str:
         text = json.dumps(content, sort_keys=True)
@@ -503,14 +521,20 @@ def _source(role: str) -> _Source:
     own = declaration(role)
     assert own is not None
     parts = {file: frozenset(names) for file, names in own.steps.items()}
-    # A role that knows all hosts in a step does not need them otherwise.
-    everybody = "others" in hosts and not parts
-    near = _CONTROL if own.hosts == _CONTROL else _NEAR if hosts != {"alone"} else ""
+    # A role that deals with all hosts in a step does not need them otherwise.
+    if "others" in hosts and not parts:
+        required_hosts = _ALL
+    elif own.hosts == _CONTROL:
+        required_hosts = _CONTROL
+    elif hosts != {"alone"}:
+        required_hosts = _NEAR
+    else:
+        required_hosts = ""
     return _Source(
         hash="".join(_digest(collection_folder("roles") / name) for name in roles),
         inputs=frozenset[str]().union(*map(inputs, roles)).difference(*parts.values()),
         together="together" in hosts,
-        others=_ALL if everybody else near,
+        others=required_hosts,
         steps=parts,
     )
 

@@ -216,11 +216,10 @@ class Runner:
         unfinished: list[Failure] = []
         while True:
             self.view.stage(stage)
-            before, silent = (
-                self.receipts.begin(self._due(stage), check=self.call.check)
-                if self.receipts
-                else ({}, {})
-            )
+            before: Mapping[str, Unfinished] = {}
+            silent: Mapping[str, str] = {}
+            if self.receipts:
+                before, silent = self.receipts.begin(self._due(stage), check=self.call.check)
             if self._first:
                 first = self._first
                 self._first = frozenset()
@@ -265,7 +264,8 @@ class Runner:
 
     def _try_mitogen(self, hosts: Collection[str], *, begun: bool = False) -> None:
         """Go on with plain ssh unless Mitogen works on some hosts."""
-        self._tried, played = self._tried.union(hosts), _Played("")
+        self._tried = self._tried.union(hosts)
+        played = _Played("")
         ended = self._run(None if begun else self.waves(mitogen.trial(hosts)), played.add)
         if ended.code:
             why = [f"{one.host}: {one.message}" for one in played.failed]
@@ -369,13 +369,16 @@ class Runner:
             if not (self._left_out or has_guard or empty):
                 return stages.playbook(stage)
             return stages.plays_for(stage, self._left_out, empty=empty)
-        hosts = {role.name: [it for it in due[role] if not steps(due[role][it])] for role in due}
+        full_role_hosts = {
+            role.name: [host for host, reason in reason_by_host.items() if not steps(reason)]
+            for role, reason_by_host in due.items()
+        }
         stepping: dict[tuple[str, str], list[str]] = {}
         for role in due:
             for name, why in due[role].items():
                 for file in steps(why):
                     stepping.setdefault((role.name, file), []).append(name)
-        return stages.plays_for(stage, self._idle(due), hosts, stepping)
+        return stages.plays_for(stage, self._idle(due), full_role_hosts, stepping)
 
 
 @dataclass
@@ -431,7 +434,8 @@ class _Played:
 
     def add(self, event: Event) -> None:
         """Take note of an event."""
-        self.plays += isinstance(event, PlayBegun)
+        if isinstance(event, PlayBegun):
+            self.plays += 1
         own = self.stage in stages.OWN_STAGES
         if isinstance(event, ReadOutside):
             self.outside = self.outside or event.what
@@ -439,35 +443,39 @@ class _Played:
             self.failed = [one for one in self.failed if one.host not in event.sound]
         if isinstance(event, TaskBegun):
             self._begun[OWN_ROLE if own else event.task.role] = self.plays
-        if not isinstance(event, Result):
-            return
+        if isinstance(event, Result):
+            self._add_result(event, is_custom_stage=own)
+
+    def _add_result(self, event: Result, *, is_custom_stage: bool) -> None:
+        """Record a task's result: its role, the files it wrote, and failed or unfinished work."""
         task = event.task
-        # A role that another one includes counts for that one.
-        if own or task.role in self.roles:
-            self._role[event.host] = OWN_ROLE if own else task.role
+        # An included role counts as the role that includes it.
+        if is_custom_stage or task.role in self.roles:
+            self._role[event.host] = OWN_ROLE if is_custom_stage else task.role
             self._ran.add((self._role[event.host], event.host))
-        if own and task.module == "synchronize":
+        if is_custom_stage and task.module == "synchronize":
             self.outside = self.outside or "files with rsync"
         if task.module in WRITING:
             role = self._role.get(event.host, "")
             self.paths.setdefault((event.host, role), set()).update(event.paths)
-        self.missed |= event.missed
         if event.missed:
+            self.missed = True
             self.incomplete.add(task.role)
-        self.changed_network |= event.status is Status.CHANGED and _NETWORK in task.tags
+        if event.status is Status.CHANGED and _NETWORK in task.tags:
+            self.changed_network = True
         if event.status.bad:
             self._failed_in.setdefault(event.host, self.plays)
             message = event.message or ("its output is hidden (no_log)" if event.hidden else "")
             unreachable = event.status is Status.UNREACHABLE
             if unreachable and _SSH_FAILED in message and self.stage != PRECHECK:
-                errors = message.partition(_SSH_FAILED)[2]
-                message = _SSH_FAILED + explain(errors, "ssh ADDRESS")
-            alone = not event.delegated if unreachable else _LEAVES_OUT in task.tags
+                ssh_errors = message.partition(_SSH_FAILED)[2]
+                message = _SSH_FAILED + explain(ssh_errors, "ssh ADDRESS")
+            host_only = not event.delegated if unreachable else _LEAVES_OUT in task.tags
             self.failed.append(
-                Failure(self.stage, event.host, task.name, message, unreachable, alone)
+                Failure(self.stage, event.host, task.name, message, unreachable, host_only)
             )
         elif _UNFINISHED in task.tags and event.status is Status.OK:
             for line in event.message.splitlines():
                 self.incomplete.add(task.role)
-                host, _, why = line.partition(": ")
-                self.unfinished.append(Failure(self.stage, host, task.name, why))
+                host, _, reason = line.partition(": ")
+                self.unfinished.append(Failure(self.stage, host, task.name, reason))

@@ -214,7 +214,8 @@ class Session:
             with contextlib.suppress(B2ctError):
                 known[name] = self.selected.connection_to(name)
                 outside.append(name)
-        names += outside if names else []
+        if names:
+            names += outside
         hosts = replace(remote, connections=known)
         folder = self.loaded.path.parent
         if not self.held:
@@ -258,6 +259,7 @@ def _repaired(
     names = [*dict.fromkeys(role.stage for role in due if due[role])]
     if not names:
         return outcome
+    # Omit the last line, which says that the other roles are unchanged.
     for line in reasons(due, receipts.every(names))[:-1]:
         say(line)
     runner.due = due
@@ -370,9 +372,10 @@ def locked(
         try:
             why = take()
         except lock.TakenError as error:
-            if command not in _URGENT or not (
-                error.holder and _OF_PATIENT.match(error.holder.command)
-            ):
+            may_run_beside = (
+                command in _URGENT and error.holder and _OF_PATIENT.match(error.holder.command)
+            )
+            if not may_run_beside:
                 raise
             say(f"note: this cannot wait, so it runs beside: {error.holder}")
             why = ""

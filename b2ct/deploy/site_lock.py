@@ -191,7 +191,8 @@ def _interrupted_by(keeper: subprocess.Popen[bytes]) -> Iterator[None]:
             lost = True
             raise KeyboardInterrupt
 
-    former, flags = signal.getsignal(signal.SIGIO), fcntl.fcntl(pipe, fcntl.F_GETFL)
+    former = signal.getsignal(signal.SIGIO)
+    flags = fcntl.fcntl(pipe, fcntl.F_GETFL)
     signal.signal(signal.SIGIO, interrupt)
     try:
         fcntl.fcntl(pipe, fcntl.F_SETOWN, os.getpid())

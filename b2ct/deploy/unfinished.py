@@ -103,9 +103,10 @@ def can_give_up(entry: Entry, site: Site) -> bool:
 
 def remedy(entries: list[Entry], site: Site, folder: object) -> str:
     """Return the hint for a command that some work is in the way of."""
-    giving_up = shlex.join(["b2ct", "give-up", str(folder), *entries[0].name.split()])
-    other = f"; or: {giving_up}" if can_give_up(entries[0], site) else ""
-    return f"run: {entries[0].ending(folder)}{other}"
+    entry = entries[0]
+    giving_up = shlex.join(["b2ct", "give-up", str(folder), *entry.name.split()])
+    other = f"; or: {giving_up}" if can_give_up(entry, site) else ""
+    return f"run: {entry.ending(folder)}{other}"
 
 
 def refuse(record: Record, command: str, folder: object) -> None:

@@ -34,8 +34,11 @@ class _Host:
         return bool(self.counts[Status.FAILED] or self.counts[Status.UNREACHABLE])
 
     def summary(self) -> str:
-        others = (f"{self.counts[one]} {_MARKS[one].lower()}" for one in _MARKS if self.counts[one])
-        return ", ".join([f"{self.counts[Status.OK] + self.counts[Status.CHANGED]} ok", *others])
+        parts = [f"{self.counts[Status.OK] + self.counts[Status.CHANGED]} ok"]
+        for status, label in _MARKS.items():
+            if self.counts[status]:
+                parts.append(f"{self.counts[status]} {label.lower()}")
+        return ", ".join(parts)
 
 
 class Lines(View):
@@ -57,7 +60,10 @@ class Lines(View):
 
     def stage(self, stage: str) -> None:
         """Begin a stage."""
-        self.now, self.task, self.begun, self.hosts = stage, "", time.monotonic(), {}
+        self.now = stage
+        self.task = ""
+        self.begun = time.monotonic()
+        self.hosts = {}
         self._current.clear()
         self.number = self.stages.index(stage) + 1
         self.show_begin()
@@ -105,7 +111,8 @@ class Lines(View):
         """Show what changed and what failed."""
         if isinstance(event, Result) and event.status in _MARKS:
             took = f" ({human_time(event.seconds)})" if event.seconds >= 1 else ""
-            self.line(f"{self.now}: {event.host}: {_MARKS[event.status]}: {event.task.name}{took}")
+            label = _MARKS[event.status]
+            self.line(f"{self.now}: {event.host}: {label}: {event.task.name}{took}")
 
     def ended(self, end: StageEnd) -> None:
         """Show how a stage ended, host by host."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -34,7 +35,7 @@ class Waves:
 
     def _parts(self, play: dict[str, Any]) -> Iterator[dict[str, Any]]:
         hosts = self._hosts(play["hosts"])
-        count = -(-len(hosts) // self.size)
+        count = math.ceil(len(hosts) / self.size)
         if count <= 1:
             yield play
             return
@@ -44,7 +45,9 @@ class Waves:
             yield play
             return
         for number in range(count):
-            names = hosts[number * len(hosts) // count : (number + 1) * len(hosts) // count]
+            start = number * len(hosts) // count
+            stop = (number + 1) * len(hosts) // count
+            names = hosts[start:stop]
             name = f"{play['name']} (wave {number + 1} of {count})"
             yield {**play, "name": name, "hosts": ",".join(names)}
 

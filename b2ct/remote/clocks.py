@@ -26,7 +26,8 @@ def offset_s(hosts: RemoteHosts, name: str) -> float | None:
         return None
     # The node has read its clock at some time in between, so a slow answer is no offset.
     node_time = int(answer.text)
-    return node_time - min(max(node_time, asked), answered)
+    nearest_local_time = min(max(node_time, asked), answered)
+    return node_time - nearest_local_time
 
 
 def wrong_clocks(hosts: RemoteHosts, names: Iterable[str]) -> dict[str, str]:

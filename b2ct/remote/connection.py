@@ -216,7 +216,9 @@ class LineProgram:
         end = time.monotonic() + limit_s
         part = bytes(self._rest)
         while b"\n" not in part:
-            if not select.select([self._process.stdout], [], [], max(end - time.monotonic(), 0))[0]:
+            remaining_s = max(end - time.monotonic(), 0)
+            readable, _, _ = select.select([self._process.stdout], [], [], remaining_s)
+            if not readable:
                 raise TimeoutError
             part = os.read(self._process.stdout.fileno(), 1 << 16)
             if not part:

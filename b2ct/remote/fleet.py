@@ -134,20 +134,26 @@ def select_hosts(
     site = _Site(file, vault)
     with _ansible_errors():
         hosts = site.matching(limit)
-        secrets = dict.fromkeys(text for name in hosts for text in site.expanded(name)[1])
+        secrets: dict[str, None] = {}  # an ordered set
+        for host_name in hosts:
+            _, host_secrets = site.expanded(host_name)
+            secrets |= dict.fromkeys(host_secrets)
     if not hosts:
         raise B2ctError(
             f"no host matches {limit!r}", did_you_mean(limit or "", [*site.all(), *site.groups()])
         )
     passwords = tuple((str(name), bytes(secret.bytes)) for name, secret in site.passwords)
+    has_keys = bool(ssh_setting("private_key_file")) or (
+        limit is None and _all_have_keys(site, hosts)
+    )
     return SelectedHosts(
-        tuple(hosts),
-        tuple(secrets),
-        passwords,
-        lambda: site.fleet(hosts, login or Login()),
-        partial(site.connection, login=login or Login()),
-        partial(site.target, login=login or Login()),
-        bool(ssh_setting("private_key_file")) or (limit is None and _all_have_keys(site, hosts)),
+        hosts=tuple(hosts),
+        secrets=tuple(secrets),
+        vault=passwords,
+        fleet=lambda: site.fleet(hosts, login or Login()),
+        connection_to=partial(site.connection, login=login or Login()),
+        target=partial(site.target, login=login or Login()),
+        names_keys=has_keys,
     )
 
 

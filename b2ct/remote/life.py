@@ -65,10 +65,9 @@ def ask(
         answer = hosts.run(name, "true")
         if life_of(answer) is Life.ALIVE:
             return Life.ALIVE, f"{name} answers" + (f" ({answer.error})" if answer.error else "")
-        return (power and _power(hosts, name, names)) or (
-            Life.UNKNOWN,
-            f"{name} does not answer: {answer.error}",
-        )
+        if power and (power_state := _power(hosts, name, names)):
+            return power_state
+        return Life.UNKNOWN, f"{name} does not answer: {answer.error}"
 
     with ThreadPoolExecutor(len(names) or 1) as pool:
         return dict(zip(names, pool.map(one, names), strict=True))
@@ -131,7 +130,8 @@ def not_asked(name: str, answer: CommandResult, option: str = "") -> str:
 
     :param option: says that it is off, such as ``--is-off node2``. Only silence suggests it.
     """
-    line = f"{name} cannot be asked: {''.join(answer.reason.splitlines()[-1:])}"
+    last_error_line = "".join(answer.reason.splitlines()[-1:])
+    line = f"{name} cannot be asked: {last_error_line}"
     if option and life_of(answer) is not Life.ALIVE:
         return f"{line}; if it is off, and stays off, add {option}"
     return line

@@ -33,11 +33,14 @@ HARMLESS: Final = "harmless"
 def read(site: Site, node: str, answer: str) -> Iterator[tuple[str, str, dict[str, str]]]:
     """Iterate over command, subject and facts in a node's answer to :data:`QUESTION`."""
     files: dict[str, str] = {}
-    for name, _, line in (line.partition(":") for line in answer.splitlines()):
-        files[name] = f"{files.get(name, '')}\n{line}".lstrip()
+    for line in answer.splitlines():
+        path, _, content = line.partition(":")
+        files[path] = f"{files.get(path, '')}\n{content}".lstrip()
     if "update" in files:
-        word, boot, *_ = *files["update"].split(), "", ""
-        yield "update", node, {"boot": boot, **({"resume": "yes"} if word == "resume" else {})}
+        # The padding supplies fields that the file lacks.
+        action, boot, *_ = *files["update"].split(), "", ""
+        resume = {"resume": "yes"} if action == "resume" else {}
+        yield "update", node, {"boot": boot, **resume}
     if "restore/choice" in files:
         loaded = {"loaded": files["restore/loaded"]} if "restore/loaded" in files else {}
         yield "restore", "", {"choice": files["restore/choice"], **loaded}
@@ -45,12 +48,17 @@ def read(site: Site, node: str, answer: str) -> Iterator[tuple[str, str, dict[st
         yield "database restore", "", {}
     if "upgrade/plan" in files:
         facts = {one: files[f"upgrade/{one}"] for one in _OF_UPGRADE if f"upgrade/{one}" in files}
-        yield "upgrade", "", facts | ({HARMLESS: "yes"} if "serving" in facts else {})
+        if "serving" in facts:
+            facts[HARMLESS] = "yes"
+        yield "upgrade", "", facts
     if "shutdown" in files and node in site.with_role(Role.CONTROL):
         yield "shutdown", "", {"stopped": "yes"}
     elif "shutdown" in files:
         yield "startup", node, {}
-    for folder, _, name in (file.partition("/") for file in files if not file.endswith(".part")):
+    for file in files:
+        if file.endswith(".part"):
+            continue
+        folder, _, name = file.partition("/")
         if folder == "removed":
             yield "node remove", name, {"names": files[f"removed/{name}"]}
         elif folder == "next-key":

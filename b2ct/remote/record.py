@@ -29,7 +29,8 @@ CHECKED_NODES: Final = "checked_nodes"
 RERUN_HOURS: Final = 12
 QUESTION: Final = in_sections({"record": f"cat {FILE} 2>/dev/null", "marks": old_marks.QUESTION})
 _WRITE: Final = (
-    f"mkdir -p {Path(FILE).parent} && umask 077 && cat >{FILE}.part && sync {FILE}.part"
+    f"mkdir -p {Path(FILE).parent} && umask 077"
+    f" && cat >{FILE}.part && sync {FILE}.part"
     f" && mv {FILE}.part {FILE} && sync {Path(FILE).parent}"
 )
 #: So many nodes learn of each step, and have so long for it.
@@ -89,9 +90,9 @@ class Entry:
         if self.command == "shutdown" and "stopped" in self.facts:
             what = "the site was shut down"
         begun = self.local_since
-        details = (begun and f"begun on {begun} by {self.who}: {self.typed}", self.step)
-        told = "; last step: ".join(filter(None, details))
-        return printable(f"{what} ({told})" if told else what)
+        origin = f"begun on {begun} by {self.who}: {self.typed}" if begun else ""
+        details = "; last step: ".join(filter(None, (origin, self.step)))
+        return printable(f"{what} ({details})" if details else what)
 
 
 @dataclass
@@ -118,24 +119,36 @@ class Record:
         asked = self.hosts.connections if names is None else names
         order = sorted(asked, key=lambda name: (name not in control, name))
         answers = self.hosts.run_each(dict.fromkeys(order, QUESTION))
-        said = {name: sections(one.text) for name, one in answers.items() if one.code == 0}
-        said = {name: one for name, one in said.items() if {"record", "marks"} <= one.keys()}
-        parsed = {name: _parse(name, one["record"]) for name, one in said.items() if one["record"]}
-        copies = [one for one in parsed.values() if one]
+        outputs = {}
+        for name, result in answers.items():
+            if result.code == 0:
+                output = sections(result.text)
+                if {"record", "marks"} <= output.keys():
+                    outputs[name] = output
+        parsed = {
+            name: _parse(name, output["record"])
+            for name, output in outputs.items()
+            if output["record"]
+        }
+        copies = [copy for copy in parsed.values() if copy]
         if parsed and not copies:
             raise B2ctError(
                 f"{min(parsed)}: {FILE} is damaged, and no other node has a copy",
                 "make sure that no operation is unfinished, and remove it",
             )
+        # Each copy is (serial, entries), and the highest serial wins.
         self._serial, entries = max(copies, key=lambda copy: copy[0], default=(0, []))
-        self.answering, self._slow = list(said), set()
-        self._with_old_marks = {name for name, one in said.items() if one["marks"]}
-        self.entries = {(one.command, one.subject): one for one in entries}
-        self._forget_checks_of_lost_work(said.keys() - parsed.keys())
-        for name, one in said.items():
-            for command, subject, facts in old_marks.read(site, name, one["marks"]):
-                words = [] if command == "startup" else subject.split()
-                entry = self.entries.setdefault((command, subject), Entry(command, subject, words))
+        self.answering = list(outputs)
+        self._slow = set()
+        self._with_old_marks = {name for name, output in outputs.items() if output["marks"]}
+        self.entries = {(entry.command, entry.subject): entry for entry in entries}
+        self._forget_checks_of_lost_work(outputs.keys() - parsed.keys())
+        for name, output in outputs.items():
+            for command, subject, facts in old_marks.read(site, name, output["marks"]):
+                arguments = [] if command == "startup" else subject.split()
+                entry = self.entries.setdefault(
+                    (command, subject), Entry(command, subject, arguments)
+                )
                 if not facts.keys() & entry.facts.keys():  # else the record is newer
                     entry.facts |= facts
         return self
@@ -158,7 +171,8 @@ class Record:
             for name in self.answering
         }
         answers = self.hosts.run_each(scripts, feed=self._next())
-        answers = {name: one for name, one in answers.items() if needed in ("", name)}
+        if needed:
+            answers = {name: one for name, one in answers.items() if name == needed}
         if all(one.code for one in answers.values()):
             why = [f"{name}: {one.reason}" for name, one in answers.items()] or ["no node answers"]
             raise B2ctError(f"cannot write the record of unfinished operations: {why[0]}")
@@ -231,7 +245,10 @@ class Job:
         is_begun = self.is_begun
         entry = self._begin()
         entry.step = step
-        (self.record.write_step if is_begun else self.record.write)()
+        if is_begun:
+            self.record.write_step()
+        else:
+            self.record.write()
 
     def note(self, **facts: str | None) -> None:
         """Keep facts for later runs, which begins the job; None removes one."""
@@ -252,6 +269,7 @@ class Job:
         now = datetime.now(UTC).isoformat(timespec="seconds")
         new = Entry(self.command, self.subject, self.subject.split(), record.typed, record.who, now)
         entry = record.entries.setdefault((self.command, self.subject), new)
-        entry.words = entry.words if self.words is None else list(self.words)
+        if self.words is not None:
+            entry.words = list(self.words)
         entry.facts |= self.known
         return entry

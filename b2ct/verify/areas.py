@@ -73,9 +73,14 @@ class Area:
 
     def menders(self, check: str) -> tuple[str, ...]:
         """Return the roles that can make a failed check pass."""
-        lines = (line.split() for line in self.also)
         function = check.partition("[")[0]
-        return (*self.roles, *(it for words in lines if function in words[:1] for it in words[1:]))
+        roles = list(self.roles)
+        for line in self.also:
+            # Each line is a check's name, followed by roles.
+            names = line.split()
+            if names[:1] == [function]:
+                roles += names[1:]
+        return tuple(roles)
 
     def concerns(self, groups: Iterable[str]) -> bool:
         """Whether the area checks a host that is in these groups."""

@@ -113,7 +113,8 @@ def test_further_packages(host: Host, variables: Variables) -> None:
             found |= {f"@{group}" for group in re.findall(r"\((\S+)\)$", listed, re.MULTILINE)}
     else:
         rows = host.run("dpkg-query -Wf %s", "${Status} ${Package} ${Provides}\n").stdout
-        found = set(re.findall(r"[^\s,]+", " ".join(re.findall(r" ok installed (.*)", rows))))
+        packages_and_provides = " ".join(re.findall(r" ok installed (.*)", rows))
+        found = set(re.findall(r"[^\s,]+", packages_and_provides))
     missing = ", ".join(name for name in names if name not in found)
     assert not missing, f"not installed: {missing}; run the stage base again"
 
@@ -130,6 +131,7 @@ def test_time_servers(host: Host, variables: Variables) -> None:
     servers = variables.get("base_time_servers") or ()
     if not servers:
         pytest.skip("the site names no time servers")
+    # In chronyc's CSV output, the third column is the source's name.
     listed = host.run("chronyc -N -c sources").stdout.splitlines()
     used = {line.split(",")[2] for line in listed if line.count(",") > 2}
     assert used == set(servers), f"it uses {', '.join(sorted(used)) or 'none'}"
@@ -141,11 +143,14 @@ def test_clock_is_synchronised(host: Host, variables: Variables) -> None:
         pytest.skip("a virtual server of b2ct lab takes the time from its host")
     fields = host.run("chronyc -c tracking").stdout.strip().split(",")
     assert len(fields) > 5, "chronyc does not answer"
-    if fields[0] in {"00000000", "7F7F0101"}:
+    reference_id, system_offset = fields[0], fields[4]
+    # These reference IDs stand for no source, and for chrony's local clock.
+    if reference_id in {"00000000", "7F7F0101"}:
         uptime_s = float(host.check_output("cat /proc/uptime").split()[0])
         cause = Cause.SITE if uptime_s < FIRST_ANSWER_S else Cause.OUTSIDE
         raise CheckError("no time server has answered yet", cause)
-    assert abs(float(fields[4])) < 1, f"the clock is off by {float(fields[4]):.1f} s"
+    offset_s = float(system_offset)
+    assert abs(offset_s) < 1, f"the clock is off by {offset_s:.1f} s"
 
 
 def test_admins(host: Host, variables: Variables) -> None:
@@ -184,16 +189,19 @@ def test_ssh_takes_keys_only(host: Host, variables: Variables) -> None:
         pytest.skip("b2ct does not configure ssh here")
     done = host.run("sshd -T")
     assert done.rc == 0, f"sshd rejects its configuration: {done.stderr.strip()}"
-    settings = dict(line.partition(" ")[::2] for line in done.stdout.splitlines())
+    settings = {}
+    for line in done.stdout.splitlines():
+        option, _, value = line.partition(" ")
+        settings[option] = value
     assert settings["passwordauthentication"] == "no", "ssh accepts passwords"
     interactive = settings.get("kbdinteractiveauthentication") or settings.get(
         "challengeresponseauthentication"
     )
     assert interactive == "no", "ssh accepts passwords by keyboard-interactive"
     assert settings["permitemptypasswords"] == "no"
-    root = {"without-password": "prohibit-password"}.get(
-        settings["permitrootlogin"], settings["permitrootlogin"]
-    )
+    root = settings["permitrootlogin"]
+    if root == "without-password":  # sshd's old name for the same setting
+        root = "prohibit-password"
     assert root == variables.get("base_ssh_root_login", "no"), f"PermitRootLogin is {root}"
 
 
@@ -228,17 +236,21 @@ def test_firewall_is_closed(host: Host, variables: Variables) -> None:
 
 
 def _described(rules: list[Rule]) -> str:
-    return ", ".join(
-        (f"{port}/{protocol}" if port else protocol) + (f" from {s}" if s else "")
-        for protocol, port, s in rules
-    )
+    descriptions = []
+    for protocol, port, source in rules:
+        service = f"{port}/{protocol}" if port else protocol
+        descriptions.append(f"{service} from {source}" if source else service)
+    return ", ".join(descriptions)
 
 
 def _of_firewalld(host: Host) -> set[Rule]:
     """Return the rules that are open in firewalld's default zone."""
     # One call for all of it, because each takes half a second.
     listed, _, rich_rules = host.run("firewall-cmd --list-all").stdout.partition("rich rules:")
-    settings = dict(line.strip().partition(":")[::2] for line in listed.splitlines())
+    settings = {}
+    for setting_line in listed.splitlines():
+        option, _, value = setting_line.strip().partition(":")
+        settings[option] = value
     zone = next(iter(listed.split()), "")
     assert zone == "b2ct", f"the default zone is {zone or 'unknown'}, not b2ct"
     stored = re.search(r'<zone[^>]* target="(.*?)"', host.run("cat %s", ZONE).stdout)
@@ -259,7 +271,8 @@ def _of_firewalld(host: Host) -> set[Rule]:
         vrrp = re.search(r'source address="([^"]+)".*protocol value="vrrp" accept', line)
         assert match or vrrp, f"unknown rule: {line}"
         if match:
-            rules.add((match[3], match[2], match[1]))
+            rule_source, rule_port, rule_protocol = match.groups()
+            rules.add((rule_protocol, rule_port, rule_source))
         elif vrrp:
             rules.add(("vrrp", "", vrrp[1]))
     return rules
@@ -281,10 +294,11 @@ def _of_nftables(host: Host) -> set[Rule]:
 
 def _no_other_table_drops(host: Host) -> None:
     """Each table decides by itself, so one that drops closes ports which the other has open."""
-    chains = json.loads(host.run("nft --json list chains").stdout)["nftables"]
+    items = json.loads(host.run("nft --json list chains").stdout)["nftables"]
+    chains = [item["chain"] for item in items if "chain" in item]
     found = [
         f"{chain['family']} {chain['table']}"
-        for chain in (item["chain"] for item in chains if "chain" in item)
+        for chain in chains
         if (chain.get("hook"), chain.get("policy")) == ("input", "drop")
     ]
     others = sorted(set(found) - {"inet b2ct"})
@@ -302,20 +316,23 @@ def _of_rule(expressions: list[dict[str, Any]]) -> set[Rule]:
     protocol = ""
     for part in expressions:
         match = part.get("match")
-        if match and "meta" in match["left"] and _values(match["right"])[0] in ("112", "vrrp"):
-            protocol = "vrrp"
-            ports = [""]
-        if match and "meta" in match["left"] and _values(match["right"])[0] in ("2", "igmp"):
-            protocol = "igmp"
-            ports = [""]
-        payload = match["left"].get("payload") if match else None
+        if not match:
+            continue
+        if "meta" in match["left"]:
+            # Protocols without ports, which nft gives by number or by name.
+            meta_value = _values(match["right"])[0]
+            if meta_value in ("112", "vrrp"):
+                protocol, ports = "vrrp", [""]
+            elif meta_value in ("2", "igmp"):
+                protocol, ports = "igmp", [""]
+        payload = match["left"].get("payload")
         if not payload:
             continue
         if payload["field"] == "dport":
             protocol = payload["protocol"]
-            ports = _values(part["match"]["right"])
+            ports = _values(match["right"])
         elif payload["field"] == "saddr":
-            sources = _values(part["match"]["right"])
+            sources = _values(match["right"])
     # A DHCPv6 server's answer, from the link only.
     if protocol == "udp" and ports == ["546"] and sources == ["fe80::/10"]:
         return set()
@@ -361,6 +378,7 @@ def test_security_updates(host: Host, variables: Variables, warn: Callable[[str]
     name = variables.get("base_hostname", "").partition(".")[0]
     keeps_turn = any(group.get(name) == turn for group in groups)
     turns = range(UPDATE_WINDOWS) if keeps_turn else [turn]
+    # Each turn starts two window lengths after the one before.
     begins = [hour * 60 + minute + turn * 2 * window for turn in turns]
     starts = "|".join(f" {begin // 60 % 24:02}:{begin % 60:02}:00" for begin in begins)
     calendars = re.findall(r"OnCalendar=([^;]*)", shown.stdout)
@@ -411,5 +429,7 @@ def test_selinux_denies_nothing(host: Host, warn: Callable[[str], None]) -> None
         warn(f"denials cannot be read: {error[0]}")
     denials = read_denials(answer.stdout)
     if denied := [str(one) for one in denials if one.concerns_a_service]:
-        shown = "; ".join(denied[:5]) + (f"; and {len(denied) - 5} more" if denied[5:] else "")
+        shown = "; ".join(denied[:5])
+        if len(denied) > 5:
+            shown += f"; and {len(denied) - 5} more"
         warn(f"denied since the node's start: {shown}; see docs/reference/roles.md, SELinux")

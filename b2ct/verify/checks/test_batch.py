@@ -52,7 +52,7 @@ def test_partitions_take_jobs(host: Host, variables: Mapping[str, Any]) -> None:
         if name in may_pause and available == "up" and state.endswith(("~", "%", "!"))
     }
     refused = {name for name, _, state in rows if state.startswith("inval")}
-    stuck = {row[0] for row in rows} - usable - refused
+    stuck = {name for name, _, _ in rows} - usable - refused
     # A remote cloud's workers may fail, but only this site can take their partition down.
     is_up = {name for name, available, _ in rows if available == "up"}
     remote = is_up.intersection(cloud["name"] for cloud in clouds)

@@ -56,9 +56,9 @@ def test_links(host: Host, variables: Mapping[str, Any]) -> None:
     assert cut == [], "; ".join(f"link {number} to {to} is cut" for number, to in cut)
     links = len(re.findall(r"LINK: \d+ .*\bconnected\b", found))
     members = variables["cluster_members"]
-    expected = sum(
-        len(member["addresses"]) for name, member in members.items()
-    ) - len(next(iter(members.values()))["addresses"])  # fmt: skip
+    # Expect one link per address of the other members; the first one stands in for this member.
+    address_counts = [len(member["addresses"]) for member in members.values()]
+    expected = sum(address_counts) - address_counts[0]
     assert links >= expected, f"{links} of {expected} links are connected"
 
 

@@ -100,10 +100,13 @@ def test_volumes_are_as_described(host: Host, variables: Variables, warn: Warn) 
 def test_no_consent_stands(variables: Variables, warn: Warn) -> None:
     """No consent to lose data is left"""
     further = variables.get("b2ct_disks") or {}
-    for key, disk in (("", variables.get("b2ct_disk") or {}), *further.items()):
+    # The system disk has no name.
+    disks = [("", variables.get("b2ct_disk") or {}), *further.items()]
+    for key, disk in disks:
         if (erase := disk.get("erase")) in _ERASED:
+            disk_text = f" for the disk {key}" if key else ""
             warn(
-                f"with erase: {erase}{key and f' for the disk {key}'}, an install key erases"
+                f"with erase: {erase}{disk_text}, an install key erases"
                 f" {_ERASED[erase]} without a question."
                 " Write erase: blank in site.yml, and overwrite the keys that were made before"
             )

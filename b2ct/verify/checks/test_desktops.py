@@ -70,6 +70,6 @@ def _lost_images(oned: Oned, templates: list[Element]) -> Iterator[str]:
         for number in one.findall("TEMPLATE/DISK/IMAGE_ID"):
             if number.text not in usable:
                 yield (
-                    f"the template {one.findtext('NAME')!r} needs the image {number.text!r}, which"
-                    f" is gone or has failed: onetemplate delete {one.findtext('ID')}"
+                    f"the template {one.findtext('NAME')!r} needs the image {number.text!r},"
+                    f" which is gone or has failed: onetemplate delete {one.findtext('ID')}"
                 )

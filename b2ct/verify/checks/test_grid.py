@@ -29,7 +29,8 @@ def test_ce_needs_a_token(host: Host, variables: Mapping[str, Any]) -> None:
     url = f"https://{variables['grid_name']}:{variables['grid_port']}/arex/rest/1.1/jobs"
     answer = host.run(f"{_CURL} --include --connect-to ::localhost: %s", url)
     assert answer.rc == 0, answer.stderr.strip()
-    assert answer.stdout.split()[1] == "403", answer.stdout.splitlines()[0]
+    http_status = answer.stdout.split()[1]
+    assert http_status == "403", answer.stdout.splitlines()[0]
 
 
 def test_arc_is_behind_the_gate(host: Host) -> None:

@@ -30,12 +30,15 @@ def test_kernel_arguments(host: Host, variables: Variables) -> None:
     running = line.split()
     kept = "\n".join([*stored, ""])
     words = " ".join(wanted)
-    is_kept = f'="{words}"\n' in kept or f"set: {words}\n" in kept if wanted else not kept.strip()
+    has_arguments = f'="{words}"\n' in kept or f"set: {words}\n" in kept
+    is_kept = has_arguments if wanted else not kept.strip()
     assert is_kept, "the boot loader has other arguments than site.yml; run b2ct deploy"
     same = [word for word in running if argument_name(word) in map(argument_name, wanted)]
-    consoles = [[word for word in one if word.startswith("console=")] for one in (same, wanted)]
-    assert same[-len(wanted) :] == wanted and consoles[0] == consoles[1], (
-        f"a restart is due: the kernel is to run with {words}, and has {' '.join(same) or 'none'}"
+    running_consoles = [word for word in same if word.startswith("console=")]
+    expected_consoles = [word for word in wanted if word.startswith("console=")]
+    actual_text = " ".join(same) or "none"
+    assert same[-len(wanted) :] == wanted and running_consoles == expected_consoles, (
+        f"a restart is due: the kernel is to run with {words}, and has {actual_text}"
     )
     still = " ".join(word for word in gone.split() if word in running)
     assert not still, f"a restart is due: the kernel still runs with {still}"

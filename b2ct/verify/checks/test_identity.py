@@ -69,12 +69,15 @@ def test_only_mapped_groups_get_in(host: Host, ldap: dict[str, Any], oned: dict[
     """OpenNebula authenticates with LDAP, and admits only the site's groups"""
     assert host.file(MAPPING).exists, f"no group is mapped; {AGAIN}"
     lines = [it for it in host.file(MAPPING).content_string.splitlines() if it[:1] not in "#"]
+    # On a standby, the group IDs are unknown, so only the DNs are compared.
     present = {line if oned else line.rpartition(": ")[0] for line in lines}
-    expected = {
-        json.dumps(one["dn"], ensure_ascii=False)
-        + (f': "{oned["groups"].get(one["name"])}"' if oned else "")
-        for one in ldap["groups"]
-    }
+    expected = set()
+    for group in ldap["groups"]:
+        entry = json.dumps(group["dn"], ensure_ascii=False)
+        if oned:
+            group_id = oned["groups"].get(group["name"])
+            entry += f': "{group_id}"'
+        expected.add(entry)
     wrong = ", ".join(sorted(present ^ expected))
     assert not wrong, f"{MAPPING} differs from the site in {wrong}; {AGAIN}"
 
