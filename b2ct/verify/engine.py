@@ -127,19 +127,30 @@ def run_areas(
     Parts that are the same share their checks.
     """
     epoch = time.time()
-    flags = (limits.explain, limits.old_checks, limits.advice)
-    # The owner of shared connections ends what is left. It may have started other programs.
+    # The owner of shared connections ends leftover processes: it may have started other programs.
     cleaning = nullcontext() if shared else contained()
     shared = shared if len(fleet.targets) <= AT_ONCE else None
     with nullcontext(shared) if shared else socket_folder() as sockets:
         runs = []
         parts = Counter(target.name for target, _ in plan)
-        keys = [(target.name, mine) for target, mine in plan]
-        for number, (target, mine) in enumerate(plan):
-            share = keys[:number].count(keys[number]), keys.count(keys[number])
-            patience = _LAB_PATIENCE if target.variables.get("b2ct_lab") else 1
-            host = Host(SessionBackend(target.connection, sockets, limits.command_s * patience))
-            job = Job(site, target, mine, fleet, host, epoch, *flags, share)
+        keys = [(target.name, host_areas) for target, host_areas in plan]
+        for index, (target, host_areas) in enumerate(plan):
+            shard_index = keys[:index].count(keys[index])
+            shard_count = keys.count(keys[index])
+            factor = _LAB_PATIENCE if target.variables.get("b2ct_lab") else 1
+            host = Host(SessionBackend(target.connection, sockets, limits.command_s * factor))
+            job = Job(
+                site,
+                target,
+                host_areas,
+                fleet,
+                host,
+                epoch,
+                explain=limits.explain,
+                old_checks=limits.old_checks,
+                advice=limits.advice,
+                share=(shard_index, shard_count),
+            )
             runs.append(_Run(job, limits, log_out=not shared and parts[target.name] == 1))
         with cleaning:
             _run_all(runs, limits, progress)

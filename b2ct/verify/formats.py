@@ -63,8 +63,10 @@ def _reach(report: Report, *, verbose: bool) -> Iterator[str]:
         yield from wrap(
             f"{one.summary} {one.evidence}", 100, initial_indent="  ", subsequent_indent="  "
         )
-        for opened in one.open if verbose else ():
-            yield f"  open    {opened.service}, {opened.ports_text}: {', '.join(opened.hosts)}"
+        if verbose:
+            for opened in one.open:
+                hosts = ", ".join(opened.hosts)
+                yield f"  open    {opened.service}, {opened.ports_text}: {hosts}"
         yield from (
             f"  OPEN    {trial}" for trial in one.tried if trial.reached and not trial.listed
         )
@@ -179,11 +181,13 @@ def json_text(report: Report) -> str:
 def _row(check: Check) -> dict[str, object]:
     same_as = successors(check.area, check.name)
     cause = check.cause.value if check.outcome is Outcome.FAILED else None
-    return {
-        key: round(value, 3) if isinstance(value, float) else value
-        for key, value in (asdict(check) | {"cause": cause}).items()
-        if key != "host"
-    } | ({"same_as": same_as} if same_as else {})
+    row: dict[str, object] = {}
+    for key, value in (asdict(check) | {"cause": cause}).items():
+        if key != "host":
+            row[key] = round(value, 3) if isinstance(value, float) else value
+    if same_as:
+        row["same_as"] = same_as
+    return row
 
 
 #: Characters that are not allowed in XML 1.0, not even escaped.

@@ -76,11 +76,13 @@ class Reach:
         """What the trials have shown, in one sentence."""
         if not self.tried:
             return "Not tried: this follows from site.yml."
-        closed = [one.reached for one in self.tried if not one.listed]
-        listed = [one.reached for one in self.tried if one.listed]
+        closed = [probe for probe in self.tried if not probe.listed]
+        listed = [probe for probe in self.tried if probe.listed]
+        closed_reached = sum(probe.reached for probe in closed)
+        listed_reached = sum(probe.reached for probe in listed)
         return (
-            f"Tried from this network: {sum(closed)} of {len(closed)} closed ports answered,"
-            f" and {sum(listed)} of {len(listed)} listed ones."
+            f"Tried from this network: {closed_reached} of {len(closed)} closed ports answered,"
+            f" and {listed_reached} of {len(listed)} listed ones."
         )
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from fnmatch import fnmatch
-from functools import cache, partial
+from functools import cache
 from typing import Final
 
 from b2ct.verify.areas import BUILTIN_CHECKS, areas
@@ -27,7 +27,9 @@ _NEEDED: Final = (
 def is_needed(unit: str) -> bool:
     """Whether the failure of a unit, such as ``squid.service``, is known to harm a site."""
     names = {unit, unit.rpartition(".")[0]}
-    return not names.isdisjoint(_of_areas()) or any(map(partial(fnmatch, unit), _NEEDED))
+    if not names.isdisjoint(_of_areas()):
+        return True
+    return any(fnmatch(unit, pattern) for pattern in _NEEDED)
 
 
 @cache

@@ -4,11 +4,23 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator
 from ipaddress import ip_network
+from typing import NamedTuple
 
 #: A rule as (protocol, port or range, source); an empty source is any.
 Rule = tuple[str, str, str]
-#: The first port, the one after the last, and the same for the addresses.
-_Area = tuple[int, int, int, int]
+
+
+class _Area(NamedTuple):
+    """A range of ports for a range of source addresses. Each ``_end`` is exclusive."""
+
+    port_start: int
+    port_end: int
+    address_start: int
+    address_end: int
+
+    @property
+    def is_empty(self) -> bool:
+        return self.port_start >= self.port_end or self.address_start >= self.address_end
 
 
 def _read(rule: Rule) -> tuple[tuple[object, ...], _Area]:
@@ -17,25 +29,37 @@ def _read(rule: Rule) -> tuple[tuple[object, ...], _Area]:
     ports = (port or "0").split("-")
     sources = (source or "::").split("-")
     try:
-        first, last = (ip_network(sources[at], strict=False) for at in (0, -1))
-        area = int(ports[0]), int(ports[-1]) + 1, int(first[0]), int(last[-1]) + 1
+        first = ip_network(sources[0], strict=False)
+        last = ip_network(sources[-1], strict=False)
+        rectangle = _Area(
+            port_start=int(ports[0]),
+            port_end=int(ports[-1]) + 1,
+            address_start=int(first[0]),
+            address_end=int(last[-1]) + 1,
+        )
     except ValueError:
-        return rule, (0, 1, 0, 1)
-    return (protocol, first.version if source else None), area
+        # A rule that cannot be parsed is comparable only with itself.
+        return rule, _Area(0, 1, 0, 1)
+    return (protocol, first.version if source else None), rectangle
 
 
 def _without(one: _Area, other: _Area) -> Iterator[_Area]:
-    left = max(one[0], other[0])
-    right = min(one[1], other[1])
-    low = max(one[2], other[2])
-    high = min(one[3], other[3])
-    if left >= right or low >= high:
+    overlap = _Area(
+        port_start=max(one.port_start, other.port_start),
+        port_end=min(one.port_end, other.port_end),
+        address_start=max(one.address_start, other.address_start),
+        address_end=min(one.address_end, other.address_end),
+    )
+    if overlap.is_empty:
         yield one
         return
-    beside = (one[0], left, *one[2:]), (right, *one[1:])
-    for part in (*beside, (left, right, one[2], low), (left, right, high, one[3])):
-        if part[0] < part[1] and part[2] < part[3]:
-            yield part
+    remainders = (
+        one._replace(port_end=overlap.port_start),
+        one._replace(port_start=overlap.port_end),
+        overlap._replace(address_start=one.address_start, address_end=overlap.address_start),
+        overlap._replace(address_start=overlap.address_end, address_end=one.address_end),
+    )
+    yield from (remainder for remainder in remainders if not remainder.is_empty)
 
 
 def beyond(rules: Collection[Rule], others: Collection[Rule]) -> list[Rule]:
@@ -43,10 +67,11 @@ def beyond(rules: Collection[Rule], others: Collection[Rule]) -> list[Rule]:
     known = list(map(_read, others))
     found = []
     for rule in sorted({*rules} - {*others}):
-        kind, area = _read(rule)
-        rest = [area]
-        for other in (area for its_kind, area in known if its_kind == kind):
-            rest = [part for one in rest for part in _without(one, other)]
-        if rest:
+        key, rectangle = _read(rule)
+        remainders = [rectangle]
+        for other_key, cutout in known:
+            if other_key == key:
+                remainders = [part for whole in remainders for part in _without(whole, cutout)]
+        if remainders:
             found.append(rule)
     return found

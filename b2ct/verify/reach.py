@@ -74,11 +74,13 @@ def _of_nodes(
 ) -> Iterable[Opening]:
     network = site.networks[below]
     subnets = [side.subnet for side in (network.ipv4, network.ipv6) if side is not None]
-    for node, one in (*((node, _SSH) for node in site.resolved.values()), *opened):
+    ssh_ports = [(node, _SSH) for node in site.resolved.values()]
+    for node, one in (*ssh_ports, *opened):
         link = node.link_on(below)
-        if not one.ports or not (routed or (link is not None and link.ip_versions)):
+        is_attached = link is not None and link.ip_versions
+        if not one.ports or not (routed or is_attached):
             continue
-        # A machine can take any address of its subnet. A name stands for a node with DHCP.
+        # A VM can take any address of its subnet. A host name stands for a node with DHCP.
         sources = [ip_network(text, strict=False) for text in one.sources if _is_numeric(text)]
         if not one.sources or any(mine.overlaps(other) for mine in subnets for other in sources):
             yield Opening(one.name, (node.name,), one.protocol, tuple(map(str, one.ports)))

@@ -59,7 +59,8 @@ def stopped_units(site: Site, target: Target, answer: str) -> list[StoppedUnit] 
     """
     units: dict[str, Properties] = {}
     for block in answer.split("\n\n"):
-        properties = dict(line.partition("=")[::2] for line in block.splitlines())
+        assignments = (line.partition("=") for line in block.splitlines())
+        properties = {key: value for key, _, value in assignments}
         for name in f"{properties.get('Id', '')} {properties.get('Names', '')}".split():
             units[name] = properties
     if not units:

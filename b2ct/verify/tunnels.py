@@ -22,7 +22,8 @@ _OF_FAR_END: Final = ("it does not answer", "it gives an unknown answer")
 def faults(host: Host, address: str) -> list[str]:
     """Try the tunnel to an address, and return what is wrong."""
     done = host.run("python3 -c %s %s %s %s", TRIAL, address, str(TUNNEL_ECHO_PORT), str(_LIMIT_S))
-    return str(done.stdout if done.stdout or not done.rc else done.stderr).splitlines()
+    has_crashed = not done.stdout and done.rc
+    return str(done.stderr if has_crashed else done.stdout).splitlines()
 
 
 def assert_sound(host: Host, addresses: Mapping[str, str]) -> None:

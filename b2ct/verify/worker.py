@@ -69,10 +69,12 @@ def run(job: Job, send: Send) -> None:
         output.seek(0)
         lines = output.read().strip().splitlines()[-_DETAIL_LINES:]
     good = {pytest.ExitCode.OK, pytest.ExitCode.TESTS_FAILED, pytest.ExitCode.NO_TESTS_COLLECTED}
+    shard_index, shard_count = job.share
+    is_last_shard = shard_index + 1 == shard_count
     if code not in good and not plugin.broken:
         title = "The checks can be run"
         writer.add(CONNECTION, "run", title, Outcome.FAILED, detail="\n".join(lines))
-    elif not plugin.seen and job.share[0] + 1 == job.share[1]:  # only the last is never empty
+    elif not plugin.seen and is_last_shard:  # any other shard may be empty
         writer.add(
             CONNECTION,
             "some",
@@ -202,10 +204,12 @@ class _Plugin:
     def pytest_collection_modifyitems(self, items: list[pytest.Item]) -> None:
         if not self._job.old_checks:
             items[:] = [
-                one for one in items if not successors(self._areas[one.path].name, one.name)
+                item for item in items if not successors(self._areas[item.path].name, item.name)
             ]
-        part, parts = self._job.share
-        items[:] = items[part * len(items) // parts : (part + 1) * len(items) // parts]
+        shard_index, shard_count = self._job.share
+        start = shard_index * len(items) // shard_count
+        end = (shard_index + 1) * len(items) // shard_count
+        items[:] = items[start:end]
 
     def pytest_runtest_setup(self) -> None:
         if self._lost:
@@ -236,8 +240,9 @@ class _Plugin:
         accepted_because = ""
         if bad is not None:
             outcome = Outcome.FAILED
-            detail = self._reason(*bad)
-            error = bad[0].excinfo.value if bad[0].excinfo else None
+            failed_call, failed_report = bad
+            detail = self._reason(failed_call, failed_report)
+            error = failed_call.excinfo.value if failed_call.excinfo else None
             if accepted_because := self._reason_to_accept(area, item.name):
                 outcome = Outcome.PASSED
                 detail = f"fails, but site.yml accepts it: {accepted_because}\n{detail}"
@@ -250,21 +255,24 @@ class _Plugin:
             detail = _why_skipped(left)
         steps = tuple(value for name, value in item.user_properties if name == STEP)
         trials = tuple(value for name, value in item.user_properties if name == TRIAL)
+        function_name = item.name.partition("[")[0]
+        is_root_cause = (
+            outcome is Outcome.FAILED and not self._lost and function_name in area.root_causes
+        )
+        # A check may quote what users of the cloud have written.
+        safe_lines = [printable(one.expandtabs(), 1 << 14) for one in detail.split("\n")]
         self._writer.add(
             area.name,
             item.name,
             _title_of(item),
             outcome,
             seconds=seconds,
-            # A check may quote what users of the cloud have written.
-            detail="\n".join(printable(one.expandtabs(), 1 << 14) for one in detail.split("\n")),
+            detail="\n".join(safe_lines),
             journal=journal,
             steps=cast(tuple[Step, ...], steps),
             trials=cast(tuple[Trial, ...], trials),
             cause=cause,
-            is_root_cause=outcome is Outcome.FAILED
-            and not self._lost
-            and item.name.partition("[")[0] in area.root_causes,
+            is_root_cause=is_root_cause,
             accepted_because=accepted_because,
         )
 
@@ -357,7 +365,8 @@ def _title_of(item: pytest.Item) -> str:
 
 def _why_skipped(report: pytest.TestReport) -> str:
     if isinstance(report.longrepr, tuple):
-        return str(report.longrepr[2]).removeprefix("Skipped: ")
+        _file, _line, reason = report.longrepr
+        return str(reason).removeprefix("Skipped: ")
     return report.longreprtext
 
 

@@ -72,7 +72,9 @@ def ban(
         except B2ctError as error:
             work.notes.append(f"their VMs cannot be read: {error.message}")
             return
-        details.extend(f"{one}{': a worker, which is removed' * one.is_worker}" for one in machines)
+        details.extend(
+            f"{one}: a worker, which is removed" if one.is_worker else f"{one}" for one in machines
+        )
         count = sum(one.state is State.RUNNING or one.too_large for one in machines)
         if count and stop_within_s is None:
             work.notes.append(f"{human_count(count, 'VM')} still running; see --stop-machines")
@@ -173,8 +175,9 @@ def _shut_out(
     problems: list[str] = []
     with running.oned() as oned:
         users = read_accounts(oned)
-        for name in (one for one in names if one in users and users[one].state == "enabled"):
-            _failure(oned.call, "one.user.enable", users[name].number, False)
+        for name in names:
+            if name in users and users[name].state == "enabled":
+                _failure(oned.call, "one.user.enable", users[name].number, False)
         for name in names:
             try:
                 number = users[name].number if name in users else _new_account(oned, name)
@@ -230,14 +233,16 @@ def _stop(oned: Oned, machine: Machine) -> str:
     try:
         whole = vm.Machine(oned.info("one.vm.info", number))
     except BadAnswerError:
-        for call in (("one.vm.unlock",), *(("one.vm.action", it) for it in ("hold", _OFF))):
-            _failure(oned.call, *call, number)
+        _failure(oned.call, "one.vm.unlock", number)
+        _failure(oned.call, "one.vm.action", "hold", number)
+        _failure(oned.call, "one.vm.action", _OFF, number)
         return "cannot be read, so it may still run, or start again"
-    calls: list[tuple[str, str, tuple[object, ...]]] = [
-        (f"removing its scheduled {action}", "one.vm.scheddelete", (number, number_of(one, "ID")))
-        for one in whole.element.findall("TEMPLATE/SCHED_ACTION")
-        if (action := one.findtext("ACTION")) in {"resume", "release"}
-    ]
+    calls: list[tuple[str, str, tuple[object, ...]]] = []
+    for schedule in whole.element.findall("TEMPLATE/SCHED_ACTION"):
+        action = schedule.findtext("ACTION")
+        if action in {"resume", "release"}:
+            ids = (number, number_of(schedule, "ID"))
+            calls.append((f"removing its scheduled {action}", "one.vm.scheddelete", ids))
     if whole.state == vm.PENDING:
         calls.append(("putting it on hold", "one.vm.action", ("hold", number)))
     elif machine.state in {State.RUNNING, State.UNKNOWN}:

@@ -36,12 +36,17 @@ def lookup(connection: Connection) -> Lookup:
     done = subprocess.run(argv, capture_output=True, text=True, check=False)
     if done.returncode != 0:
         raise B2ctError(f"ssh does not show its settings: {done.stderr.strip()}")
-    said = {key: rest for key, _, rest in (one.partition(" ") for one in done.stdout.splitlines())}
+    said = {}
+    for line in done.stdout.splitlines():
+        option, _, value = line.partition(" ")
+        said[option] = value
     host = said["hostname"]
     port = said["port"]
-    lists = said["userknownhostsfile"], said["globalknownhostsfile"]
-    # ssh prints a name with blanks like several names.
-    files = (Path(name).expanduser() for one in lists for name in (one, *one.split()))
+    file_names = []
+    for file_list in (said["userknownhostsfile"], said["globalknownhostsfile"]):
+        # ssh prints one name with spaces just like several names, so try both readings.
+        file_names += [file_list, *file_list.split()]
+    files = (Path(name).expanduser() for name in file_names)
     return Lookup(
         said.get("hostkeyalias") or (host if port == "22" else f"[{host}]:{port}"),
         tuple(dict.fromkeys(file for file in files if file.is_file())),

@@ -107,9 +107,11 @@ class _Key:
         """Return whether a change was begun before, and what the nodes' checks say."""
         question = f"{self.script('check')} && {{ [ ! -e {self.file} ] || echo begun; }}"
         answers = look(self.running, self.nodes, question, work)
-        if begun := any(one.endswith("begun") for one in answers.values()):
+        is_resumed = any(one.endswith("begun") for one in answers.values())
+        if is_resumed:
             work.notes.append(f"{self.owner}: {RESUMED}")
-        return begun, {node: one.removesuffix("begun").strip() for node, one in answers.items()}
+        states = {node: one.removesuffix("begun").strip() for node, one in answers.items()}
+        return is_resumed, states
 
     def nodes_where(self, condition: str) -> list[str]:
         """Return the nodes on which a shell command succeeds."""
@@ -180,7 +182,8 @@ def _heartbeat(running: RunningSite, nodes: Sequence[str], work: Work) -> bool:
     begun, states = key.look(work)
     stopped = [node for node, state in states.items() if state == "stopped"]
     active = pair.status(running.seen_as(PairNodes)).active
-    standby = next(iter(stopped), nodes[0] if active and active.name == nodes[1] else nodes[1])
+    inactive = nodes[0] if active and active.name == nodes[1] else nodes[1]
+    standby = stopped[0] if stopped else inactive
     (other,) = (node for node in nodes if node != standby)
     work.steps += key.around(
         key.step(f"Stop Heartbeat on the standby, {standby}", "stop", [standby]),
@@ -234,7 +237,8 @@ def pair_keys(running: RunningSite) -> Work:
     engine = _corosync if members.pair.engine is HaEngine.PACEMAKER else _heartbeat
     begun = engine(running, nodes, work)
     drbd = _Key(running, nodes, "drbd", "DRBD", 40)
-    begun |= drbd.look(work)[0]
+    is_drbd_resumed, _ = drbd.look(work)
+    begun |= is_drbd_resumed
     work.steps += drbd.around(drbd.step("Give it to the volumes", "write"))
     whole = partial(until_none, lambda: list(pair.status(members).problems), _SETTLE_S)
     work.steps.append(Step("Wait until the HA pair is healthy", whole))
@@ -289,7 +293,8 @@ def _finish_heartbeat(running: RunningSite, nodes: Sequence[str]) -> list[str]:
             f"{held[0]} has no key for Heartbeat, because a rotation was interrupted",
             "the new key needs both nodes of the HA pair; start without --is-off",
         )
-    return key.write(sorted(nodes, key=held.__contains__))
+    # The node whose key file is held back comes last.
+    return key.write(sorted(nodes, key=lambda node: node in held))
 
 
 def give_up(running: RunningSite, job: Job) -> Work:

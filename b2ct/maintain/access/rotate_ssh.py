@@ -47,7 +47,8 @@ def oneadmin_key(running: RunningSite) -> Work:
     if work.obstacles:
         return work
     maker = next((name for name in fronts if begun[name]), "")
-    work.notes += [RESUMED] if maker else []
+    if maker:
+        work.notes.append(RESUMED)
     change = _Oneadmin(running, fronts, peers, sorted(set(_strangers(running))), work)
     work.steps = [
         Step(f"Make a new key for {short_list(fronts)}", partial(change.make, maker)),
@@ -113,12 +114,11 @@ class _Oneadmin:
                         f"{host} is not in site.yml, and accepts only the old key; authorize"
                         f" /var/lib/one/.ssh/id_rsa.next.pub of {front} there"
                     )
-        self.work.notes += [
-            f"{host} is not in site.yml: "
-            + ("authorize the new key, and " if host in failed else "")
-            + "remove the old key there"
-            for host in self.strangers
-        ]
+        for host in self.strangers:
+            first_task = "authorize the new key, and " if host in failed else ""
+            self.work.notes.append(
+                f"{host} is not in site.yml: {first_task}remove the old key there"
+            )
 
 
 def host_keys(running: RunningSite, names: Sequence[str]) -> Work:
@@ -129,9 +129,13 @@ def host_keys(running: RunningSite, names: Sequence[str]) -> Work:
     answers = look(running, running.site.nodes, script("look"), work)
     if work.obstacles:
         return work
-    keys = {name: set(text.removeprefix("begun").split()[1::2]) for name, text in answers.items()}
-    begun = [name for name, text in answers.items() if text.startswith("begun")]
-    work.notes += [f"{short_list(begun)}: {RESUMED}"] if begun else []
+    keys = {}
+    for name, output in answers.items():
+        types_and_keys = output.removeprefix("begun").split()
+        keys[name] = set(types_and_keys[1::2])
+    begun = [name for name, output in answers.items() if output.startswith("begun")]
+    if begun:
+        work.notes.append(f"{short_list(begun)}: {RESUMED}")
     nodes = running.known({*names, *begun})
     lookups = {name: known_hosts.lookup(running.hosts.connections[name]) for name in nodes}
     for name, lookup in lookups.items():
@@ -180,16 +184,20 @@ class _HostKeys:
     def prove(self) -> list[str]:
         file = self.running.hosts.sockets / "new_keys"
         problems = []
-        file.write_text(
-            "".join(f"{name} {one[1]} {one[2]}\n" for name in self.keys for one in self.keys[name])
-        )
+        entries = []
+        for name, rows in self.keys.items():
+            entries += [f"{name} {key_type} {key}\n" for _, key_type, key in rows]
+        file.write_text("".join(entries))
         for name in self.keys:
             connection = self.running.hosts.connections[name]
-            only = (
-                *(f"HostKeyAlias={name}", f"UserKnownHostsFile={file}", "UpdateHostKeys=no"),
-                *("GlobalKnownHostsFile=/dev/null", "StrictHostKeyChecking=yes"),
+            options = (
+                *("-o", f"HostKeyAlias={name}"),
+                *("-o", f"UserKnownHostsFile={file}"),
+                *("-o", "UpdateHostKeys=no"),
+                *("-o", "GlobalKnownHostsFile=/dev/null"),
+                *("-o", "StrictHostKeyChecking=yes"),
+                *connection.options,
             )
-            options = (*(word for one in only for word in ("-o", one)), *connection.options)
             try:
                 NodeBackend(replace(connection, options=options), None, ANSWER_S).run("true")
             except (NotReachableError, TooSlowError) as error:

@@ -26,6 +26,13 @@ from b2ct.text import debug
 from b2ct.text.console import human_count, human_size
 
 _BLOCK: Final = 512
+#: The positions of fields in a header block.
+_NAME_FIELD: Final = slice(0, 100)
+_SIZE_FIELD: Final = slice(124, 136)
+_TYPE_FIELD: Final = slice(156, 157)
+#: The flag that a further block of the sparse map follows: in a header, and in such a block.
+_HEADER_IS_EXTENDED: Final = 482
+_MAP_IS_EXTENDED: Final = 504
 END: Final = bytes(2 * _BLOCK)
 #: Writes the files whose names come on standard input. A file that changes meanwhile gives code 1.
 _TAR: Final = (
@@ -105,8 +112,9 @@ def from_node(
     paths = f"files=$({script}) || exit 2; printf '%s\\n' \"$files\" | tr '\\n' '\\0'"
     if names is not None:
         paths = f"xargs --null --no-run-if-empty {script}"
-    # A restore compares the names.
-    script = f"{paths} | tr -s / | sed -z s,^/,, | {_TAR}{' --sparse' * sparse}"
+    tar_command = f"{_TAR} --sparse" if sparse else _TAR
+    # Normalize the slashes, because a restore compares the names.
+    script = f"{paths} | tr -s / | sed -z s,^/,, | {tar_command}"
     if user != "root":
         script = f"cd / && runuser -u {user} -- sh -c {shlex.quote(script)}"
     return from_script(hosts, node, what, script, names)
@@ -163,29 +171,38 @@ def members(chunks: Iterable[bytes]) -> Iterator[Member]:
     while any(header := stream.read(_BLOCK)):
         if not _is_header(header):
             stream.fail(path)
-        field = header[124:136]
-        kind = header[156:157]
-        # From 8 GiB on, the size is binary.
-        size = int.from_bytes(field[1:]) if field[0] & 128 else int(field.strip(b"\0 ") or b"0", 8)
-        size += -size % _BLOCK
+        kind = header[_TYPE_FIELD]
+        size = _padded_size(header)
         before += header
-        if kind in (b"L", b"K"):  # the long name, or the long target, of the next member
-            before += (text := stream.read(size))
-            name = text if kind == b"L" else name
+        if kind in (b"L", b"K"):  # the long name, or the long link target, of the next member
+            text = stream.read(size)
+            before += text
+            if kind == b"L":
+                name = text
             continue
-        more_holes = kind == b"S" and header[482]
+        more_holes = kind == b"S" and header[_HEADER_IS_EXTENDED]
         while more_holes:
-            before += stream.read(_BLOCK)
-            more_holes = before[-_BLOCK + 504]
+            map_block = stream.read(_BLOCK)
+            before += map_block
+            more_holes = map_block[_MAP_IS_EXTENDED]
         data = stream.take(size)
-        path = (name or header[:100]).partition(b"\0")[0].decode(errors="replace")
+        path = (name or header[_NAME_FIELD]).partition(b"\0")[0].decode(errors="replace")
         yield Member(path.rstrip("/"), kind, chain([before], data))
-        for _ in data:
+        for _ in data:  # skip what the caller has not read
             pass
         before = b""
         name = b""
     if not all(map(_is_zeros, stream.rest())):
         stream.fail(path)
+
+
+def _padded_size(header: bytes) -> int:
+    """Return the size of the data after a tar header, rounded up to whole blocks."""
+    field = header[_SIZE_FIELD]
+    is_binary = field[0] & 128  # from 8 GiB on; smaller sizes are octal
+    size = int.from_bytes(field[1:]) if is_binary else int(field.strip(b"\0 ") or b"0", 8)
+    padding = -size % _BLOCK
+    return size + padding
 
 
 def walk(chunks: Iterable[bytes]) -> tuple[Contents, list[str]]:
@@ -194,7 +211,8 @@ def walk(chunks: Iterable[bytes]) -> tuple[Contents, list[str]]:
     size = 0
     sparse_files = []
     for member in members(chunks):
-        files += not member.is_directory
+        if not member.is_directory:
+            files += 1
         size += sum(len(piece) for piece in member.data if not _is_zeros(piece))
         if member.is_sparse:
             sparse_files.append(member.name)

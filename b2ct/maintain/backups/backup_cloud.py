@@ -41,20 +41,24 @@ def cloud_now(running: RunningSite, *, counting: bool = True) -> About:
     }
     script = in_sections(questions | {"release": f"cat {_VERSION} 2>/dev/null"})
     answers = running.hosts.run_each(dict.fromkeys(control, script))
-    said = [sections(one.text) for one in answers.values()]
-    cloud = next((one[part][:_DIGITS] for part in _KEYS for one in said if one.get(part)), None)
-    release = next((_release(one["release"]) for one in said if one.get("release")), None)
+    said = [sections(result.text) for result in answers.values()]
+    key_hashes = [output[part] for part in _KEYS for output in said if output.get(part)]
+    cloud = key_hashes[0][:_DIGITS] if key_hashes else None
+    versions = [output["release"] for output in said if output.get("release")]
+    release = _release(versions[0]) if versions else None
     if not counting:
         return About(cloud, release)
     with contextlib.suppress(B2ctError), running.oned() as oned:
-        machines, images = _count(oned, "one.vmpool.info"), _count(oned, "one.imagepool.info")
-        return About(cloud, release or oned.call("one.system.version"), machines, images)
+        vm_count = _count(oned, "one.vmpool.info")
+        image_count = _count(oned, "one.imagepool.info")
+        return About(cloud, release or oned.call("one.system.version"), vm_count, image_count)
     return About(cloud, release)
 
 
 def _count(oned: Oned, method: str, state: int = NOT_DONE) -> int:
     large: list[int] = []
-    return len(oned.pool(method, lambda number, _: large.append(number), state=state)) + len(large)
+    elements = oned.pool(method, lambda object_id, _: large.append(object_id), state=state)
+    return len(elements) + len(large)
 
 
 def _release(text: str) -> str:
@@ -67,8 +71,9 @@ def described(restic: Restic, saved: Saved) -> About:
         return saved.about
 
     def file(part: str, path: str) -> bytes:
-        has_it = part in saved.snapshots
-        return _telling(restic, saved.snapshots[part], part).get(path, b"") if has_it else b""
+        if part not in saved.snapshots:
+            return b""
+        return _telling(restic, saved.snapshots[part], part).get(path, b"")
 
     key = next(filter(None, (file(part, path) for part, path in _KEYS.items())), b"")
     cloud = hashlib.sha256(_SALT.encode() + key).hexdigest()[:_DIGITS] if key else None
@@ -79,11 +84,14 @@ def described(restic: Restic, saved: Saved) -> About:
 @lru_cache
 def _telling(restic: Restic, snapshot: str, part: str) -> dict[str, bytes]:
     data = io.BytesIO(b"".join(restic.read(snapshot, f"/{part}.tar")))
+    files = {}
     with tarfile.open(fileobj=data) as tar:
-        wanted = (
-            one for one in tar if one.isfile() and f"/{one.name}" in {*_KEYS.values(), _VERSION}
-        )
-        return {f"/{one.name}": it.read() for one in wanted if (it := tar.extractfile(one))}
+        for member in tar:
+            path = f"/{member.name}"
+            is_wanted = member.isfile() and path in {*_KEYS.values(), _VERSION}
+            if is_wanted and (stream := tar.extractfile(member)):
+                files[path] = stream.read()
+    return files
 
 
 def strangeness(running: RunningSite, restic: Restic, now: About, backups: list[Saved]) -> str:

@@ -70,7 +70,8 @@ class Images:
 
     def archive(self, listed: Listing) -> Iterator[bytes]:
         """Iterate over the bytes of the archive."""
-        self.held, unfit = {}, listed.unfit | self._spoiled
+        self.held = {}
+        unfit = listed.unfit | self._spoiled
         wanted = [path for path in listed.owners if path not in unfit]
         for guard in _guards(self.running, listed):
             yield from self._guarded(guard, unfit)
@@ -82,16 +83,20 @@ class Images:
             still = listing(self.running, self.part).owners if lost else {}
         except B2ctError:
             still = lost
-        gone = [lost.pop(path) for path in list(lost) if path not in still]
+        gone = [who for path, who in lost.items() if path not in still]
+        lost = {path: who for path, who in lost.items() if path in still}
         self.notes = [f"{who} is not saved: it was deleted or started meanwhile" for who in gone]
         self.is_missing = not self.held and any(path not in unfit for path in lost)
         yield from self._earlier(lost)
         yield END
-        self.missing = [
-            f"{who} is not saved: {unfit.get(path, f'/{path} is missing')}"
-            + (f"; the backup has the copy of {self.held[path]}" if path in self.held else "")
-            for path, who in lost.items()
-        ] + listed.elsewhere
+        messages = []
+        for path, owner in lost.items():
+            reason = unfit.get(path, f"/{path} is missing")
+            message = f"{owner} is not saved: {reason}"
+            if path in self.held:
+                message += f"; the backup has the copy of {self.held[path]}"
+            messages.append(message)
+        self.missing = messages + listed.elsewhere
 
     def _guarded(self, guard: _Guard, unfit: dict[str, str]) -> Iterator[bytes]:
         """Ask oned before and after reading the paths."""
@@ -113,11 +118,12 @@ class Images:
                 self.held[_among(name, wanted)] = ""
                 yield from data
         except TarError as error:
-            about = {
-                _among(line.partition(": ")[0], wanted): line.split(": ")[-1]
-                for line in reversed(error.lines)
-                if not line.startswith(_LAST_LINE)
-            }
+            about = {}
+            # In reverse, so that tar's first message about a path wins.
+            for line in reversed(error.lines):
+                if not line.startswith(_LAST_LINE):
+                    file_name = line.partition(": ")[0]
+                    about[_among(file_name, wanted)] = line.split(": ")[-1]
             if error.code not in (1, 2) or not about or "" in about:
                 raise
             unfit |= about
@@ -148,7 +154,8 @@ class Images:
 
 def _among(name: str, paths: Collection[str]) -> str:
     """Return the path that a member belongs to, if any. An image's snapshots are beside it."""
-    places = (name, *map(str, PurePosixPath(name).parents))
-    return next(
-        (it for one in places for it in (one, one.removesuffix(".snap")) if it in paths), ""
-    )
+    for ancestor in (name, *map(str, PurePosixPath(name).parents)):
+        for candidate in (ancestor, ancestor.removesuffix(".snap")):
+            if candidate in paths:
+                return candidate
+    return ""

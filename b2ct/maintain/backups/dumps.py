@@ -47,8 +47,10 @@ class Dumps:
         """Return a line for each."""
         lines = []
         for node, dumps in self.by_node.items():
-            lines += [f"{node}:", *([f"  {dump['line']}" for dump in dumps] or ["  no dumps"])]
-        return "\n".join([*lines, *(f"{node}: {why}" for node, why in self.problems.items())])
+            lines.append(f"{node}:")
+            lines += [f"  {dump['line']}" for dump in dumps] or ["  no dumps"]
+        lines += [f"{node}: {reason}" for node, reason in self.problems.items()]
+        return "\n".join(lines)
 
 
 def list_dumps(loaded: LoadedSite, vault: VaultOptions, login: Login) -> Dumps:
@@ -71,14 +73,14 @@ def list_dumps(loaded: LoadedSite, vault: VaultOptions, login: Login) -> Dumps:
         results = hosts.run_each(commands, _READ_S)
     if results and all(done.error for done in results.values()):
         raise no_answer(hosts, servers[0].name, results[servers[0].name].error)
-    return Dumps(
-        {
-            name: [json.loads(line) for line in done.text.splitlines()]
-            for name, done in results.items()
-            if not done.code
-        },
-        {name: done.reason for name, done in results.items() if done.code},
-    )
+    by_node = {}
+    problems = {}
+    for name, result in results.items():
+        if result.code:
+            problems[name] = result.reason
+        else:
+            by_node[name] = [json.loads(line) for line in result.text.splitlines()]
+    return Dumps(by_node, problems)
 
 
 def may_be_lost(site: Site) -> list[str]:

@@ -93,15 +93,20 @@ def restore(running: RunningSite, restic: Restic, progress: Progress, choice: Ch
     archives = Archives(running, restic, progress, saved, work.notes)
     it = _Restoring(running, job, work, choice, archives, stores, nodes, said, goes_on)
     it.judge()
-    work.steps += it.steps() if stores else ()
+    if stores:
+        work.steps += it.steps()
     return work
 
 
 def _as_typed(job: Job, choice: Choice) -> Job:
     """Return the job with the options that tell one restore from another."""
     values = {"--backup": [choice.backup], "--only": choice.only, "--is-off": choice.lost}
-    pairs = ((option, value) for option in values for value in sorted(values[option]) if value)
-    return Job(job.record, job.command, words=[word for pair in pairs for word in pair])
+    argv = []
+    for option, option_values in values.items():
+        for value in sorted(option_values):
+            if value:
+                argv += [option, value]
+    return Job(job.record, job.command, words=argv)
 
 
 def give_up(running: RunningSite, job: Job) -> Work:
@@ -111,7 +116,7 @@ def give_up(running: RunningSite, job: Job) -> Work:
     # Earlier releases have not noted how far they came.
     if "choice" in facts and "living" not in facts:
         work.obstacles.append("it may have replaced something")
-    elif parts := parts_in(facts, "replaced") | parts_in(facts, "written") & {DATABASE}:
+    elif parts := parts_in(facts, "replaced") | (parts_in(facts, "written") & {DATABASE}):
         work.obstacles.append(f"it has begun to replace {', '.join(sorted(parts))}")
     elif "stopped" in facts and {DATABASE, OPENNEBULA} <= parts_in(facts, "living"):
         work.steps.append(Step("Start OpenNebula", partial(start_opennebula, running)))
@@ -139,7 +144,10 @@ def set_up_stopped(running: RunningSite, nodes: Iterable[str], *roles: str) -> l
 
 class _Restoring(Plan):
     def steps(self) -> Iterator[Step]:
-        running, first, stopped, last = self.running, *map(self._of, ("first", "stopped", "last"))
+        running = self.running
+        first = self._of("first")
+        stopped = self._of("stopped")
+        last = self._of("last")
         stages = stages_of(running.site, ())
         early = stages[: stages.index(_STAGE)]
         late = stages[stages.index(_STAGE) :]
@@ -147,8 +155,9 @@ class _Restoring(Plan):
         title = f"{'Go on with' if self.goes_on else 'Begin'} the restore of the backup {saved}"
         yield Step(title, self._begin)
         if self._is_loaded:
-            # A run that was killed at its very end has removed the lists.
-            yield from [self._noting_survivors(last)] if last else ()
+            # A run that was killed at its very end has already removed the lists of survivors.
+            if last:
+                yield self._noting_survivors(last)
         else:
             yield from map(self._unpacking, first)
             if stopped or last:
@@ -158,7 +167,8 @@ class _Restoring(Plan):
                 yield Step("Install OpenNebula", partial(self._set_up, "opennebula_frontend"))
             yield self._noting_survivors(self.stores)
             yield from map(self._unpacking, stopped)
-            yield from self._fitting() if stopped else ()
+            if stopped:
+                yield from self._fitting()
         if stopped:
             yield Step("Start OpenNebula", self._start)
         if stopped or last:
@@ -195,7 +205,8 @@ class _Restoring(Plan):
         for one in self._of("stopped"):
             nodes = one.nodes_now(self.running)
             names = [name for name in nodes if not self._is_mounted(one, name)]
-            yield from self.archives.without_room(one, names) if names else ()
+            if names:
+                yield from self.archives.without_room(one, names)
 
     def _begin(self) -> None:
         facts = self.job.facts
@@ -215,12 +226,17 @@ class _Restoring(Plan):
 
     def _add(self, part: str, *keys: str) -> None:
         facts = self.job.facts
-        self.job.note(**{key: " ".join(sorted({part, *parts_in(facts, key)})) for key in keys})
+        new_facts = {}
+        for key in keys:
+            part_names = {part, *parts_in(facts, key)}
+            new_facts[key] = " ".join(sorted(part_names))
+        self.job.note(**new_facts)
 
     def _deploy_early(self, stages: Collection[str]) -> list[str]:
-        for name in self._control if self._of("stopped") else ():
-            if self.running.run(name, "ask Pacemaker", HOLD_IF_DOWN):
-                self.job.note(stopped="yes")
+        if self._of("stopped"):
+            for name in self._control:
+                if self.running.run(name, "ask Pacemaker", HOLD_IF_DOWN):
+                    self.job.note(stopped="yes")
         return self._deploy(stages)
 
     def _deploy(self, stages: Collection[str]) -> list[str]:
@@ -242,14 +258,17 @@ class _Restoring(Plan):
 
     def _unpack(self, one: SiteStore) -> None:
         left = restore_keys.KEYS[one.name].paths if one.name in self.withdrawn else ()
-        left += _OF_RELEASE if self.older and one.name == OPENNEBULA else ()
-        # What comes first is mostly the same as before, and no service uses it meanwhile.
+        if self.older and one.name == OPENNEBULA:
+            left += _OF_RELEASE
+        # A part that is restored first is mostly unchanged, and no service uses it meanwhile.
         is_living = one.name in parts_in(self.job.facts, "living") and one.store.restore != "first"
-        begin = partial(self._add, one.name, "written", *["replaced"] * is_living)
+        fact_keys = ("written", "replaced") if is_living else ("written",)
+        begin = partial(self._add, one.name, *fact_keys)
         if not one.store.load:
             begin()
         settings = "DISCARD=yes" if self.choice.discard else ""
-        if self.archives.unpack(one, left, begin, settings) and one.store.restore == "first":
+        has_replaced = self.archives.unpack(one, left, begin, settings)
+        if has_replaced and one.store.restore == "first":
             self._add(one.name, "replaced")
 
     def _configure(self) -> None:
@@ -288,9 +307,13 @@ class _Restoring(Plan):
         running = self.running
         vault = load_secrets(running.loaded.path, running.site, running.vault).oneadmin_password
         saved = self.files.get(f"{ONEADMIN_HOME}/.one/one_auth", b"").decode().strip()
-        logins = vault and f"oneadmin:{vault.get_secret_value()}", saved
-        start_opennebula(running, logins=[one for one in logins if one])
-        # The backup may be of a site that was being shut down. The deployment must change things.
+        logins = []
+        if vault:
+            logins.append(f"oneadmin:{vault.get_secret_value()}")
+        if saved:
+            logins.append(saved)
+        start_opennebula(running, logins=logins)
+        # The backup may date from a site shutdown, but the deployment must be able to make changes.
         with running.oned() as oned:
             open_zone(oned)
             if any(map(is_shut_down, read_hosts(oned).values())):
@@ -330,7 +353,9 @@ class _Restoring(Plan):
                 return [*measurements.missing(oned, ours).values()]
 
             late = until_none(missing, MEASURED_S)
-        return late and [*late, "the restore is complete; the same command only checks the site"]
+        if not late:
+            return []
+        return [*late, "the restore is complete; the same command only checks the site"]
 
     def _check(self) -> list[str]:
         return until_none(partial(self.running.check, self._deployed), _CHECKS_S)

@@ -107,7 +107,7 @@ def held(saved: Saved, stores: list[SiteStore], choice: Choice, work: Work) -> l
 def with_followers(stores: Iterable[SiteStore], parts: Collection[str], saved: Saved) -> set[str]:
     """Return some parts, and those of a backup that always come back with them."""
     followers = {store.name for store in stores if store.store.follows in parts}
-    return {*parts} | followers & saved.snapshots.keys()
+    return {*parts} | (followers & saved.snapshots.keys())
 
 
 def judge_emptied(

@@ -30,11 +30,14 @@ def survey(running: RunningSite, lost: Collection[str]) -> tuple[dict[str, Any],
         if name not in lost:
             ceph = own["ceph_client_user"], *own["ceph_client_pools"]
             scripts[name] = program("survey", "--datastores", location(running.site), *ceph)
-    answers = running.hosts.run_each(scripts, ASK_S).items()
-    return (
-        {name: json.loads(one.text) for name, one in answers if not one.code} | dict.fromkeys(lost),
-        [silent(running, name, one) for name, one in answers if one.code],
-    )
+    inventories: dict[str, Any] = {}
+    problems = []
+    for name, result in running.hosts.run_each(scripts, ASK_S).items():
+        if result.code:
+            problems.append(silent(running, name, result))
+        else:
+            inventories[name] = json.loads(result.text)
+    return inventories | dict.fromkeys(lost), problems
 
 
 def reconcile(running: RunningSite, database: SiteStore, nodes: dict[str, Any]) -> list[str]:

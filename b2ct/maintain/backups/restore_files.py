@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from itertools import chain
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 from b2ct.errors import B2ctError
 from b2ct.maintain.backups.backup import Saved
@@ -112,15 +112,17 @@ class Archives:
         # Such a part may be stored with its holes, which are not written.
         if one.store.busy and one.name in self.saved.contents:
             size = self.saved.contents[one.name].size
-        # A dump needs its room a second time when it is loaded; a survivor needs none.
-        size *= 2 if one.store.load else 1
-        counting = (_as(one) or "env") if one.store.keep or one.is_on_san else ""
+        # A dump needs its space a second time when it is loaded; a surviving file needs none.
+        if one.store.load:
+            size *= 2
+        counting = ""
+        if one.store.keep or one.is_on_san:
+            counting = _as(one) or "env"
         script = shlex.join(["sh", "-c", _ROOM, folder, counting])
         for name in names:
             said = self.running.run(name, f"measure the free space in {folder}", script, ASK_S)
-            rows = [line.split() for line in said.splitlines()]
-            free = sum({row[0]: int(row[1]) * int(row[2]) for row in rows if row[1:]}.values())
-            needed = size - sum(int(row[0]) for row in rows if not row[1:])
+            free, surviving = _parse_free_space(said)
+            needed = size - surviving
             if needed > free:
                 yield (
                     f"{name} has {human_size(free)} free for {folder}, and needs"
@@ -130,13 +132,14 @@ class Archives:
     def note_survivors(self, stores: Iterable[SiteStore]) -> None:
         """List them once for all runs: what a deployment makes afterwards is none of them."""
         for one in stores:
-            for name in one.nodes_now(self.running) if one.store.keep else ():
+            if not one.store.keep:
+                continue
+            for name in one.nodes_now(self.running):
                 kept = _survivors(one)
-                found = f"{_as(one)} {one.command(one.store.keep)} >{kept}.part"
-                script = (
-                    f"test -e {kept} || {{ {found} && sync {kept}.part && mv {kept}.part {kept}; }}"
-                )
-                script = f"mkdir -p {RESTORE_NOTES} && cd / && {{ {script}; }}"
+                found = f"{_as(one)} {one.command(one.store.keep)}"
+                write = f"{found} >{kept}.part && sync {kept}.part && mv {kept}.part {kept}"
+                write_once = f"test -e {kept} || {{ {write}; }}"
+                script = f"mkdir -p {RESTORE_NOTES} && cd / && {{ {write_once}; }}"
                 self.running.run(name, f"list {one.store.what}", script, ASK_S)
 
     def unpack(
@@ -166,25 +169,43 @@ class Archives:
                 self.notes.extend(f"{name}: {line}" for line in said.splitlines())
                 continue
             replaced |= bool(done["replaced"])
-            stale = done.get("stale", [])
-            busy = done.get("busy", [])
-            damaged = done.get("damaged", [])
-            special = done.get("special", [])
-            ownerless = done.get("ownerless", [])
-            for words, paths in {
-                "what was replaced is kept in": sorted({*done["replaced"].values()}),
-                "these files have survived and stay, but differ from the backup's": done["differ"],
-                "these were not restored, because a link or a file is in the way": done["blocked"],
-                "these memory images were not restored, because the disks are newer": stale,
-                "these were not restored, because another host has their thin pool active": busy,
-                "these changed while the backup read them, so their contents may be wrong": damaged,
-                "these were not restored, because they are pipes or devices": special,
-                "their owner has no account, so give these a new one or delete them": ownerless,
-            }.items():
-                more = f", and {len(paths) - _NAMED} more" if paths[_NAMED:] else ""
-                if named := ", ".join(map(printable, paths[:_NAMED])):
-                    self.notes.append(f"{name}: {words}: {named}{more}")
+            self._note_findings(name, done)
         return replaced
+
+    def _note_findings(self, node: str, report: dict[str, Any]) -> None:
+        """Add a note for each kind of file that unpacking has replaced, kept or skipped."""
+        stale = report.get("stale", [])
+        busy = report.get("busy", [])
+        damaged = report.get("damaged", [])
+        special = report.get("special", [])
+        ownerless = report.get("ownerless", [])
+        paths_by_finding = {
+            "what was replaced is kept in": sorted({*report["replaced"].values()}),
+            "these files have survived and stay, but differ from the backup's": report["differ"],
+            "these were not restored, because a link or a file is in the way": report["blocked"],
+            "these memory images were not restored, because the disks are newer": stale,
+            "these were not restored, because another host has their thin pool active": busy,
+            "these changed while the backup read them, so their contents may be wrong": damaged,
+            "these were not restored, because they are pipes or devices": special,
+            "their owner has no account, so give these a new one or delete them": ownerless,
+        }
+        for finding, paths in paths_by_finding.items():
+            suffix = f", and {len(paths) - _NAMED} more" if len(paths) > _NAMED else ""
+            if paths_text := ", ".join(map(printable, paths[:_NAMED])):
+                self.notes.append(f"{node}: {finding}: {paths_text}{suffix}")
+
+
+def _parse_free_space(output: str) -> tuple[int, int]:
+    """Return the free bytes, and the bytes already in the folder, from free_space.sh's output."""
+    free_by_file_system = {}
+    used_bytes = 0
+    for fields in map(str.split, output.splitlines()):
+        if len(fields) > 1:
+            file_system_id, free_blocks, block_size = fields[0], fields[1], fields[2]
+            free_by_file_system[file_system_id] = int(free_blocks) * int(block_size)
+        else:
+            used_bytes += int(fields[0])
+    return sum(free_by_file_system.values()), used_bytes
 
 
 def _survivors(one: SiteStore) -> str:

@@ -98,23 +98,25 @@ def test_accounts(host: Host, variables: Mapping[str, Any]) -> None:
 @pytest.mark.usefixtures("running")
 def test_database(host: Host, variables: Mapping[str, Any]) -> None:
     """OpenNebula's database exists, with utf8mb4 and READ COMMITTED."""
-    known = _ask(
+    schemas = _ask(
         host, "SELECT SCHEMA_NAME, DEFAULT_CHARACTER_SET_NAME FROM information_schema.SCHEMATA"
     )
-    rows = [row[1:] for row in known if row[0] == variables["mariadb_database"]]
-    assert rows == [["utf8mb4"]], "it is missing" if not rows else f"it is in {rows[0][0]}"
+    charsets = [charset for name, charset in schemas if name == variables["mariadb_database"]]
+    assert charsets == ["utf8mb4"], f"it is in {charsets[0]}" if charsets else "it is missing"
     assert _ask(host, "SELECT @@GLOBAL.tx_isolation") == [["READ-COMMITTED"]]
 
 
 @pytest.mark.usefixtures("running")
 def test_account_of_opennebula(host: Host, variables: Mapping[str, Any]) -> None:
     """OpenNebula's account has access to its own database only."""
-    known = _ask(host, "SELECT DISTINCT User, Db FROM mysql.db")
-    rows = [row[1] for row in known if row[0] == variables["mariadb_user"]]
-    assert rows == [variables["mariadb_database"]]
+    privileges = _ask(host, "SELECT DISTINCT User, Db FROM mysql.db")
+    databases = [database for user, database in privileges if user == variables["mariadb_user"]]
+    assert databases == [variables["mariadb_database"]]
     grants = _ask(host, f"SHOW GRANTS FOR '{variables['mariadb_user']}'@'localhost'")
-    everywhere = [row[0] for row in grants if " ON *.* " in row[0]]
-    assert all(grant.startswith("GRANT USAGE ") for grant in everywhere), "it has global privileges"
+    global_grants = [grant for grant, *_ in grants if " ON *.* " in grant]
+    assert all(grant.startswith("GRANT USAGE ") for grant in global_grants), (
+        "it has global privileges"
+    )
 
 
 @pytest.mark.usefixtures("running")

@@ -128,11 +128,13 @@ def test_ports(interfaces: Sequence[Interface], links: Mapping[str, Link]) -> No
     ports = [each for each in interfaces if each.get("controller")]
     if not ports:
         pytest.skip("this host has neither bonds nor bridges")
-    problems = [
-        f"{each['name']} is in {has or 'none'} instead of {each['controller']}"
-        for each in ports
-        if (has := links.get(each["name"], {}).get("master")) != each["controller"]
-    ]
+    problems = []
+    for port in ports:
+        master = links.get(port["name"], {}).get("master")
+        if master != port["controller"]:
+            problems.append(
+                f"{port['name']} is in {master or 'none'} instead of {port['controller']}"
+            )
     assert not problems, "; ".join(problems)
 
 
@@ -192,11 +194,15 @@ def test_static_routes(
         device = links.get(each["name"], {}).get("ifname", each["name"])
         for route in each["routes"]:
             family = "-6" if ":" in route["to"] else "-4"
-            shown = host.check_output("ip %s -json route show exact %s", family, route["to"])
-            found = sorted(json.loads(shown or "[]"), key=lambda one: int(one.get("metric", 0)))
-            has = f"{found[0].get('gateway')} on {found[0].get('dev')}" if found else "none"
-            if has != (expected := f"{route['via']} on {device}"):
-                problems.append(f"route to {route['to']}: {has} instead of {expected}")
+            output = host.check_output("ip %s -json route show exact %s", family, route["to"])
+            candidates = json.loads(output or "[]")
+            actual = "none"
+            if candidates:
+                best = min(candidates, key=lambda candidate: int(candidate.get("metric", 0)))
+                actual = f"{best.get('gateway')} on {best.get('dev')}"
+            expected = f"{route['via']} on {device}"
+            if actual != expected:
+                problems.append(f"route to {route['to']}: {actual} instead of {expected}")
     assert not problems, "; ".join(problems)
 
 

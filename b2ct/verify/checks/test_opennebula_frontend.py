@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import math
 import re
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
@@ -302,8 +303,12 @@ def test_local_ports(
         if listener.unit in (*units, *HELPERS):
             if (listener.unit, listener.port) not in FOR_USERS:
                 internal.append(listener)
-        elif OTHER_UNITS.fullmatch(listener.unit) and listener.protocol == "tcp":
-            unknown += [listener] if listener.port not in known else []
+        elif (
+            OTHER_UNITS.fullmatch(listener.unit)
+            and listener.protocol == "tcp"
+            and listener.port not in known
+        ):
+            unknown.append(listener)
     if reached := open_to_users(host, unknown):
         warn(f"every account reaches {', '.join(reached)}, which b2ct does not know")
     reached = open_to_users(host, internal)
@@ -355,13 +360,14 @@ def test_drivers_log_in(host: Host, job: Job, active: None) -> None:
     """oneadmin logs in over ssh to the front-end, to each hypervisor, and from there on"""
     hypervisors = _hypervisors(job)
     front = _setting(host, "HOSTNAME") or host.check_output("hostname --fqdn")
-    # The groups are of even size: a hypervisor alone in one would log in to no other.
+    # The batches are of even size: a hypervisor alone in its batch would log in to no peer.
     lines = []
-    groups = -(-len(hypervisors) // LOGINS) or 1
-    for some in (hypervisors[first::groups] for first in range(groups)):
-        words = (f"SSH_AUTH_SOCK={AGENT}", "sh", "-c", clients.TRANSFER, "sh", front, *some)
-        said = host.check_output("runuser -u oneadmin -- env" + " %s" * len(words), *words)
-        lines += said.splitlines()
+    batch_count = math.ceil(len(hypervisors) / LOGINS) or 1
+    for batch_index in range(batch_count):
+        batch = hypervisors[batch_index::batch_count]
+        argv = (f"SSH_AUTH_SOCK={AGENT}", "sh", "-c", clients.TRANSFER, "sh", front, *batch)
+        output = host.check_output("runuser -u oneadmin -- env" + " %s" * len(argv), *argv)
+        lines += output.splitlines()
     failed = "\n".join(dict.fromkeys(lines))
     assert not failed, f"images cannot be copied; run the stage opennebula on all nodes\n{failed}"
 

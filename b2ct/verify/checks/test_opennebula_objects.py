@@ -208,7 +208,11 @@ def test_datastores_have_room(cloud: Cloud) -> None:
 
 
 def _rules(rules: list[dict[str, Any]]) -> list[list[str]]:
-    return sorted(sorted(f"{key}={value}".upper() for key, value in one.items()) for one in rules)
+    normalized = []
+    for rule in rules:
+        attributes = [f"{key}={value}".upper() for key, value in rule.items()]
+        normalized.append(sorted(attributes))
+    return sorted(normalized)
 
 
 def test_networks_are_ready(cloud: Cloud) -> None:
@@ -236,16 +240,17 @@ def test_ranges_are_those_of_the_site(cloud: Cloud) -> None:
     """The virtual networks have the site's address ranges, no former ones, and share none"""
     wrong = []
     for one, there in cloud.wanted("networks"):
-        present = [ranges.visible(part) for part in there.findall("AR_POOL/AR")]
-        wrong += [
-            f"{one['name']} lacks its range {ranges.shown(part)}; {AGAIN}"
-            for part in requested_ranges(one)
-            if not any(ranges.is_same(part, own) and part["SIZE"] == own["SIZE"] for own in present)
-        ]
-    wrong += [
-        f"{one.name.rpartition('/')[0]} still has the range {one.detail}; {AGAIN}"
-        for one in lost.address_ranges(cloud.compared, named=True)
-    ]
+        actual_ranges = [ranges.visible(pool_range) for pool_range in there.findall("AR_POOL/AR")]
+        for requested in requested_ranges(one):
+            exists = any(
+                ranges.is_same(requested, actual) and requested["SIZE"] == actual["SIZE"]
+                for actual in actual_ranges
+            )
+            if not exists:
+                wrong.append(f"{one['name']} lacks its range {ranges.shown(requested)}; {AGAIN}")
+    for orphan in lost.address_ranges(cloud.compared, named=True):
+        network_name = orphan.name.rpartition("/")[0]
+        wrong.append(f"{network_name} still has the range {orphan.detail}; {AGAIN}")
     wrong += conflicts.overlaps(cloud.compared, new=False)
     assert not wrong, "; ".join(wrong)
 
@@ -259,14 +264,13 @@ def test_ranges_spare_the_servers(cloud: Cloud, job: Job) -> None:
         untagged = (number_of(network, "ID"),) in made and not network.findtext("VLAN_ID")
         if network.findtext("BRIDGE") not in bridges and not untagged:
             continue
-        on_hold = {part.text for part in network.findall("AR_POOL/AR/LEASES/LEASE[VM='-1']/*")}
-        wrong += [
-            f"{address} is in the range {part.findtext('AR_ID')} of {network.findtext('NAME')}"
-            for part in network.findall("AR_POOL/AR")
-            for address in sorted(map(str, held_addresses(job.site)))
-            if address not in on_hold
-            and ranges.overlap({"IP6" if ":" in address else "IP": address}, ranges.visible(part))
-        ]
+        on_hold = {field.text for field in network.findall("AR_POOL/AR/LEASES/LEASE[VM='-1']/*")}
+        for address_range in network.findall("AR_POOL/AR"):
+            label = f"{address_range.findtext('AR_ID')} of {network.findtext('NAME')}"
+            for address in sorted(map(str, held_addresses(job.site))):
+                single = {"IP6" if ":" in address else "IP": address}
+                if address not in on_hold and ranges.overlap(single, ranges.visible(address_range)):
+                    wrong.append(f"{address} is in the range {label}")
     assert not wrong, (
         f"{'; '.join(wrong)}. These are addresses of the site's servers: remove the range with"
         " onevnet rmar, or keep each address back with onevnet hold"
@@ -325,7 +329,8 @@ def _unplaced(cloud: Cloud, template: Element) -> str:
             or store.findtext(f"TEMPLATE/CLONE_TARGET_{driver.upper()}")
             for store in stores
         )
-        if (driver == asked if asked else fits) and clusters & set(_ids(system, "CLUSTERS")):
+        is_usable = driver == asked if asked else fits
+        if is_usable and clusters & set(_ids(system, "CLUSTERS")):
             return ""
     return "its hosts have no system datastore whose transfer driver takes its images"
 
@@ -379,12 +384,11 @@ def test_bans_hold(cloud: Cloud, warn: Callable[[str], None]) -> None:
 def test_names_are_not_taken(cloud: Cloud, warn: Callable[[str], None]) -> None:
     """No object of a user has the name of one of the site's, and all objects can be read"""
     # Only warnings: what users do to their own objects must not reject the site.
-    notes = [
-        f"{words}, and is not the site's"
-        for kind in TAGS
-        for one in cloud.variables.get(f"opennebula_objects_{kind}") or ()
-        for words in cloud.objects.namesakes(noun(kind), one["name"], one.get("owner") or "")
-    ]
+    notes = []
+    for kind in TAGS:
+        for spec in cloud.variables.get(f"opennebula_objects_{kind}") or ():
+            namesakes = cloud.objects.namesakes(noun(kind), spec["name"], spec.get("owner") or "")
+            notes += [f"{namesake}, and is not the site's" for namesake in namesakes]
     if notes := [*notes, *cloud.objects.left_out.values()]:
         warn("\n".join(notes))
 
@@ -400,15 +404,14 @@ def test_machines_are_backed_up(cloud: Cloud, warn: Callable[[str], None]) -> No
         days = (time.time() - last) / 86400
         has = set(there.findtext("TEMPLATE/BACKUP_VMS", "").split(",")) - {""}
         waiting = _ids(there, "OUTDATED_VMS") + _ids(there, "BACKING_UP_VMS")
-        found = [
-            f"{words} VM {', '.join(map(str, numbers))}"
-            for words, numbers in (
-                ("could not back up", _ids(there, "ERROR_VMS")),
-                ("after a day has not reached", waiting if days > 1 else []),
-                ("lacks", [it for it in one.get("machines", ()) if str(it) not in has]),
-            )
-            if numbers
-        ]
+        omitted_ids = [vm_id for vm_id in one.get("machines", ()) if str(vm_id) not in has]
+        found = []
+        if failed_ids := _ids(there, "ERROR_VMS"):
+            found.append(f"could not back up VM {', '.join(map(str, failed_ids))}")
+        if waiting and days > 1:
+            found.append(f"after a day has not reached VM {', '.join(map(str, waiting))}")
+        if omitted_ids:
+            found.append(f"lacks VM {', '.join(map(str, omitted_ids))}")
         if not has:
             found.append("has no VMs")
         if last and days > (8 if "days" in one else 2):
@@ -449,7 +452,8 @@ def test_quotas_and_rules_are_set(cloud: Cloud) -> None:
     for wish in compared.limits():
         _kind, whose, name, _option, limited, metric, limit = wish
         if not compared.keys(wish):
-            what = f"{metric} {quotas.NAMES.get(limit, limit)}" + (limited and f" in {limited}")
+            scope = f" in {limited}" if limited else ""
+            what = f"{metric} {quotas.NAMES.get(limit, limit)}{scope}"
             wrong.append(f"{whose} {name or 'quota'} lacks the limit {what}")
     for rule in compared.objects("acl"):
         exact = compared.keys(["rule", rule])

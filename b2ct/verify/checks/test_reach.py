@@ -44,11 +44,11 @@ def test_site_is_closed(
     own = spare_address(job.site)
     if own is None:
         pytest.skip("it needs an address of the subnet that is not in vm_ranges")
-    targets = {
-        (address, one.port): one.title
-        for one in reversed([*_targets(job.site, variables, gateway)])
-        if (address := _resolved(host, one.host))
-    }
+    targets = {}
+    # In reverse, so that the first title of a duplicate address and port wins.
+    for endpoint in reversed([*_targets(job.site, variables, gateway)]):
+        if address := _resolved(host, endpoint.host):
+            targets[address, endpoint.port] = endpoint.title
     words = [f"{address}:{port}" for address, port in targets]
     done = host.run(
         "flock --wait 30 %s python3 -c %s %s %s %s" + " %s" * len(words),
@@ -57,10 +57,11 @@ def test_site_is_closed(
     if done.rc:
         pytest.fail(f"nothing was tried: {done.stderr.strip() or 'it took too long'}")
     answered = json.loads(done.stdout)
-    trials = [
-        Trial(title, address, port, _is_listed(variables, address, port), word in answered)
-        for ((address, port), title), word in zip(targets.items(), words, strict=True)
-    ][::-1]
+    trials = []
+    for (address, port), title in targets.items():
+        is_listed = _is_listed(variables, address, port)
+        trials.append(Trial(title, address, port, is_listed, f"{address}:{port}" in answered))
+    trials.reverse()
     for trial in trials:
         record_property(TRIAL, trial)
     wrong = [str(one) for one in trials if one.reached and not one.listed]
@@ -83,8 +84,10 @@ def _targets(site: Site, variables: Mapping[str, Any], gateway: str) -> Iterator
 
 def _resolved(host: Host, name: str) -> str:
     """Return the IPv4 address of a host; an empty text if it has none."""
-    if ipv4(name) or not name or ":" in name:
-        return name if ipv4(name) else ""
+    if ipv4(name):
+        return name
+    if not name or ":" in name:
+        return ""
     return str(host.run("getent ahostsv4 -- %s", name).stdout.partition(" ")[0])
 
 

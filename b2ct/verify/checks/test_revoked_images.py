@@ -49,7 +49,8 @@ def test_no_image_is_revoked(host: Host, variables: Mapping[str, Any], job: Job)
         if not one["ours"]
     ]
     unknown = "; ".join(filter(None, (unknown, *copies, *left_out)))
-    assert not used, "\n".join([*used, *([f"There may be more: {unknown}"] if unknown else [])])
+    footer = [f"There may be more: {unknown}"] if unknown else []
+    assert not used, "\n".join([*used, *footer])
     if unknown:
         pytest.skip(f"no image is revoked as far as known: {unknown}")
 

@@ -38,5 +38,7 @@ def test_volume_groups(oned_datastores: list[dict[str, Any]], job: Job) -> None:
         pytest.skip("no datastore has an LVM driver")
     names = {name for hosts in groups.values() for name in hosts} & set(job.fleet.groups["all"])
     with job.open(RemoteHosts, names) as hosts:
-        found = [line for one, its in groups.items() for line in lvm_problems(hosts, one, its)]
+        found = []
+        for group, nodes in groups.items():
+            found += lvm_problems(hosts, group, nodes)
     assert not found, "\n".join(["its name must end with the ID of the datastore:", *found])

@@ -39,12 +39,12 @@ def settings(host: Host, flavour: str) -> list[tuple[str, str]]:
     """Return the settings of squid's configuration."""
     name = "b2ct.conf" if flavour == "frontier-squid" else "squid.conf"
     text = host.check_output("cat /etc/squid/%s", name)
-    lines = (line.strip() for line in text.splitlines())
-    return [
-        (line.partition(" ")[0], line.partition(" ")[2].strip())
-        for line in lines
-        if line and not line.startswith("#")
-    ]
+    directives = []
+    for line in map(str.strip, text.splitlines()):
+        if line and not line.startswith("#"):
+            directive, _, value = line.partition(" ")
+            directives.append((directive, value.strip()))
+    return directives
 
 
 def _values(settings: list[tuple[str, str]], key: str) -> list[str]:
@@ -109,9 +109,11 @@ def test_refuses_other_hosts(host: Host, variables: Mapping[str, Any]) -> None:
 def test_fetches(host: Host, variables: Mapping[str, Any]) -> None:
     """Squid gets an answer from a host on its lists."""
     kinds = ("stratum_ones", "conditions_servers", "package_hosts", "image_hosts", "further_hosts")
-    # An entry with a dot at its beginning is a domain.
-    lists = ([one for one in variables[f"squid_{kind}"] if one[0] != "."] for kind in kinds)
-    names = [name for listed in lists for name in listed[:2]]
+    names = []
+    for kind in kinds:
+        # An entry with a leading dot is a domain.
+        host_names = [entry for entry in variables[f"squid_{kind}"] if entry[0] != "."]
+        names += host_names[:2]
     if not names:
         pytest.skip("its lists have only domains")
     ports = variables["squid_destination_ports"][:2]

@@ -65,9 +65,10 @@ def test_capacities(storages: list[Storage], hosts: RemoteHosts, oned: Oned) -> 
     measured = [(storage, storage_contents.read(hosts, storage)) for storage in storages]
     deadline = time.monotonic() + _MEASURED_S
     while True:
-        wrong = [
-            line for pair in measured if (line := storage_contents.wrong_capacity(oned, *pair))
-        ]
+        wrong = []
+        for storage, contents in measured:
+            if problem := storage_contents.wrong_capacity(oned, storage, contents):
+                wrong.append(problem)
         if not wrong or time.monotonic() > deadline:
             break
         time.sleep(_PAUSE_S)
