@@ -66,7 +66,8 @@ def admitted(
                 )
                 server.demand_virtual_cd()
                 connection = connections[node.name]
-                return Target(node, server, connection, judge(node, server, connection, consents))
+                state = judge(node, server, connection, consents)
+                return Target(node, server, connection, state)
             except B2ctError as error:
                 return Problem(node.name, 0, printable(error.message), error.hint)
 
@@ -134,4 +135,6 @@ def judge(node: ResolvedNode, server: Server, connection: Connection, consents: 
         )
     if needed:
         raise B2ctError("; ".join(needed.values()), f"if that is right, add {' '.join(needed)}")
-    return "off" if off else "unknown" if known.silence else "idle"
+    if off:
+        return "off"
+    return "unknown" if known.silence else "idle"

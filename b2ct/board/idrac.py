@@ -78,7 +78,8 @@ class Idrac10:
                 continue
             if state == "Completed" and task.get("TaskStatus") != "Critical":
                 return
-            reason = " ".join(one.get("Message", "") for one in task.get("Messages", ())) or state
+            messages = (entry.get("Message", "") for entry in task.get("Messages", ()))
+            reason = " ".join(messages) or state
             break
         raise B2ctError(
             f"its iDRAC's job has not set the first boot device to {device}: {reason}",

@@ -31,16 +31,12 @@ class Iso:
 
 def _requests(nodes: Sequence[ResolvedNode]) -> dict[ReleaseId, MediumRequest]:
     """Each run has its own kickstarts: they identify its systems, and install them only once."""
-    run = secrets.token_hex(16)
-    return {
-        release: MediumRequest(
-            tuple(node.name for node in nodes if node.release.id is release),
-            False,
-            release,
-            run=run,
-        )
-        for release in dict.fromkeys(node.release.id for node in nodes)
-    }
+    run_id = secrets.token_hex(16)
+    requests = {}
+    for release in dict.fromkeys(node.release.id for node in nodes):
+        names = tuple(node.name for node in nodes if node.release.id is release)
+        requests[release] = MediumRequest(names, everything=False, release=release, run=run_id)
+    return requests
 
 
 def check_isos(site: Site, nodes: Sequence[ResolvedNode]) -> None:

@@ -100,7 +100,8 @@ class Server:
         with _explained(self._board, "tell the state of the power"):
             self._system.refresh()
             off = self._system.power_state is sushy.PowerState.OFF
-        self._cd_chosen &= off
+        if not off:
+            self._cd_chosen = False
         return off
 
     def demand_virtual_cd(self) -> None:
@@ -288,29 +289,33 @@ def open_server(site: Site, node: ResolvedNode, password: str, folder: Path) -> 
 
 def _own_system(site: Site, node: ResolvedNode, systems: list[Any]) -> Any:  # noqa: ANN401 - sushy
     """Return the one system that is the node and no other, as the installer would judge it."""
-    marks = [_marks(system) for system in systems]
-    names = [
-        [
-            other.name
-            for other in site.resolved.values()
-            if shown & {mark.lower() for mark in (other.serial, *other.macs.values()) if mark}
-        ]
-        for shown in marks
-    ]
-    own = [number for number, found in enumerate(names) if node.name in found]
-    if len(own) == 1 and names[own[0]] == [node.name]:
-        return systems[own[0]]
-    shown = "; ".join(
-        (", ".join(sorted(one)) or "neither serial number nor MAC address")
-        + (f" ({' and '.join(found)} in site.yml)" if found else "")
-        for one, found in zip(marks, names, strict=True)
-    )
+    identifier_sets = [_marks(system) for system in systems]
+    node_names = [_matching_nodes(site, identifiers) for identifiers in identifier_sets]
+    matches = [index for index, names in enumerate(node_names) if node.name in names]
+    if len(matches) == 1 and node_names[matches[0]] == [node.name]:
+        return systems[matches[0]]
+    descriptions = []
+    for identifiers, names in zip(identifier_sets, node_names, strict=True):
+        description = ", ".join(sorted(identifiers)) or "neither serial number nor MAC address"
+        if names:
+            description += f" ({' and '.join(names)} in site.yml)"
+        descriptions.append(description)
     assert node.board is not None
     raise B2ctError(
-        f"the BMC {node.board.url} is not {'clearly ' if own else ''}that of {node.name}:"
-        f" it shows {shown or 'no server'}",
+        f"the BMC {node.board.url} is not {'clearly ' if matches else ''}that of {node.name}:"
+        f" it shows {'; '.join(descriptions) or 'no server'}",
         "correct board.url, or serial and macs of the node",
     )
+
+
+def _matching_nodes(site: Site, identifiers: set[str]) -> list[str]:
+    """Return the names of the nodes whose serial number or a MAC address is in a set."""
+    names = []
+    for node in site.resolved.values():
+        node_identifiers = {text.lower() for text in (node.serial, *node.macs.values()) if text}
+        if identifiers & node_identifiers:
+            names.append(node.name)
+    return names
 
 
 def _marks(system: Any) -> set[str]:  # noqa: ANN401 - of sushy
@@ -350,8 +355,10 @@ def _explained(board: ResolvedBoard, what: str) -> Iterator[None]:
 
 def _http_error(error: Exception) -> exceptions.HTTPError | None:
     """Return the board's refusal, also if sushy has stumbled over one that has no text."""
-    found = (one for one in (error, error.__context__) if isinstance(one, exceptions.HTTPError))
-    return next(found, None)
+    for candidate in (error, error.__context__):
+        if isinstance(candidate, exceptions.HTTPError):
+            return candidate
+    return None
 
 
 def _refusal(board: ResolvedBoard, what: str, error: exceptions.HTTPError) -> B2ctError:

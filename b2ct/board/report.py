@@ -70,15 +70,13 @@ class Plan:
 
     def as_text(self) -> str:
         """Return it for the admin."""
-        rows = [
-            (
-                *(one["node"], one["board"], one["release"]),
-                *(", ".join(dict.fromkeys(one["erase"].values())), _FOUND[one["found"]]),
-            )
-            for one in map(_facts, self.targets)
-        ]
-        listed = table(("node", "board", "release", "erase", "server"), rows)
-        return f"These nodes would be installed; nothing was changed.\n{listed}\n"
+        rows = []
+        for fields in map(_facts, self.targets):
+            erase_modes = ", ".join(dict.fromkeys(fields["erase"].values()))
+            state = _FOUND[fields["found"]]
+            rows.append((fields["node"], fields["board"], fields["release"], erase_modes, state))
+        node_table = table(("node", "board", "release", "erase", "server"), rows)
+        return f"These nodes would be installed; nothing was changed.\n{node_table}\n"
 
 
 @dataclass(frozen=True)

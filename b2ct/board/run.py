@@ -65,7 +65,8 @@ class Installation:
         except (B2ctError, _StoppedError) as error:
             self.result = "interrupted" if self.stop.is_set() else "failed"
             if isinstance(error, B2ctError) and not self.stop.is_set():
-                self.reason = "; ".join(map(printable, filter(None, (error.message, error.hint))))
+                texts = [text for text in (error.message, error.hint) if text]
+                self.reason = "; ".join(map(printable, texts))
         finally:
             self._clean_up()
             self.seconds = time.monotonic() - self._begun
@@ -154,7 +155,10 @@ class Installation:
         self.step = "ejecting the ISO"
         server = self.target.server
         try:
-            for undo in (server.eject, server.forget_cd) if self.touched else (server.eject,):
+            undo_steps = [server.eject]
+            if self.touched:
+                undo_steps.append(server.forget_cd)
+            for undo in undo_steps:
                 try:
                     undo()
                 except B2ctError as error:

@@ -101,12 +101,13 @@ def _route(board_url: str) -> tuple[socket.AddressFamily, str, frozenset[str]]:
     """Return this machine's address towards a board, with its family, and the board's addresses."""
     url = urlsplit(board_url)
     with contextlib.suppress(OSError):
-        found = socket.getaddrinfo(url.hostname, url.port or 443, type=socket.SOCK_DGRAM)
-        # IPv4 first: more boards can load from there.
-        for family, kind, _, _, address in sorted(found, key=lambda one: one[0]):
+        entries = socket.getaddrinfo(url.hostname, url.port or 443, type=socket.SOCK_DGRAM)
+        bmc_addresses = frozenset(str(socket_address[0]) for *_, socket_address in entries)
+        # Sort by family, for IPv4 first: more BMCs can download over it.
+        for family, kind, _, _, address in sorted(entries, key=lambda entry: entry[0]):
             with contextlib.suppress(OSError), socket.socket(family, kind) as probe:
                 probe.connect(address)  # chooses the route, and sends nothing
-                return family, probe.getsockname()[0], frozenset(str(one[4][0]) for one in found)
+                return family, probe.getsockname()[0], bmc_addresses
     raise B2ctError(f"no route leads to the BMC {board_url}", "check board.url")
 
 
@@ -127,11 +128,11 @@ class _Listener(ThreadingTCPServer):
 
     def verify_request(self, request: object, client_address: Any) -> bool:  # noqa: ANN401
         """Take a connection, unless its sender has too many."""
-        is_board = any(client_address[0] in one.readers for one in list(self.offers.values()))
-        sender, most = (
-            (client_address[0], _MOST_OF_A_BOARD) if is_board else ("", _MOST_OF_STRANGERS)
-        )
-        if list(self._open.values()).count(sender) >= most:
+        client_ip = client_address[0]
+        is_bmc = any(client_ip in offer.readers for offer in list(self.offers.values()))
+        sender = client_ip if is_bmc else ""
+        limit = _MOST_OF_A_BOARD if is_bmc else _MOST_OF_STRANGERS
+        if list(self._open.values()).count(sender) >= limit:
             return False
         self._open[request] = sender
         return True

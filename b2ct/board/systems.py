@@ -49,10 +49,12 @@ def ask(connection: Connection) -> System:
     try:
         done = NodeBackend(connection, None, ANSWER_S).run(_QUESTIONS)
     except (NotReachableError, TooSlowError) as error:
-        return System(silence=str(error).partition(" to: ")[0] or "no answer")
+        reason = str(error).partition(" to: ")[0]
+        return System(silence=reason or "no answer")
     answers = sections(done.stdout)
     if "end" not in answers or not answers.get("programs"):
-        return System(silence=done.stderr.strip().rpartition("\n")[2] or "no complete answer")
+        last_line = done.stderr.strip().rpartition("\n")[2]
+        return System(silence=last_line or "no complete answer")
     try:
         installed = json.loads(answers.get("installed", ""))
         node, kickstart = str(installed["node"]), str(installed["kickstart_sha256"])
@@ -60,7 +62,8 @@ def ask(connection: Connection) -> System:
         node = kickstart = ""
     key = re.search(r"SHA256:[A-Za-z0-9+/]+", answers.get("key", ""))
     machines = len(_QEMU.findall(answers["programs"]))
-    return System("", node, kickstart, machines, key[0] if key else "")
+    host_key = key[0] if key else ""
+    return System(node=node, kickstart=kickstart, machines=machines, host_key=host_key)
 
 
 def ask_new(connection: Connection) -> System:

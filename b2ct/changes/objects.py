@@ -84,7 +84,9 @@ def _hosts(nodes: Nodes, front: str, pools: Pools, variables: Variables) -> Iter
     for old, new in renamed.items():
         yield Edit(("nodes", new), old, new, f"OpenNebula's host {old}")
     lines = (*variables.get("base_hosts", ()), *variables.get("base_hosts_extra", ()))
-    staying = {*site.nodes, *renamed, *(name for line in lines for name in line["names"])}
+    staying = {*site.nodes, *renamed}
+    for entry in lines:
+        staying.update(entry["names"])
     for name, host in hosts.items():
         was_node = f"{name}.{site.site.domain}" in etc_hosts
         if was_node and name not in staying and _vms_of(host) and _is_cut_off(nodes, front, name):
@@ -106,8 +108,10 @@ def _images(pools: Pools, variables: Variables) -> Iterator[Edit]:
             continue
         section = ("opennebula", "images", wanted["name"])
         vms = _vms_of(image)
-        # An image's file decides its format.
-        for key in ("datastore", "path", *([] if text_of(image, "PATH") else ["format"])):
+        keys = ["datastore", "path"]
+        if not text_of(image, "PATH"):  # otherwise the image's file decides its format
+            keys.append("format")
+        for key in keys:
             old = text_of(image, key.upper())
             new = wanted.get(key) or ""
             if key == "format":

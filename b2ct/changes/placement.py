@@ -20,7 +20,11 @@ def _front_ends(nodes: Nodes) -> list[str]:
         return list(nodes.site.ha_nodes)
     keys = ("opennebula_frontend_active", "opennebula_frontend_failover_address")
     control = _members(nodes, "control")
-    return [name for name in control if any(map(nodes.targets[name].variables.get, keys))]
+    return [
+        name
+        for name in control
+        if any(nodes.targets[name].variables.get(variable) for variable in keys)
+    ]
 
 
 def lacks_cloud(nodes: Nodes) -> bool:
@@ -77,7 +81,10 @@ def _authority(nodes: Nodes) -> Iterator[Edit]:
 
 def _database(nodes: Nodes) -> Iterator[Edit]:
     servers = nodes.site.database_nodes
-    if not servers or not set(servers) <= nodes.states.keys() & _members(nodes, "database"):
+    if not servers:
+        return
+    known_servers = nodes.states.keys() & _members(nodes, "database")
+    if not set(servers) <= known_servers:
         return
     if any(nodes.states[name].has_drbd_data for name in servers):
         return

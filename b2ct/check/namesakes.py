@@ -48,15 +48,13 @@ def _kinds(site: Site) -> Iterator[_Names]:
         if node.building
     ]
     for path, names in _named(site, ()):
-        yield [*_given(site, path), *((name, (*path, name)) for name in names)]
-    yield [
-        *((name, ()) for name in OWN_GROUPS),
-        *((name, ("opennebula", "groups", name)) for name in site.opennebula.groups),
-        *(
-            (one.organisation, ("workers", name, "organisation"))
-            for name, one in site.workers.items()
-        ),
-    ]
+        implicit_names = _given(site, path)
+        yield implicit_names + [(name, (*path, name)) for name in names]
+    groups: _Names = [(name, ()) for name in OWN_GROUPS]
+    groups += [(name, ("opennebula", "groups", name)) for name in site.opennebula.groups]
+    for name, workers in site.workers.items():
+        groups.append((workers.organisation, ("workers", name, "organisation")))
+    yield groups
 
 
 def _named(value: object, path: YamlPath) -> Iterator[tuple[YamlPath, Iterable[str]]]:
@@ -74,8 +72,9 @@ def _named(value: object, path: YamlPath) -> Iterator[tuple[YamlPath, Iterable[s
 def _given(site: Site, path: YamlPath) -> _Names:
     """Return the names that a section has without naming them."""
     if path[:1] == ("nodes",) and len(path) == 3:
-        hardware = site.nodes[str(path[1])].hardware or ""
-        key = "nics" if path[2] == "macs" else str(path[2])
+        _, node_name, section = path
+        hardware = site.nodes[str(node_name)].hardware or ""
+        key = "nics" if section == "macs" else str(section)
         names = getattr(site.hardware.get(hardware), key, ())
         return [(name, ("hardware", hardware, key, name)) for name in names]
     if path == ("opennebula", "virtual_networks"):

@@ -80,8 +80,9 @@ def links(report: Report) -> None:
     named = with_paths(("cluster", "links"), site.cluster.links)
     for path, network in check_names(report, "networks", named):
         _fixed(report, path, network)
-    for network in () if site.cluster.links else site.cluster_links:
-        _fixed(report, ("cluster",), network)
+    if not site.cluster.links:
+        for network in site.cluster_links:
+            _fixed(report, ("cluster",), network)
     if len(site.cluster_links) == 1:
         _second_link(report)
 

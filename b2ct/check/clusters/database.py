@@ -47,14 +47,16 @@ def votes(report: Report) -> None:
                 "name one, or write mode: galera",
             )
         return
-    members = len(servers) + (section.arbitrator is not None)
+    members = len(servers)
+    if section.arbitrator is not None:
+        members += 1
     depends: list[YamlPath] = [("nodes",), ("mariadb", "nodes"), ("mariadb", "arbitrator")]
     path: YamlPath = ("mariadb", "mode")
     if len(servers) < 2:
+        noun = "server" if len(servers) == 1 else "servers"
         report.problem(
             path,
-            f"a Galera cluster of {len(servers)} server{'s' * (len(servers) != 1)} replicates"
-            " nothing",
+            f"a Galera cluster of {len(servers)} {noun} replicates nothing",
             "name two servers and an arbitrator, or three servers, in nodes",
             depends_on=depends,
         )

@@ -41,8 +41,13 @@ def nodes(report: Report) -> None:
     if site.ha is None:
         return
     named = with_paths(("ha", "nodes"), site.ha.nodes)
-    again = "name the other node of the HA pair"
-    check_names(report, "nodes", named, again=again, fits=lambda *one: _controls(report, *one))
+    check_names(
+        report,
+        "nodes",
+        named,
+        again="name the other node of the HA pair",
+        fits=lambda path, name: _controls(report, path, name),
+    )
     if len(site.ha_nodes) != 2:
         report.problem(
             ("ha", "nodes") if site.ha.nodes else ("ha",),
@@ -176,10 +181,10 @@ def links(report: Report) -> None:
         named = [(("ha",), network) for network in links]
     for path, network in check_names(report, "networks", named, again="name another network"):
         for name in site.ha_nodes:
-            value = site.nodes[name].addresses.get(network) if name in site.nodes else None
-            if name in site.nodes and (
-                value is None or not isinstance(as_addresses(value).ipv4, IPv4Address)
-            ):
+            if name not in site.nodes:
+                continue
+            addresses = site.nodes[name].addresses.get(network)
+            if addresses is None or not isinstance(as_addresses(addresses).ipv4, IPv4Address):
                 report.problem(
                     path,
                     f"{name} has no fixed IPv4 address on {network!r}",
@@ -330,9 +335,11 @@ def datastores(report: Report) -> None:
         for name, placement in local.items()
     )
     mount = ONEADMIN_HOME if inside(location(site), ONEADMIN_HOME) else location(site)
-    (report.fault if is_used else report.note)(
+    report_finding = report.fault if is_used else report.note
+    noun = "datastores" if len(local) > 1 else "datastore"
+    report_finding(
         ("ha", "volumes"),
-        f"the directories of the datastore{'s' * (len(local) > 1)}"
+        f"the directories of the {noun}"
         f" {short_list([repr(name) for name in local])} in {location(site)} on the front-end"
         " are not replicated: after a failover, those images and undeployed VMs are unavailable",
         f"add a volume of purpose drbd with mount: {mount}; on a deployed site, see"

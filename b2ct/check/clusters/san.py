@@ -118,9 +118,10 @@ def transport(report: Report) -> None:
         places += [(("cluster", "sbd", "disks", name), disk) for name, disk in disks.items()]
     for path, lun in places:
         if lun.paths > most:
+            noun = "login" if most == 1 else "logins"
             report.problem(
                 (*path, "paths"),
-                f"{most} login{'s' * (most != 1)} cannot provide {lun.paths} paths",
+                f"{most} {noun} cannot provide {lun.paths} paths",
                 "name another portal in san.iscsi, or write fewer paths",
                 depends_on=[("san", "iscsi")],
             )
@@ -153,10 +154,11 @@ def portals(report: Report) -> None:
             if remedy := _missing_way(site, site.resolved[name], portal):
                 by_remedy.setdefault(remedy, []).append(portal)
         for remedy, unreachable in by_remedy.items():
+            noun = "portal" if len(unreachable) == 1 else "portals"
             report.fault(
                 ("nodes", name),
                 f"{name} has no address or route that leads to the iSCSI"
-                f" portal{'s' * (len(unreachable) != 1)} {short_list(unreachable)}",
+                f" {noun} {short_list(unreachable)}",
                 remedy,
                 depends_on=[("networks",), ("hardware",), ("cluster",)],
             )
@@ -270,10 +272,10 @@ def journals(report: Report) -> None:
         )
     count = len(site.cluster_nodes)
     if site.journals < count:
+        noun = "journal" if site.journals == 1 else "journals"
         report.problem(
             ("san", "filesystem", "journals"),
-            f"{site.journals} journal{'s' * (site.journals != 1)} for {count} members: a node"
-            " without one cannot mount",
+            f"{site.journals} {noun} for {count} members: a node without one cannot mount",
             f"write at least {count}; {count + 1} leave room for one more node",
             depends_on=[("cluster",), ("nodes",)],
         )
@@ -292,9 +294,10 @@ def mount(report: Report) -> None:
         and any(volume.mount == place for volume in site.resolved[name].volumes.values())
     ]
     if taken:
+        verb = "has" if len(taken) == 1 else "have"
         report.problem(
             ("san", "filesystem", "mount"),
-            f"{short_list(taken)} {'has' if len(taken) == 1 else 'have'} another volume at {place}",
+            f"{short_list(taken)} {verb} another volume at {place}",
             "choose another place, or remove that volume",
             depends_on=[("nodes",), ("hardware",)],
         )

@@ -36,9 +36,11 @@ def agents(report: Report) -> None:
                 )
             elif path not in judged:
                 judged.add(path)
-                together = [one for one in node.fence if one.level == device.level]
-                _agent(report, path, [*device.options, *(["plug"] if device.plug else [])],
-                       alone=len(together) == 1)  # fmt: skip
+                same_level = [other for other in node.fence if other.level == device.level]
+                options = list(device.options)
+                if device.plug:
+                    options.append("plug")
+                _agent(report, path, options, alone=len(same_level) == 1)
 
 
 def _agent(report: Report, path: YamlPath, options: list[str], *, alone: bool) -> None:
@@ -79,9 +81,10 @@ def members(report: Report) -> None:
             depends_on=depends,
         )
     elif without:
+        verb = "is" if len(without) == 1 else "are"
         report.note(
             _SBD,
-            f"{short_list(without)} {'is' if len(without) == 1 else 'are'} not fenced through it",
+            f"{short_list(without)} {verb} not fenced through it",
             f"add an entry agent: {SBD_AGENT} under fence",
             depends_on=depends,
         )
@@ -174,7 +177,7 @@ def times(report: Report) -> None:
             f"write at least {2 * timeouts.watchdog}, or leave it out",
             depends_on=[(*_SBD, "watchdog_timeout"), ("san",)],
         )
-    elif 5 * timeouts.fence <= 6 * timeouts.msgwait:
+    elif 5 * timeouts.fence <= 6 * timeouts.msgwait:  # fence must exceed 120 % of msgwait
         report.problem(
             (*_SBD, "fence_timeout"),
             f"Pacemaker would give up after {timeouts.fence} s, before a poison pill counts "

@@ -43,10 +43,12 @@ def nfs_places(report: Report) -> None:
     site = report.site
     for name, one in site.nfs.items():
         path = one.mount or location(site)
-        if found := next(_clashes(site, name, path), None):
+        if conflict := next(_clashes(site, name, path), None):
+            message, hint = conflict
             report.problem(
                 ("nfs", name, "mount"),
-                *found,
+                message,
+                hint,
                 depends_on=[("nfs",), ("nodes",), ("hardware",), ("san",), ("ha",), _SETTINGS],
             )
 
@@ -133,10 +135,11 @@ def ceph(report: Report) -> None:
         for name in site.with_role(Role.HYPERVISOR)
         if site.resolved[name].release.family is Family.EL
     ]
-    if el and not any(
-        "ceph" in f"{one.name} {one.url}" and one.family is not Family.DEBIAN
-        for one in site.install.repositories
-    ):
+    has_ceph_repository = any(
+        "ceph" in f"{repository.name} {repository.url}" and repository.family is not Family.DEBIAN
+        for repository in site.install.repositories
+    )
+    if el and not has_ceph_repository:
         report.note(
             ("ceph",),
             f"Enterprise Linux has no package ceph-common for {short_list(el)}",

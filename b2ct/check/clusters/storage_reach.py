@@ -45,22 +45,27 @@ def guests(report: Report) -> None:
     """No virtual machine is on the network over which the nodes reach their storage."""
     site = report.site
     for path, servers, kind, has_secret in _storage(site):
-        used = {network for server in servers for network in _networks_towards(site, server)}
-        beside = [one for one in wirings(site).values() if used & set(site_networks(site, one))]
-        forging = [one for one in beside if not is_filtered(site, one)]
-        if forging:
-            harm = "can take the address of a node or of the server"
+        storage_networks: set[str] = set()
+        for server in servers:
+            storage_networks.update(_networks_towards(site, server))
+        adjacent = [
+            wiring
+            for wiring in wirings(site).values()
+            if storage_networks & set(site_networks(site, wiring))
+        ]
+        unfiltered = [wiring for wiring in adjacent if not is_filtered(site, wiring)]
+        if unfiltered:
+            harm = "they can take the address of a node or of the server"
             remedy = "give their virtual network the driver fw and ranges with addresses"
-        elif beside and not has_secret:
+        elif adjacent and not has_secret:
             harm = kind.harm
             remedy = kind.remedy
         else:
             continue
-        names = short_list([repr(one.name) for one in forging or beside])
+        names = short_list([repr(wiring.name) for wiring in unfiltered or adjacent])
         report.note(
             path,
-            f"the VMs of {names} are on the network over which the nodes reach it: "
-            + (f"they {harm}" if forging else harm),
+            f"the VMs of {names} are on the network over which the nodes reach it: {harm}",
             f"{remedy}, or keep VMs off that network",
             depends_on=_SECTIONS,
         )
@@ -100,5 +105,7 @@ def _networks_towards(site: Site, server: str) -> list[str]:
     own = [name for name, side in sides if address in side.subnet]
     if attached.intersection(own):
         return own
-    routed = [name for name, side in sides if any(address in one.to for one in side.routes)]
+    routed = [
+        name for name, ip_config in sides if any(address in route.to for route in ip_config.routes)
+    ]
     return [*own, *(routed or site.service_networks)]

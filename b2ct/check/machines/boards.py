@@ -31,8 +31,9 @@ def settings(report: Report) -> None:
                 f"the BMC of {name} has no {key}, and its fence devices do not name exactly one",
                 f"add {key}: {example}",
                 depends_on=[
-                    (*machine, part)
-                    for machine in (("nodes", name), ("hardware", node.hardware or ""))
-                    for part in ("board", "fence")
+                    ("nodes", name, "board"),
+                    ("nodes", name, "fence"),
+                    ("hardware", node.hardware or "", "board"),
+                    ("hardware", node.hardware or "", "fence"),
                 ],
             )

@@ -49,7 +49,8 @@ def lost_with(site: Site, nodes: Sequence[str]) -> Iterator[tuple[str, str, str]
         if members and set(members) <= set(nodes):
             yield section, service, "put one of them into another building"
     galera = database_members(site) if site.mariadb.mode is DatabaseMode.GALERA else ()
-    if galera and 2 * len(set(galera) - set(nodes)) <= len(galera):
+    galera_survivors = set(galera) - set(nodes)
+    if galera and 2 * len(galera_survivors) <= len(galera):
         spread = "spread its members so that each building has less than half"
         yield "mariadb", "the database's majority", spread
     if site.cluster and site.cluster_nodes and not _keeps_quorum(site, nodes):
@@ -62,7 +63,8 @@ def _keeps_quorum(site: Site, lost: Sequence[str]) -> bool:
     members = [name for name in site.cluster_nodes if name in site.resolved]
     voters = [*members, site.cluster_arbitrator] if site.cluster_arbitrator else members
     left = len(set(voters) - set(lost))
-    if site.cluster_arbitrator or not left or 2 * left != len(voters):
+    is_tie = left > 0 and 2 * left == len(voters)
+    if site.cluster_arbitrator or not is_tie:
         return 2 * left > len(voters)
     lowest = min(members, key=lambda name: member_id(site, site.cluster_links, site.resolved[name]))
     # Without IPv4, members keep the IDs of their first deployment, which site.yml does not show.

@@ -22,7 +22,9 @@ def datastore_volumes(report: Report) -> None:
     for setup in setups(site):
         unlinked = (name for name in setup.nodes if name in cloud and not linked_volume(site, name))
         node = next(unlinked, None)
-        for name, mount in volumes_elsewhere(site, node).items() if node else ():
+        if not node:
+            continue
+        for name, mount in volumes_elsewhere(site, node).items():
             report.note(
                 setup.path("volumes", name, "mount"),
                 f"OpenNebula has other storage for {place}, so it does not use the volume at"

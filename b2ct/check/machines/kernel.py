@@ -37,12 +37,14 @@ def passthrough(report: Report) -> None:
                 f"{name} runs no VMs",
                 "remove this setting, or give the node the role hypervisor",
             )
-        if kernel.passthrough and node.release.legacy:
+        if not kernel.passthrough:
+            continue
+        if node.release.legacy:
             found[_path(report, name, "passthrough")] = (
                 f"b2ct cannot pass devices through on {node.release.title}",
                 "choose a current release, or give such nodes passthrough: []",
             )
-        for off in filter(_NO_IOMMU.fullmatch, kernel.own_arguments if kernel.passthrough else ()):
+        for off in filter(_NO_IOMMU.fullmatch, kernel.own_arguments):
             found[_path(report, name, "kernel_arguments")] = (
                 f"{off} switches off the IOMMU, which passthrough needs",
                 "remove one of the two",
@@ -53,12 +55,12 @@ def passthrough(report: Report) -> None:
 
 def bound_by_arguments(report: Report) -> None:
     """Devices are not taken from their drivers before b2ct can see who needs them."""
-    for path in dict.fromkeys(
-        _path(report, name, "kernel_arguments")
-        for name, node in report.site.resolved.items()
-        for argument in node.kernel.own_arguments
-        if argument_name(argument).replace("_", "-") in {"vfio-pci.ids", "pci-stub.ids"}
-    ):
+    paths = []
+    for name, node in report.site.resolved.items():
+        for argument in node.kernel.own_arguments:
+            if argument_name(argument).replace("_", "-") in {"vfio-pci.ids", "pci-stub.ids"}:
+                paths.append(_path(report, name, "kernel_arguments"))
+    for path in dict.fromkeys(paths):
         report.note(
             path,
             "the kernel takes every device with these IDs, also one that the node needs",
@@ -84,11 +86,12 @@ def ipv6(report: Report) -> None:
 
 def network_disks(report: Report) -> None:
     """Nobody takes arguments of the installed kernel for a way to a system disk in the network."""
-    for path in dict.fromkeys(
+    paths = [
         _path(report, name, "kernel_arguments")
         for name, node in report.site.resolved.items()
         if any(map(_NETWORK_DISK.match, node.kernel.own_arguments))
-    ):
+    ]
+    for path in dict.fromkeys(paths):
         report.note(
             path,
             "a system disk on iSCSI, FCoE or NVMe over Fabrics is not supported: the installer"
@@ -100,16 +103,21 @@ def network_disks(report: Report) -> None:
 def templates(report: Report) -> None:
     """Some hypervisor passes through the PCI devices that a template asks for."""
     site = report.site
-    models = [one.split(":") for node in site.resolved.values() for one in node.kernel.passthrough]
+    available_ids: list[list[str]] = []
+    for node in site.resolved.values():
+        available_ids += [pci_id.split(":") for pci_id in node.kernel.passthrough]
     for name, template in site.opennebula.templates.items():
-        given = template.attributes.get("PCI") or ()
-        for device in given if isinstance(given, tuple | list) else (given,):
-            keys = device if isinstance(device, dict) else {}
-            asked = [str(keys.get(key, "")).lower() for key in ("VENDOR", "DEVICE")]
-            asked = [part and part.removeprefix("0x").zfill(4) for part in asked]
-            if any(asked[0] in ("", vendor) and asked[1] in ("", kind) for vendor, kind in models):
+        pci = template.attributes.get("PCI") or ()
+        requests = pci if isinstance(pci, tuple | list) else (pci,)
+        for request in requests:
+            vendor = _requested_pci_id(request, "VENDOR")
+            device = _requested_pci_id(request, "DEVICE")
+            if any(
+                vendor in ("", available_vendor) and device in ("", available_device)
+                for available_vendor, available_device in available_ids
+            ):
                 continue
-            example = ":".join(asked) if all(asked) else "VENDOR:DEVICE"
+            example = f"{vendor}:{device}" if vendor and device else "VENDOR:DEVICE"
             report.note(
                 ("opennebula", "templates", name, "attributes", "PCI"),
                 "no hypervisor passes such a device through, so none has the IOMMU and the driver"
@@ -118,6 +126,12 @@ def templates(report: Report) -> None:
                 depends_on=[("hardware",), ("nodes",)],
             )
             break
+
+
+def _requested_pci_id(request: object, key: str) -> str:
+    """Return the VENDOR or DEVICE of a PCI attribute as four hex digits; empty for any."""
+    text = str(request.get(key, "")).lower() if isinstance(request, dict) else ""
+    return text.removeprefix("0x").zfill(4) if text else ""
 
 
 def filters(report: Report) -> None:

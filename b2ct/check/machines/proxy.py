@@ -24,9 +24,11 @@ def legacy(report: Report) -> None:
     used: dict[YamlPath, object] = {_PROXY: site.site.proxy, ("site", "trust"): site.site.trust}
     for position, package in enumerate(site.install.packages):
         used[(*_PACKAGES, position, "repository")] = package.repository
-    for path in (path for path, value in used.items() if value and old):
-        hint = "remove this setting, or put those nodes into a site of their own"
-        report.problem(path, f"this is not supported for {old}", hint, depends_on=RELEASE_PATHS)
+    for path, value in used.items():
+        if value and old:
+            hint = "remove this setting, or put those nodes into a site of their own"
+            message = f"this is not supported for {old}"
+            report.problem(path, message, hint, depends_on=RELEASE_PATHS)
 
 
 def proxy(report: Report) -> None:
@@ -75,8 +77,12 @@ def authorities(report: Report) -> None:
         for one in x509.load_pem_x509_certificates(text.encode()):
             path = ("site", "trust", position)
             name = one.subject.rfc4514_string()
-            limits = (e.value for e in one.extensions if isinstance(e.value, x509.BasicConstraints))
-            if one.issuer != one.subject and not any(limit.ca for limit in limits):
+            constraints = (
+                extension.value
+                for extension in one.extensions
+                if isinstance(extension.value, x509.BasicConstraints)
+            )
+            if one.issuer != one.subject and not any(constraint.ca for constraint in constraints):
                 hint = f"give the certificate of its CA, {one.issuer.rfc4514_string()}"
                 report.fault(path, f"{name} is the certificate of a server or person", hint)
             elif one.not_valid_after_utc < datetime.now(UTC):

@@ -58,12 +58,11 @@ def selinux(report: Report) -> None:
 
 def _chosen(report: Report) -> dict[YamlPath, Release]:
     """Return the releases of the nodes, by each path that chooses one."""
-    return {
-        ("nodes", name, "release") if node.release else ("install", "release"): (
-            report.site.release_of(node)
-        )
-        for name, node in report.site.nodes.items()
-    }
+    releases: dict[YamlPath, Release] = {}
+    for name, node in report.site.nodes.items():
+        path = ("nodes", name, "release") if node.release else ("install", "release")
+        releases[path] = report.site.release_of(node)
+    return releases
 
 
 def ansible(report: Report) -> None:

@@ -149,7 +149,8 @@ def packages(report: Report) -> None:
                 )
             elif place not in ("BaseOS", "AppStream"):
                 sure = place not in _ADD_ONS
-                (report.fault if sure else report.note)(
+                report_finding = report.fault if sure else report.note
+                report_finding(
                     path,
                     f"the installer of {release.title} {'would' if sure else 'may'} stop: it has"
                     f" only BaseOS and AppStream, and {name} {'is' if sure else 'may be only'}"

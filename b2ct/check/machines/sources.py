@@ -62,7 +62,7 @@ def published(report: Report) -> None:
     site = report.site
     cloud = site.opennebula
     releases = _cloud_releases(site)
-    common = [line for line in LINES if all(line in published_for(one) for one in releases)]
+    common = [line for line in LINES if all(line in published_for(release) for release in releases)]
     for release, names in releases.items():
         if cloud.line.name in published_for(release):
             continue

@@ -68,7 +68,8 @@ def reserved(release: Release) -> int:
 
 def capacity(group: VolumeGroup, each: int, release: Release) -> int:
     """Return the bytes that are left for the volumes of a group if each disk has ``each``."""
-    each -= _ARRAY if group.raid is not None else 0
+    if group.raid is not None:
+        each -= _ARRAY
     room = group.disk.usable(each) if group.disk else each
     return room - (_TABLES if group.key else reserved(release))
 
@@ -144,8 +145,11 @@ def options(report: Report) -> None:
                     message = f"with {option} the installer and the services cannot write here"
                     report.problem(path, message, "remove this option")
                 for folder in _HARMFUL.get(option, ()):
-                    above = (one for one in mounts if PurePosixPath(folder).is_relative_to(one))
-                    if max(above, key=len, default="") == volume.mount:
+                    above = (
+                        mount for mount in mounts if PurePosixPath(folder).is_relative_to(mount)
+                    )
+                    containing_mount = max(above, key=len, default="")
+                    if containing_mount == volume.mount:
                         message = f"with {option} the programs in {folder} do not work"
                         report.problem(path, message, "remove this option")
                         break
@@ -260,7 +264,7 @@ def sizes(report: Report) -> None:
 
 def _sum(report: Report, setup: Setup, group: VolumeGroup, disk: Disk) -> None:
     keys = section(group)
-    each = disk.size or min((one.rule and one.rule.min_size) or 0 for one in disk.drives)
+    each = disk.size or min((drive.rule and drive.rule.min_size) or 0 for drive in disk.drives)
     if not each:
         report.note(
             setup.path(*keys),
@@ -328,7 +332,9 @@ def _one_size(report: Report, setup: Setup, name: str, volume: Volume, size: int
 def kept(report: Report) -> None:
     """Volumes that keep their data have some of their own, and can be kept."""
     for setup in setups(report.site):
-        for group in setup.hardware.groups if setup.nodes else ():
+        if not setup.nodes:
+            continue
+        for group in setup.hardware.groups:
             for name in group.kept:
                 _keep(report, setup, group, name)
 

@@ -57,10 +57,10 @@ def node_addresses(report: Report) -> None:
                 if not _usable(report, path, address, side, vips):
                     continue
                 if address in taken:
+                    _, owner, *_ = taken[address]
                     report.problem(
                         path,
-                        f"{address} is taken by {taken[address][1]}"
-                        f" on line {report.line(taken[address])}",
+                        f"{address} is taken by {owner} on line {report.line(taken[address])}",
                         "give each node an address of its own",
                     )
                 taken.setdefault(address, path)
@@ -105,8 +105,9 @@ def _others(site: Site) -> Iterator[tuple[str, str, YamlPath, tuple[str, ...] | 
             for key in FENCE_ADDRESSES:
                 if key in device.options and device.agent not in _ON_A_HOST:
                     yield device.options[key], f"the fence device of {name}", where, None
-    for portal in site.san.iscsi.portals if site.san and site.san.iscsi else ():
-        yield portal, "an iSCSI portal", ("san", "iscsi", "portals"), tuple(site.cluster_nodes)
+    if site.san and site.san.iscsi:
+        for portal in site.san.iscsi.portals:
+            yield portal, "an iSCSI portal", ("san", "iscsi", "portals"), tuple(site.cluster_nodes)
     for server in site.site.dns.servers:
         yield str(server), "a name server", ("site", "dns", "servers"), ()
     for host in site.site.time_servers:

@@ -68,21 +68,25 @@ def _virtual_nics(report: Report, setup: Setup) -> None:
 def unused_bonds(report: Report) -> None:
     """A bond is set up only if a network or a virtual network uses it."""
     site = report.site
-    described: dict[YamlPath, bool] = {}
+    is_used_by_path: dict[YamlPath, bool] = {}
     for setup in setups(site):
         nodes = [site.resolved[name] for name in setup.nodes]
+        if not nodes:
+            continue
         used = {attachment.device for attachment in setup.hardware.attach.values()}
-        used |= {trunk for node in nodes for trunk in node.trunks}
-        for name in setup.hardware.bonds if nodes else ():
+        for node in nodes:
+            used.update(node.trunks)
+        for name in setup.hardware.bonds:
             path = setup.path("bonds", name)
-            described[path] = described.get(path, False) or name in used
-    for path in (path for path, is_used in described.items() if not is_used):
-        report.note(
-            path,
-            "nothing uses it, so it is not set up",
-            "attach a network to it, name it as PHYDEV of a virtual network, or remove it",
-            depends_on=[("nodes",), ("hardware",), ("opennebula", "virtual_networks")],
-        )
+            is_used_by_path[path] = is_used_by_path.get(path, False) or name in used
+    for path, is_used in is_used_by_path.items():
+        if not is_used:
+            report.note(
+                path,
+                "nothing uses it, so it is not set up",
+                "attach a network to it, name it as PHYDEV of a virtual network, or remove it",
+                depends_on=[("nodes",), ("hardware",), ("opennebula", "virtual_networks")],
+            )
 
 
 def cards(report: Report) -> None:
@@ -114,7 +118,9 @@ def addresses_of_cards(report: Report) -> None:
         for name in setup.nodes:
             node = report.site.nodes[name]
             listed = {*described, *node.nics}
-            for card in node.macs if listed else ():
+            if not listed:
+                continue
+            for card in node.macs:
                 if card not in listed | in_use:
                     report.problem(
                         ("nodes", name, "macs", card),

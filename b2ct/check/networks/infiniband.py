@@ -73,7 +73,8 @@ def cards(report: Report) -> None:
                 _card(report, setup, name)
                 continue
             bond = setup.hardware.bonds.get(attachment.device)
-            for card in filter(_CARD.match, bond.members if bond else (attachment.device,)):
+            nics = bond.members if bond else (attachment.device,)
+            for card in filter(_CARD.match, nics):
                 report.fault(
                     (*setup.path("attach", name), "device"),
                     f"{card!r} is the name of an InfiniBand NIC, and {name!r} would be set up as"
@@ -94,7 +95,10 @@ def _card(report: Report, setup: Setup, network: str) -> None:
         report.problem((*path, "bridge"), "a bridge cannot have an InfiniBand NIC", hint)
     if device in setup.hardware.bonds:
         report.problem((*path, "device"), "bonds of InfiniBand are not supported", "name one NIC")
-    for other in (name for name in attach if name != network and attach[name].device == device):
+    same_nic_networks = [
+        name for name in attach if name != network and attach[name].device == device
+    ]
+    for other in same_nic_networks:
         report.problem(
             (*setup.path("attach", other), "device"),
             f"{device!r} is the InfiniBand NIC of {network!r}",

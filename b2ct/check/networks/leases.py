@@ -57,7 +57,9 @@ class _Pool:
         return self.network.section.ranges is not None
 
     def __str__(self) -> str:
-        return f"the range {_text(self.kind, self.first)} to {_text(self.kind, self.last)}"
+        first = _text(self.kind, self.first)
+        last = _text(self.kind, self.last)
+        return f"the range {first} to {last}"
 
 
 @dataclass(frozen=True)
@@ -93,11 +95,9 @@ def ranges(report: Report) -> None:
     """Each range is well-formed, inside its subnet, and apart from all that has an address."""
     site = report.site
     networks = wirings(site).values()
-    holders = [
-        *_nodes(site),
-        *_services(site),
-        *(h for one in networks for h in _routers(site, one)),
-    ]
+    holders = [*_nodes(site), *_services(site)]
+    for one in networks:
+        holders.extend(_routers(site, one))
     earlier: list[_Pool] = []
     for one in networks:
         for position, part in enumerate(address_ranges(site, one.name, one.section)):
@@ -134,14 +134,16 @@ def _pools(report: Report, one: Wiring, path: YamlPath, part: CloudRange) -> lis
             hint = "write the first address alone"
             report.problem((*path, kind), f"{text!r} is not {_TITLES[kind]}", hint)
             return []
-        if (first + part.size - 1) >> _BITS[kind]:
+        last = first + part.size - 1
+        if last >> _BITS[kind]:  # it has more bits than an address
             report.problem((*path, "size"), "the range runs past the last address", "shorten it")
             return []
-        found.append(_Pool(one, path, kind, first, first + part.size - 1))
+        found.append(_Pool(one, path, kind, first, last))
     if part.mac is None and "ip" in needed:
         prefix = report.site.opennebula.settings.get("MAC_PREFIX", _MAC_PREFIX)
         if (high := _number("mac", f"{prefix}:00:00:00:00")) is not None:
-            found.append(_Pool(one, path, "mac", high + found[0].first, high + found[0].last))
+            ipv4_pool = found[0]
+            found.append(_Pool(one, path, "mac", high + ipv4_pool.first, high + ipv4_pool.last))
     return found
 
 
@@ -151,15 +153,17 @@ def _outside(report: Report, pool: _Pool) -> bool:
         return False
     reason = None
     if pool.kind == "mac":
-        reason = "is for multicast" if pool.first >> 40 & 1 else None
+        first_octet = pool.first >> 40
+        reason = "is for multicast" if first_octet & 1 else None
     else:
         ends = [ip_address(_text(pool.kind, number)) for number in (pool.first, pool.last)]
         if any(end.is_multicast or end.is_unspecified for end in ends):
             reason = "is not for hosts"
-        elif (side := _side(report.site, pool)) and (
-            why := next(filter(None, map(side.unusable, ends)), None)
-        ):
-            reason = f"does not fit: {why}"
+        elif ip_config := _side(report.site, pool):
+            for end in ends:
+                if subnet_problem := ip_config.unusable(end):
+                    reason = f"does not fit: {subnet_problem}"
+                    break
     if reason:
         hint = "correct its first address or its size"
         report.problem(pool.path, f"{pool} {reason}", hint, depends_on=[("networks",)])
@@ -279,10 +283,10 @@ def _services(site: Site) -> Iterator[_Holder]:
         yield _Holder(_host(site.site.proxy.url), "the proxy", ("site", "proxy"))
     for watcher in site.monitoring.nagios:
         yield _Holder(str(watcher), "a Nagios server", ("monitoring", "nagios"))
-    for portal in site.san.iscsi.portals if site.san and site.san.iscsi else ():
-        yield _Holder(
-            _host(f"//{portal}") or portal, "an iSCSI portal", ("san", "iscsi", "portals")
-        )
+    if site.san and site.san.iscsi:
+        for portal in site.san.iscsi.portals:
+            portal_host = _host(f"//{portal}") or portal
+            yield _Holder(portal_host, "an iSCSI portal", ("san", "iscsi", "portals"))
     for name, node in site.resolved.items():
         yield _Holder(_host(node.mirror), f"the mirror of {name}", ("install", "mirrors"))
     repository = _host(site.opennebula.repository)

@@ -32,8 +32,9 @@ def networks(report: Report) -> None:
                 "b2ct is not the router of a network without nat, so it cannot filter there",
                 "remove it, and use security groups or your router's rules",
             )
-        for position, allowed in enumerate(network.allow if network.nat else ()):
-            _allowed(report, ("networks", name, "allow", position), allowed)
+        if network.nat:
+            for position, allowed in enumerate(network.allow):
+                _allowed(report, ("networks", name, "allow", position), allowed)
 
 
 def _allowed(report: Report, path: YamlPath, allowed: Allowed) -> None:

@@ -53,22 +53,19 @@ def site_networks(site: Site, one: Wiring) -> list[str]:
     """Return the site's networks that a virtual network is on, by name, bridge or addresses."""
     if one.below:
         return [one.below]
-    found = [
-        link.network_name
-        for node in site.resolved.values()
-        for link in node.links
-        if (link.bridge is not None and link.bridge == one.real_bridge)
-        or link.interface == one.port
-    ]
+    names = []
+    for node in site.resolved.values():
+        for link in node.links:
+            same_bridge = link.bridge is not None and link.bridge == one.real_bridge
+            if same_bridge or link.interface == one.port:
+                names.append(link.network_name)
     if not one.is_tagged:
-        found += [
-            name
-            for name, network in site.networks.items()
-            for side in (network.ipv4, network.ipv6)
-            for part in leased(site, one.name) or ()
-            if side is not None and part.network_address in side.subnet
-        ]
-    return list(dict.fromkeys(found))
+        for name, network in site.networks.items():
+            for ip_config in (network.ipv4, network.ipv6):
+                for block in leased(site, one.name) or ():
+                    if ip_config is not None and block.network_address in ip_config.subnet:
+                        names.append(name)
+    return list(dict.fromkeys(names))
 
 
 def _behind_nat(site: Site, name: str) -> str:
@@ -77,7 +74,8 @@ def _behind_nat(site: Site, name: str) -> str:
         return _flow({_SECTION: {name: {"network": existing}}})
     used = [ip_network(one) for one in site.subnets]
     choices = [IPv4Network(f"10.{second}.0.0/22") for second in range(213, 256)]
-    subnet = next((one for one in choices if not any(map(one.overlaps, used))), choices[0])
+    unused = (candidate for candidate in choices if not any(map(candidate.overlaps, used)))
+    subnet = next(unused, choices[0])
     ipv4 = {
         "subnet": str(subnet),
         "gateway": str(subnet[1]),
@@ -199,17 +197,18 @@ def _own_range(site: Site, one: Wiring) -> str:
 
 def _free(site: Site, subnet: IPv4Network, size: int) -> IPv4Address | None:
     """Return the first of the highest addresses of a subnet that the site file does not use."""
-    taken: list[IPv4Network | IPv6Network] = [
-        *map(ip_network, held_addresses(site)),
-        *(part for name in wirings(site) for part in leased(site, name) or ()),
-    ]
-    spans = [(int(part[0]), int(part[-1])) for part in taken if part.version == 4]
+    used_blocks: list[IPv4Network | IPv6Network] = list(map(ip_network, held_addresses(site)))
+    for name in wirings(site):
+        used_blocks += leased(site, name) or ()
+    used_ranges = [(int(block[0]), int(block[-1])) for block in used_blocks if block.version == 4]
+    # Move the end of the candidate block down, past each used range that it touches.
     end = int(subnet[-1])
-    for low, high in sorted(spans, key=lambda span: span[1], reverse=True):
+    for low, high in sorted(used_ranges, key=lambda bounds: bounds[1], reverse=True):
         if high < end - size:
             break
         end = min(end, low)
-    return IPv4Address(end - size) if end - size > int(subnet[0]) else None
+    start = end - size
+    return IPv4Address(start) if start > int(subnet[0]) else None
 
 
 def _new_name(site: Site, name: str) -> str:

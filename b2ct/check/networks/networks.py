@@ -278,9 +278,10 @@ def servers(report: Report) -> None:
     by_address: dict[tuple[str | int, Address], YamlPath] = {}
     every = all_sides(report)
     for path, address in servers:
-        if (path[1], address) in by_address:
+        setting = path[1]  # dns or time_servers
+        if (setting, address) in by_address:
             report.problem(path, f"{address} is named twice", "remove one")
-        by_address.setdefault((path[1], address), path)
+        by_address.setdefault((setting, address), path)
         if address.is_multicast or address.is_unspecified or address.is_loopback:
             report.problem(
                 path, f"{address} cannot be the address of a server", "write the server's own"

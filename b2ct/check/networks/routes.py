@@ -70,17 +70,19 @@ def nodes(report: Report) -> None:
         first: dict[object, str] = {}
         for link in node.links:
             for route in link.routes:
-                if (other := first.setdefault(route.to, link.network_name)) != link.network_name:
-                    twice.setdefault((str(route.to), other, link.network_name), []).append(name)
+                one = first.setdefault(route.to, link.network_name)
+                if one != link.network_name:
+                    twice.setdefault((str(route.to), one, link.network_name), []).append(name)
         if node.release.legacy and node.release.major == 6:
-            for link in (link for link in node.install_links if link.routes):
-                report.problem(
-                    ("nodes", name),
-                    f"the installer of {node.release.title} does not support the routes of"
-                    f" {link.network_name!r}",
-                    "use a later release",
-                    depends_on=_PLACES,
-                )
+            for link in node.install_links:
+                if link.routes:
+                    report.problem(
+                        ("nodes", name),
+                        f"the installer of {node.release.title} does not support the routes of"
+                        f" {link.network_name!r}",
+                        "use a later release",
+                        depends_on=_PLACES,
+                    )
     for (to, one, other), names in twice.items():
         report.problem(
             ("networks", other),
@@ -95,7 +97,9 @@ def between_service_networks(report: Report) -> None:
     site = report.site
     for name, other in permutations(site.service_networks, 2):
         own = {side.version: side for side in sides(name, site.networks[name])}
-        for far in sides(other, site.networks[other]) if own else ():
+        if not own:
+            continue
+        for far in sides(other, site.networks[other]):
             side = own.get(far.version)
             if side is None:
                 report.problem(

@@ -60,8 +60,11 @@ class _Rules:
     def _say(self, key: str, message: str, hint: str, *, fatal: bool = True) -> bool:
         """Report at a key or an attribute, or at the network if that is not written."""
         section = self._one.section
-        keys: tuple[str, ...] = (key,) if key in section.model_fields_set else ()
-        keys = ("attributes", key) if key in section.attributes else keys
+        keys: tuple[str, ...] = ()
+        if key in section.attributes:
+            keys = ("attributes", key)
+        elif key in section.model_fields_set:
+            keys = (key,)
         say = self._report.problem if fatal else self._report.note
         path = path_of(self._site, self._one, *keys)
         say(path, message, hint, depends_on=[*_DEVICES, (*_SECTION, self._one.name)])
@@ -255,10 +258,12 @@ class _Rules:
         every = site.with_role(Role.HYPERVISOR)
         able = carriers(site, one)
         if every and not able and one.phydev:
-            known = {card for name in every for card in site.resolved[name].nics}
-            if one.driver == VXLAN and one.phydev in known.union(
-                *(site.resolved[name].bonds for name in every)
-            ):
+            known_devices: set[str] = set()
+            for hypervisor in every:
+                known_devices.update(
+                    site.resolved[hypervisor].nics, site.resolved[hypervisor].bonds
+                )
+            if one.driver == VXLAN and one.phydev in known_devices:
                 hint = "attach a network to it, and give the hypervisors addresses there"
                 return self._say("PHYDEV", "has no IPv4 address, which VXLAN needs", hint)
             hint = "correct the name, or list it in the hypervisors' nics: or bonds:"
@@ -313,8 +318,13 @@ def networks(report: Report) -> None:
     for one in wirings(report.site).values():
         rules = _Rules(report, one)
         steps = (
-            *(rules.settings, rules.own_bridges, rules.tag, rules.tagged_device),
-            *(rules.other_bridge, rules.devices, rules.reach),
+            rules.settings,
+            rules.own_bridges,
+            rules.tag,
+            rules.tagged_device,
+            rules.other_bridge,
+            rules.devices,
+            rules.reach,
         )
         if not any(step() for step in steps):
             _apart(report, one, good)

@@ -92,11 +92,15 @@ def probe(access: Access, name: str, workers: Workers, hosts: Sequence[HostSize]
         return _by_ec2(access, name, workers, hosts)
     oned = partial(_ask, access, name)
     large: dict[str, None] = {}
-    images, templates, every = (
-        list(read_pool(oned, f"one.{word}pool.info", lambda _, why: large.setdefault(why)))
-        for word in ("image", "template", "vm")
-    )
-    machines = [one for one in every if text_of(one, "NAME").startswith(PREFIX)]
+
+    def read_objects(kind: str) -> list[ElementTree.Element]:
+        method = f"one.{kind}pool.info"
+        return list(read_pool(oned, method, lambda _, reason: large.setdefault(reason)))
+
+    images = read_objects("image")
+    templates = read_objects("template")
+    all_vms = read_objects("vm")
+    machines = [vm for vm in all_vms if text_of(vm, "NAME").startswith(PREFIX)]
     own = find_own(templates, name, OWN_USERS[0])
     image_owner = "" if own is None else text_of(own, "TEMPLATE/DISK/IMAGE_UNAME")
     problems = [
@@ -116,26 +120,25 @@ def _by_ec2(access: Access, name: str, workers: Workers, hosts: Sequence[HostSiz
     secret = access.password(name, ec2=True)
     trust = ssl.create_default_context(cadata=access.authority or None)
     try:
-        images, types, instances = (
-            ask(url, name, secret, f"Describe{what}", trust)
-            for what in ("Images", "InstanceTypes", "Instances")
-        )
+        images = ask(url, name, secret, "DescribeImages", trust)
+        types = ask(url, name, secret, "DescribeInstanceTypes", trust)
+        instances = ask(url, name, secret, "DescribeInstances", trust)
     except Ec2Error as error:
         hint = "run the stage opennebula again; on the front-end: journalctl -u b2ct-ec2"
         raise B2ctError(f"EC2 for {name!r}: {printable(error)}", hint) from None
     problems = [
-        f"the user cannot see the {kind} {wanted!r}; run the stage opennebula again"
-        for kind, wanted, found in (
+        f"the user cannot see the {kind} {needed_name!r}; run the stage opennebula again"
+        for kind, needed_name, visible_names in (
             ("image", workers.image, images.findall(".//name")),
             ("template", name, types.findall(".//instanceType")),
         )
-        if wanted not in {one.text for one in found}
+        if needed_name not in {element.text for element in visible_names}
     ]
-    problems += filter(None, [too_many(workers, hosts)])
-    states = [one.text for one in instances.findall(".//instanceState/name")]
-    return Probe(
-        name, url, len(states) - states.count("terminated"), workers.number, tuple(problems)
-    )
+    if problem := too_many(workers, hosts):
+        problems.append(problem)
+    states = [element.text for element in instances.findall(".//instanceState/name")]
+    vm_count = len(states) - states.count("terminated")
+    return Probe(name, url, vm_count, workers.number, tuple(problems))
 
 
 def _named(kind: str, pool: list[ElementTree.Element], name: str, owner: str) -> Iterator[str]:

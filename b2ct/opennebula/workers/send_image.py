@@ -102,7 +102,8 @@ def send(site: Site, cloud: OpenNebula, source: Source, limit_s: float, progress
         changed = all(text_of(one, "STATE") in (ERROR, LOCKED) for one in same)
         if changed:
             _download(cloud, name, image.system, source, limit_s, progress=progress)
-        return Sent(where, name, changed, *_remove_others(site, cloud, name))
+        removed, warnings = _remove_others(site, cloud, name)
+        return Sent(where, name, changed, removed, warnings)
     except OneError as error:
         hint = f"for what its operator must allow, see {_PAGE}"
         raise B2ctError(f"{where}: {error.reason}", hint) from None
@@ -117,7 +118,11 @@ def _remove_others(site: Site, cloud: OpenNebula, name: str) -> tuple[list[str],
         other = text_of(one, "NAME")
         if other != name:
             newer = {other: name, image_id(other): image_id(name)}
-            users = {key: newer[it.image] for key, it in site.clouds.items() if it.image in newer}
+            users = {
+                cloud_name: newer[section.image]
+                for cloud_name, section in site.clouds.items()
+                if section.image in newer
+            }
             behind |= users
             if not users and text_of(one, "STATE") in (READY, ERROR):
                 with contextlib.suppress(RefusedError):  # a machine has just begun to use it
@@ -125,19 +130,22 @@ def _remove_others(site: Site, cloud: OpenNebula, name: str) -> tuple[list[str],
                     removed.append(other)
                     continue
         kept.append(other)
-    # Without the key, workers get the image that was sent last.
-    if (cloud.settings["image"] or next(iter(kept), name)) != name:
+    # If site.yml names no image, workers get the image that was sent last.
+    effective_image = cloud.settings["image"] or next(iter(kept), name)
+    if effective_image != name:
         behind[cloud.settings["name"]] = name
-    return removed, [
-        f"new workers of {key} get another image; set clouds.{key}.image to {value}, and deploy"
-        for key, value in behind.items()
+    warnings = [
+        f"new workers of {key} get another image; set clouds.{key}.image to {new_image}, and deploy"
+        for key, new_image in behind.items()
     ]
+    return removed, warnings
 
 
 def _datastore(cloud: OpenNebula, wanted: str | None) -> int:
     pool = cloud.oned.info("one.datastorepool.info").findall("DATASTORE[TYPE='0']")
     stores = {printable(text_of(one, "NAME")): number_of(one, "ID") for one in pool}
-    wanted = wanted or next(iter(stores) if len(stores) == 1 else iter(()), "")
+    if not wanted:
+        wanted = next(iter(stores)) if len(stores) == 1 else ""
     if wanted not in stores:
         raise B2ctError(
             f"{cloud.oned.user} may use these datastores there: {', '.join(stores) or 'none'}",
@@ -219,8 +227,10 @@ def _served(file: Path, address: tuple[str, int]) -> Iterator[str]:
         timeout = 60
 
         def do_HEAD(self) -> None:
-            self.send_response(200 if self.path == path else 404)
-            self.send_header("Content-Length", str(file.stat().st_size * (self.path == path)))
+            is_secret_path = self.path == path
+            self.send_response(200 if is_secret_path else 404)
+            size = file.stat().st_size
+            self.send_header("Content-Length", str(size if is_secret_path else 0))
             self.end_headers()
 
         def do_GET(self) -> None:

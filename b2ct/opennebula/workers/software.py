@@ -74,7 +74,8 @@ class SoftwareChecks:
         """Return a line for each worker, and its problems."""
         lines = []
         for name, tried in self.found.items():
-            lines += [] if tried else [f"{name}: has no repositories, so nothing was tried"]
+            if not tried:
+                lines.append(f"{name}: has no repositories, so nothing was tried")
             for one in tried:
                 asked = f"{human_count(one.requests, 'request')} to the caches"
                 lines.append(f"{name}: VM {one.machine}: {asked}, {one.hits} of them hits")
@@ -99,12 +100,13 @@ def worker_problems(output: str) -> list[str]:
     """Return the problems in the output of :func:`worker_script`."""
     try:
         answers = [json.loads(line) for line in output.splitlines() or [""]]
-        problems = [str(problem) for one in answers for problem in one["problems"]]
-        problems += [
-            f"{name} has left its proxy {human_count(int(count), 'time')}"
-            for one in answers
-            for name, count in one["failovers"].items()
-        ]
+        problems: list[str] = []
+        for record in answers:
+            problems += map(str, record["problems"])
+        for record in answers:
+            for repository, count in record["failovers"].items():
+                times = human_count(int(count), "time")
+                problems.append(f"{repository} has left its proxy {times}")
     except (ValueError, LookupError, TypeError, AttributeError):
         problems = [f"the check did not run on it: {' '.join(output.split())[-300:]}"]
     return list(map(printable, problems))
@@ -142,8 +144,9 @@ def read_logs(
 
 def _senders(site: Site, workers: Workers, report: MachineReport) -> list[str]:
     """Return the addresses under which the caches may see a worker."""
-    one = wirings(site).get(workers.network)
-    behind_nat = one is not None and one.below is not None and one.below == nat_network(site)
+    wiring = wirings(site).get(workers.network)
+    site_network = None if wiring is None else wiring.below
+    behind_nat = site_network is not None and site_network == nat_network(site)
     gateways = site.with_role(Role.CONTROL) if behind_nat else ()
     return [report.address, *(site.resolved[name].address for name in gateways)]
 
@@ -169,8 +172,9 @@ def check_workers(
         if report.good:
             logs = read_logs(hosts, time.monotonic() - begun, _senders(site, workers, report))
             problems = [*worker_problems(report.output), *cache_problems(logs, warm=warm)]
-        counts = _total(logs, "requests"), _total(logs, "hits")
-        tried.append(WorkerUse(report.number, report.address, *counts, tuple(problems)))
+        requests = _total(logs, "requests")
+        hits = _total(logs, "hits")
+        tried.append(WorkerUse(report.number, report.address, requests, hits, tuple(problems)))
         if problems:
             break
     return tuple(tried)
