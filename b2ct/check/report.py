@@ -111,8 +111,9 @@ class Report:
     def _is_moot(self, path: YamlPath, depends_on: Iterable[YamlPath]) -> bool:
         if not self._broken:
             return False
-        return any(
-            needed in self._above_broken
-            or any(needed[:end] in self._broken for end in range(1, len(needed)))
-            for needed in (path, *depends_on)
-        )
+        for dependency in (path, *depends_on):
+            if dependency in self._above_broken:
+                return True
+            if any(dependency[:length] in self._broken for length in range(1, len(dependency))):
+                return True
+        return False

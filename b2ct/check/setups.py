@@ -73,14 +73,21 @@ def setups(site: Site) -> Iterator[Setup]:
             alike[node.hardware].append(name)
             continue
         yield Setup(
-            merged_hardware(site, node),
-            node.hardware,
-            name,
-            (name,),
-            node,
-            (site.release_of(node),),
+            hardware=merged_hardware(site, node),
+            name=node.hardware,
+            node=name,
+            nodes=(name,),
+            own=node,
+            releases=(site.release_of(node),),
         )
     for hardware, names in alike.items():
         used = {site.release_of(site.nodes[name]).id for name in names}
         releases = tuple(RELEASES[ident] for ident in sorted(used))
-        yield Setup(site.hardware[hardware], hardware, None, tuple(names), None, releases)
+        yield Setup(
+            hardware=site.hardware[hardware],
+            name=hardware,
+            node=None,
+            nodes=tuple(names),
+            own=None,
+            releases=releases,
+        )

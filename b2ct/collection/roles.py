@@ -70,14 +70,14 @@ class Declaration(Model):
 @cache
 def arguments() -> dict[str, frozenset[str]]:
     """Return the variables in the argument specs of each role."""
-    return {
-        file.parents[1].name: frozenset(
-            name
-            for entry in _read(file)["argument_specs"].values()
-            for name in entry.get("options", ())
+    variables_by_role = {}
+    for file in collection_folder("roles").glob("*/meta/argument_specs.yml"):
+        role = file.parents[1].name
+        entry_points = _read(file)["argument_specs"].values()
+        variables_by_role[role] = frozenset(
+            name for entry_point in entry_points for name in entry_point.get("options", ())
         )
-        for file in collection_folder("roles").glob("*/meta/argument_specs.yml")
-    }
+    return variables_by_role
 
 
 @cache
@@ -128,7 +128,9 @@ def packages(role: str, major: int) -> Iterator[tuple[list[str], str]]:
     """
     file = collection_folder("roles") / role / "meta" / "b2ct.yml"
     declared = declaration(role)
-    for name, condition in declared.packages.items() if declared else ():
+    if not declared:
+        return
+    for name, condition in declared.packages.items():
         _refuse_unknown(file, "variable", re.findall(r"\w+_\w+", str(condition)), inputs(role))
         value: Any = {}
         for part in ("main", "Debian", f"Debian_{major}"):

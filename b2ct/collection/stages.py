@@ -51,7 +51,8 @@ def select_stages(names: Iterable[str], own: Collection[str] = ()) -> tuple[str,
 
     :param own: the stages for which the site has playbooks.
     """
-    selected, (first, *rest) = set(names), STAGES
+    selected = set(names)
+    first, *rest = STAGES
     known = [one for one in (first, BEFORE, *rest, AFTER) if one in STAGES or one in own]
     for name in sorted(selected - set(known)):
         if name in OWN_STAGES:
@@ -116,9 +117,11 @@ def plays_for(
             continue
         if hosts is not None and (roles := play.get("vars", {}).get("b2ct_only_with")):
             whole = {name for role in roles for name in hosts.get(role, ())}
-            stepping = (steps or {}).items()
-            if both := whole.union(*(names for (role, _), names in stepping if role in roles)):
-                plays.append({**play, "hosts": ",".join(sorted(both))})
+            for (step_role, _), step_hosts in (steps or {}).items():
+                if step_role in roles:
+                    whole.update(step_hosts)
+            if whole:
+                plays.append({**play, "hosts": ",".join(sorted(whole))})
             continue
         if hosts is None or "roles" not in play:
             plays.append({**play, "hosts": [play["hosts"], *(f"!{name}" for name in without)]})
@@ -130,7 +133,9 @@ def plays_for(
             if selected:
                 plays.append({**play, "hosts": ",".join(selected), "roles": list(roles)})
         for (role, file), names in (steps or {}).items():
-            for entry in (one for one in play["roles"] if _role_name(one) == role):
+            for entry in play["roles"]:
+                if _role_name(entry) != role:
+                    continue
                 step = {"name": _full_name(entry), "tasks_from": file}
                 tasks = [{"name": f"Run {file} of {role}", "ansible.builtin.import_role": step}]
                 plays.append({**play, "hosts": ",".join(names), "roles": [], "tasks": tasks})

@@ -49,9 +49,9 @@ def gfs2_mounts(site: Site, name: str) -> list[str]:
 
 def replicated_mounts(site: Site, name: str) -> list[str]:
     """Return the mount points that a node has while it is the active one of the failover pair."""
-    return (
-        [one.mount for one in site.ha.volumes.values()] if site.ha and name in site.ha_nodes else []
-    )
+    if site.ha and name in site.ha_nodes:
+        return [volume.mount for volume in site.ha.volumes.values()]
+    return []
 
 
 def holding_mount(site: Site, name: str) -> str:
@@ -99,10 +99,9 @@ def folders(site: Site, name: str) -> list[str]:
         for volume in site.resolved[name].volumes.values()
         if volume.mount and volume.purpose is VolumePurpose.DATASTORE
     ]
-    others = [
-        mount
-        for mount in (*mounts, *gfs2_mounts(site, name))
-        if inside(mount, place)
-        or not (mount in {"/", "/srv"} or any(inside(mount, one) for one in _OF_SYSTEM))
-    ]
+    others = []
+    for mount in (*mounts, *gfs2_mounts(site, name)):
+        is_system = mount in {"/", "/srv"} or any(inside(mount, folder) for folder in _OF_SYSTEM)
+        if inside(mount, place) or not is_system:
+            others.append(mount)
     return list(dict.fromkeys([place, *others]))

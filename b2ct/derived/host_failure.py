@@ -60,7 +60,7 @@ def lvm_hosts(site: Site) -> list[str]:
 def derived_hook(site: Site) -> CloudHook | None:
     """Return the host-failure hook that follows from a SAN or from ``fence_failed_hosts``."""
     setting = site.opennebula.fence_failed_hosts
-    is_wanted = site.san is not None if setting is None else setting
+    is_wanted = (site.san is not None) if setting is None else setting
     covered = fenced_hosts(site) + cluster_hosts(site)
     if not is_wanted or not covered or has_explicit_hook(site):
         return None

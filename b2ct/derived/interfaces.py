@@ -160,9 +160,8 @@ def interfaces(site: Site, node: ResolvedNode) -> tuple[Interface, ...]:
     for device in devices:
         bond = node.bonds.get(device)
         if bond is None:
-            cards.append(
-                bare(replace(new(device, Layer.CARD, mtu[device]), mac=node.macs.get(device)))
-            )
+            card = replace(new(device, Layer.CARD, mtu[device]), mac=node.macs.get(device))
+            cards.append(bare(card))
             continue
         for member in bond.members:
             card = new(member, Layer.CARD, mtu[device])

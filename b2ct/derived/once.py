@@ -23,7 +23,8 @@ def once(
         nonlocal latest
         known, results = latest
         if known is not site:
-            latest = _, results = site, {}
+            results = {}
+            latest = (site, results)
         key = (args, *kwargs.items())
         if key not in results:
             results[key] = function(site, *args, **kwargs)

@@ -36,8 +36,10 @@ def closed_subnets(site: Site) -> list[IPv4Network]:
     hosts = [*map(str, site.site.dns.servers), *site.site.time_servers]
     hosts += [one.host for one in equipment(site)]
     found += [IPv4Network(host) for host in hosts if ipv4(host)]
-    # While a tunnel is down, nothing for the other site may take the way to the internet.
-    found += [it for one in (site.vpn.sites.values() if site.vpn else ()) for it in one.subnets]
+    # While a VPN is down, traffic for the peer site must not be routed to the internet.
+    if site.vpn:
+        for peer in site.vpn.sites.values():
+            found += peer.subnets
     return list(collapse_addresses([*found, *leased_subnets(site)]))
 
 
@@ -61,8 +63,10 @@ def spare_address(site: Site) -> IPv4Address | None:
     side = site.networks[name].ipv4 if name is not None else None
     if side is None:
         return None
-    taken = [*_leased(site), *((int(one.first), int(one.last)) for one in side.vm_ranges)]
-    taken.append((int(side.gateway or 0),) * 2)
+    taken = list(_leased(site))
+    taken += [(int(vm_range.first), int(vm_range.last)) for vm_range in side.vm_ranges]
+    gateway = int(side.gateway or 0)
+    taken.append((gateway, gateway))
     free = int(side.subnet.network_address) + 1
     for first, last in sorted(taken):
         if first <= free <= last:

@@ -50,7 +50,8 @@ def with_limits(site: Site, settings: Mapping[str, Any]) -> dict[str, Any]:
     per_host = starts_per_host(site)
     driver = settings.get("SCHED_MAD", {})
     limits = {PER_HOST: per_host, IN_ALL: per_host * _size(site), **_WINDOW}
-    driver = _READERS | driver if isinstance(driver, dict) else driver
+    if isinstance(driver, dict):
+        driver = _READERS | driver
     return {**limits, **settings, "SCHED_MAD": driver}
 
 
@@ -77,12 +78,13 @@ def cached_datastores(site: Site, *, bare: bool = False) -> list[str]:
 
     :param bare: instead, those whose ``CACHE_ENABLE`` uses the vendor's cache without b2ct.
     """
-    return [
-        name
-        for name, one in datastores(site).items()
-        if (one.type, one.tm_mad) == (DatastoreType.IMAGE, "local")
-        and bare == (str(one.section.attributes.get("CACHE_ENABLE")).upper() in {"YES", "TRUE"})
-    ]
+    names = []
+    for name, store in datastores(site).items():
+        if (store.type, store.tm_mad) != (DatastoreType.IMAGE, "local"):
+            continue
+        if store.is_enabled("CACHE_ENABLE") == bare:
+            names.append(name)
+    return names
 
 
 @once
@@ -90,4 +92,6 @@ def cache_percent(site: Site) -> int:
     """Return the size of the hypervisors' caches of images; 0 if there are none."""
     chosen = site.opennebula.image_cache_percent
     usual = _USUAL_CACHE if site.workers else 0
-    return (usual if chosen is None else chosen) if cached_datastores(site) else 0
+    if not cached_datastores(site):
+        return 0
+    return usual if chosen is None else chosen

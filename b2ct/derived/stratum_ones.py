@@ -118,7 +118,8 @@ def site_servers(site: Site) -> dict[str, list[str]]:
     names = list(site.cvmfs.repositories)
     for one in site.workers.values():
         names += [*one.needed_repositories, _APPTAINER]
-        names += [_CERTIFICATES] if one.started_by is StartedBy.DIRAC else []
+        if one.started_by is StartedBy.DIRAC:
+            names.append(_CERTIFICATES)
     return servers(names, {name: one.servers for name, one in site.cvmfs.domains.items()})
 
 

@@ -67,7 +67,8 @@ def vxlan_ids(site: Site) -> range:
         return all(len(f"{wiring.phydev}.{last}") <= LONGEST_NAME for wiring in overlays)
 
     start = _ABOVE_VLANS if fits(_ABOVE_VLANS) else _START
-    for used in sorted(number for wiring in overlays for number in reserved_ids(site, wiring)):
+    used_ids = [vlan_id for wiring in overlays for vlan_id in reserved_ids(site, wiring)]
+    for used in sorted(used_ids):
         if start <= used < start + _VXLAN_SPAN and fits(used + 1):
             start = used + 1
     return range(start, start + _VXLAN_SPAN)

@@ -97,11 +97,11 @@ def wiring(site: Site, name: str, section: CloudNetwork) -> Wiring:
     network = site.networks.get(below)
     derived = bridge_of(site, below) if network else None
     found = Wiring(
-        name,
-        section,
-        below if network else None,
-        section.bridge or derived or section.text("BRIDGE"),
-        section.text("PHYDEV"),
+        name=name,
+        section=section,
+        below=below if network else None,
+        bridge=section.bridge or derived or section.text("BRIDGE"),
+        phydev=section.text("PHYDEV"),
     )
     if not found.is_tagged:
         return found

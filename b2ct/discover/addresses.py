@@ -28,6 +28,7 @@ class FreeAddresses:
         own = (self._site.nodes[node].addresses for node in nodes)
         fixed = [as_addresses(one[network]).fixed for one in own if network in one]
         last = max(addresses[version] for addresses in fixed if version in addresses)
+        # Search above the highest address first, and then from the start of the subnet.
         for start in (int(last), int(side.subnet.network_address)):
             if found := self._free(side, start):
                 self._taken.add(found)

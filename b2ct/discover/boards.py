@@ -39,6 +39,8 @@ def clashes(site: Site, boards: Iterable[Address], file: str) -> Iterator[Note]:
     """Yield a note for each node that has the address of a board already."""
     taken = set(map(str, boards))
     for name, node in site.resolved.items():
-        for address in (one for link in node.links for one in link.fixed if one in taken):
-            message = f"{address} of {name} is also the address of a BMC"
-            yield Note(file, 0, message, "give one of them another address")
+        node_ips = [ip for link in node.links for ip in link.fixed]
+        for address in node_ips:
+            if address in taken:
+                message = f"{address} of {name} is also the address of a BMC"
+                yield Note(file, 0, message, "give one of them another address")

@@ -123,7 +123,8 @@ def read_roles(cell: str) -> tuple[Role, ...]:
     for role, words in _ROLES.items():
         longest_first = "|".join(sorted(words.split("|"), key=len, reverse=True))
         rest, count = re.subn(rf"\b(?:{longest_first})s?\b", "", rest)
-        roles += [role] if count else []
+        if count:
+            roles.append(role)
     if not roles or re.search(r"\w", rest.replace(" and ", "")):
         raise ValueError(f"{cell!r} is not a role; write {', '.join(Role)}, or several of them")
     return tuple(roles)

@@ -143,7 +143,9 @@ class Names:
 
     def chosen(self, *texts: str) -> str | None:
         """Return the meaning that the option gives to the first of these texts that it names."""
-        found = [one for text in texts for one in self._chosen if one.casefold() == text.casefold()]
+        found: list[str] = []
+        for text in texts:
+            found += [key for key in self._chosen if key.casefold() == text.casefold()]
         self.unused = [one for one in self.unused if one not in found]
         return self._chosen[found[0]] if found else None
 
@@ -185,7 +187,9 @@ def read_columns(sheet: Sheet, names: Names) -> tuple[Row, tuple[Column, ...], t
             header.line, "there is no server below this header", "add a line for each"
         )
     width = max(len(row.cells) for row in (header, *rows))
-    values = [[row[i] for row in rows if not cells.is_empty(row[i])] for i in range(width)]
+    values = []
+    for index in range(width):
+        values.append([row[index] for row in rows if not cells.is_empty(row[index])])
     columns = [
         _column(Column(index, header[index]), values[index], names)
         for index in range(width)
@@ -199,7 +203,8 @@ def read_columns(sheet: Sheet, names: Names) -> tuple[Row, tuple[Column, ...], t
             "no column has MAC addresses of NICs",
             "name each column of MAC addresses after its NIC, such as eno1",
         )
-    columns = _one_for_each_use(_by_card(columns, values, names), values, sheet, header.line)
+    columns = _by_card(columns, values, names)
+    columns = _one_for_each_use(columns, values, sheet, header.line)
     has_names = any(column.use is Use.NODE for column in columns)
     for column in columns:
         if column.use is Use.MAC and not column.header and column.rank >= 0:
@@ -227,7 +232,9 @@ def _header(sheet: Sheet, names: Names) -> tuple[Row, tuple[Row, ...]]:
 
     def rank(place: int) -> tuple[int, int, int]:
         row = rows[place]
-        return sum(map(is_known, set(row.cells))), sum(map(bool, row.cells)), -place
+        recognised_count = sum(1 for cell in set(row.cells) if is_known(cell))
+        filled_count = sum(1 for cell in row.cells if cell)
+        return recognised_count, filled_count, -place
 
     rows = sheet.rows
     if not rows:
@@ -241,6 +248,7 @@ def _header(sheet: Sheet, names: Names) -> tuple[Row, tuple[Row, ...]]:
     first = next(starts, len(rows))
     above = [place for place in range(first) if not any(map(cells.is_mac, rows[place].cells))]
     best = max(above, key=rank, default=None)
+    # A single unrecognised cell above rows of several cells is a title, not a header.
     if best is None or (rank(best)[:2] == (0, 1) and len(rows[-1].cells) > 1):
         if any(names.is_chosen(str(number + 1)) for number in range(len(rows[-1].cells))):
             return Row(0, ()), rows[first:]
@@ -261,9 +269,8 @@ def _header(sheet: Sheet, names: Names) -> tuple[Row, tuple[Row, ...]]:
                 cell for i, cell in enumerate(top.cells) if is_known(cell) and low[i] in ("", cell)
             ]
             over_macs = [low[i] for i, cell in enumerate(rows[first].cells) if cells.is_mac(cell)]
-            if any(_BOARD.fullmatch(_key(cell)) for cell in top.cells if upper < best) or (
-                spans and any(map(names.is_card, over_macs))
-            ):
+            has_bmc_group = upper < best and any(_BOARD.fullmatch(_key(cell)) for cell in top.cells)
+            if has_bmc_group or (spans and any(map(names.is_card, over_macs))):
                 header = _joined(top, low, names)
                 below = upper + 2
     # Long lists repeat it on each page.
@@ -363,17 +370,18 @@ def _by_card(columns: list[Column], values: Sequence[Sequence[str]], names: Name
         macs = [column for column in macs if column not in every]
     if len(macs) != 1:
         return columns
-    found = [column for column in columns if column.use is Use.CARD] or [
-        column
-        for column in columns
-        if re.fullmatch(_OF_CARDS[Use.CARD], _key(column.header))
-        and column.rank >= 0
-        and names_no_card(macs[0].card)
-        and any(
+
+    def holds_nic_names(column: Column) -> bool:
+        if not re.fullmatch(_OF_CARDS[Use.CARD], _key(column.header)) or column.rank < 0:
+            return False
+        return names_no_card(macs[0].card) and any(
             names.is_card(value) or names.is_chosen(value) or _BOARD.fullmatch(_key(value))
             for value in values[column.index]
         )
-    ]
+
+    found = [column for column in columns if column.use is Use.CARD]
+    if not found:
+        found = [column for column in columns if holds_nic_names(column)]
 
     def decided(column: Column) -> Column:
         if column in found:

@@ -189,7 +189,8 @@ def ends(report: Report) -> None:
         report.problem(
             (_VPN, "workers", "port"), "the site-to-site VPN already uses it", "choose another port"
         )
-    number = sum(one.number for one in site.clouds.values())
-    if number > (room := max(vpn.workers.subnet.num_addresses - 3, 0)):
+    number = sum(cloud.number for cloud in site.clouds.values())
+    room = max(vpn.workers.subnet.num_addresses - 3, 0)
+    if number > room:
         message = f"{vpn.workers.subnet} has {room} addresses for {number} workers"
         report.problem((_VPN, "workers", "subnet"), message, "write a larger subnet")

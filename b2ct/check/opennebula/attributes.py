@@ -97,8 +97,9 @@ def datastores(report: Report) -> None:
         modes = site.opennebula.line.tm_mads.get(store.tm_mad, "").replace(" ", ",")
         if modes and store.section.attributes.get("TM_MAD_SYSTEM") != modes:
             derived["TM_MAD_SYSTEM"] = "TM_MAD_CONF"
-        for mode in modes.upper().split(",") if modes and store.type is DatastoreType.IMAGE else ():
-            derived |= {f"{key}_{mode}": "TM_MAD_CONF" for key in _OF_MODE}
+        if modes and store.type is DatastoreType.IMAGE:
+            for mode in modes.upper().split(","):
+                derived |= {f"{key}_{mode}": "TM_MAD_CONF" for key in _OF_MODE}
         removed = (
             ("LN_TARGET", "CLONE_TARGET") if store.type is DatastoreType.SYSTEM else ("SHARED",)
         )
@@ -123,6 +124,7 @@ def formats(report: Report) -> None:
     for name, image in site.opennebula.images.items():
         given = {key: str(value).upper() for key, value in image.attributes.items()}
         has_file = bool(image.path or image.cloud_image or "PATH" in given)
+        # The attributes that this image ignores, each with what it would require.
         idle = {"FS": "an empty image"} if has_file else dict.fromkeys(("MD5", "SHA1"), "a file")
         is_persistent = image.persistent or given.get("PERSISTENT") in ("YES", "TRUE")
         if given.get("PERSISTENT_TYPE") == "SHAREABLE" and not is_persistent:
@@ -188,9 +190,10 @@ def workers(report: Report) -> None:
         for attribute, value in one.attributes.items():
             path: YamlPath = ("workers", name, "attributes", attribute)
             if attribute in _OF_WORKER:
+                source = _OF_WORKER[attribute]
                 report.note(
                     path,
-                    f"replaces what follows from {_OF_WORKER[attribute]}, but not in the quota",
+                    f"replaces what follows from {source}, but not in the quota",
                     "change that setting instead, or repeat its part here",
                 )
             elif attribute == "CONTEXT" and not (

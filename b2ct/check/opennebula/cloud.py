@@ -237,11 +237,9 @@ def metrics(report: Report) -> None:
     """Each limit has a name that oned keeps: it drops the others without an error."""
     cloud = report.site.opennebula
     added = cloud.settings.get("QUOTA_VM_ATTRIBUTE", ())
-    own = [
-        f"{prefix}{name}".upper()
-        for name in (added if isinstance(added, tuple) else (added,))
-        for prefix in ("", "RUNNING_")
-    ]
+    own: list[str] = []
+    for attribute in added if isinstance(added, tuple) else (added,):
+        own += [f"{attribute}".upper(), f"RUNNING_{attribute}".upper()]
     for path, quota in _quotas(report):
         for option in Quota.model_fields:
             table = places()[f"quota/{option}"]
@@ -251,9 +249,12 @@ def metrics(report: Report) -> None:
                 known += own
                 hint = f"choose from: {', '.join(known)}; settings.QUOTA_VM_ATTRIBUTE adds others"
             written = getattr(quota, option)
-            for name, limits in ({"": written} if option == "vm" else written).items():
-                for metric in (metric for metric in limits if metric not in known):
-                    where = (*path, option, *([name] if name else []), metric)
+            limits_by_object = {"": written} if option == "vm" else written
+            for name, limits in limits_by_object.items():
+                for metric in limits:
+                    if metric in known:
+                        continue
+                    where = (*path, option, name, metric) if name else (*path, option, metric)
                     if metric == "CLUSTER_IDS":
                         report.fault(where, *NO_CLUSTER_IDS)
                     elif not is_newer_than_table(cloud.version):
@@ -282,11 +283,14 @@ def acls(report: Report) -> None:
             sign = text[:1]
             name = text[1:]
             if sign in signs and sign in known and not name.isdigit():
-                _known(report, (*path, key), known[sign][0], name, known[sign][1])
-        if unfit := [one for one in rule.resources if not _selects(rule.which[0], one)]:
+                kind, known_names = known[sign]
+                _known(report, (*path, key), kind, name, known_names)
+        unfit = [resource for resource in rule.resources if not _selects(rule.which[0], resource)]
+        if unfit:
+            kind, _ = known[rule.which[0]]
             report.fault(
                 (*path, "which"),
-                f"oned refuses to choose {unfit[0]} by {known[rule.which[0]][0]}",
+                f"oned refuses to choose {unfit[0]} by {kind}",
                 "write '*' or '#name', in a rule of its own",
             )
         same = rule.scope
@@ -295,7 +299,8 @@ def acls(report: Report) -> None:
             # A site that writes one of them with IDs must still load.
             first = report.site.opennebula.acls[seen[same]]
             is_literal = (first.users, first.which) == (rule.users, rule.which)
-            (report.problem if is_literal else report.fault)(
+            add_finding = report.problem if is_literal else report.fault
+            add_finding(
                 path,
                 f"has the same users and resources as the rule on line {line}",
                 "write one rule with all rights",
@@ -345,7 +350,8 @@ def host_fencing(report: Report) -> None:
     if setting is False or host_failure.derived_hook(site) is not None:
         return
     if running_on and (setting or site.san):
-        (report.problem if setting else report.note)(
+        add_finding = report.problem if setting else report.note
+        add_finding(
             path if setting else ("san",),
             f"VMs are not relaunched after a host failure: fencing leaves {running_on[0]} running",
             "use a fence agent that cuts the power, such as fence_ipmilan",

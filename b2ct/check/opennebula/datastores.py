@@ -199,7 +199,11 @@ def storage(report: Report) -> None:
 
 def data_pools(report: Report) -> None:
     """VM disks get the erasure-coded pool of their images. Ceph's clone reads it at the target."""
-    stores = [entry for entry in listed(report.site) if entry[2].tm_mad == "ceph"]
+    stores = [
+        (store_path, name, store)
+        for store_path, name, store in listed(report.site)
+        if store.tm_mad == "ceph"
+    ]
     for (_, image_name, image_store), (path, _, system_store) in product(stores, stores):
         pool = image_store.section.attributes.get("EC_POOL_NAME")
         if (

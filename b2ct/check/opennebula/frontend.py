@@ -77,8 +77,9 @@ def _each(path: YamlPath, value: object) -> Iterator[tuple[YamlPath, Any]]:
 
 
 def _texts(report: Report, path: YamlPath, value: object) -> None:
-    for key, text in (value if isinstance(value, dict) else {"": value}).items():
-        where = (*path, *([key] if key else []))
+    text_by_key = value if isinstance(value, dict) else {"": value}
+    for key, text in text_by_key.items():
+        where = (*path, key) if key else path
         if re.search(r"\{\{.*\}\}", str(text)):
             report.note(
                 where,
@@ -115,7 +116,10 @@ def _effect(report: Report, path: YamlPath, name: str, value: Any) -> None:  # n
     first, last = map(int, CONSOLE_PORTS.split("-"))
     hosts = report.site.opennebula.hosts.values()
     if name == "VM_MAD" and value["NAME"] == "dummy" and any(h.drivers == "dummy" for h in hosts):
-        for key in (key for key, own in _DUMMY_KEYS.items() if value.get(key, own) != own):
+        overwritten_keys = [
+            key for key, enforced in _DUMMY_KEYS.items() if value.get(key, enforced) != enforced
+        ]
+        for key in overwritten_keys:
             report.note((*path, key), "b2ct overwrites it for the hosts of dummy", "remove it")
     elif name == "IM_MAD" and value.get("NAME", "monitord") != "monitord":
         report.note(path, "oned uses only the one named monitord", "edit /etc/one/monitord.conf")
@@ -171,7 +175,8 @@ def servers(report: Report) -> None:
             )
     for name in cloud.server_accounts.keys() & set(OWN_USERS):
         report.problem((*path, name), "is one of OpenNebula's own accounts", "remove it")
-    if cloud.server_accounts and (led := [n for n, one in cloud.groups.items() if one.admins]):
+    led = [group_name for group_name, group in cloud.groups.items() if group.admins]
+    if cloud.server_accounts and led:
         report.note(
             path,
             f"lets the administrators of the group {led[0]} act as oneadmin",
@@ -190,9 +195,14 @@ def gate(report: Report) -> None:
     hint = f"remove it to use {front_url(site)}, or write another address of nginx in this form"
     try:
         url = urlsplit(str(endpoint))
-        place = (url.scheme, url.port or HTTPS_PORT, url.path)
+        port = url.port or HTTPS_PORT
     except ValueError:
-        url = urlsplit("")
+        url, port = urlsplit(""), HTTPS_PORT
+    is_nginx_url = (
+        url.scheme == "https"
+        and port == HTTPS_PORT
+        and url.path in ("", "/", "/onegate", "/onegate/")
+    )
     if url.scheme not in ("http", "https") or not url.hostname or url.hostname in _LOOPBACK:
         report.note(path, f"guests cannot reach OneGate at {endpoint!r}", hint)
     elif url.hostname == _TRANSPARENT_PROXY:
@@ -202,11 +212,9 @@ def gate(report: Report) -> None:
             f" at {url.hostname}",
             hint,
         )
-    elif url.hostname in _own_hosts(site) and place not in (
-        ("https", HTTPS_PORT, one) for one in ("", "/", "/onegate", "/onegate/")
-    ):
+    elif url.hostname in _own_hosts(site) and not is_nginx_url:
         report.note(path, f"nothing serves OneGate at {endpoint}: it is behind nginx", hint)
-    elif place[1] == ONEGATE_PORT:
+    elif port == ONEGATE_PORT:
         message = f"b2ct opens port {ONEGATE_PORT} to no other host: OneGate is behind nginx"
         report.note(path, message, hint)
 
@@ -301,8 +309,8 @@ def standby(report: Report) -> None:
     if idle := [name for name in control if name not in serving]:
         report.note(
             ("nodes", idle[0], "roles"),
-            f"OpenNebula runs on {' or '.join(serving)} only: on {short_list(idle)} it is installed"
-            " but stopped, and does not take over",
+            f"OpenNebula runs on {' or '.join(serving)} only: on {short_list(idle)}"
+            " it is installed but stopped, and does not take over",
             "an HA pair has two nodes, and b2ct does not set up OpenNebula's Raft"
             if found
             else "for a failover of two control nodes, see docs/core/set-up-high-availability.md",
@@ -329,13 +337,15 @@ def console_addresses(report: Report) -> None:
     site = report.site
     links = {name: site.resolved[name].service_link for name in site.with_role(Role.HYPERVISOR)}
     names = [name for name, link in links.items() if link and link.ip_versions == {6}]
-    for path, given in _templates(site) if names else ():
+    if not names:
+        return
+    for path, given in _templates(site):
         for where, keys in _vectors(path, given, "GRAPHICS"):
             if keys.get("LISTEN") == "0.0.0.0":  # noqa: S104 - it only reads
                 report.note(
                     where,
-                    f"the console listens on IPv4 only, which {short_list(names)} cannot be reached"
-                    " with",
+                    f"the console listens on IPv4 only, which {short_list(names)}"
+                    " cannot be reached with",
                     'write LISTEN: "::"',
                 )
 
@@ -357,8 +367,8 @@ def tokens(report: Report) -> None:
             if _is_yes(keys.get("TOKEN")) and used and closed.issuperset(used):
                 report.note(
                     where,
-                    f"guests on {short_list(used)} have no gateway, so they cannot reach OneGate"
-                    " on the service network",
+                    f"guests on {short_list(used)} have no gateway, so they cannot reach"
+                    " OneGate on the service network",
                     "add a gateway, or set opennebula.settings.ONEGATE_ENDPOINT to https:// and"
                     " the front-end's address on their network",
                     depends_on=[("networks",), _SETTINGS],
@@ -377,10 +387,12 @@ def _vectors(
     path: YamlPath, given: Mapping[str, Any], name: str
 ) -> Iterator[tuple[YamlPath, dict[str, Any]]]:
     """Iterate over a template's vectors of one name; OpenNebula takes any case of letters."""
-    for key in (key for key in given if key.upper() == name):
+    for key in given:
+        if key.upper() != name:
+            continue
         for where, one in _each((*path, key), given[key]):
             if isinstance(one, dict):
-                yield where, {inner.upper(): value for inner, value in one.items()}
+                yield where, {vector_key.upper(): value for vector_key, value in one.items()}
 
 
 def _is_yes(value: object) -> bool:

@@ -53,7 +53,8 @@ def templates(report: Report) -> None:
             machine = _Machine(site, template.attributes)
             unfit = machine.unfit_datastores(machine.hosts())
         except _UnplacedError as error:
-            report.fault(path, f"no hypervisor can run it: {error.args[0]}", error.args[1])
+            reason, remedy = error.args
+            report.fault(path, f"no hypervisor can run it: {reason}", remedy)
             continue
         if machine.has_cached_images() and "TM_MAD_SYSTEM" in template.attributes:
             report.note(
@@ -64,8 +65,8 @@ def templates(report: Report) -> None:
         if unfit:
             report.note(
                 path,
-                f"the scheduler may choose the system datastore {_names(unfit)}, which cannot take"
-                " its images; the VM then does not start",
+                f"the scheduler may choose the system datastore {_names(unfit)},"
+                " which cannot take its images; the VM then does not start",
                 f"name a fitting driver in attributes: {{{machine.datastore_choice()}}},"
                 " or take that datastore out of the cluster",
             )
@@ -87,10 +88,12 @@ class _Machine:
         self._attributes = attributes
         self._stores = datastores(site)
         self._disks = self._stores_of([disk.get("IMAGE") for disk in self._vectors("DISK")])
-        self._files = self._stores_of(
-            [name for one in self._vectors("OS") for name in _FILE.findall(str([*one.values()]))]
-        )
-        named = {str(card.get("NETWORK")) for key in ("NIC", "PCI") for card in self._vectors(key)}
+        boot_files = []
+        for os_vector in self._vectors("OS"):
+            boot_files += _FILE.findall(str([*os_vector.values()]))
+        self._files = self._stores_of(boot_files)
+        nics = [*self._vectors("NIC"), *self._vectors("PCI")]
+        named = {str(nic.get("NETWORK")) for nic in nics}
         self._networks = {
             name: network for name, network in virtual_networks(site).items() if name in named
         }
@@ -111,12 +114,10 @@ class _Machine:
         parts = {
             f"datastore {name!r}": store.clusters
             for name, store in (self._disks | self._files).items()
-        } | {
-            f"virtual network {name!r}": (DEFAULT_CLUSTER,)
-            if one.clusters is None
-            else one.clusters
-            for name, one in self._networks.items()
         }
+        for name, network in self._networks.items():
+            network_clusters = (DEFAULT_CLUSTER,) if network.clusters is None else network.clusters
+            parts[f"virtual network {name!r}"] = network_clusters
         common = {DEFAULT_CLUSTER, *self._site.opennebula.clusters}.intersection(*parts.values())
         if not common:
             where = ", ".join(
@@ -230,10 +231,12 @@ class _Machine:
         chosen = {"TM_MAD_SYSTEM", "SCHED_DS_REQUIREMENTS"} & self._attributes.keys() or any(
             "COMPATIBLE_SYS_DS" in store.section.attributes for store in self._disks.values()
         )
-        excluded = {
-            driver for name in self._disks for driver in excluded_system_drivers(self._site, name)
-        }
-        return set() if chosen else {name for name in unfit if systems[name] not in excluded}
+        excluded: set[str] = set()
+        for image_store in self._disks:
+            excluded.update(excluded_system_drivers(self._site, image_store))
+        if chosen:
+            return set()
+        return {name for name in unfit if systems[name] not in excluded}
 
 
 def _kept(hosts: list[str], kept: list[str], reason: str, remedy: str) -> list[str]:

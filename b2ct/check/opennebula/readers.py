@@ -31,8 +31,12 @@ def places() -> Mapping[str, Mapping[str, Read]]:
             body, _, span = entry.partition("@")
             name, _, form = body.partition("=")
             first, _, last = span.partition("-")
-            lines = [one for one in LINES if numbers(first or one) <= numbers(one)]
-            read = Read(form, tuple(one for one in lines if numbers(one) <= numbers(last or one)))
+            lines = tuple(
+                line
+                for line in LINES
+                if numbers(first or line) <= numbers(line) <= numbers(last or line)
+            )
+            read = Read(form, lines)
             for place in where.split(","):
                 found.setdefault(place, {})[name] = read
     return found

@@ -61,7 +61,7 @@ def reachable(report: Report) -> None:
 
 def _without_storage(site: Site, store: Datastore) -> list[str]:
     """Return the hosts of a datastore that lack the shared storage which its driver needs."""
-    kind = next((kind for kind, names in ON_SAN.items() if store.tm_mad in names), None)
+    kind = next((driver for driver, tm_mads in ON_SAN.items() if store.tm_mad in tm_mads), None)
     alone = len({*store.hosts, *site.with_role(Role.CONTROL)}) == 1
     if kind is None or (kind is SanDriver.GFS2 and (store.mounts_nfs or alone)):
         return []
@@ -228,6 +228,7 @@ def _lvm_storage(report: Report, path: YamlPath, store: Datastore, volume_group:
             "write tm_mad: fs_lvm_ssh, or add a section nfs",
             depends_on=_STORAGE,
         )
+    # The driver derives the volume group's name from the ID of a datastore of this type.
     names_group = DatastoreType.IMAGE if store.tm_mad == "lvm" else DatastoreType.SYSTEM
     if store.type is names_group and store.volume_group != volume_group:
         report.note(

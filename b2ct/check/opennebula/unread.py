@@ -81,7 +81,9 @@ def attributes(report: Report) -> None:
         own = [place for place in places() if place.startswith(f"{kind}:")]
         if drivers is not None:
             own = [place for place in own if set(_conditions(place)) <= set(drivers)]
-        known = {key: one for at in (kind, *own) for key, one in places().get(at, {}).items()}
+        known: dict[str, Read] = {}
+        for applicable_place in (kind, *own):
+            known.update(places().get(applicable_place, {}))
         for name, value in given.items():
             vector = places().get(f"{kind}/{name}")
             if kind in _ONE_VALUE and isinstance(value, list) and len(value) > 1:
@@ -104,13 +106,12 @@ def _objects(site: Site) -> Iterator[tuple[YamlPath, str, list[str] | None, Mapp
     cloud = site.opennebula
     templates = [one.attributes for one in cloud.templates.values()]
     templates += [one.attributes for one in site.workers.values()]
-    # The card itself tags the packets of a virtual function, whatever the network's driver is.
-    passed = {
-        card.get("NETWORK")
-        for given in templates
-        for _, card in _each((), given.get("PCI"))
-        if isinstance(card, dict)
-    }
+    # The NIC itself tags the packets of an SR-IOV virtual function, whatever the network's driver.
+    passed = set()
+    for template_attributes in templates:
+        for _, device in _each((), template_attributes.get("PCI")):
+            if isinstance(device, dict):
+                passed.add(device.get("NETWORK"))
     for kind, section in _SECTIONS.items():
         for name, one in getattr(cloud, section).items():
             drivers: list[str] = []
@@ -180,7 +181,9 @@ class _Rules:
             return
         # oned replaces these with its default, so a deployment fails. No empty one has an effect.
         is_fault = path[1] == "backup_jobs" or (path[1], path[-1]) == ("hooks", "REMOTE")
-        text = ("YES" if value else "NO") if isinstance(value, bool) else str(value).strip()
+        text = str(value).strip()
+        if isinstance(value, bool):
+            text = "YES" if value else "NO"
         words = f"choose from: {read.form.replace('|', ', ')}"
         pattern, hint = _FORMS.get(read.form, (read.form, words))
         if (text or is_fault) and not re.fullmatch(pattern, text, re.IGNORECASE):
@@ -197,7 +200,9 @@ class _Rules:
             self._say(path, f"has no effect without {needed}", "add that, or remove this")
             return True
         keys, others = _YIELDS.get(place, ("", ()))
-        for other in others if re.fullmatch(keys, str(path[-1])) else ():
+        if not re.fullmatch(keys, str(path[-1])):
+            return False
+        for other in others:
             if str(vector.get(other, "NO")).upper() not in ("NO", "FALSE"):
                 self._say(path, f"has no effect beside {other}, which decides it", "remove it")
                 return True
@@ -246,7 +251,11 @@ class _Rules:
 
 def _depth(path: YamlPath) -> int:
     """Return the length of the path of the attribute that a path is in."""
-    return 3 if path[1] == "settings" else 4 + (path[0] == _CLOUD)
+    if path[1] == "settings":
+        return 3  # opennebula.settings.ATTRIBUTE
+    if path[0] == _CLOUD:
+        return 5  # opennebula.SECTION.NAME.attributes.ATTRIBUTE
+    return 4  # workers.NAME.attributes.ATTRIBUTE
 
 
 def _is_label(place: str) -> bool:
@@ -255,7 +264,12 @@ def _is_label(place: str) -> bool:
 
 
 def _is_slip(name: str, known: str) -> bool:
-    allowed = 0 if len(known) < 6 else 1 if len(known) < 12 else 2
+    if len(known) < 6:
+        allowed = 0
+    elif len(known) < 12:
+        allowed = 1
+    else:
+        allowed = 2
     is_near = abs(len(name) - len(known)) <= allowed and distance(name, known) <= allowed
     same = name.replace("_", "").rstrip("S") == known.replace("_", "").rstrip("S")
     return same or (is_near and not name[-1].isdecimal())
@@ -294,7 +308,8 @@ def _each(path: YamlPath, value: object) -> list[tuple[YamlPath, object]]:
 def _words(value: object, key: str = "") -> Iterator[str]:
     """Yield the names that variables, the scheduler's expressions and settings refer to."""
     if isinstance(value, Mapping):
-        yield from value if key == "USER_INPUTS" else ()
+        if key == "USER_INPUTS":
+            yield from value
         for inner, part in value.items():
             yield from _words(part, inner)
     elif isinstance(value, list | tuple):

@@ -19,11 +19,12 @@ def repository(report: Report) -> None:
     )
     if address is None:
         return
-    if ":" in (address[1] or ""):
+    userinfo, server = address.groups()
+    if ":" in (userinfo or ""):
         hint = "give the credentials in restic's environment, such as RESTIC_REST_PASSWORD"
         report.problem(path, "the address holds a password", hint)
-    host = address[2].strip("[]").lower()
+    host = server.strip("[]").lower()
     for name, node in site.resolved.items():
-        if host in {name, node.fqdn, *(one for link in node.links for one in link.fixed)}:
+        if host in {name, node.fqdn, *(ip for link in node.links for ip in link.fixed)}:
             hint = "choose a server that is not a node of the site, best in another building"
             report.problem(path, f"is on {name}, and would be lost with it", hint)

@@ -167,8 +167,8 @@ def reach(report: Report) -> None:
         if _closed(site, virtual):
             report.problem(
                 path,
-                f"the security groups of {one.network!r} do not let the Slurm controller connect to"
-                f" TCP port {SLURMD_PORT} of its workers",
+                f"the security groups of {one.network!r} do not let the Slurm controller connect"
+                f" to TCP port {SLURMD_PORT} of its workers",
                 "allow it in a rule:"
                 f" {{protocol: tcp, direction: inbound, ports: '{SLURMD_PORT}'}}",
                 depends_on=[("opennebula",)],
@@ -182,7 +182,9 @@ def _has_gateway(network: Network) -> bool:
 def _closed(site: Site, network: CloudNetwork) -> bool:
     """Whether the groups of a network are known, and none of their rules opens slurmd's port."""
     groups = [site.opennebula.security_groups.get(name) for name in network.security_groups or ()]
-    return bool(groups) and not any(
-        group is None or any(rule.opens("inbound", SLURMD_PORT) for rule in group.rules)
-        for group in groups
-    )
+    if not groups:
+        return False
+    for group in groups:
+        if group is None or any(rule.opens("inbound", SLURMD_PORT) for rule in group.rules):
+            return False
+    return True

@@ -192,10 +192,11 @@ def servers(report: Report) -> None:
         return
     allowed = allowed_hosts(site)
     known = site_servers(site)
-    refused = {
-        name: [host for host in map(host_of, urls) if not any(covers(one, host) for one in allowed)]
-        for name, urls in known.items()
-    }
+    refused: dict[str, list[str]] = {}
+    for repository, urls in known.items():
+        refused[repository] = [
+            host for host in map(host_of, urls) if not any(covers(entry, host) for entry in allowed)
+        ]
     of_configuration = refused.pop(CONFIG_REPOSITORY, [])
     _refused(report, f"{CONFIG_REPOSITORY}, which has the clients' configuration", of_configuration)
     names = [name for name, hosts in refused.items() if hosts]

@@ -38,7 +38,9 @@ def accounts(report: Report) -> None:
             "add the name or address at which they reach the controller: vpn: {endpoint: …}",
             depends_on=[("vpn",)],
         )
-    for key in site.batch.settings if site.clouds else ():
+    if not site.clouds:
+        return
+    for key in site.batch.settings:
         if key.lower() in _OWN_SETTINGS:
             report.problem(("batch", "settings", key), "b2ct sets it for the clouds", "remove it")
 
@@ -57,7 +59,8 @@ def _of_queue(site: Site, name: str, one: OtherCloud) -> Iterator[tuple[str, str
         yield "", "workers have this name, and each is a partition", "choose another name"
     if name == "default":
         yield "", "Slurm takes no partition of this name", "choose another name"
-    if one.overflow_of not in (queue := batch_workers(site)):
+    queue = batch_workers(site)
+    if one.overflow_of not in queue:
         hint = did_you_mean(one.overflow_of, queue) or "add workers with started_by: slurm"
         yield "overflow_of", f"Slurm starts no workers {one.overflow_of!r}", hint
 

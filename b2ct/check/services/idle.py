@@ -56,10 +56,14 @@ def mail(report: Report) -> None:
 def window(report: Report) -> None:
     """A woken machine has its time within the window."""
     wake = report.site.idle.wake if report.site.idle else None
-    if wake and wake.span[1] < wake.minutes + _MARGIN_MINUTES:
+    if not wake:
+        return
+    _, window_minutes = wake.span
+    needed_minutes = wake.minutes + _MARGIN_MINUTES
+    if window_minutes < needed_minutes:
         report.problem(
             ("idle", "wake", "window"),
-            f"the window has {wake.span[1]} minutes, and each VM runs for {wake.minutes}",
-            f"make it at least {wake.minutes + _MARGIN_MINUTES} minutes long, or lower minutes",
+            f"the window has {window_minutes} minutes, and each VM runs for {wake.minutes}",
+            f"make it at least {needed_minutes} minutes long, or lower minutes",
             depends_on=[("idle", "wake", "minutes")],
         )

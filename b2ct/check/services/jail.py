@@ -29,8 +29,9 @@ def networks(report: Report) -> None:
         hint = did_you_mean(name, known) or "give a network vm_ranges"
         found = _unfit(site, known[name], jailed) if name in known else ("is unknown", hint)
         if found:
-            message = f"the virtual network {name!r} {found[0]}"
-            report.problem(("jail", "networks", number), message, found[1], depends_on=_NETWORKS)
+            reason, remedy = found
+            message = f"the virtual network {name!r} {reason}"
+            report.problem(("jail", "networks", number), message, remedy, depends_on=_NETWORKS)
         elif site.jail and not site.jail.scanners and not _is_reached(site, known[name]):
             report.fault(
                 ("jail", "networks", number),

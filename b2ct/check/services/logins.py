@@ -98,7 +98,9 @@ def directory(report: Report) -> None:
 
 def authorities(report: Report) -> None:
     """Each authority is one certificate that may sign others."""
-    for name, one in report.site.identity.x509.items() if report.site.identity else ():
+    if not report.site.identity:
+        return
+    for name, one in report.site.identity.x509.items():
         path = ("identity", "x509", name, "certificate")
         found = _certificates(report, path, one.certificate)
         hint = "give only the certificate of the CA that signs the users' certificates"

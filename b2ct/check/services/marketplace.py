@@ -27,8 +27,9 @@ def publishers(report: Report) -> None:
     derived = {rule.scope: rule for rule in site.marketplace.acls()}
     for position, rule in enumerate(site.opennebula.acls):
         if own := derived.get(rule.scope):
-            # A site that writes the rule with IDs must still load.
-            (report.problem if own.users == rule.users else report.fault)(
+            # Only an exact copy is a problem: a site that writes the rule with IDs must still load.
+            add_finding = report.problem if own.users == rule.users else report.fault
+            add_finding(
                 ("opennebula", "acls", position),
                 f"marketplace.groups already sets the rights of {rule.users} to all appliances",
                 "remove this rule, or limit it with which",

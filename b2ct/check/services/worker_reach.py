@@ -42,16 +42,19 @@ def software(report: Report) -> None:
         each = [_to_cache(site, one, own, address) for address in caches(site).values()]
         cache = _in_all(each)
         if direct and (cache or not each):
-            # OpenNebula does not connect a network with the driver dummy: it is for trials.
+            # OpenNebula does not connect a network with the dummy driver: it is for testing.
             tell = report.note if one.driver == "dummy" else report.fault
+            reason, remedy = direct
             message = "reach neither a cache nor a CVMFS server, and can mount nothing"
-            tell(path, f"its workers {message}: {direct[0]}", direct[1], depends_on=_DEPENDS)
+            tell(path, f"its workers {message}: {reason}", remedy, depends_on=_DEPENDS)
         elif cache:
-            message = f"its workers go past the cache: {cache[0]}"
-            report.note(path, message, cache[1], depends_on=_DEPENDS)
+            reason, remedy = cache
+            message = f"its workers go past the cache: {reason}"
+            report.note(path, message, remedy, depends_on=_DEPENDS)
         elif direct:
-            message = f"its workers get no software while the cache is down: {direct[0]}"
-            report.note(path, message, direct[1], depends_on=_DEPENDS)
+            reason, remedy = direct
+            message = f"its workers get no software while the cache is down: {reason}"
+            report.note(path, message, remedy, depends_on=_DEPENDS)
 
 
 def _may_have_routes(given: Mapping[str, object]) -> bool:

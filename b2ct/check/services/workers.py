@@ -131,7 +131,8 @@ def room(report: Report) -> None:
     for network, names in users.items():
         ranges = address_ranges(site, network, networks[network])
         number = sum(site.workers[name].number for name in names)
-        if number > (addresses := sum(one.size for one in ranges)):
+        addresses = sum(address_range.size for address_range in ranges)
+        if number > addresses:
             report.problem(
                 (_SECTION, names[-1], "number"),
                 f"{short_list(names)} need {number} addresses, {network!r} has {addresses}",
@@ -167,14 +168,20 @@ def _disk_room(site: Site) -> int | None:
         mounts = {volume.mount: volume.size for volume in node.volumes.values() if volume.mount}
         holder = holding_mount(site, node.name)
         size = mounts.get(holder, "rest")
-        group = next(
-            (one for one in node.groups if any(v.mount == holder for v in one.volumes.values())),
-            node.groups[0],
+        holding_groups = (
+            candidate
+            for candidate in node.groups
+            if any(volume.mount == holder for volume in candidate.volumes.values())
         )
+        group = next(holding_groups, node.groups[0])
         if group.disk is None or group.disk.size is None:
             return None
-        others = sum(one.size for one in group.volumes.values() if isinstance(one.size, int))
-        total += size if isinstance(size, int) else group.disk.usable(group.disk.size) - others
+        if isinstance(size, int):
+            total += size
+        else:  # the volume takes the rest of the disk
+            sizes = (volume.size for volume in group.volumes.values())
+            others = sum(volume_size for volume_size in sizes if isinstance(volume_size, int))
+            total += group.disk.usable(group.disk.size) - others
     return total
 
 
@@ -190,7 +197,8 @@ def readable(report: Report) -> None:
     for name, template in with_workers(site).templates.items():
         path: YamlPath = (_CLOUD, "templates", name) if name in own else (_SECTION, name)
         mode = template.mode or "600"
-        seen = int(mode[2]) & 4 or (template.group in served and int(mode[1]) & 4)
+        group_bits, other_bits = int(mode[1]), int(mode[2])
+        seen = other_bits & 4 or (template.group in served and group_bits & 4)  # 4 is USE
         for key in ("CPU", "MEMORY"):
             value = template.attributes.get(key)
             if seen and value is not None and not (str(value).isdigit() or vault_variable(value)):
