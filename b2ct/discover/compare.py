@@ -121,9 +121,13 @@ class _Lookup:
     def _has_new_cards(self, record: ServerRecord, owner: str) -> bool:
         """Return whether a server is the node whose serial number it has, or a further one."""
         name = self._names[record.number]
-        same = owner not in self._found and (
-            name == owner if name else self._is_node(record, owner)
-        )
+        same: bool | None
+        if owner in self._found:
+            same = False
+        elif name:
+            same = name == owner
+        else:
+            same = self._is_node(record, owner)
         if same is None:
             self._ask_for_name(record, owner, "but none of its NICs")
         elif same:

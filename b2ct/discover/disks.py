@@ -48,15 +48,24 @@ def finds(record: ServerRecord, disk: Disk, others: Iterable[Disk] = (), least: 
     ]
     unnamed = [one for one in record.own_disks if one not in named]
     # A record has no names below /dev/disk/by-id, and kernel names change.
-    unknown = sum(bool(drive.by_id or drive.device) for drive in drives)
+    unknown = sum(1 for drive in drives if drive.by_id or drive.device)
     for drive in disk.drives:
         if drive.by_id or drive.device:
             continue
-        among = unnamed if drive.rule else record.disks if drive.serial else record.own_disks
-        hits = [one for one in among if matches(one, drive)]
+        candidates: Sequence[RecordedDisk]
+        if drive.rule:
+            candidates = unnamed
+        elif drive.serial:
+            candidates = record.disks
+        else:
+            candidates = record.own_disks
+        hits = [recorded for recorded in candidates if matches(recorded, drive)]
         count = disk.drives.count(drive)
         spare = unknown if drive.rule else 0
-        if len(hits) > count + spare or sum(one.size > least for one in hits) < count:
+        if len(hits) > count + spare:
+            return False
+        large_enough = [recorded for recorded in hits if recorded.size > least]
+        if len(large_enough) < count:
             return False
     return True
 

@@ -70,7 +70,8 @@ def fence_devices(site: Site, like: str, name: str, bmc: str) -> tuple[FenceDevi
         if not device.with_previous:
             levels.append([])
         levels[-1].append(_adapted(device, site, like, name, bmc))
-    return tuple(device for level in levels if all(level) for device in level if device)
+    complete_levels = [level for level in levels if all(level)]
+    return tuple(device for level in complete_levels for device in level if device)
 
 
 def _adapted(device: FenceDevice, site: Site, like: str, name: str, bmc: str) -> FenceDevice | None:
@@ -95,7 +96,10 @@ def _is_shared(device: FenceDevice, site: Site) -> bool:
         return True
     if device.agent in BOARD_AGENTS or _OUTLET_OPTIONS & device.options.keys():
         return False
-    return sum(device in merged_hardware(site, node).fence for node in site.nodes.values()) > 1
+    nodes_with_device = [
+        node for node in site.nodes.values() if device in merged_hardware(site, node).fence
+    ]
+    return len(nodes_with_device) > 1
 
 
 def _renamed(value: Any, like: str, name: str) -> Any:  # noqa: ANN401 - an option's value

@@ -59,7 +59,8 @@ def listed_addresses(
     """
     found: dict[str, dict[int, str]] = {}
     hint = "correct it, or leave its column out with --column 'HEADER=ignore'"
-    for address in server.addresses if isinstance(server, ListedServer) else ():
+    server_addresses = server.addresses if isinstance(server, ListedServer) else ()
+    for address in server_addresses:
         networks = [
             link.network_name
             for link in like.links
@@ -88,10 +89,9 @@ def differences(finding: Finding, name: str, site: Site) -> Iterator[Note]:
     """Yield what a list says of a node of the site, and ``discover`` does not change."""
     server = finding.record
     if isinstance(server, ListedServer) and name in site.nodes:
-        other = (
-            [f"the name {server.node}"] if finding.node and server.node not in (None, name) else []
-        )
-        for what in (*other, *_unlike(server, site.nodes[name])):
+        name_differs = finding.node and server.node not in (None, name)
+        name_difference = [f"the name {server.node}"] if name_differs else []
+        for what in (*name_difference, *_unlike(server, site.nodes[name])):
             message = f"the list gives {name} {what}, which site.yml does not"
             yield Note(server.file, server.line, message, "if the list is right, edit site.yml")
 

@@ -88,7 +88,8 @@ class _Reader:
     def servers(self) -> tuple[ListedServer, ...]:
         """Return the servers; what is wrong with them is in ``problems``."""
         rows = [row for row in self.rows if self._is_data(row)]
-        found = self._by_card(rows) if self._of(Use.CARD) else [self._whole(row) for row in rows]
+        has_row_per_nic = bool(self._of(Use.CARD))
+        found = self._by_card(rows) if has_row_per_nic else [self._whole(row) for row in rows]
         servers = []
         for number, server in enumerate(found, 1):
             cards = [{"name": card, "mac": mac} for card, mac in server.macs.items() if mac]
@@ -146,6 +147,7 @@ class _Reader:
         """Leave out comments, subtitles and sums; refuse a row whose cells may have moved."""
         filled = [cell for cell in row.cells if cell]
         used = [column for column in self.columns if column.use is not Use.IGNORE]
+        # "#" starts a comment, except in "#1" and in spreadsheet errors such as "#N/A".
         if re.match(r"#(?!\d|[A-Z/0]+[!?]|N/A|NOT CALC|##)", row[0]):
             self.left_out[row.line] = "a comment"
         elif not any(map(cells.may_be_mac, filled)) and (

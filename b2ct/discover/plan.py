@@ -150,7 +150,9 @@ class _Planner:
             hardware = self._hardware(record, like, has_disk=bool(own_disk))
             copied = {}
         planned = like if "disk" in copied else self._with_disk(like, hardware, own_disk)
-        roles = like.roles if set(_roles(record)) in (set(), set(like.roles)) else _roles(record)
+        listed_roles = _roles(record)
+        has_other_roles = bool(listed_roles) and set(listed_roles) != set(like.roles)
+        roles = listed_roles if has_other_roles else like.roles
         entries: dict[str, Any] = {"roles": [role.value for role in roles], "hardware": hardware}
         if "release" in raw:
             entries["release"] = raw["release"]
@@ -205,7 +207,8 @@ class _Planner:
     def _consent(self, record: ServerRecord, hardware: str, own: Mapping[str, Any]) -> Erase | None:
         """Ask whether the consent to erase of some hardware or disk holds for a new server, too."""
         described = self.hardware.get(hardware) or self.data["hardware"][hardware]
-        erase = Erase({**(described.get("disk") or {}), **own}.get("erase", Erase.BLANK))
+        disk_settings = {**(described.get("disk") or {}), **own}
+        erase = Erase(disk_settings.get("erase", Erase.BLANK))
         if erase is Erase.BLANK:
             return None
         question = "May the installer erase data on {}, and on equal servers, without a question?"
@@ -215,9 +218,8 @@ class _Planner:
     def _is_vacant(self, record: ServerRecord) -> bool:
         """Ask whether a server is one of the nodes without MAC address: they may run already."""
         question = f"site.yml has nodes without MAC address: {self._listed}. Is {{}} one of them?"
-        return (
-            self._ask(record, question, ("yes, the next one", "no, it is a further node"), 0) == 0
-        )
+        answer = self._ask(record, question, ("yes, the next one", "no, it is a further node"), 0)
+        return answer == 0
 
     def _existing(self, record: ServerRecord, name: str) -> Placement:
         node = self.site.resolved[name]
@@ -284,7 +286,8 @@ class _Planner:
             (set(its) == {Role.HYPERVISOR}, len(series[_stem(node)]))
             for node, its in zip(nodes, roles, strict=True)
         ]
-        return nodes[self._ask(record, "Which node is {} like?", options, sizes.index(max(sizes)))]
+        suggested = sizes.index(max(sizes))
+        return nodes[self._ask(record, "Which node is {} like?", options, suggested)]
 
     def _next_name(self, like: str) -> str:
         stem = _stem(like)
@@ -304,9 +307,11 @@ class _Planner:
         found: dict[str, Any] = {}
         copied = self.site.nodes[like].addresses
         for network in dict.fromkeys([*copied, *listed]):
-            given = as_addresses(copied[network]) if network in copied else None
+            setting = as_addresses(copied[network]) if network in copied else None
+            template_ipv4 = setting.ipv4 if setting else None
+            template_ipv6 = setting.ipv6 if setting else None
             both: dict[str, str] = {}
-            for version, address in ((4, given and given.ipv4), (6, given and given.ipv6)):
+            for version, address in ((4, template_ipv4), (6, template_ipv6)):
                 if version in listed.get(network, ()):
                     both[f"ipv{version}"] = listed[network][version]
                 elif isinstance(address, str):
@@ -454,7 +459,8 @@ class _Planner:
         if not kinds:
             raise self._no_disk(record, count)
         question = "On which disk of {} is the system installed?"
-        kind = list(kinds)[self._ask(record, question, list(kinds), 0)]
+        kind_names = list(kinds)
+        kind = kind_names[self._ask(record, question, kind_names, 0)]
         selector = disks.selector(kind, like.disk)
         if self._fits(record, like, Disk.model_validate(selector)):
             return {**selector, **kept}
@@ -569,7 +575,8 @@ def _kind(record: ServerRecord) -> tuple[Any, ...]:
 
 def _needed(node: ResolvedNode) -> int:
     """Return the size of the volumes on the system's disk."""
-    return sum(one.size for one in node.groups[0].volumes.values() if one.size != "rest")
+    system_group = node.groups[0]
+    return sum(volume.size for volume in system_group.volumes.values() if volume.size != "rest")
 
 
 def _finds(record: ServerRecord, node: ResolvedNode, disk: Disk) -> bool:

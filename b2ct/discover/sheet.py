@@ -129,9 +129,8 @@ def _text_rows(text: str, file: str) -> tuple[Row, ...]:
     width = 0
     try:
         for cells in reader:
-            if (cells and reader.line_num == len(lines)) or any(
-                _holds_a_row(cell, separator) for cell in cells
-            ):
+            has_open_quote = bool(cells) and reader.line_num == len(lines)
+            if has_open_quote or any(_holds_a_row(cell, separator) for cell in cells):
                 raise csv.Error
             # Spreadsheets may write separators up to their last column.
             if used := [number for number, cell in enumerate(cells, 1) if cell]:
@@ -154,10 +153,13 @@ def _separator(lines: list[str]) -> str:
         cells = [cell.strip(' "') for line in listed for cell in line.split(separator)]
         return sum(is_mac(cleaned(cell)) for cell in cells), len(cells)
 
-    used = [one for one in _SEPARATORS if 2 * sum(one in line for line in listed) >= len(listed)]
-    if not used and all(is_mac(cleaned(line).strip('"')) for line in listed):
+    def is_in_half_of_lines(separator: str) -> bool:
+        return 2 * sum(separator in line for line in listed) >= len(listed)
+
+    candidates = [separator for separator in _SEPARATORS if is_in_half_of_lines(separator)]
+    if not candidates and all(is_mac(cleaned(line).strip('"')) for line in listed):
         return ","  # one column
-    return max(used or " ", key=rank)
+    return max(candidates or " ", key=rank)
 
 
 def _holds_a_row(cell: str, separator: str) -> bool:
@@ -195,11 +197,12 @@ def _one_of(
             raise B2ctError(f"{source} has no sheet {wanted!r}", f"it has: {', '.join(sheets)}")
     else:
         filled = {title: rows for title, (visible, rows) in sheets.items() if visible and rows}
-        titles = [
+        titles_with_macs = [
             title
             for title, rows in filled.items()
             if any(has_mac(cell) for row in rows for cell in row.cells)
-        ] or list(filled)[:1]
+        ]
+        titles = titles_with_macs or list(filled)[:1]
     if len(titles) > 1:
         raise B2ctError(
             f"{source} has several sheets with MAC addresses: {', '.join(titles)}",
@@ -207,4 +210,5 @@ def _one_of(
         )
     if not titles:
         return Sheet(str(source), ())
-    return Sheet(f"{source}[{printable(titles[0])}]", sheets[titles[0]][1])
+    _, selected_rows = sheets[titles[0]]
+    return Sheet(f"{source}[{printable(titles[0])}]", selected_rows)

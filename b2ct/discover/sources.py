@@ -47,7 +47,8 @@ def _record_files(source: Path) -> Iterator[tuple[str, bytes]]:
         yield from ((f"{source}{path}", content) for path, content in key_records(source).items())
         return
     below = source / RECORDS.lstrip("/")
-    for file in sorted((below if below.is_dir() else source).glob("*.json")):
+    folder = below if below.is_dir() else source
+    for file in sorted(folder.glob("*.json")):
         if _is_record(file.name):
             yield str(file), _read(file)
 

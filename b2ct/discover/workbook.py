@@ -104,7 +104,7 @@ class Workbook:
             raise ValueError("several sheets have the same part")
         self._merged = {part: self._survey(part) for _, part in self._sheets}
         if strings := reader.package.find(SHARED_STRINGS):
-            archive.read(strings.PartName[1:])
+            archive.read(strings.PartName[1:])  # checks the part's limits
         styles = archive.read(ARC_STYLE) if ARC_STYLE in archive.NameToInfo else b"<styleSheet/>"
         self._styles = Stylesheet.from_tree(fromstring(styles))
         reader.read_strings()

@@ -53,16 +53,16 @@ def edited_site(text: str, site: Site, plan: Plan, compared: Comparison) -> str:
                 text = _with_values(text, (*path, key), placement.entries[key])
     newline = "\r\n" if "\r\n" in text else "\n"
     remarks = [f"{_SHARED}{serial}" for serial in sorted(compared.shared - shared_serials(text))]
-    # A later run must not give a node the address of the board of one that was there before.
+    # Note the BMCs of existing nodes too: a later run must not give their addresses to a node.
     subnets = [ip_network(subnet) for subnet in site.subnets]
-    remarks += [
-        f"# {one.node}: {comments[one.node]}"
-        for one in plan.placements
-        if not one.is_new
-        and any(board in net for board in addresses_in(one.record.board) for net in subnets)
-    ]
+    for placement in plan.placements:
+        bmc_ips = addresses_in(placement.record.board)
+        if not placement.is_new and any(ip in subnet for ip in bmc_ips for subnet in subnets):
+            remarks.append(f"# {placement.node}: {comments[placement.node]}")
     for remark in remarks:
-        text += f"{'' if text.endswith(newline) else newline}{remark}{newline}"
+        if not text.endswith(newline):
+            text += newline
+        text += f"{remark}{newline}"
     return text
 
 

@@ -130,7 +130,8 @@ def with_route(argv: list[str], archive: Archive, place: Path) -> list[str]:
 
     apt runs outside of the new system first, and in the hooks inside it, without an environment.
     """
-    addresses = [*(one for one, _ in archive.suites), *(one.address for one in archive.vendors)]
+    addresses = [url for url, _ in archive.suites]
+    addresses += [vendor.address for vendor in archive.vendors]
     bundle = route().write_bundle(place)
     outside = route().apt_settings(addresses, bundle)
     if not outside:
@@ -146,7 +147,8 @@ def with_route(argv: list[str], archive: Archive, place: Path) -> list[str]:
         first.append(f'--customize-hook=cp "{place}/inside.conf" {settings}')
         first.append(f'--customize-hook=cp "{bundle}" "$1{copy}"')
     last = f'--customize-hook=rm -f {settings} "$1{copy}"'
-    return [argv[0], *first, *argv[1:-3], last, *argv[-3:]]
+    options, positional_args = argv[1:-3], argv[-3:]
+    return [argv[0], *first, *options, last, *positional_args]
 
 
 def confined(argv: list[str], place: Path) -> list[str]:

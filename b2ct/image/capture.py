@@ -143,7 +143,8 @@ def _receive(
                 running.stdin.write(typed or b"")
                 running.stdin.close()
             system = _read_lines(node, running.stdout, progress)
-            received, digest = 0, hashlib.sha256()
+            received = 0
+            digest = hashlib.sha256()
             with out.open("wb") as file:
                 while chunk := running.stdout.read(_CHUNK):
                     file.write(chunk)
@@ -168,7 +169,8 @@ def _read_lines(node: ResolvedNode, stream: IO[bytes], progress: Progress) -> _S
     for raw in stream:
         line = raw.decode("utf-8", "replace").rstrip("\n")
         if step := _STEP.match(line):
-            progress(f"installing the packages of {node.name} anew", int(step[1]), int(step[2]))
+            installed, total = int(step[1]), int(step[2])
+            progress(f"installing the packages of {node.name} anew", installed, total)
         if not line.startswith("b2ct "):
             continue
         _, kind, *words = line.split(" ")

@@ -21,6 +21,7 @@ def local_files(site: Site) -> dict[str, LocalFile]:
         from b2ct.image.rocci import rocci_system
 
         if system := rocci_system():
+            # The file is named rocci-SHA256.tar.gz.
             sha256 = system.name.partition(".")[0].rpartition("-")[2]
             files[ROCCI_SYSTEM] = LocalFile(file=str(system), sha256=sha256)
     return {name: file for name, file in files.items() if file}

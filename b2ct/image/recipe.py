@@ -157,8 +157,9 @@ def recipe(site: Site, release: Release, *, services: bool = True) -> Recipe:
     nodes = [node for node in site.resolved.values() if node.release.id is release.id]
     common = packages(site, release, ())
     hypervisors = any(Role.HYPERVISOR in node.roles for node in nodes)
-    # The dialog for unknown servers also offers to make one a hypervisor.
-    wanted = packages(site, release, (Role.HYPERVISOR,) if hypervisors or site.install.ask else ())
+    # The installer's dialog for unknown servers also offers the hypervisor role.
+    roles = (Role.HYPERVISOR,) if hypervisors or site.install.ask else ()
+    wanted = packages(site, release, roles)
     # In the images of all releases, because the initrd of the newest one starts a key.
     debian = (node for node in site.resolved.values() if node.release.family is Family.DEBIAN)
     raid = (RAID_PACKAGE,) if any(map(has_raid, debian)) else ()

@@ -122,7 +122,8 @@ def build_rocci(mirror: str | None = None, progress: Progress = silent) -> tuple
                 _bootstrap(archive, sources, made, progress)
             except B2ctError as error:
                 reason = error.message.partition("\n")[2] or error.message
-                _bootstrap(replace(archive, suites=archive.suites[:1]), sources, made, progress)
+                without_security = replace(archive, suites=archive.suites[:1])
+                _bootstrap(without_security, sources, made, progress)
             final = made.rename(folder / f"rocci-{sha256_of(made)}.tar.gz")
         for other in folder.glob("*.tar.gz"):
             if other != final:

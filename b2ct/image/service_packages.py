@@ -15,11 +15,14 @@ def service_packages(site: Site, release: Release) -> dict[Role, tuple[str, ...]
     members = known.members()
     nodes = {name: node for name, node in site.resolved.items() if node.release.id is release.id}
     needed: dict[Role, set[str]] = {kind: set() for node in nodes.values() for kind in node.roles}
-    for role in (role for stage in STAGES for role in stage_roles(stage)):
+    ansible_roles = (role for stage in STAGES for role in stage_roles(stage))
+    for role in ansible_roles:
         common = {**role_variables(role.name, "defaults/main"), **known.site_variables}
+        group = role.pattern.removeprefix("all:&")
         for names, condition in packages(role.name, release.major):
-            for host in nodes.keys() & members[role.pattern.removeprefix("all:&")]:
-                if role_value(f"{{{{ {condition} }}}}", {**common, **known.host_variables[host]}):
+            for host in nodes.keys() & members[group]:
+                host_vars = {**common, **known.host_variables[host]}
+                if role_value(f"{{{{ {condition} }}}}", host_vars):
                     for kind in nodes[host].roles:
                         needed[kind].update(names)
     return {kind: tuple(sorted(needed[kind])) for kind in sorted(needed)}

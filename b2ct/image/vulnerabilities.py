@@ -56,5 +56,6 @@ def summary(image: Path) -> str:
         return ""
     if lines and lines[0].startswith("Not checked"):
         return f"known vulnerabilities: not checked, see {REPORT}"
+    # An entry starts with its ID. Details are indented, and "N" starts "No vulnerability…".
     found = {line.split()[0] for line in lines if line[:1] not in ("", " ", "N")}
     return f"known vulnerabilities: {len(found)}, see {REPORT}"

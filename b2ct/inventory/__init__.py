@@ -44,17 +44,18 @@ class Inventory:
     def members(self) -> dict[str, tuple[str, ...]]:
         """Return the hosts of each group, with those of its children."""
         own = {group.name: group.hosts for group in self.groups}
-        members = {
-            group.name: (*group.hosts, *(host for child in group.children for host in own[child]))
-            for group in self.groups
-        }
+        members = {}
+        for group in self.groups:
+            child_hosts = [host for child in group.children for host in own[child]]
+            members[group.name] = (*group.hosts, *child_hosts)
         return members | {"all": tuple(self.host_variables), "ungrouped": ()}
 
     def with_references(self) -> tuple[Inventory, Store]:
         """Return the inventory with references in place of its long values, and these values."""
         store = Store()
-        variables = store.refer(self.site_variables), store.refer(self.host_variables)
-        return Inventory(self.groups, *variables), store
+        site_variables = store.refer(self.site_variables)
+        host_variables = store.refer(self.host_variables)
+        return Inventory(self.groups, site_variables, host_variables), store
 
 
 def inventory(site: Site, local: Mapping[str, LocalFile] | None = None) -> Inventory:

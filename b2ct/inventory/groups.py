@@ -97,15 +97,18 @@ def groups(site: Site) -> tuple[Group, ...]:
     service addresses, ``vm_network`` the nodes that the network with ``nat`` connects. ``batch`` is
     the node of the Slurm controller. ``nfs_client`` and ``ceph_client`` use storage servers.
     """
-    # An old name stands beside today's group, not within it: then the group_vars of today's win.
+    # A group's old name is its sibling, not its child, so that the new name's group_vars win.
     old_names = renamed(Kind.GROUP).items()
+    host_groups = [Group(name, members(site)) for name, members in _MEMBERS.items()]
+    aliases = [Group(old_name, _MEMBERS[new_name](site)) for old_name, new_name in old_names]
+    parent_groups = []
+    for parent, children in _CHILDREN.items():
+        child_aliases = [old_name for old_name, new_name in old_names if new_name in children]
+        parent_groups.append(Group(parent, (), (*children, *child_aliases)))
     return (
-        *(Group(name, members(site)) for name, members in _MEMBERS.items()),
-        *(Group(old, _MEMBERS[new](site)) for old, new in old_names),
-        *(
-            Group(name, (), (*children, *(old for old, new in old_names if new in children)))
-            for name, children in _CHILDREN.items()
-        ),
+        *host_groups,
+        *aliases,
+        *parent_groups,
         *_release_groups(site),
         *_hardware_groups(site),
     )

@@ -56,9 +56,9 @@ def with_restrictions(site: Site, settings: Mapping[str, Any]) -> dict[str, Any]
         if not values:
             continue
         key = next((one for one in settings if one.upper() == name), name)
-        given = settings.get(key, [])
-        given = list(given) if isinstance(given, list | tuple) else [given]
-        merged[key] = [*given, *(one for one in values if one not in given)]
+        site_value = settings.get(key, [])
+        site_values = list(site_value) if isinstance(site_value, list | tuple) else [site_value]
+        merged[key] = [*site_values, *(value for value in values if value not in site_values)]
     return merged
 
 

@@ -72,8 +72,9 @@ class Disk:
             part = json.loads(line.strip("[],\n") or "{}")
             if part.get("data") and "offset" in part and part["offset"] + part["length"] >= end:
                 raise damaged(name, "the file ends before its data does")
-            # Of a VHDX, qemu-img gives all as data, also what is not allocated.
-            left -= part["length"] if part.get("data") and disk.format != "vhdx" else 0
+            # For VHDX, qemu-img reports everything as data, even what is not allocated.
+            if part.get("data") and disk.format != "vhdx":
+                left -= part["length"]
             if left < 0:
                 reason = f"it unpacks to more than {_LARGEST_RATIO} times its size"
                 raise too_large(name, reason, _CONVERT_IT)
@@ -134,7 +135,7 @@ def _limited(verb: str, size: int) -> list[str]:
         ("data", resource.RLIMIT_DATA, memory + size // 1000),
         ("cpu", resource.RLIMIT_CPU, seconds + (size >> 20)),
     ):
-        present = resource.getrlimit(kind)[0]
+        present, _ = resource.getrlimit(kind)
         if present == resource.RLIM_INFINITY or wanted < present:
             words.append(f"--{option}={wanted}:")
     return ["prlimit", "--core=0", *words, "qemu-img", verb]

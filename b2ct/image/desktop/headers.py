@@ -113,7 +113,8 @@ def _vhdx(file: IO[bytes]) -> str:
         raise struct.error
 
     metadata = place(_VHDX_REGIONS + 16, _VHDX_METADATA, "<16sQ")
-    (flags,) = _fields(file, metadata + place(metadata + 32, _VHDX_PARAMETERS, "<16sI"), "<4xI")
+    parameters_offset = metadata + place(metadata + 32, _VHDX_PARAMETERS, "<16sI")
+    (flags,) = _fields(file, parameters_offset, "<4xI")
     has_parent = 1 << 1
     return _SNAPSHOT if flags & has_parent else ""
 

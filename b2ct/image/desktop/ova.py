@@ -92,8 +92,9 @@ class Ova:
         lines = self._text(manifest).decode("utf-8-sig", "replace").splitlines()
         for number, line in enumerate(lines, 1):
             if entry := _SUM.fullmatch(line.strip()):
-                member = _folder(manifest) + entry[2].removeprefix("./")
-                self._sums[member] = (f"sha{entry[1]}", entry[3].lower())
+                hash_variant, file_name, checksum = entry.groups()
+                member = _folder(manifest) + file_name.removeprefix("./")
+                self._sums[member] = (f"sha{hash_variant}", checksum.lower())
             elif line.strip():
                 raise damaged(self._name, f"line {number} of {manifest!r} is not a checksum")
 
@@ -171,6 +172,7 @@ def write_ova(
         for member, file in {"machine.ovf": ovf, "machine.mf": manifest, **files}.items():
             progress(f"packing {member}", 0, 0)
             entry = tarfile.TarInfo(member)
-            entry.size, entry.mtime = file.seek(0, io.SEEK_END), int(time.time())
+            entry.size = file.seek(0, io.SEEK_END)
+            entry.mtime = int(time.time())
             file.seek(0)
             archive.addfile(entry, file)

@@ -92,7 +92,8 @@ def _description(root: Element) -> Description:
         raise ValueError(f"it describes {len(systems)} VMs")
     system = systems[0]
     offered = root.findall("DeploymentOptionSection/Configuration")
-    offered.sort(key=lambda one: one.get("default") not in {"true", "1"})
+    # The default configuration sorts first.
+    offered.sort(key=lambda option: option.get("default") not in {"true", "1"})
     default = offered[0].get("id", "") if offered else ""
     items = [
         item
@@ -182,7 +183,8 @@ def _number(text: str) -> int:
 
 def _bytes(count: str, unit: str) -> int:
     if power := re.fullmatch(r"byte *\* *(2|10) *\^ *([0-9]{1,2})", unit):
-        return int(_number(count) * int(power[1]) ** int(power[2]))
+        base, exponent = int(power[1]), int(power[2])
+        return int(_number(count) * base**exponent)
     if unit.lower() not in _UNITS:
         raise ValueError(f"{unit!r} is not a unit of size")
     return _number(count) << _UNITS[unit.lower()]

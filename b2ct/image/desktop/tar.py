@@ -71,13 +71,14 @@ def listed_archive(path: Path) -> Iterator[tarfile.TarFile]:
     with path.open("rb") as packed, _unpacked(packed, name) as file:
         most = _FREE + LARGEST_RATIO * size_of(packed)
         size = 0
-        headers = _Headers(file, name, math.inf if file is packed else 3 * most)
+        is_compressed = file is not packed
+        headers = _Headers(file, name, 3 * most if is_compressed else math.inf)
         try:
             archive = _first_header(cast("IO[bytes]", headers), name)
             # Each member is judged before its data are skipped, which unpacks them.
             for number, member in enumerate(archive, 1):
                 size += max(member.size, archive.offset - member.offset_data)
-                if size > most and (file is not packed or member.issparse()):
+                if size > most and (is_compressed or member.issparse()):
                     raise too_large(name, f"it unpacks to more than {LARGEST_RATIO} times its size")
                 if number > _MOST_MEMBERS:
                     raise too_large(name, f"it contains more than {_MOST_MEMBERS:,} files")

@@ -183,7 +183,8 @@ def read_images(place: Place, files: Mapping[str, str]) -> dict[str, Manifest]:
                 )
             if (manifest := _manifest(text, f"{place}/{name}")) is not None:
                 found[name.partition(".")[0]] = manifest
-    return dict(sorted(found.items(), key=lambda item: item[1].date, reverse=True))
+    newest_first = sorted(found, key=lambda image_name: found[image_name].date, reverse=True)
+    return {image_name: found[image_name] for image_name in newest_first}
 
 
 @dataclass(frozen=True)

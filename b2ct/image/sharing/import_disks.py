@@ -53,11 +53,13 @@ def import_disks(
     :raises ProblemsError: with every image that nobody offers, or that was revoked.
     """
     trusted = site.opennebula.publishers
-    places = (
-        [(source, {name: one.key for name, one in trusted.items()})]
-        if source
-        else [(place(one.address), {name: one.key}) for name, one in trusted.items()]
-    )
+    if source:
+        all_keys = {name: publisher.key for name, publisher in trusted.items()}
+        places = [(source, all_keys)]
+    else:
+        places = [
+            (place(publisher.address), {name: publisher.key}) for name, publisher in trusted.items()
+        ]
     with importing():
         offered: dict[str, tuple[Place, Manifest]] = {}
         reasons = []

@@ -41,12 +41,11 @@ def worker_kickstart(site: Site, release: Release) -> Rendered:
         cannot be downloaded.
     """
     if release not in WORKER_RELEASES:
-        raise B2ctError(
-            f"workers with {release.title} are not installed from this ISO",
-            f"build their image: {build_command(Kind.WORKER)} --release {release.id}"
-            if release.family is Family.DEBIAN
-            else f"choose one of {', '.join(one.id for one in WORKER_RELEASES)}",
-        )
+        if release.family is Family.DEBIAN:
+            hint = f"build their image: {build_command(Kind.WORKER)} --release {release.id}"
+        else:
+            hint = f"choose one of {', '.join(supported.id for supported in WORKER_RELEASES)}"
+        raise B2ctError(f"workers with {release.title} are not installed from this ISO", hint)
     facts = FACTS[release.major]
     text = render_template(
         "worker.j2",

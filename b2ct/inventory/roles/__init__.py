@@ -128,24 +128,25 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
     variables = _merged(part.host_variables(site, node) for part in PARTS)
     if "vm_network_gateway" in variables:
         variables["vm_network_open_ports"] = vm_network.open_ports(site, all_open_ports(site))
-    # For playbooks that read them.
-    variables |= {
-        row.old: row.from_today(variables[row.new]) if row.from_today else variables[row.new]
-        for row in old_names(Kind.VARIABLE)
-        if row.new in variables
-    }
-    return variables | {
-        "base_firewall_rules": [opened.as_rule() for opened in _open_ports(site, node)],
-        "precheck_secrets": [
-            {
-                "name": need.name,
-                "variables": list(need.variables),
-                "keys": shared_list("precheck_secrets", list(need.keys)),
-            }
-            | ({"lines": True} if need.lines else {})
-            for need in needed_by_hosts([variables, opennebula_objects.secrets(site, node)])
-        ],
-    }
+    # Old variable names, for playbooks that still read them.
+    old_variables = {}
+    for alias in old_names(Kind.VARIABLE):
+        if alias.new in variables:
+            value = variables[alias.new]
+            old_variables[alias.old] = alias.from_today(value) if alias.from_today else value
+    variables |= old_variables
+    firewall_rules = [open_port.as_rule() for open_port in _open_ports(site, node)]
+    needed_secrets = []
+    for secret in needed_by_hosts([variables, opennebula_objects.secrets(site, node)]):
+        entry: dict[str, Any] = {
+            "name": secret.name,
+            "variables": list(secret.variables),
+            "keys": shared_list("precheck_secrets", list(secret.keys)),
+        }
+        if secret.lines:
+            entry["lines"] = True
+        needed_secrets.append(entry)
+    return variables | {"base_firewall_rules": firewall_rules, "precheck_secrets": needed_secrets}
 
 
 def all_open_ports(site: Site) -> list[tuple[ResolvedNode, Ports]]:

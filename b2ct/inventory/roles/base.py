@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from itertools import count, filterfalse
+from itertools import count
 from typing import Any, Final
 
 from b2ct.derived.once import once
@@ -121,12 +121,10 @@ def _turns(site: Site) -> dict[str, int]:
     """
     groups = _redundant_groups(site)
     turns: dict[str, int] = {}
-    taken: list[set[int]] = [set() for _ in groups]
     for name in dict.fromkeys(name for group in groups for name in group):
-        mine = [used for group, used in zip(groups, taken, strict=True) if name in group]
-        turns[name] = next(filterfalse(set[int]().union(*mine).__contains__, count()))
-        for used in mine:
-            used.add(turns[name])
+        own_groups = [group for group in groups if name in group]
+        used_turns = {turns[peer] for group in own_groups for peer in group if peer in turns}
+        turns[name] = next(turn for turn in count() if turn not in used_turns)
     return turns
 
 

@@ -107,7 +107,7 @@ def cloud_settings(site: Site, name: str) -> dict[str, Any]:
         "memory": (one.memory or home.size.memory) >> 20,
         "lifetime_hours": home.lifetime_hours,
         "mark": mark(site, name),
-        "endpoint": one.endpoint + "/" * (one.kind == "ec2"),
+        "endpoint": f"{one.endpoint}/" if one.kind == "ec2" else one.endpoint,
         "authority": one.authority or "",
         "image": one.image or "",
     }
@@ -124,7 +124,9 @@ def _endpoint(site: Site, node: ResolvedNode) -> str:
         return f"http://127.0.0.1:{ONED_PORT}/RPC2"
     if "opennebula" in site.tls.certificates and site.opennebula.names:
         host = site.opennebula.names[0]  # a public authority certifies no private address
-    return f"https://{f'[{host}]' if ':' in host else host}/RPC2"
+    if ":" in host:
+        host = f"[{host}]"
+    return f"https://{host}/RPC2"
 
 
 def _pool(site: Site, node: ResolvedNode, name: str, one: Workers) -> dict[str, Any]:

@@ -35,7 +35,11 @@ def stratum_ones(site: Site) -> list[str]:
     own = (host_of(url) for domain in site.cvmfs.domains.values() for url in domain.servers)
     listed = list(dict.fromkeys([*chosen, *own]))
     # Squid rejects a list with a host and a domain that contains it.
-    return [host for host in listed if not any(one != host and covers(one, host) for one in listed)]
+    return [
+        host
+        for host in listed
+        if not any(other != host and covers(other, host) for other in listed)
+    ]
 
 
 def allowed_hosts(site: Site) -> list[str]:

@@ -62,8 +62,8 @@ def ports(site: Site, node: ResolvedNode) -> tuple[Ports, ...]:
     )
     links = len(cluster.links)
     last = COROSYNC_PORT + links - 1
-    corosync = Ports("Corosync", (f"{COROSYNC_PORT}-{last}",) if links > 1 else (COROSYNC_PORT,),
-                  others, "udp")  # fmt: skip
+    port_range = f"{COROSYNC_PORT}-{last}" if links > 1 else COROSYNC_PORT
+    corosync = Ports("Corosync", (port_range,), others, "udp")
     if not cluster.locks:
         return (corosync,)
     # Both: dlm keeps the protocol with which it began, whatever the links are now.

@@ -32,7 +32,8 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
     models = passed_through(site)
     exposed = Role.HYPERVISOR in node.roles and not host_filter(site, node.name)
     offered = [one for one in models if one not in own] if exposed else []
-    cards = [*node.used_cards, *(node.macs[one] for one in node.used_cards if one in node.macs)]
+    used_macs = [node.macs[nic] for nic in node.used_cards if nic in node.macs]
+    cards = [*node.used_cards, *used_macs]
     variables = {
         "hardware_kernel_arguments": list(node.kernel.arguments),
         "hardware_passthrough": list(own),

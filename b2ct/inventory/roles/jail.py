@@ -63,19 +63,25 @@ def _front_ends(site: Site) -> list[object]:
     """Return the addresses from which a control node may reach a guest."""
     nodes = (site.resolved[name] for name in site.with_role(Role.CONTROL))
     found: list[object] = [address for node in nodes for it in node.links for address in it.fixed]
-    behind = site.networks[name].ipv4 if (name := nat_network(site)) else None
-    return [*found, behind.gateway] if behind else found
+    nat_name = nat_network(site)
+    nat_ipv4 = site.networks[nat_name].ipv4 if nat_name else None
+    return [*found, nat_ipv4.gateway] if nat_ipv4 else found
 
 
 def _mirrors(site: Site, jail: Jail) -> list[list[str | int]]:
-    own = [url for one in site.install.mirrors.values() for url in (one.url, one.security) if url]
-    addresses = map(urlsplit, own if jail.mirrors is None else jail.mirrors)
-    found = {
-        (one.hostname, one.port or (HTTPS_PORT if one.scheme == "https" else HTTP_PORT))
-        for one in addresses
-        if one.hostname
-    }
-    return [[host, port] for host, port in sorted(found)]
+    site_urls = [
+        url
+        for mirror in site.install.mirrors.values()
+        for url in (mirror.url, mirror.security)
+        if url
+    ]
+    urls = site_urls if jail.mirrors is None else jail.mirrors
+    endpoints = set()
+    for parts in map(urlsplit, urls):
+        if parts.hostname:
+            default_port = HTTPS_PORT if parts.scheme == "https" else HTTP_PORT
+            endpoints.add((parts.hostname, parts.port or default_port))
+    return [[host, port] for host, port in sorted(endpoints)]
 
 
 def _mail(site: Site) -> dict[str, Any]:

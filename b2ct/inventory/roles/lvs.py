@@ -54,8 +54,10 @@ def ports(site: Site, node: ResolvedNode) -> tuple[Ports, ...]:
     seen: set[tuple[int, tuple[str, ...]]] = set()
     for service in services:
         answers = node in service.servers
+        if not answers and not peer:
+            continue
         # The roles of b2ct's own services have already opened their ports for these clients.
-        if (answers and service.section.kind not in _OWN) or not (answers or peer):
+        if answers and service.section.kind not in _OWN:
             continue
         sources = clients(site, service)
         if answers and sources:

@@ -109,10 +109,9 @@ def _problems(variables: Sequence[Mapping[str, Any]]) -> Iterator[str]:
                 yield f"{values[key]}, the {key} of {values['name']}, is not listed"
         if values.get("mode"):
             members = [one["name"] for one in variables if one.get("controller") == values["name"]]
-            for name, *words in option_problems(
-                BondMode(values["mode"]), _options(values), members
-            ):
-                yield f"option {name} of {values['name']}: {', '.join(words)}"
+            bond_problems = option_problems(BondMode(values["mode"]), _options(values), members)
+            for option, message, hint in bond_problems:
+                yield f"option {option} of {values['name']}: {message}, {hint}"
         for route in values.get("routes") or ():
             version = ip_network(route["to"]).version
             if ip_address(route["via"]).version != version or not values.get(f"ipv{version}"):

@@ -170,13 +170,9 @@ def _frontend(site: Site, node: ResolvedNode) -> dict[str, Any]:
     if volume := linked_volume(site, node.name):
         variables["opennebula_frontend_datastore_volume"] = volume
     if site.site.proxy:
-        # curl of EL 8 and 9 knows no subnets. Hypervisors serve no files, and oned need not restart
-        # for each new one.
-        others = [one for one in site.resolved.values() if {*one.roles} != {Role.HYPERVISOR}]
-        own = [name for one in others for name in (one.name, one.address)]
-        own += [str(a) for one in site.networks.values() for a in one.service_addresses.values()]
+        bypass_hosts = _proxy_bypass_hosts(site)
         variables["opennebula_frontend_proxy"] = site.site.proxy.url
-        variables["opennebula_frontend_proxy_direct"] = [*direct(site), *own]
+        variables["opennebula_frontend_proxy_direct"] = [*direct(site), *bypass_hosts]
     if site.workers or site.ec2:
         variables["opennebula_frontend_workers"] = True
     if paced := starts.paced_workers(site):
@@ -202,3 +198,18 @@ def _frontend(site: Site, node: ResolvedNode) -> dict[str, Any]:
         )
         variables["opennebula_frontend_db_password"] = Secret("vault_opennebula_db_password")
     return variables
+
+
+def _proxy_bypass_hosts(site: Site) -> list[str]:
+    """Return the names and addresses of the site that the front-end reaches without the proxy.
+
+    They are listed one by one, because curl on EL 8 and 9 does not understand subnets. Pure
+    hypervisors are left out: they serve no files, and oned need not restart for each new one.
+    """
+    hosts = []
+    for node in site.resolved.values():
+        if set(node.roles) != {Role.HYPERVISOR}:
+            hosts += [node.name, node.address]
+    for network in site.networks.values():
+        hosts += [str(vip) for vip in network.service_addresses.values()]
+    return hosts

@@ -64,12 +64,12 @@ def site_variables(site: Site) -> dict[str, Any]:
         ],
         "opennebula_objects_images": [_image(name, image) for name, image in cloud.images.items()],
         "opennebula_objects_templates": [
-            _template(site, *named) for named in cloud.templates.items()
+            _template(site, name, template) for name, template in cloud.templates.items()
         ],
         "opennebula_objects_groups": [
             _plain(name, group, {"admins", "attributes"}) for name, group in cloud.groups.items()
         ],
-        "opennebula_objects_users": [_user(site, *named) for named in cloud.users.items()],
+        "opennebula_objects_users": [_user(site, name, user) for name, user in cloud.users.items()],
         "opennebula_objects_quotas": _quotas(cloud) + _default_quotas(site),
         "opennebula_objects_acls": [rule.model_dump(mode="json") for rule in acls],
         "opennebula_objects_hooks": _named(cloud.hooks.items()) + _host_failure_hook(site),
@@ -198,10 +198,12 @@ def _user(site: Site, name: str, user: CloudAccount) -> dict[str, Any]:
     """Return a user, without the defaults for what OpenNebula or a directory decides."""
     keys = {"groups", "auth_driver", "enabled", "attributes"}
     if name in OWN_USERS:
-        # The role opennebula_frontend gives serveradmin the guard's driver.
-        keys &= user.model_fields_set - ({"auth_driver"} if name == "serveradmin" else set())
-    elif user.auth_driver in DIRECTORY_DRIVERS:
-        keys -= {"groups"} - user.model_fields_set
+        keys &= user.model_fields_set
+        if name == "serveradmin":
+            # The role opennebula_frontend gives serveradmin the guard's driver.
+            keys.discard("auth_driver")
+    elif user.auth_driver in DIRECTORY_DRIVERS and "groups" not in user.model_fields_set:
+        keys.discard("groups")
     if any(one.owner == name for one in site.machine_secrets.values()):
         user = user.model_copy(update={"attributes": user.attributes | _NO_SAVING})
     return _plain(name, user, keys) | ({"auth_driver": CERTIFICATE_DRIVER} if user.subject else {})

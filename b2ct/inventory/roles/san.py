@@ -65,4 +65,6 @@ def _recovery_time(site: Site, token_ms: int) -> int:
     devices = max(len(site.resolved[name].fence) for name in site.cluster_nodes)
     per_device = _FENCE_MONITOR_S + max(site.sbd_times.fence, _DLM_FENCE_S)
     fencing = len(site.cluster_nodes) // 2 * devices * per_device
-    return token_ms * 22 // 10000 + QDEVICE_SYNC_S + fencing
+    # Corosync needs 2.2 times the token timeout to declare a member lost.
+    detection_s = token_ms * 22 // 10000
+    return detection_s + QDEVICE_SYNC_S + fencing

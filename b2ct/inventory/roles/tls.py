@@ -50,7 +50,9 @@ def permitted(site: Site) -> list[str]:
     found = [site.site.domain, *site.subnets]
     for node in site.resolved.values():
         for certificate in certificates(site, node):
-            for name in certificate["hosts"] if "certificate" not in certificate else ():
+            if "certificate" in certificate:  # the admin's own, which the CA does not sign
+                continue
+            for name in certificate["hosts"]:
                 try:
                     inside = any(ip_address(name) in network for network in networks)
                 except ValueError:
@@ -62,7 +64,8 @@ def permitted(site: Site) -> list[str]:
 
 def _publishes(site: Site) -> bool:
     """Whether other nodes than that of the CA have certificates to renew."""
-    return sum(bool(certificates(site, node)) for node in site.resolved.values()) > 1
+    nodes_with_certificates = [node for node in site.resolved.values() if certificates(site, node)]
+    return len(nodes_with_certificates) > 1
 
 
 def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
