@@ -77,6 +77,7 @@ def _sequel(job: Job) -> Job:
 
 
 def _conclude(check: Callable[[], list[str]], job: Job) -> list[str]:
-    rerun = f"for {RERUN_HOURS} hours, the same command only repeats this check"
-    complete = f"{_WORK[job.command]} is complete; {rerun}"
-    return [*problems, complete] if (problems := check()) else []
+    rerun_hint = f"for {RERUN_HOURS} hours, the same command only repeats this check"
+    reminder = f"{_WORK[job.command]} is complete; {rerun_hint}"
+    problems = check()
+    return [*problems, reminder] if problems else []

@@ -58,7 +58,9 @@ def give_up(running: RunningSite, name: str) -> Work:
     (entry,) = matching
     job = running.job(entry.command, entry.subject)
     way = _WAYS.get(entry.command, _never("this b2ct knows no way back"))
-    work = (_UNCHECKED if CHECKED_NODES in entry.facts else way)(running, job)
+    if CHECKED_NODES in entry.facts:
+        way = _UNCHECKED
+    work = way(running, job)
     if work.obstacles:
         work.obstacles = [f"{entry.name} cannot be given up: {one}" for one in work.obstacles]
         work.remedy = f"run: {entry.ending(running.loaded.path.parent)}"

@@ -90,10 +90,10 @@ def _parts(running: RunningSite) -> list[tuple[str, str]]:
 
 
 def _do(running: RunningSite, name: str, verb: str, part: str, units: list[str]) -> None:
-    if verb == "start" and running.job("upgrade").facts.keys() & {"stopped", "ready"} == {
-        "stopped"
-    }:
-        raise B2ctError("an upgrade of OpenNebula is not finished", "run b2ct upgrade")
+    if verb == "start":
+        upgrade_facts = running.job("upgrade").facts
+        if "stopped" in upgrade_facts and "ready" not in upgrade_facts:
+            raise B2ctError("an upgrade of OpenNebula is not finished", "run b2ct upgrade")
     words = (verb, part, *(f"{unit}.service" for unit in units))
     script = step_of("opennebula_frontend", "services.sh", *words)
     running.run(name, f"{verb} OpenNebula", script, _LIMIT_S)

@@ -133,7 +133,8 @@ class RunningSite:
 
         self.jobs.extend(dict.fromkeys(jobs))
         for job in self.jobs:
-            self.not_ignored.update(map(tuple, json.loads(job.facts.get(_NEW_FAILURES, "[]"))))
+            new_failures = json.loads(job.facts.get(_NEW_FAILURES, "[]"))
+            self.not_ignored.update(map(tuple, new_failures))
         names = {ident.partition(".")[0] for ident in self.ignored} - _NOT_CHECKED
         areas = [area for area in self._areas.values() if area.name in names]
         groups = {group for target in self.fleet.targets for group in target.groups}
@@ -275,8 +276,13 @@ def open_site(
 def cause(output: str) -> str:
     """Return the lines that tell why a script has failed. After dpkg, apt only sums up."""
     lines = output.splitlines()
-    end = next((at + 2 for at, line in enumerate(lines) if line.startswith("dpkg: error")), None)
-    return " ".join(" ".join(lines[:end][-4 if end else -3 :]).split())
+    relevant_lines = lines[-3:]
+    for index, line in enumerate(lines):
+        if line.startswith("dpkg: error"):
+            # Two lines before the error, the error itself, and the line after it.
+            relevant_lines = lines[: index + 2][-4:]
+            break
+    return " ".join(" ".join(relevant_lines).split())
 
 
 def until_none(problems: Callable[[], list[str]], limit_s: float) -> list[str]:

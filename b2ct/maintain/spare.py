@@ -55,7 +55,8 @@ def _galera(running: RunningSite, name: str) -> Iterator[str]:
     }
     for one, answer in running.hosts.run_each(scripts).items():
         if answer.code != 0 or (one in site.database_nodes and answer.text != "Synced"):
-            yield f"{one} is not in step with Galera: {answer.reason or 'its service does not run'}"
+            reason = answer.reason or "its service does not run"
+            yield f"{one} is not in step with Galera: {reason}"
 
 
 def _pair(running: RunningSite, name: str) -> Iterator[str]:

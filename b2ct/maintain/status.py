@@ -135,20 +135,7 @@ class Status:
     def as_text(self) -> str:
         """Return it for people."""
         head = ["node", "system", "opennebula", "updates", "host", "VMs", "free"]
-        facts = {
-            "VMs": ", ".join(f"{count} {state}" for state, count in self.machines.items()),
-            "storage": ", ".join(f"{name} {used} %" for name, used in self.storage.items()),
-            **{f"cache {name}": str(one) for name, one in self.caches.items()},
-            **{f"cloud {name}": str(one) for name, one in self.abroad.items()},
-            "tunnels": ", ".join(
-                f"{n} is {'up' if up else 'down'}" for n, up in self.tunnels.items()
-            ),
-            "HA pair": self.active and f"active on {self.active}",
-            "certificates": self.certificate_days is not None
-            and f"the first ends in {human_count(self.certificate_days, 'day')}",
-            "last backup": self.backup_hours is not None
-            and f"{human_count(self.backup_hours, 'hour')} ago",
-        } | {"VMs" if fact == "machines" else fact: "unknown" for fact in self.unknown}
+        facts = self._facts()
         lines = [table(head, [self._row(name, one) for name, one in self.nodes.items()]), ""]
         lines += [f"  {what + ':':<14} {text}" for what, text in facts.items() if text]
         lines += ["", *(f"note: {note}" for note in self.notes)]
@@ -158,8 +145,34 @@ class Status:
         )
         return "\n".join([*lines, f"{self.site} {verdict}.\n"])
 
+    def _facts(self) -> dict[str, str]:
+        """Return the site-wide lines by label; a line with an empty text is not shown."""
+        facts = {
+            "VMs": ", ".join(f"{count} {state}" for state, count in self.machines.items()),
+            "storage": ", ".join(f"{name} {used} %" for name, used in self.storage.items()),
+            **{f"cache {name}": str(cache) for name, cache in self.caches.items()},
+            **{f"cloud {name}": str(cloud) for name, cloud in self.abroad.items()},
+            "tunnels": ", ".join(
+                f"{name} is {'up' if is_up else 'down'}" for name, is_up in self.tunnels.items()
+            ),
+            "HA pair": f"active on {self.active}" if self.active else "",
+            "certificates": "",
+            "last backup": "",
+        }
+        if self.certificate_days is not None:
+            facts["certificates"] = f"the first ends in {human_count(self.certificate_days, 'day')}"
+        if self.backup_hours is not None:
+            facts["last backup"] = f"{human_count(self.backup_hours, 'hour')} ago"
+        for fact in self.unknown:
+            label = "VMs" if fact == "machines" else fact
+            facts[label] = "unknown"
+        return facts
+
     def _row(self, name: str, node: NodeState) -> list[str]:
-        updates = "?" if node.updates is None else f"{node.updates}{', restart' * node.restart}"
+        if node.updates is None:
+            updates = "?"
+        else:
+            updates = f"{node.updates}, restart" if node.restart else str(node.updates)
         row = [name, "NO ANSWER" if node.error else node.system, node.opennebula, updates]
         if not (host := self.hosts.get(name)):
             return [*row, "", "", ""]
@@ -213,7 +226,11 @@ def _node(answer: CommandResult) -> NodeState:
     if answer.code != 0:
         return NodeState(error=answer.reason)
     said = sections(answer.text)
-    ends = (line.split(" notAfter=") for line in said["certificates"].splitlines())
+    expiry_times = {}
+    for line in said["certificates"].splitlines():
+        name, *not_after = line.split(" notAfter=")
+        # An unreadable certificate counts as expired.
+        expiry_times[name] = ssl.cert_time_to_seconds(*not_after) if not_after else 0
     return NodeState(
         system=said["system"],
         opennebula=read_release(said["opennebula"]),
@@ -222,8 +239,7 @@ def _node(answer: CommandResult) -> NodeState:
         failed_units=tuple(said["failed"].split()),
         disks=read_usage(said["disks"]),
         degraded=tuple(said["raid"].split()),
-        # One that cannot be read counts as ended.
-        certificates={name: ssl.cert_time_to_seconds(*end) if end else 0 for name, *end in ends},
+        certificates=expiry_times,
         backup=int(said["backup"]) if said["backup"] else None,
         security_updates=tuple(said["security"].split()),
     )
@@ -261,7 +277,8 @@ def _judge(running: RunningSite, name: str, report: Status) -> Iterator[str]:
     release = site.resolved[name].release
     if node.error:
         return
-    if node.system.rpartition(" ")[2].partition(".")[0] != str(release.major):
+    os_version = node.system.rpartition(" ")[2]
+    if os_version.partition(".")[0] != str(release.major):
         yield f"{name} runs {node.system}, and site.yml has {release.title}"
     if node.opennebula and line_name(node.opennebula) != line:
         said = f"{name} has OpenNebula {node.opennebula}, and site.yml has {line}"
@@ -290,7 +307,8 @@ def _add_dates(site: Site, report: Status, answers: dict[str, CommandResult]) ->
     if site.backup and last is None and any(node.error for node in control):
         report.unknown.append("last backup")
     elif control and (why := overdue(site.backup, report.backup_hours, note)):
-        (report.problems if site.backup else report.notes).append(why)
+        messages = report.problems if site.backup else report.notes
+        messages.append(why)
 
 
 def _unfinished(running: RunningSite, report: Status) -> list[str]:
@@ -309,7 +327,7 @@ def _stopped(running: RunningSite, what: str) -> list[str]:
 
 def _closed(running: RunningSite, hosts: Iterable[Host], *, closed: bool) -> list[str]:
     """A restored database may be one that was saved during a shutdown."""
-    if any(is_shut_down(one) or (closed and noted(one)[0]) for one in hosts):
+    if any(is_shut_down(host) or (closed and noted(host).action) for host in hosts):
         return _stopped(running, "a shutdown has left hosts or the zone disabled")
     if closed and not running.job("upgrade").is_begun:
         return ["OpenNebula's zone is disabled; enable it: onezone enable 0"]
@@ -330,8 +348,10 @@ def _cloud(running: RunningSite, report: Status) -> list[str]:
         return []
     try:
         with running.oned() as oned:
-            hosts, datastores = read_hosts(oned).values(), oned.info("one.datastorepool.info")
-            counts, closed = count_machines(oned), is_closed(oned)
+            hosts = read_hosts(oned).values()
+            datastores = oned.info("one.datastorepool.info")
+            counts = count_machines(oned)
+            closed = is_closed(oned)
             front_end = oned.name
             lost, foreign, unasked = unmanaged(running.hosts, lambda: read_hosts(oned).values())
     except B2ctError as error:
@@ -369,10 +389,10 @@ def _cloud(running: RunningSite, report: Status) -> list[str]:
 
 def _host(host: Host) -> HostState:
     return HostState(
-        "drained" if host.drained else host.state,
-        len(host.machines),
-        (host.share("MAX_CPU") - host.share("CPU_USAGE")) / 100,
-        (host.share("MAX_MEM") - host.share("MEM_USAGE")) << 10,
+        state="drained" if host.drained else host.state,
+        machines=len(host.machines),
+        free_cpu=(host.share("MAX_CPU") - host.share("CPU_USAGE")) / 100,
+        free_memory=(host.share("MAX_MEM") - host.share("MEM_USAGE")) * 1024,
     )
 
 
@@ -411,7 +431,8 @@ def _problems_of(running: RunningSite, nodes: Iterable[str], program: str) -> li
     """Return those of a program's last round, on the one of some nodes that runs it."""
     question = f"date +%s; cat {rounds.STATE.format(program)}"
     answers = running.hosts.run_each(dict.fromkeys(nodes, question)).values()
-    now, _, state = next((one.text for one in answers if one.code == 0), "0").partition("\n")
+    output = next((result.text for result in answers if result.code == 0), "0")
+    now, _, state = output.partition("\n")
     return [f"b2ct-{program}: {one}" for one in rounds.problems_of(program, state, float(now))]
 
 
@@ -431,9 +452,13 @@ def _tunnels(running: RunningSite, report: Status) -> list[str]:
     if site.vpn is None or not sites_nodes(site):
         return []
     problems = _problems_of(running, sites_nodes(site), "vpn")
-    down = {name: any(f" to {name} is down" in it for it in problems) for name in site.vpn.sites}
-    if sum(down.values()) < len(problems):
+    down_sites = []
+    for name in site.vpn.sites:
+        if any(f" to {name} is down" in problem for problem in problems):
+            down_sites.append(name)
+    if len(down_sites) < len(problems):
+        # Some problem is not that of a single tunnel.
         report.unknown.append("tunnels")
     else:
-        report.tunnels = {name: not is_down for name, is_down in down.items()}
+        report.tunnels = {name: name not in down_sites for name in site.vpn.sites}
     return problems

@@ -125,8 +125,11 @@ class Work:
         """Return the plan; or the result, if it was begun."""
         if self.problems:
             how = "Failed" if self.goes_on else "Stopped"
-            where = [f" at step {self.done + 1}: {one.title}" for one in self.steps[self.done :]]
-            lines = [f"{self._notes()}{how}{where[0] if where else ':'}"]
+            if self.done < len(self.steps):
+                position = f" at step {self.done + 1}: {self.steps[self.done].title}"
+            else:
+                position = ":"
+            lines = [f"{self._notes()}{how}{position}"]
             lines += [f"  {problem}" for problem in self.problems]
             return "\n".join([*lines, "Remove the cause, and run the command again.\n"])
         if self.done:

@@ -81,7 +81,12 @@ def _accounts(oned: Oned, users: list[Element]) -> list[Account]:
     accounts = []
     for user in users:
         note = bans.note(user)
-        state = "enabled" if is_enabled(user) else "banned" if note else "disabled"
+        if is_enabled(user):
+            state = "enabled"
+        elif note:
+            state = "banned"
+        else:
+            state = "disabled"
         accounts.append(
             Account(
                 number=number_of(user, "ID"),

@@ -32,9 +32,9 @@ class Frontend:
     @classmethod
     def of(cls, name: str, variables: Mapping[str, Any]) -> Frontend:
         """Take them from the variables of the node."""
-        endpoint, auth_file, ca_file = (
-            variables[f"opennebula_objects_{key}"] for key in ("endpoint", "auth_file", "ca_file")
-        )
+        endpoint = variables["opennebula_objects_endpoint"]
+        auth_file = variables["opennebula_objects_auth_file"]
+        ca_file = variables["opennebula_objects_ca_file"]
         folder = variables.get("opennebula_objects_copy_folder", cls.copy_folder)
         return cls(name, endpoint, auth_file, ca_file or "", folder)
 

@@ -73,6 +73,6 @@ def fetch_image(site: Site, ident: str, progress: Progress) -> None:
     except B2ctError as error:
         raise B2ctError(
             f"OpenNebula needs this cloud image: {error.message}",
-            f"add the file: b2ct base add FILE --id {ident}; other stages can run without it, with"
-            " --stage",
+            f"add the file: b2ct base add FILE --id {ident};"
+            " other stages can run without it, with --stage",
         ) from error

@@ -92,21 +92,21 @@ def problems(hosts: RemoteHosts, store: SharedDatastore) -> list[str]:
 
 def volume_groups(datastores: Sequence[Mapping[str, Any]]) -> dict[str, list[str]]:
     """Return the volume groups that OpenNebula's LVM drivers look for, each with its hosts."""
-    return {
-        f"vg-one-{one['id']}": one["hosts"]
-        for one in datastores
-        if one["driver"] in (("fs_lvm", "fs_lvm_ssh") if one["system"] else ("lvm",))
-        and one["hosts"]
-    }
+    hosts_by_group = {}
+    for datastore in datastores:
+        lvm_drivers = ("fs_lvm", "fs_lvm_ssh") if datastore["system"] else ("lvm",)
+        if datastore["driver"] in lvm_drivers and datastore["hosts"]:
+            hosts_by_group[f"vg-one-{datastore['id']}"] = datastore["hosts"]
+    return hosts_by_group
 
 
 def lvm_problems(hosts: RemoteHosts, group: str, names: Sequence[str]) -> list[str]:
     """Return why oneadmin cannot use a volume group on the hosts that ``hosts`` can ask."""
     command = shlex.join(["runuser", "-u", "oneadmin", "--", "sh", "-c", _LVM, "sh", group])
     asked = hosts.run_each({name: command for name in names if name in hosts.connections})
-    return [
-        f"{name} {'cannot be asked: ' if done.code else ''}{line}"
-        for name, done in asked.items()
-        if done.code or done.text
-        for line in done.reason.splitlines()
-    ]
+    messages = []
+    for name, result in asked.items():
+        if result.code or result.text:
+            prefix = "cannot be asked: " if result.code else ""
+            messages += [f"{name} {prefix}{line}" for line in result.reason.splitlines()]
+    return messages

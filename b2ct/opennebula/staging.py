@@ -51,7 +51,8 @@ class Staged:
         """Return the problems and a summary."""
         lines = [f"{name}: {why}\n" for name, why in self.problems.items() if why]
         total = human_count(len(self.problems), "hypervisor")
-        return f"{''.join(lines)}{self.image} is on {len(self.problems) - len(lines)} of {total}.\n"
+        staged_count = len(self.problems) - len(lines)
+        return f"{''.join(lines)}{self.image} is on {staged_count} of {total}.\n"
 
 
 def targets(site: Site, image: str, nodes: Sequence[str]) -> list[str]:

@@ -118,7 +118,9 @@ def compare(oned: Oned, hosts: RemoteHosts, storage: Storage) -> tuple[list[str]
         if number_of(image, "STATE") in _STORED and _file(image) not in before.names | after.names
     ]
     # An object that is too large to read may own any of them.
-    return [] if unreadable else sorted(orphans), missing
+    if unreadable:
+        return [], missing
+    return sorted(orphans), missing
 
 
 def _file(image: Element) -> str:

@@ -76,8 +76,13 @@ def withdrawn(
     key = KEYS[part]
 
     def differs(file: str) -> list[bool]:
-        saved = hashlib.sha256(files[file]).hexdigest() if file in files else None
-        return [one[file] != saved for one in said.values() if saved and one[file] and one[_LIVES]]
+        if file not in files:
+            return []
+        saved = hashlib.sha256(files[file]).hexdigest()
+        node_hashes = [
+            answers[file] for answers in said.values() if answers[file] and answers[_LIVES]
+        ]
+        return [node_hash != saved for node_hash in node_hashes]
 
     # The keys of a cloud that was deployed by mistake are not the successors of these.
     if any(differs(_OF_CLOUD)):

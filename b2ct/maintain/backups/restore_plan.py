@@ -75,13 +75,21 @@ class Plan:
     def _living(self) -> dict[str, list[str]]:
         """Return the nodes on which each part is there, and is not just this restore's work."""
         facts = self.job.facts
-        own = parts_in(facts, "written") - parts_in(facts, "living")
-        own = own if self.goes_on or "loaded" not in facts else set()
-        if self.goes_on and "living" in facts:  # its deployment makes their first files
-            own |= {one.name for one in self._of("last")} - parts_in(facts, "living")
-        parts = [one.name for one in site_stores(self.running) if one.name not in own]
-        found = {part: [name for name, one in self.said.items() if one.get(part)] for part in parts}
-        return {part: names for part, names in found.items() if names}
+        own_parts: set[str] = set()
+        if self.goes_on or "loaded" not in facts:
+            own_parts = parts_in(facts, "written") - parts_in(facts, "living")
+        if self.goes_on and "living" in facts:
+            # The restore's own deployment creates the first files of the last phase's parts.
+            last_parts = {site_store.name for site_store in self._of("last")}
+            own_parts |= last_parts - parts_in(facts, "living")
+        nodes_by_part = {}
+        for site_store in site_stores(self.running):
+            part = site_store.name
+            if part in own_parts:
+                continue
+            if nodes := [node for node, answers in self.said.items() if answers.get(part)]:
+                nodes_by_part[part] = nodes
+        return nodes_by_part
 
     def judge(self) -> None:
         """Add to the work what is in its way, and what it will take back."""
@@ -90,12 +98,14 @@ class Plan:
         facts = self.job.facts
         left = self._of("last") if self._is_loaded else self.stores
         living = self._living()
-        for one in () if self.choice.replace else left:
-            for name in living.get(one.name, ()):
-                work.obstacles.append(f"{name} still has {one.store.what} (part {one.name})")
-                work.remedy = (
-                    "name the parts that are lost with --only, or add --consent to replace these"
-                )
+        if not self.choice.replace:
+            for one in left:
+                for name in living.get(one.name, ()):
+                    work.obstacles.append(f"{name} still has {one.store.what} (part {one.name})")
+                    work.remedy = (
+                        "name the parts that are lost with --only, or add --consent to replace"
+                        " these"
+                    )
         is_half = DATABASE in parts_in(facts, "written") and "loaded" not in facts
         if (is_half or running.job(restore_dump.NAME).is_begun) and DATABASE not in self._parts:
             work.obstacles.append(
@@ -104,20 +114,24 @@ class Plan:
         if "stopped" in facts and not self._of("stopped"):
             work.obstacles.append("a restore has stopped OpenNebula; finish it, or give it up")
         if DATABASE in self._parts and not work.obstacles and not self._is_loaded:
-            work.obstacles += restore_database.survey(running, self.choice.lost)[1]
+            _, survey_problems = restore_database.survey(running, self.choice.lost)
+            work.obstacles += survey_problems
         for part in restore_keys.KEYS:
             # It also tells the release, and oneadmin's password.
             if part in self._parts or (part == OPENNEBULA and self._of("stopped")):
                 self.files |= self.archives.files(part)
         release = self.files.get(f"{ONEADMIN_HOME}/remotes/VERSION", b"").decode().strip()
-        release = (release or self.archives.saved.about.release or "") * bool(self._of("stopped"))
+        release = release or self.archives.saved.about.release or ""
+        if not self._of("stopped"):
+            release = ""
         self.others = restore_choice.of_other_lines(running, self.said, release, work)
         self.others += [it for it in restore_choice.in_update(running, work) if it in self.nodes]
         self.older = release if numbers(release) < numbers(running.site.opennebula.version) else ""
         self._judge_keys()
-        for one in () if work.obstacles else left:
-            mounted = [name for name in one.nodes if self._is_mounted(one, name)]
-            work.obstacles += self.archives.without_room(one, mounted)
+        if not work.obstacles:
+            for one in left:
+                mounted_on = [name for name in one.nodes if self._is_mounted(one, name)]
+                work.obstacles += self.archives.without_room(one, mounted_on)
 
     def _is_mounted(self, store: SiteStore, name: str) -> bool:
         """Whether a node has its room already; a deployment may bring it further volumes."""
@@ -126,7 +140,9 @@ class Plan:
         site = self.running.site
         own = self.running.targets[name].variables
         more = site.ha or site.nfs or own.get("opennebula_frontend_datastore_volume")
-        return not more or bool(not site.ha and self.said.get(name, {}).get(OPENNEBULA))
+        if not more:
+            return True
+        return not site.ha and bool(self.said.get(name, {}).get(OPENNEBULA))
 
     def _judge_keys(self) -> None:
         is_asked_for = self.choice.replace and {*self.choice.only} == {"authority"}
@@ -138,10 +154,12 @@ class Plan:
             elif self.goes_on and part in parts_in(self.job.facts, "withdrawn"):
                 self.withdrawn.add(part)
                 self.work.notes.append(f"{restore_keys.KEYS[part].what} is not the backup's")
-        if keys := [
-            key.what for part, key in restore_keys.KEYS.items()
+        keys = [
+            key.what
+            for part, key in restore_keys.KEYS.items()
             if part in self._parts and part not in self.withdrawn
-        ]:  # fmt: skip
+        ]
+        if keys:
             self.work.notes.append(
                 f"from the backup: {' and '.join(keys)}; if a key was stolen before it was"
                 " replaced, see b2ct rotate --help"

@@ -29,21 +29,25 @@ def kept(backups: Sequence[Saved], keep: Retention, about: Callable[[Saved], Abo
     """Return the names of the backups that stay. ``about`` may be slow, and is asked rarely."""
     with_database = [one for one in backups if DATABASE not in dict(one.lenders)]
     sound = [one for one in with_database if not one.is_doubtful]
-    names = {
-        one.name for one in (*backups[-1:], *with_database[-keep.last :], *sound[-keep.last :])
-    }
-    for kind, form in _PERIODS.items():
-        last = {datetime.fromisoformat(one.time).strftime(form): one.name for one in backups}
-        names.update([*last.values()][::-1][: getattr(keep, kind)])
-    for place, one in enumerate(backups):
-        if one.name not in names and _ends_an_era(one, backups[place + 1 :], about):
-            names.add(one.name)
-    lenders = {
-        backup.name: {name for _, name in (*backup.lenders, *backup.emptied.items())}
-        for backup in backups
-    }
-    while needed := {lender for name in names for lender in lenders.get(name, ())} - names:
-        names |= needed
+    newest_backups = (*backups[-1:], *with_database[-keep.last :], *sound[-keep.last :])
+    names = {backup.name for backup in newest_backups}
+    for period, period_format in _PERIODS.items():
+        last_of_period = {
+            datetime.fromisoformat(backup.time).strftime(period_format): backup.name
+            for backup in backups
+        }
+        newest_first = list(reversed(last_of_period.values()))
+        names.update(newest_first[: getattr(keep, period)])
+    for index, backup in enumerate(backups):
+        if backup.name not in names and _ends_an_era(backup, backups[index + 1 :], about):
+            names.add(backup.name)
+    # A kept backup also keeps the earlier backups that hold data of its parts, transitively.
+    dependencies = {}
+    for backup in backups:
+        lender_names = {name for _, name in backup.lenders}
+        dependencies[backup.name] = lender_names | set(backup.emptied.values())
+    while missing := {other for name in names for other in dependencies.get(name, ())} - names:
+        names |= missing
     return names
 
 
@@ -69,13 +73,23 @@ def tidy(restic: Restic, site: str, keep: Retention, newest: str) -> None:
     snapshots = site_snapshots(restic, site)
     backups = sorted(backups_in(snapshots), key=lambda one: one.name == newest)
     names = kept(backups, keep, partial(described, restic))
-    needed = {it for one in backups if one.name in names for it in one.snapshots.values()}
-    needed |= {one.mark for one in backups if one.name in names}
-    # For who opens a backup with restic alone, and for earlier releases of b2ct.
-    bare = [one["id"] for one in snapshots if one["id"] in needed and WHOLE not in one["tags"]]
-    old = [one["id"] for one in snapshots if one["id"] not in needed]
-    for words, ids in ((("tag", "--add", WHOLE), bare), (("forget",), old)):
-        for first in range(0, len(ids), _AT_ONCE):
-            restic.run(*words, *ids[first : first + _AT_ONCE])
-    if old:
+    kept_backups = [backup for backup in backups if backup.name in names]
+    needed_ids = {part_id for backup in kept_backups for part_id in backup.snapshots.values()}
+    needed_ids |= {backup.mark for backup in kept_backups}
+    # The tag is for admins who open a backup with restic alone, and for earlier b2ct releases.
+    untagged_ids = [
+        snapshot["id"]
+        for snapshot in snapshots
+        if snapshot["id"] in needed_ids and WHOLE not in snapshot["tags"]
+    ]
+    expired_ids = [snapshot["id"] for snapshot in snapshots if snapshot["id"] not in needed_ids]
+    _run_in_batches(restic, ("tag", "--add", WHOLE), untagged_ids)
+    _run_in_batches(restic, ("forget",), expired_ids)
+    if expired_ids:
         restic.run("prune")
+
+
+def _run_in_batches(restic: Restic, args: Sequence[str], snapshot_ids: Sequence[str]) -> None:
+    """Run a restic command on snapshots, in batches that fit on a command line."""
+    for start in range(0, len(snapshot_ids), _AT_ONCE):
+        restic.run(*args, *snapshot_ids[start : start + _AT_ONCE])

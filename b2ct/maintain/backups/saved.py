@@ -58,9 +58,13 @@ class About:
     missing: tuple[str, ...] = ()
 
     def __str__(self) -> str:
-        known = {"cloud": self.cloud, "OpenNebula": self.release}
-        counts = {"machines:": self.machines, "images:": self.images}
-        return ", ".join(f"{key} {it}" for key, it in (known | counts).items() if it is not None)
+        values = {
+            "cloud": self.cloud,
+            "OpenNebula": self.release,
+            "machines:": self.machines,
+            "images:": self.images,
+        }
+        return ", ".join(f"{label} {value}" for label, value in values.items() if value is not None)
 
 
 @dataclass(frozen=True)
@@ -155,7 +159,8 @@ def backups_in(snapshots: list[Snapshot]) -> list[Saved]:
     by_id = {}
     # If restic could not delete a snapshot whose tags it changed, both are there.
     for one in sorted(snapshots, key=lambda one: WHOLE in one["tags"]):
-        runs.setdefault(run_of(one), {})[one["paths"][0]] = by_id[_lasting_id(one)] = one
+        by_id[_lasting_id(one)] = one
+        runs.setdefault(run_of(one), {})[one["paths"][0]] = one
     found = []
     for name, files in runs.items():
         if MARK in files:
@@ -168,15 +173,19 @@ def backups_in(snapshots: list[Snapshot]) -> list[Saved]:
 
 
 def _marked(name: str, mark: Snapshot, by_id: Mapping[str, Snapshot]) -> list[Saved]:
-    said = {key: unquote(it) for key, _, it in (tag.partition("=") for tag in sorted(mark["tags"]))}
+    said = {}
+    for tag in sorted(mark["tags"]):
+        key, _, value = tag.partition("=")
+        said[key] = unquote(value)
     refuse_newer(said, f"the backup {name}", NewerBackupError, FORMAT)
     missing = list(_section(said, "missing").values())
     parts = {}
     lenders = []
     older = _section(said, "older")
     for key, lasting_id in said.items():
-        if (part := key.removeprefix("part.")) == key:
+        if not key.startswith("part."):
             continue
+        part = key.removeprefix("part.")
         if snapshot := by_id.get(lasting_id):
             parts[part] = snapshot["id"]
             if run_of(snapshot) != name:
@@ -186,7 +195,8 @@ def _marked(name: str, mark: Snapshot, by_id: Mapping[str, Snapshot]) -> list[Sa
             return []
         else:
             missing.append(f"the part {part} was removed from the repository")
-    machines, images = (int(said[key]) if key in said else None for key in ("machines", "images"))
+    machines = int(said["machines"]) if "machines" in said else None
+    images = int(said["images"]) if "images" in said else None
     about = About(said.get("cloud"), said.get("release"), machines, images, tuple(missing))
     contents = {
         part: Contents(int(files), int(said[f"size.{part}"]))

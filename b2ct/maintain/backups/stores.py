@@ -100,12 +100,15 @@ def site_stores(running: RunningSite) -> list[SiteStore]:
     found = []
     for role in sorted(arguments()):
         declared = declaration(role)
-        for name, store in declared.backup.items() if declared else ():
-            nodes = [
-                node
-                for node in running.known(running.fleet.groups.get(store.group, ()))
-                if all(running.targets[node].variables.get(k) == v for k, v in store.when.items())
-            ]
+        if not declared:
+            continue
+        for name, store in declared.backup.items():
+            nodes = []
+            for node in running.known(running.fleet.groups.get(store.group, ())):
+                variables = running.targets[node].variables
+                if all(variables.get(key) == value for key, value in store.when.items()):
+                    nodes.append(node)
             if nodes:
                 found.append(SiteStore(name, role, _moved(store, running.site), tuple(nodes)))
-    return sorted(found, key=lambda one: ("first", "stopped", "last").index(one.store.restore))
+    phases = ("first", "stopped", "last")
+    return sorted(found, key=lambda site_store: phases.index(site_store.store.restore))

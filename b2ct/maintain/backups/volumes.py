@@ -42,7 +42,8 @@ def drivers_lock(running: RunningSite) -> Iterator[None]:
     holder = LineProgram(backend, packing.script("volumes"), "lock", _group(running))
     with contextlib.closing(holder):
         try:
-            reason = "" if holder.read(LOCK_S) else holder.error or "the connection has ended"
+            is_locked = holder.read(LOCK_S)
+            reason = "" if is_locked else (holder.error or "the connection has ended")
         except TimeoutError:
             reason = "a storage driver of OpenNebula holds the lock"
         if reason:

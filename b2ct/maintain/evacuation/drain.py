@@ -48,7 +48,9 @@ class Moving:
         if self.keeps_workers or not any(vm.is_worker for vm in cloud.machines.values()):
             return set()
         ruthless = replace(consents, remove_workers=True, named=None)
-        return plan(cloud, goal, consents).stuck.keys() - plan(cloud, goal, ruthless).stuck.keys()
+        stuck_ids = plan(cloud, goal, consents).stuck.keys()
+        stuck_anyway = plan(cloud, goal, ruthless).stuck.keys()
+        return stuck_ids - stuck_anyway
 
     def move(
         self,
@@ -60,7 +62,8 @@ class Moving:
 
         :param shown: what the plan has shown. Other workers are removed only if opportunistic.
         """
-        named = {one.number for move in shown if isinstance(move, Move) for one in move.removed}
+        moves = [detail for detail in shown if isinstance(detail, Move)]
+        named = {worker.number for move in moves for worker in move.removed}
         consents = replace(self.consents_at(running), named=named)
         with running.oned() as oned:
             witnesses = Witnesses(running.hosts, oned, consents.fenced)
@@ -82,8 +85,9 @@ class Moving:
         certain = {number: wanted[number] for number in wanted.keys() - doubts}
         consents = self.consents_at(running)
         planned = plan(cloud, certain, consents)
-        for number in self._blocked_by_workers(cloud, certain, consents) if planned.stuck else ():
-            planned.stuck[number] += f"; {_WORKERS_IN_THE_WAY}"
+        if planned.stuck:
+            for number in self._blocked_by_workers(cloud, certain, consents):
+                planned.stuck[number] += f"; {_WORKERS_IN_THE_WAY}"
         waiting = [f"{one}: is busy, and moves when that has ended" for one in planned.busy]
         title = f"Move {human_count(len(planned.moves) + len(waiting), 'VM')}"
         stuck = [
@@ -151,9 +155,10 @@ def disable(running: RunningSite, names: Sequence[str]) -> None:
     with running.oned() as oned:
         take_out(oned, names)
     # The end of an update must not put a host back that the admin has taken out since.
-    for job in (running.job("update", name) for name in names):
-        if "resume" in job.facts:
-            job.note(resume=None)
+    for name in names:
+        update_job = running.job("update", name)
+        if "resume" in update_job.facts:
+            update_job.note(resume=None)
 
 
 def enable(running: RunningSite, names: Sequence[str]) -> None:
@@ -181,8 +186,12 @@ def await_measurement(running: RunningSite, names: Sequence[str], limit_s: float
         monitor(oned, names)
 
         def missing() -> list[str]:
-            hosts = (one for one in read_hosts(oned).values() if one.state != "offline")
-            return [*measurements.missing(oned, (it for it in hosts if it.name in names)).values()]
+            hosts = [
+                host
+                for host in read_hosts(oned).values()
+                if host.state != "offline" and host.name in names
+            ]
+            return list(measurements.missing(oned, hosts).values())
 
         return until_none(missing, min(limit_s, MEASURED_S))
 
@@ -229,7 +238,8 @@ def resume(
         for host in hosts
         if host.drained and host.before != "enabled"
     ]
-    if not (names := [host.name for host in hosts if host.before]):
+    names = [host.name for host in hosts if host.before]
+    if not names:
         return work
     if checked:
         # OpenNebula shows no error for a disabled host.

@@ -95,7 +95,11 @@ def after_loss(running: RunningSite, building: str, moving: drain.Moving, *, is_
     work.obstacles += [f"OpenNebula still uses {host.name}" for host in hosts if host.state == "on"]
     if not hosts:
         return work
-    consents = Consents(False, moving.consents.remove_workers, {host.number for host in hosts})
+    consents = Consents(
+        interrupt=False,
+        remove_workers=moving.consents.remove_workers,
+        fenced={host.number for host in hosts},
+    )
     moves, stuck = replace(moving, consents=consents).step(running, cloud, partial(_tagged, names))
     work.steps = [
         Step(f"Fence {short_list(names)}", partial(fence, running, names, is_off=is_off)),
@@ -115,11 +119,12 @@ def after_loss(running: RunningSite, building: str, moving: drain.Moving, *, is_
 
 
 def _tagged(names: Collection[str], cloud: Cloud) -> Goal:
-    return {
-        number: hosts
-        for number, hosts in away_from(names, cloud).items()
-        if (one := cloud.machines[number]).relaunch and one.state not in AT_REST
-    }
+    goal = {}
+    for vm_id, target_ids in away_from(names, cloud).items():
+        vm = cloud.machines[vm_id]
+        if vm.relaunch and vm.state not in AT_REST:
+            goal[vm_id] = target_ids
+    return goal
 
 
 def fence(running: RunningSite, names: Sequence[str], *, is_off: bool) -> list[str]:
@@ -132,10 +137,8 @@ def fence(running: RunningSite, names: Sequence[str], *, is_off: bool) -> list[s
     if not alive and (is_off or not failed):
         return []
     seen = "if you have seen that they are off, and that they stay off, add --is-off"
-    return [
-        *(f"{name} cannot be fenced: {why}" for name, why in failed.items()),
-        *(alive or [seen]),
-    ]
+    problems = [f"{name} cannot be fenced: {reason}" for name, reason in failed.items()]
+    return problems + (alive or [seen])
 
 
 def confirm(running: RunningSite, names: Sequence[str], survivors: Sequence[str]) -> list[str]:

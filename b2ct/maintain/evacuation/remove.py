@@ -125,10 +125,10 @@ class _Removal:
         job = running.job("node remove", name)
         check = final_check(running, job, "Check the site", after.nodes, check=self._check)
         work.steps.append(check)
-        work.notes.append(
-            f"no disk is erased; {name} still has data"
-            + ("" if self._is_reached else ", and keys of the site: see b2ct rotate --help")
-        )
+        note = f"no disk is erased; {name} still has data"
+        if not self._is_reached:
+            note += ", and keys of the site: see b2ct rotate --help"
+        work.notes.append(note)
         return work
 
     def _ask_nodes(self) -> None:
@@ -166,11 +166,14 @@ class _Removal:
         name = self.name
         work = self.work
         members = after.cluster_nodes if after.cluster else ()
-        asked = (one for one in members if one in self.others)
-        answers = ((one, self.running.hosts.run(one, CRM_MON)) for one in asked)
-        member, answer = next((one for one in answers if one[1].code == 0), ("", None))
-        if answer is None:
-            work.obstacles += ["Pacemaker answers on no other member"] if members else []
+        for member in members:
+            if member in self.others:
+                answer = self.running.hosts.run(member, CRM_MON)
+                if answer.code == 0:
+                    break
+        else:
+            if members:
+                work.obstacles.append("Pacemaker answers on no other member")
             return
         state = read_cluster(answer.text)
         may_be = name in self.running.site.cluster_nodes if self._is_listed else bool(self.names)
@@ -213,10 +216,10 @@ class _Removal:
         cloud = drain.look(running)
         host = next((one for one in cloud.hosts.values() if one.name == self.name), None)
         if host and self.dead:
-            work.obstacles += [f"OpenNebula still uses {host.name}"] if host.state == "on" else []
-            self.moving = replace(
-                self.moving, consents=replace(self.moving.consents, fenced={host.number})
-            )
+            if host.state == "on":
+                work.obstacles.append(f"OpenNebula still uses {host.name}")
+            consents = replace(self.moving.consents, fenced={host.number})
+            self.moving = replace(self.moving, consents=consents)
         if self.dead and (work.steps or (host and host.machines)):
             # Before Pacemaker, too, which then gives the node's locks to the others.
             fence = partial(evacuate.fence, running, names, is_off=True)
@@ -305,8 +308,9 @@ class _Removal:
             connections = running.hosts.connections.values()
             lookups = [known_hosts.lookup(one) for one in connections]
             # Its address may belong to another node by now.
-            used = {*(one.address for one in connections), *(one.name for one in lookups), ""}
-            names = "".join(f"{one}\n" for one in sorted({self.name, *self.names} - used))
+            used = {connection.address for connection in connections}
+            used |= {lookup.name for lookup in lookups} | {""}
+            names = "".join(f"{alias}\n" for alias in sorted({self.name, *self.names} - used))
             files = {str(file) for one in lookups for file in one.files}
             known_hosts.edit(running, nodes, files, "forget", names)
             return [one.blocked for one in _prune(running, running.fleet, self.name)]
@@ -338,8 +342,9 @@ def _prune(running: RunningSite, fleet: Fleet, name: str = "") -> list[Leftover]
             if not name or (one.name == name and one.kind in {"fence-device", "renewal"}):
                 found.append(one)
         # One removal may unblock another.
-        if not (due := [one for one in found if not (one.data or one.blocked or one in done)]):
+        removable = [one for one in found if not (one.data or one.blocked or one in done)]
+        if not removable:
             return found
-        for one in due:
+        for one in removable:
             node_leftovers.remove(running.hosts, fleet, one)
-        done.update(due)
+        done.update(removable)

@@ -94,7 +94,7 @@ def _alerts(site: Site, its: Variables) -> Sequence[str] | None:
     return () if sends and its["monitoring_enabled"] and its["monitoring_server"] else None
 
 
-_SERVERS: Final = _both("the database", in_turn=True)
+_START_DATABASE, _STOP_DATABASE = _both("the database", in_turn=True)
 # Not for the HA pair, whose remaining node may have the older data.
 _ALONE: Final = Action("start-alone", "Stop waiting for the other member", without_peer=True)
 #: What a front-end outside the HA pair needs, in the order of starting.
@@ -105,8 +105,8 @@ BELOW_FRONTEND: Final = (
     Part(
         "mariadb",
         "database",
-        [Action(_BOOTSTRAP, "Start the database server that has stopped last"), *_SERVERS[0]],
-        _SERVERS[1],
+        [Action(_BOOTSTRAP, "Start the database server that has stopped last"), *_START_DATABASE],
+        _STOP_DATABASE,
         partial(_galera, "server"),
     ),
     # It stops first: Galera marks a server as the last one only if no other member is left.
@@ -163,16 +163,18 @@ class Power:
         """Return the steps that start some parts. Each is repeated until it succeeds."""
         for part in parts:
             for step in self._steps(part, part.start):
-                yield Step(step.title, partial(until_none, partial(_listed, step), self.limit_s))
+                attempt = partial(_listed, step)
+                yield Step(step.title, partial(until_none, attempt, self.limit_s))
 
     def run(self, role: str, words: Mapping[str, Sequence[str]]) -> list[str]:
         """Do a step of a role on some nodes, with the arguments for each; return the failures."""
         scripts = {name: script(role, *own) for name, own in words.items()}
-        return [
-            f"{name}: {' '.join(done.reason.splitlines()[-3:]) or f'exit code {done.code}'}"
-            for name, done in self.running.hosts.run_each(scripts, self.limit_s).items()
-            if done.code != 0
-        ]
+        failures = []
+        for name, result in self.running.hosts.run_each(scripts, self.limit_s).items():
+            if result.code != 0:
+                last_lines = " ".join(result.reason.splitlines()[-3:])
+                failures.append(f"{name}: {last_lines or f'exit code {result.code}'}")
+        return failures
 
     def press(self, guests: Mapping[str, Sequence[str]]) -> None:
         """Press the power buttons of guests, which it gets by host."""
@@ -180,12 +182,12 @@ class Power:
         self.run("opennebula_node", words)
 
     def _steps(self, part: Part, actions: Iterable[Action]) -> Iterator[Step]:
-        members = {
-            name: words
-            for name, target in self.running.targets.items()
-            if name in self.nodes and part.group in ("all", *target.groups)
-            if (words := part.words(self.running.site, target.variables)) is not None
-        }
+        members = {}
+        for name, target in self.running.targets.items():
+            if name in self.nodes and part.group in ("all", *target.groups):
+                args = part.words(self.running.site, target.variables)
+                if args is not None:
+                    members[name] = args
         lacks_peer = len(members) == 1 and len(self.running.site.cluster_nodes) == 2
         for action in actions:
             if action.without_peer and not lacks_peer:
@@ -198,8 +200,12 @@ class Power:
         if action.verb == _BOOTSTRAP:
             return self._bootstrap(members)
         words = {name: [action.verb, *own] for name, own in members.items()}
-        turns = [{name: own} for name, own in words.items()] if action.in_turn else [words]
-        return next(filter(None, (self.run(role, turn) for turn in turns)), [])
+        if not action.in_turn:
+            return self.run(role, words)
+        for name, command in words.items():
+            if failures := self.run(role, {name: command}):
+                return failures
+        return []
 
     def _bootstrap(self, servers: Collection[str]) -> list[str]:
         """Make a new Galera cluster, unless one runs: there would be two."""
@@ -207,7 +213,8 @@ class Power:
         states = {name: self.running.run(name, "ask the database", asked) for name in servers}
         if "runs" in states.values():
             return []
-        if len(last := [name for name in servers if states[name] == "last"]) != 1:
+        last = [name for name in servers if states[name] == "last"]
+        if len(last) != 1:
             raise B2ctError(
                 f"it is unknown which of {short_list(list(servers))} has the newest database",
                 "see docs/optional/use-galera-and-lvs.md, Restart Galera after a full outage",

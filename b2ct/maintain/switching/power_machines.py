@@ -10,7 +10,7 @@ import time
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Final
+from typing import Final, NamedTuple
 
 from b2ct.errors import B2ctError
 from b2ct.maintain.site import until_none
@@ -33,15 +33,24 @@ _ZONE: Final = 0
 _AT_WORK: Final = (State.RUNNING, State.BUSY)
 
 
-def noted(host: Host) -> tuple[str, set[int]]:
+class ShutdownNote(NamedTuple):
+    """What a shutdown has recorded on a host, for the next startup."""
+
+    #: "enable" to enable the host, "keep" to leave its status; empty if nothing is recorded.
+    action: str
+    #: The VMs to start.
+    vm_ids: set[int]
+
+
+def noted(host: Host) -> ShutdownNote:
     """Return what is to be done with a host's status, and the machines that are to start."""
-    word, *numbers = host.element.findtext(f"TEMPLATE/{NOTE}", "").split() or [""]
-    return word, {int(one) for one in numbers if one.isdecimal()}
+    action, *id_texts = host.element.findtext(f"TEMPLATE/{NOTE}", "").split() or [""]
+    return ShutdownNote(action, {int(text) for text in id_texts if text.isdecimal()})
 
 
 def is_shut_down(host: Host) -> bool:
     """Whether a shutdown has disabled it, and nobody has enabled it since."""
-    return noted(host)[0] == _ENABLE and host.state == "disabled"
+    return noted(host).action == _ENABLE and host.state == "disabled"
 
 
 def _note(oned: Oned, host: Host, word: str, numbers: set[int]) -> None:
@@ -69,13 +78,15 @@ def is_removed(machine: Machine) -> bool:
 
 def about_locks(machines: Iterable[Machine]) -> list[str]:
     """Return what a plan must say about the locked ones among the machines that are shut down."""
-    own = "startup starts it, and locks it again as oneadmin"
-    return [
-        f"{one} is locked, and is shut down all the same; "
-        + (own if one.own_lock else "a restore has set that lock, so startup leaves it off")
-        for one in machines
-        if one.locked and one.state is State.RUNNING
-    ]
+    notes = []
+    for vm in machines:
+        if vm.locked and vm.state is State.RUNNING:
+            if vm.own_lock:
+                outcome = "startup starts it, and locks it again as oneadmin"
+            else:
+                outcome = "a restore has set that lock, so startup leaves it off"
+            notes.append(f"{vm} is locked, and is shut down all the same; {outcome}")
+    return notes
 
 
 @dataclass(frozen=True)
@@ -128,7 +139,7 @@ class Closer:
 
     def _advance(self) -> list[str]:
         closed = is_closed(self.oned)
-        (hosts, machines) = placed(self.oned)
+        hosts, machines = placed(self.oned)
         left = [one for one in machines if one.state in _AT_WORK]
         enabled = [one for one in hosts.values() if one.state not in {"disabled", "offline"}]
         if closed and not left and not enabled:
@@ -137,28 +148,41 @@ class Closer:
             self.oned.call("one.zone.enable", _ZONE, True)
         locks.set_again(self.oned, hosts.values())
         running = [one for one in left if one.state is State.RUNNING]
-        for host in hosts.values():
-            word, numbers = noted(host)
-            numbers |= {
-                it.number for it in running if it.host == host.number and not is_removed(it)
-            }
-            _note(self.oned, host, _ENABLE if host in enabled else word or _KEEP, numbers)
-            if host in enabled:
-                self.oned.call("one.host.status", host.number, _DISABLED)
+        self._record_and_disable_hosts(hosts.values(), enabled, running)
         if not left:
             self.oned.call("one.zone.enable", _ZONE, False)
             return ["making sure that no VM was started at the last moment"]
         buttons: dict[str, list[str]] = defaultdict(list)
-        stubborn = [one for one in running if not self._stop(one, buttons[hosts[one.host].name])]
+        stubborn = []
+        for vm in running:
+            host_name = hosts[vm.host].name
+            if not self._stop(vm, buttons[host_name]):
+                stubborn.append(vm)
         self.press({name: guests for name, guests in buttons.items() if guests})
         if len(stubborn) == len(left):
+            can_suspend = "suspend" in self.patience.actions
+            options = "--force-off" if can_suspend else "--suspend or --force-off"
             raise B2ctError(
                 f"still running after {human_time(self.patience.grace_s)}: "
                 + ", ".join(map(str, stubborn)),
-                "shut them down yourself, or add "
-                + ("--suspend or " * ("suspend" not in self.patience.actions) + "--force-off"),
+                f"shut them down yourself, or add {options}",
             )
         return [f"{human_count(len(left), 'VM')} not off yet", *map(str, left)]
+
+    def _record_and_disable_hosts(
+        self, hosts: Iterable[Host], enabled_hosts: Sequence[Host], running_vms: Sequence[Machine]
+    ) -> None:
+        """Record on each host what the next startup must restore, then disable the host."""
+        for host in hosts:
+            action, vm_ids = noted(host)
+            vm_ids |= {
+                vm.number for vm in running_vms if vm.host == host.number and not is_removed(vm)
+            }
+            if host in enabled_hosts:
+                _note(self.oned, host, _ENABLE, vm_ids)
+                self.oned.call("one.host.status", host.number, _DISABLED)
+            else:
+                _note(self.oned, host, action or _KEEP, vm_ids)
 
     def _stop(self, machine: Machine, buttons: list[str]) -> bool:
         """Do the next thing that stops a machine; return False if there is none."""
@@ -178,7 +202,9 @@ class Closer:
 
     def _try(self, machine: Machine, actions: Iterable[str]) -> bool:
         tried = self._tried[machine.number]
-        for action in (one for one in actions if one not in tried):
+        for action in actions:
+            if action in tried:
+                continue
             tried.append(action)
             if action == "suspend" and keeps_memory_off_disks(self.oned, machine.owner):
                 say(f"  {machine}: is not suspended, because it may have secrets in its memory")
@@ -194,7 +220,7 @@ class Closer:
 
 def open_zone(oned: Oned) -> None:
     """Enable the zone, if a shutdown has disabled it."""
-    if any(noted(one)[0] for one in read_hosts(oned).values()) and is_closed(oned):
+    if any(noted(host).action for host in read_hosts(oned).values()) and is_closed(oned):
         oned.call("one.zone.enable", _ZONE, True)
 
 
@@ -211,6 +237,7 @@ def start_machines(
     locks.set_again(oned, read_hosts(oned).values())
     starter = _Starter(oned, without, nodes, time.monotonic() + MEASURED_S)
     waiting = until_none(starter.advance, limit_s)
+    # The first line is only the progress summary.
     return [*waiting[1:], *starter.failed]
 
 
@@ -228,43 +255,56 @@ class _Starter:
 
     def advance(self) -> list[str]:
         hosts = read_hosts(self.oned)
-        here = [one for one in hosts.values() if one.name not in self.without and noted(one)[0]]
-        needed = [
-            one
-            for one in here
-            if noted(one)[1] or (one.name in self.nodes and noted(one)[0] == _ENABLE)
+        noted_hosts = [
+            host for host in hosts.values() if host.name not in self.without and noted(host).action
         ]
-        late = self._measurements.missing(self.oned, needed)
-        offline = {one.name for one in needed if one.state == "offline"}
+        ready_hosts, waiting = self._check_hosts(noted_hosts)
+        noted_ids = {vm_id for host in ready_hosts for vm_id in noted(host).vm_ids}
+        vms = read_machines(self.oned, noted_ids)
+        pending_vms = [vm for vm in vms if vm.state not in {State.RUNNING, State.GONE}]
+        for host in ready_hosts:
+            if is_shut_down(host):
+                self.oned.call("one.host.status", host.number, _ENABLED)
+            # Drop started VMs at once: a later run must not start one that its owner has stopped.
+            pending_ids = noted(host).vm_ids & {vm.number for vm in pending_vms}
+            _note(self.oned, host, _KEEP if pending_ids else "", pending_ids)
+        starting = []
+        for vm in sorted(pending_vms, key=lambda vm: -vm.priority):
+            if self._start(vm, hosts[vm.host]):
+                starting.append(f"{vm} is still starting")
+        if not waiting and not starting:
+            return []
+        summary = waiting[0] if waiting else f"{human_count(len(starting), 'VM')} starting"
+        return [summary, *waiting, *starting]
+
+    def _check_hosts(self, hosts: Sequence[Host]) -> tuple[list[Host], list[str]]:
+        """Return the hosts that can start their VMs, and a line for each host still awaited.
+
+        Offline hosts with VMs, and hosts that miss the deadline, become this round's failures.
+        """
+        needed_hosts = [
+            host
+            for host in hosts
+            if noted(host).vm_ids or (host.name in self.nodes and noted(host).action == _ENABLE)
+        ]
+        unmonitored = self._measurements.missing(self.oned, needed_hosts)
+        offline = {host.name for host in needed_hosts if host.state == "offline"}
         self.failed = [
-            f"{one.name} is offline, so its VMs stay off; see: onehost enable {one.name}"
-            for one in needed
-            if one.name in offline and noted(one)[1]
+            f"{host.name} is offline, so its VMs stay off; see: onehost enable {host.name}"
+            for host in needed_hosts
+            if host.name in offline and noted(host).vm_ids
         ]
-        waiting = [why for name, why in late.items() if name not in offline]
+        waiting = [line for name, line in unmonitored.items() if name not in offline]
         if time.monotonic() > self.end:
             self.failed = [*self.failed, *waiting]
             waiting = []
-        # An offline host without machines only loses its note.
-        ready = [
-            it for it in here if it.name not in late or (it.name in offline and not noted(it)[1])
+        # An offline host without VMs counts as ready, so that its note is cleared.
+        ready_hosts = [
+            host
+            for host in hosts
+            if host.name not in unmonitored or (host.name in offline and not noted(host).vm_ids)
         ]
-        machines = read_machines(self.oned, {number for one in ready for number in noted(one)[1]})
-        left = [one for one in machines if one.state not in {State.RUNNING, State.GONE}]
-        for host in ready:
-            numbers = noted(host)[1]
-            if is_shut_down(host):
-                self.oned.call("one.host.status", host.number, _ENABLED)
-            # At once: a later run must not start a machine that its owner has switched off since.
-            own = numbers & {one.number for one in left}
-            _note(self.oned, host, _KEEP if own else "", own)
-        starting = [
-            f"{one} is still starting"
-            for one in sorted(left, key=lambda it: -it.priority)
-            if self._start(one, hosts[one.host])
-        ]
-        count = f"{human_count(len(starting), 'VM')} starting"
-        return [*(waiting[:1] or [count]), *waiting, *starting] if waiting or starting else []
+        return ready_hosts, waiting
 
     def _start(self, one: Machine, host: Host) -> bool:
         """Start a machine, unless that was tried; return whether it is on its way."""

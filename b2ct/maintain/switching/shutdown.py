@@ -60,11 +60,11 @@ def shutdown(
     control = [name for name in site.with_role(Role.CONTROL) if name in answers]
     # One that is out of reach must not keep the others on.
     missed: list[str] = []
-    for names in ([name for name in answers if name not in control], control):
-        if names := [name for name in names if name not in here]:
-            work.steps.append(
-                Step(f"Switch off {short_list(names)}", partial(_off, power, names, missed))
-            )
+    other_nodes = [name for name in answers if name not in control]
+    for group in (other_nodes, control):
+        if remote_nodes := [name for name in group if name not in here]:
+            power_off = partial(_off, power, remote_nodes, missed)
+            work.steps.append(Step(f"Switch off {short_list(remote_nodes)}", power_off))
     if here:
         soon = partial(power.run, "base", dict.fromkeys(here, ("off-soon",)))
         work.steps.append(Step(f"Switch off {here[0]}, this workstation, in a minute", soon))
@@ -83,12 +83,11 @@ def _ask(running: RunningSite, names: Sequence[str], work: Work) -> dict[str, di
     every = running.hosts.run_each(dict.fromkeys(names, in_sections(questions)))
     answers = {name: sections(one.text) for name, one in every.items() if one.code == 0}
     going_off = running.job("shutdown").facts.get("off", "").split() if answers else names
-    work.obstacles += [
-        not_asked(name, one, f"--is-off {name}")
-        for name, one in every.items()
-        if name not in answers
-        and (name not in going_off or life_of(one) is Life.ALIVE or "resolve" in one.error)
-    ]
+    for name, result in every.items():
+        if name in answers:
+            continue
+        if name not in going_off or life_of(result) is Life.ALIVE or "resolve" in result.error:
+            work.obstacles.append(not_asked(name, result, f"--is-off {name}"))
     return answers
 
 
@@ -98,13 +97,14 @@ def _plan_machines(
     """Add the step for the machines; ``guests`` are those of each hypervisor that answers."""
     try:
         with power.running.oned() as oned:
-            closed, (hosts, machines) = is_closed(oned), placed(oned)
+            closed = is_closed(oned)
+            hosts, machines = placed(oned)
     except B2ctError as error:
         # An earlier run may have stopped it.
         if any(guests.values()):
             work.obstacles.append(f"VMs run, and OpenNebula cannot be asked: {error.message}")
         return
-    if closed and not any(noted(host)[0] for host in hosts.values()):
+    if closed and not any(noted(host).action for host in hosts.values()):
         upgrade = power.running.job("upgrade").entry
         how = f"{upgrade}" if upgrade else "enable it: onezone enable 0"
         work.obstacles.append(f"OpenNebula's zone is disabled; {how}")
@@ -148,14 +148,16 @@ def _close(power: Power, patience: Patience, workers: Collection[int]) -> list[s
 def _off(power: Power, names: Sequence[str], missed: list[str]) -> list[str]:
     hosts = power.running.hosts
     job = power.running.job("shutdown")
-    errors = {name: it.error for name, it in hosts.run_each(dict.fromkeys(names, "true")).items()}
+    pings = hosts.run_each(dict.fromkeys(names, "true"))
+    errors = {name: ping.error for name, ping in pings.items()}
     missed += [
         f"{name} may still be on, although its services have stopped: {error}"
         for name, error in errors.items()
         if error
     ]
     if reached := [name for name in names if not errors[name]]:
-        job.note(off=" ".join(sorted({*reached, *job.facts.get("off", "").split()})))
+        already_off = job.facts.get("off", "").split()
+        job.note(off=" ".join(sorted({*reached, *already_off})))
     done = hosts.run_each(dict.fromkeys(names, script("base", "off")))
     # The connection may end before the command does.
     if refused := [f"{name}: {it.text}" for name, it in done.items() if it.code and not it.error]:

@@ -110,9 +110,11 @@ def _switch_on(
         silent = _silent(running, power.nodes)
         with ThreadPoolExecutor(len(usable) or 1) as pool:
             list(pool.map(switch, usable & silent.keys()))
-        reasons = [f"{name}: {why}" for name, why in silent.items()]
+        if not silent:
+            return []
+        reasons = [f"{name}: {reason}" for name, reason in silent.items()]
         hint = "to go on without a node, add --is-off NODE"
-        return reasons and [f"no answer from {short_list(list(silent))}", *reasons, hint]
+        return [f"no answer from {short_list(list(silent))}", *reasons, hint]
 
     return until_none(missing, power.limit_s) or _take_over(power) or _settle_keys(power, work)
 
@@ -139,8 +141,9 @@ def _take_over(power: Power) -> list[str]:
         elif shutdown.is_begun:
             running.job("startup", name, words=()).note()
     # A workstation that is a node may be about to switch itself off.
-    waiting = dict.fromkeys(power.nodes if "stopped" in shutdown.facts else (), ("start",))
-    if not (failed := power.run("base", waiting)):
+    stopped_nodes = power.nodes if "stopped" in shutdown.facts else ()
+    failed = power.run("base", dict.fromkeys(stopped_nodes, ("start",)))
+    if not failed:
         running.shut_down_note.unlink(missing_ok=True)
         shutdown.end()
     return failed

@@ -26,15 +26,14 @@ class Staying:
     @classmethod
     def on(cls, name: str, cloud: Cloud, consents: Consents) -> Staying:
         """Find them. A worker would be terminated when it is off, which needs another consent."""
-        stuck = (cloud.machines[it] for it in plan(cloud, away_from([name], cloud), consents).stuck)
-        return cls(
-            name,
-            [
-                one
-                for one in stuck
-                if one.state in AT_REST or (consents.interrupt and can_restart(one))
-            ],
-        )
+        stuck_ids = plan(cloud, away_from([name], cloud), consents).stuck
+        stuck_vms = [cloud.machines[vm_id] for vm_id in stuck_ids]
+        staying_vms = [
+            vm
+            for vm in stuck_vms
+            if vm.state in AT_REST or (consents.interrupt and can_restart(vm))
+        ]
+        return cls(name, staying_vms)
 
     @property
     def running(self) -> set[int]:

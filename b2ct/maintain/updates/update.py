@@ -61,6 +61,7 @@ def update(running: RunningSite, names: Sequence[str], moving: drain.Moving) -> 
         return work
     active = pair.status(running.seen_as(PairNodes)).active if site.ha else None
     last = {active.name} if active else set(site.with_role(Role.CONTROL))
+    # Unfinished updates come first, and the front-end last; otherwise HA nodes go ahead.
     due.sort(key=lambda it: (not it.job.is_begun, it.name in last, it.name not in site.ha_nodes))
     work.obstacles += [
         f"{one.name} is this workstation" for one in due if is_this_machine(one.boot)
@@ -73,9 +74,10 @@ def update(running: RunningSite, names: Sequence[str], moving: drain.Moving) -> 
     for node in due:
         if not node.job.is_begun:
             checked = tuple(site.nodes)
+        elif node.held or node.has_restarted:
+            checked = ()
         else:
-            is_out = node.held or node.has_restarted
-            checked = () if is_out else tuple(name for name in site.nodes if name != node.name)
+            checked = tuple(name for name in site.nodes if name != node.name)
         if checked and checked not in checks:
             checks.add(checked)
             check = partial(_check_site, running, node, checked)
@@ -89,8 +91,9 @@ def update(running: RunningSite, names: Sequence[str], moving: drain.Moving) -> 
 
 def _check_site(running: RunningSite, node: _Node, names: Sequence[str]) -> list[str]:
     """A half-installed package may have stopped a service, which then the others miss."""
-    is_out = "installing" in node.job.facts and running.check([node.name])
-    return [] if is_out else running.check(names)
+    if "installing" in node.job.facts and running.check([node.name]):
+        return []
+    return running.check(names)
 
 
 def _plan_machines(
@@ -104,14 +107,16 @@ def _plan_machines(
     fresh = [name for name in names if not running.job("update", name).is_begun]
     consents = moving.consents_at(running)
     staying = {}
-    if planned := names if consents.remove_workers or consents.interrupt else fresh:
+    planned = names if consents.remove_workers or consents.interrupt else fresh
+    if planned:
         cloud = drain.look(running)
         for name in planned:
             staying[name] = Staying.on(name, cloud, consents)
             own = replace(moving, may_stay=staying[name].allows)
             moves, stuck = own.step(running, cloud, partial(away_from, [name]))
             removals += [one for one in moves.details if isinstance(one, Move) and one.removed]
-            work.obstacles += stuck if name in fresh else []
+            if name in fresh:
+                work.obstacles += stuck
             left = (cloud.machines[number] for number in away_from([name], cloud))
             if stuck and not consents.interrupt and any(map(can_restart, left)):
                 work.remedy = "remove the causes; or add --interrupt, to restart what cannot move"
@@ -127,9 +132,8 @@ def give_up(running: RunningSite, job: Job) -> Work:
     for node in _ask(running, [name], (), work):
         if "installing" in job.facts and not node.has_restarted:
             work.obstacles.append(f"the packages of {name} may be half installed")
-        one = _Update(
-            running, node, drain.Moving(Consents(), 2, _PACKAGES_S), work, (), Staying(name)
-        )
+        options = drain.Moving(Consents(), jobs=2, limit_s=_PACKAGES_S)
+        one = _Update(running, node, options, work, removals=(), staying=Staying(name))
         work.steps += one.coming_back(checked=False)
     return work
 
@@ -292,9 +296,8 @@ class _Update:
         # Before others take their room. One that fails does not keep the host out of service.
         failed = self.staying.start(self._power)
         if resumes:
-            away = replace(self.moving, keeps_workers=True).move(
-                self.running, partial(back_to, names)
-            )
+            return_options = replace(self.moving, keeps_workers=True)
+            away = return_options.move(self.running, partial(back_to, names))
             self.work.notes += [f"it stays away: {line}" for line in away]
             drain.enable(self.running, names)
         if insist:

@@ -28,19 +28,8 @@ def upgrade(running: RunningSite, limit_s: float, *, back: bool = False) -> Work
     job = running.job("upgrade")
     work = Work(job=job)
     facts = job.facts
-    ask = in_sections({"version": question(), "migration": ASK_MIGRATION})
-    names = site.with_role(Role.CONTROL, Role.HYPERVISOR)
     control = site.with_role(Role.CONTROL)
-    versions: dict[str, str] = {}
-    silent = {}
-    begun_on = set()
-    for name, answer in running.hosts.run_each(dict.fromkeys(names, ask)).items():
-        if answer.code != 0:
-            silent[name] = f"{name} cannot be asked: {answer.reason.splitlines()[-1]}"
-            continue
-        said = sections(answer.text)
-        versions |= {name: said["version"]} if said["version"] else {}
-        begun_on |= {name} if said["migration"] else set()
+    versions, silent, begun_on = _query_installations(running)
     work.obstacles = [silent[name] for name in control if name in silent]
     if work.obstacles:
         return work
@@ -51,8 +40,9 @@ def upgrade(running: RunningSite, limit_s: float, *, back: bool = False) -> Work
     is_lost = front and not goes_on and Fact.SERVING not in facts
     if is_lost:
         work.notes.append(
-            f"{front} was installed again, so the upgrade can neither go on nor back; give it up,"
-            f" and restore a backup from before it: {running.command('restore')} --consent"
+            f"{front} was installed again, so the upgrade can neither go on nor back;"
+            " give it up, and restore a backup from before it:"
+            f" {running.command('restore')} --consent"
         )
     if goes_on and (fit or back or Fact.SERVING not in facts):
         plan = Plan.of(facts[Fact.PLAN])
@@ -61,8 +51,9 @@ def upgrade(running: RunningSite, limit_s: float, *, back: bool = False) -> Work
     else:
         found = _begin(running, versions, silent, work)
         if found is None:
-            # The unfinished upgrade of a lost front-end blocks every other remedy.
-            work.remedy = f"run: {running.command('give-up')} upgrade" if is_lost else work.remedy
+            if is_lost:
+                # The unfinished upgrade of a lost front-end blocks every other remedy.
+                work.remedy = f"run: {running.command('give-up')} upgrade"
             return work
         plan = found
         facts = {}
@@ -87,6 +78,29 @@ def give_up(running: RunningSite, _job: Job) -> Work:
     work = upgrade(running, LONG_S, back=True)
     work.notes.append("set opennebula.version in site.yml to the release line that is installed")
     return work
+
+
+def _query_installations(live_site: RunningSite) -> tuple[dict[str, str], dict[str, str], set[str]]:
+    """Query the control nodes and hypervisors about their OpenNebula installation.
+
+    Return the installed versions by node, a message for each unreachable node, and the nodes that
+    have the state folder of an upgrade.
+    """
+    query = in_sections({"version": question(), "migration": ASK_MIGRATION})
+    nodes = live_site.site.with_role(Role.CONTROL, Role.HYPERVISOR)
+    versions = {}
+    unreachable = {}
+    started_on = set()
+    for name, result in live_site.hosts.run_each(dict.fromkeys(nodes, query)).items():
+        if result.code != 0:
+            unreachable[name] = f"{name} cannot be asked: {result.reason.splitlines()[-1]}"
+            continue
+        outputs = sections(result.text)
+        if outputs["version"]:
+            versions[name] = outputs["version"]
+        if outputs["migration"]:
+            started_on.add(name)
+    return versions, unreachable, started_on
 
 
 def _begin(
@@ -135,7 +149,8 @@ def _begin(
         work.obstacles += pair.status(running.seen_as(PairNodes)).problems
     nodes = [name for name in versions if whole or name in due]
     work.obstacles += lacks_room(running, nodes, front)
-    return Plan(versions[front if whole else due[0]], line, front, nodes)
+    old_version = versions[front if whole else due[0]]
+    return Plan(old=old_version, line=line, front=front, nodes=nodes)
 
 
 def _to_its_node(one: Upgrade) -> Iterator[Step]:

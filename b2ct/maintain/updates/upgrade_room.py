@@ -51,16 +51,24 @@ def lacks_room(running: RunningSite, names: Sequence[str], front: str) -> Iterat
     for name, answer in running.hosts.run_each(joined).items():
         if answer.code != 0:
             yield not_asked(name, answer)
-            continue
-        needs: dict[str, list[tuple[int, int, str]]] = defaultdict(list)
-        for device, blocks, size, kib, folder in (
-            it.split(None, 4) for it in answer.text.splitlines()
-        ):
-            needs[device].append((int(kib) * 1024, int(blocks) * int(size), folder))
-        for own in needs.values():
-            _, free, folder = max(own)
-            if (needed := _RESERVE + sum(one[0] for one in own)) > free:
-                yield (
-                    f"{name} has {human_size(free)} free for {folder}; the upgrade and its rollback"
-                    f" need {human_size(needed)} on that file system"
-                )
+        else:
+            yield from _space_shortages(name, answer.text)
+
+
+def _space_shortages(node: str, output: str) -> Iterator[str]:
+    """Sum a node's ``need`` lines per device, and yield a problem for each that is too full."""
+    needs_by_device: dict[str, list[tuple[int, int, str]]] = defaultdict(list)
+    for line in output.splitlines():
+        device, free_blocks, block_size, needed_kib, folder = line.split(None, 4)
+        needed_bytes = int(needed_kib) * 1024
+        free_bytes = int(free_blocks) * int(block_size)
+        needs_by_device[device].append((needed_bytes, free_bytes, folder))
+    for needs in needs_by_device.values():
+        # The message names the folder that needs the most space.
+        _, free_bytes, folder = max(needs)
+        total_bytes = _RESERVE + sum(size for size, _, _ in needs)
+        if total_bytes > free_bytes:
+            yield (
+                f"{node} has {human_size(free_bytes)} free for {folder}; the upgrade and its"
+                f" rollback need {human_size(total_bytes)} on that file system"
+            )

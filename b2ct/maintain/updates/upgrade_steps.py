@@ -262,7 +262,8 @@ class Upgrade:
             self.go_back()
         except B2ctError as error:
             return [*problems, f"the roll-back is not finished: {error.message}"]
-        return [*problems, self.notes.pop()]
+        rollback_note = self.notes.pop()
+        return [*problems, rollback_note]
 
     def go_back(self) -> None:
         """Put back repositories, packages, configuration, database and hosts."""
@@ -339,7 +340,8 @@ class Upgrade:
         if count != "0":
             where = f"/var/log/one/onedb-fsck.log on {self.plan.front}"
             note = f"onedb fsck finds {human_count(int(count), 'error')}; see {where}"
-            self.notes.extend({note} - {*self.notes})
+            if note not in self.notes:
+                self.notes.append(note)
 
     def _new_packages(self, verb: str, names: list[str]) -> dict[str, str]:
         line = line_of(self.plan.line)

@@ -53,8 +53,9 @@ def export_machine(
     chosen, notes = _choose(machine, only)
     is_ova = target.suffix.lower() == ".ova"
     if len(chosen) > 1 and not is_ova:
+        id_list = ", ".join(map(str, chosen))
         raise B2ctError(
-            f"a {target.suffix} file holds one disk, not the disks {', '.join(map(str, chosen))}",
+            f"a {target.suffix} file holds one disk, not the disks {id_list}",
             "write an .ova file, or choose one with --disk ID",
         )
     name = Machine(machine).name

@@ -73,14 +73,11 @@ def import_machine(transfer: Transfer, request: Request) -> Imported:
     _refuse_taken(oned, name, {id_of(owner), id_of(admin)})
     with scratch_files() as scratch:
         machine = read_machine(request.files, scratch, transfer.progress)
-        images = [
-            CopiedDisk(
-                upload(transfer, disk, number, id_of(store), request),
-                name if number == 1 else f"{name}-disk{number}",
-                disk.size(),
-            )
-            for number, disk in enumerate(machine.disks, 1)
-        ]
+        images = []
+        for position, disk in enumerate(machine.disks, 1):
+            image_id = upload(transfer, disk, position, id_of(store), request)
+            image_name = name if position == 1 else f"{name}-disk{position}"
+            images.append(CopiedDisk(image_id, image_name, disk.size()))
     hardware = _DEFAULT
     for layer in (machine.hardware, request.hardware, Hardware(cards=len(networks))):
         known = {key: value for key, value in asdict(layer).items() if value is not None}
@@ -97,7 +94,9 @@ def import_machine(transfer: Transfer, request: Request) -> Imported:
         others = text_of(store, "TEMPLATE/TM_MAD_SYSTEM").replace(",", " ").split()
         drivers = [text_of(store, "TM_MAD"), *others]
         attributes["SCHED_DS_REQUIREMENTS"] = system_requirement(drivers)
-    to = None if id_of(owner) == id_of(admin) else (id_of(owner), int(owner.findtext("GID", "")))
+    to = None
+    if id_of(owner) != id_of(admin):
+        to = (id_of(owner), int(owner.findtext("GID", "")))
     number = _publish(oned, {"NAME": name, **attributes}, images, to)
     notes = list(machine.notes)
     if (machine.hardware.cards or 0) > max(len(networks), 1):
@@ -124,9 +123,11 @@ def _networks(oned: Oned, names: Sequence[str] | None, admin: Element, owner: El
         or number_of(one, "UID") == id_of(owner)
     ]
     if names is not None:
-        return [
-            id_of(find(every if it.isdecimal() else pool, it, "virtual network")) for it in names
-        ]
+        network_ids = []
+        for name_or_id in names:
+            searched = every if name_or_id.isdecimal() else pool
+            network_ids.append(id_of(find(searched, name_or_id, "virtual network")))
+        return network_ids
     if len(pool) > 1:
         choices = ", ".join(sorted(one.findtext("NAME", "") for one in pool))
         raise B2ctError(
@@ -140,12 +141,13 @@ def _refuse_taken(oned: Oned, name: str, users: Collection[int]) -> None:
     for kind, more in (("template", ""), ("image", r"(-disk\d+)?")):
         for one in oned.pool(f"one.{kind}pool.info"):
             taken = one.findtext("NAME", "")
-            if int(one.findtext("UID", "")) in users and re.fullmatch(
-                re.escape(name) + more, taken
-            ):
+            owner_id = int(one.findtext("UID", ""))
+            if owner_id in users and re.fullmatch(re.escape(name) + more, taken):
+                owner_name = printable(text_of(one, "UNAME"))
+                delete_command = f"one{kind} delete {id_of(one)}"
                 raise B2ctError(
-                    f"{printable(text_of(one, 'UNAME'))} already has the {kind} {taken!r}",
-                    f"choose another name with --name, or remove it: one{kind} delete {id_of(one)}",
+                    f"{owner_name} already has the {kind} {taken!r}",
+                    f"choose another name with --name, or remove it: {delete_command}",
                 )
 
 

@@ -21,7 +21,8 @@ def find(pool: Iterable[Element], word: str, noun: str) -> Element:
     :raises B2ctError: there is none, or there are several.
     """
     every = list(pool)
-    matches = [one for one in every if one.findtext("ID" if word.isdecimal() else "NAME") == word]
+    tag = "ID" if word.isdecimal() else "NAME"
+    matches = [element for element in every if element.findtext(tag) == word]
     if not matches:
         names = [printable(one.findtext("NAME", "")) for one in every]
         raise B2ctError(f"OpenNebula has no {noun} {word!r}", did_you_mean(word, names))

@@ -75,8 +75,10 @@ class Transfer:
         store = self.oned.info("one.datastore.info", int(image.findtext("DATASTORE_ID", "")))
         both = Element("DS_DRIVER_ACTION_DATA")
         both.extend([image, store])
-        where = [image.findtext("SOURCE"), f"{DRIVERS}/{store.findtext('DS_MAD')}"]
-        return self._receive(["get", *where, image.findtext("ID"), write_xml(both)], what)
+        source = image.findtext("SOURCE")
+        driver_folder = f"{DRIVERS}/{store.findtext('DS_MAD')}"
+        request = ["get", source, driver_folder, image.findtext("ID"), write_xml(both)]
+        return self._receive(request, what)
 
     def read(self, path: str, what: str) -> Iterator[bytes]:
         """Yield the content of a file on the front-end."""
@@ -123,11 +125,12 @@ class Transfer:
                 self.oned.call("one.image.delete", number)
 
     def _temporary(self) -> dict[int, str]:
-        return {
-            int(image.findtext("ID", "")): image.findtext("STATE", "")
-            for image in self.oned.pool("one.imagepool.info", owner=MINE)
-            if (match := TEMPORARY.fullmatch(image.findtext("NAME", ""))) and match[1] == self.name
-        }
+        states = {}
+        for image in self.oned.pool("one.imagepool.info", owner=MINE):
+            match = TEMPORARY.fullmatch(image.findtext("NAME", ""))
+            if match and match[1] == self.name:
+                states[int(image.findtext("ID", ""))] = image.findtext("STATE", "")
+        return states
 
     def _pauses(self, what: str) -> Iterator[None]:
         end = time.monotonic() + self.limit_s

@@ -60,14 +60,17 @@ def away_from(names: Collection[str], cloud: Cloud) -> Goal:
 
 def back_to(names: Collection[str], cloud: Cloud) -> Goal:
     """Return the goal that gives drained hosts their machines again."""
-    return {
-        number: {host.number}
-        for host in cloud.hosts.values()
-        if host.name in names
-        for number in host.had & cloud.machines.keys()
-        if (one := cloud.machines[number]).state is not State.GONE
-        and (one.host != host.number or is_moving(one, cloud.hosts.values()))
-    }
+    goal = {}
+    for host in cloud.hosts.values():
+        if host.name not in names:
+            continue
+        for vm_id in host.had & cloud.machines.keys():
+            vm = cloud.machines[vm_id]
+            if vm.state is State.GONE:
+                continue
+            if vm.host != host.number or is_moving(vm, cloud.hosts.values()):
+                goal[vm_id] = {host.number}
+    return goal
 
 
 def take_out(oned: Oned, names: Collection[str]) -> None:
@@ -138,9 +141,8 @@ class Mover:
             self._judge(cloud)
             planned = plan(cloud, self._goal(cloud), self.consents)
             due = planned.moves[: self.jobs - len(self._moving)]
-            if self._is_in_doubt(
-                cloud, [it.machine.number for it in due if it.how is not How.LIVE]
-            ):
+            cold_ids = [move.machine.number for move in due if move.how is not How.LIVE]
+            if self._is_in_doubt(cloud, cold_ids):
                 continue
             for move in due:
                 self._begin(move)
@@ -154,13 +156,16 @@ class Mover:
             calm = not (awaited or planned.moves)
 
     def _goal(self, cloud: Cloud) -> Goal:
-        return {
-            number: set(hosts) - failed.keys()
-            if len(failed := self._failed[number]) < _ATTEMPTS
-            else ()
-            for number, hosts in self.goal(cloud).items()
-            if number not in self._moving and not self._doubt(cloud.machines[number])
-        }
+        remaining: dict[int, Collection[int]] = {}
+        for vm_id, target_ids in self.goal(cloud).items():
+            if vm_id in self._moving or self._doubt(cloud.machines[vm_id]):
+                continue
+            failed_targets = self._failed[vm_id].keys()
+            if len(failed_targets) < _ATTEMPTS:
+                remaining[vm_id] = set(target_ids) - failed_targets
+            else:
+                remaining[vm_id] = ()
+        return remaining
 
     def _is_in_doubt(self, cloud: Cloud, numbers: Collection[int]) -> bool:
         """Ask the hypervisors about some machines, and return whether one must stay."""
@@ -172,7 +177,8 @@ class Mover:
     def _doubt(self, machine: Machine) -> str:
         # Its owner may have started it while the hypervisors were asked.
         state, why = self._doubts.get(machine.number, (State.GONE, ""))
-        return "" if state is not State.RUNNING and machine.state is State.RUNNING else why
+        has_started_since = state is not State.RUNNING and machine.state is State.RUNNING
+        return "" if has_started_since else why
 
     def _stuck(self, cloud: Cloud, planned: Plan) -> list[str]:
         doubts = {it: why for it in self.goal(cloud) if (why := self._doubt(cloud.machines[it]))}
@@ -200,10 +206,14 @@ class Mover:
             return
         self._remove(move.displaces)
         live = move.how is How.LIVE
-        off = int(bool(move.machine.devices or move.machine.has_folders))
+        needs_poweroff = move.machine.devices or move.machine.has_folders
+        off = 1 if needs_poweroff else 0  # 1 powers the VM off, 0 saves its memory
         if move.how is How.PAUSED and keeps_memory_off_disks(self.oned, move.machine.owner):
-            self._fail(move, "it may have secrets in its memory, which would be written to a disk;"
-                       " let its owner switch it off")  # fmt: skip
+            self._fail(
+                move,
+                "it may have secrets in its memory, which would be written to a disk;"
+                " let its owner switch it off",
+            )
             return
         try:
             self.oned.call("one.vm.migrate", number, move.target.number, live, True, -1, off)
@@ -213,12 +223,13 @@ class Mover:
             self._moving[number] = move
 
     def _remove(self, workers: Collection[Machine]) -> None:
-        for number in (one.number for one in workers):
-            self._await([number], is_moving)
-            for one in read_machines(self.oned, [number]):
-                self.oned.call("one.vm.action", "terminate-hard", one.number)
-        for one in workers:
-            self._await([one.number], lambda worker, _: worker.state is not State.FAILED)
+        for worker in workers:
+            self._await([worker.number], is_moving)
+            # Read it again: it may have been terminated meanwhile.
+            for current in read_machines(self.oned, [worker.number]):
+                self.oned.call("one.vm.action", "terminate-hard", current.number)
+        for worker in workers:
+            self._await([worker.number], lambda vm, _: vm.state is not State.FAILED)
 
     def _fail(self, move: Move, why: str) -> None:
         assert move.target is not None

@@ -34,18 +34,18 @@ def unmanaged(hosts: RemoteHosts, read: Callable[[], Iterable[Host]]) -> tuple[l
     foreign: list[str] = []
     for host in read():
         # oned lists a foreign guest as the zombie -1.
-        zombies, wilds = (
-            host.element.findtext(f"TEMPLATE/{key}", "").split(", ") for key in ("ZOMBIES", "WILDS")
-        )
-        guests = {*wilds, *(f"one-{one}" for one in zombies if one.isdecimal())}
+        zombies = host.element.findtext("TEMPLATE/ZOMBIES", "").split(", ")
+        wilds = host.element.findtext("TEMPLATE/WILDS", "").split(", ")
+        guests = {*wilds, *(f"one-{vm_id}" for vm_id in zombies if vm_id.isdecimal())}
         if (answer := answers.get(host.name)) and answer.code == 0:
             guests.update(answer.text.splitlines())
-        guests -= {"", *(f"one-{one}" for one in host.machines.union(before.get(host.name, ())))}
-        numbered = {one for one in guests if re.fullmatch(r"one-\d+", one)}
-        for lines, names in ((lost, numbered), (foreign, guests - numbered)):
-            if names:
-                listed = printable(", ".join(sorted(names)), 2000)
-                lines.append(f"{host.name} runs {listed}, which OpenNebula does not manage there")
+        managed_ids = host.machines.union(before.get(host.name, ()))
+        guests -= {"", *(f"one-{vm_id}" for vm_id in managed_ids)}
+        numbered = {guest for guest in guests if re.fullmatch(r"one-\d+", guest)}
+        for lines, guest_names in ((lost, numbered), (foreign, guests - numbered)):
+            if guest_names:
+                listing = printable(", ".join(sorted(guest_names)), 2000)
+                lines.append(f"{host.name} runs {listing}, which OpenNebula does not manage there")
     failed = [life.not_asked(name, it) for name, it in answers.items() if it.code and not it.error]
     return lost, foreign, failed
 
@@ -67,8 +67,9 @@ class Witnesses:
         self, cloud: Cloud, numbers: Collection[int], failed: Collection[int] = ()
     ) -> dict[int, str]:
         """Return why some of these machines must stay. A move of those ``failed`` has failed."""
-        known = (cloud.machines[number] for number in numbers)
-        if not (machines := [one for one in known if not is_moving(one, cloud.hosts.values())]):
+        known = [cloud.machines[vm_id] for vm_id in numbers]
+        machines = [vm for vm in known if not is_moving(vm, cloud.hosts.values())]
+        if not machines:
             return {}
         asked = {
             host.name: host
@@ -87,8 +88,8 @@ class Witnesses:
             if places := [name for name, own in guests.items() if guest in own and name != home]:
                 self.found.add(one.number)
                 doubts[one.number] = (
-                    f"{short_list(places)} runs it, unknown to OpenNebula; before it is moved or"
-                    f" resumed, end that guest there: virsh shutdown {guest}"
+                    f"{short_list(places)} runs it, unknown to OpenNebula; before it is moved"
+                    f" or resumed, end that guest there: virsh shutdown {guest}"
                 )
             elif one.state in AT_REST and source in unasked and not one.moves_without_host:
                 cause = life.not_asked(source, unasked[source])
@@ -108,7 +109,10 @@ class Witnesses:
                 return life.not_asked(name, answer)
             records = self.oned.info("one.vm.info", machine.number, False).iter("HISTORY")
             had = any(number_of(one, "HID") == hosts[name].number for one in records)
-            if had and life.ask(self.hosts, [name])[name][0] is not life.Life.FENCED:
+            if not had:
+                continue
+            liveness_state, _ = life.ask(self.hosts, [name])[name]
+            if liveness_state is not life.Life.FENCED:
                 remedy = f"if {name} is off, move it with onevm migrate"
                 if machine.state is State.UNKNOWN:  # that would move it without its folder
                     remedy = DEAD_HOST_HELP

@@ -44,7 +44,8 @@ def set_again(oned: Oned, hosts: Iterable[Host]) -> None:
     for host in hosts:
         words = host.element.findtext(f"TEMPLATE/{_LIFTED}", "").split()
         if len(words) == 2 and all(word.isdecimal() for word in words):
-            _lock(oned, host.number, int(words[0]), int(words[1]))
+            vm_id, level = map(int, words)
+            _lock(oned, host.number, vm_id, level)
 
 
 def _lock(oned: Oned, host: int, machine: int, level: int) -> None:

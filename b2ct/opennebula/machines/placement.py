@@ -153,17 +153,20 @@ class _Planner:
             elif why := self._obstacle(one):
                 self._stays([one], why)
             else:
-                units[self.rules.together.get(one.number) or frozenset({one.number})].append(one)
+                # The VMs that an affinity rule keeps together are placed as one set.
+                set_ids = self.rules.together.get(one.number) or frozenset({one.number})
+                units[set_ids].append(one)
         for unit in sorted(units.values(), key=self._order):
             self._place(unit)
         return self.result
 
     def _order(self, unit: Sequence[Machine]) -> tuple[float, ...]:
         """Important machines come first, then those with few possible hosts, then large ones."""
-        hosts = sum(not self._objection(unit, room) for room in self._targets(unit))
+        possible_hosts = [room for room in self._targets(unit) if not self._objection(unit, room)]
         priority = max(one.priority for one in unit)
         memory = sum(one.memory for one in unit)
-        return all(one.is_worker for one in unit), -priority, hosts, -memory
+        only_workers = all(one.is_worker for one in unit)
+        return only_workers, -priority, len(possible_hosts), -memory
 
     def _targets(self, unit: Sequence[Machine]) -> list[_Room]:
         allowed = set.intersection(*(set(self.goal[one.number]) for one in unit))
@@ -240,11 +243,14 @@ class _Planner:
         places = {one.host for one in others if one.state in {State.RUNNING, State.BUSY}}
         if places and room.host.number not in places:
             return "its VM group excludes"
-        if why := next((why for one in unit for why in self._objections(one, room)), ""):
-            return why
+        for vm in unit:
+            if first_reason := next(self._objections(vm, room), ""):
+                return first_reason
         if room.devices_after(unit) is None:
             return "no free PCI device of its kind on"
-        return "too little disk on" if self._disk(unit) > room.free_disk(unit[0].datastore) else ""
+        if self._disk(unit) > room.free_disk(unit[0].datastore):
+            return "too little disk on"
+        return ""
 
     def _disk(self, unit: Sequence[Machine]) -> int:
         return sum(one.disk for one in unit if not self.cloud.is_shared(one))
@@ -266,13 +272,15 @@ class _Planner:
             else:
                 abroad = room.host.cluster != self.cloud.hosts[unit[0].host].cluster
                 memory = room.memory if self.tight else -room.memory
-                regular = sum(not self.consents.preempts(worker) for worker in gone)
-                possible.append(((regular, len(gone), abroad, memory), room, gone))
+                regular_workers = [worker for worker in gone if not self.consents.preempts(worker)]
+                cost = (len(regular_workers), len(gone), abroad, memory)
+                possible.append((cost, room, gone))
         if not possible:
             why = "; ".join(f"{why} {short_list(names)}" for why, names in reasons.items())
             group = f"its VM group keeps {len(unit)} VMs together: " if len(unit) > 1 else ""
             self._stays(unit, group + (why or "no other host is enabled and monitored"))
             return
+        # The first item of a candidate is its cost.
         _, room, gone = min(possible, key=lambda one: one[0])
         room.take(unit, gone, self._disk(unit))
         room.workers = [one for one in room.workers if one not in gone]

@@ -156,7 +156,8 @@ def is_moving(machine: Machine, hosts: Iterable[Host]) -> bool:
 
 def read_hosts(oned: Oned) -> dict[int, Host]:
     """Return the hosts by ID."""
-    return {one.number: one for one in map(host_of, oned.info("one.hostpool.info").findall("HOST"))}
+    hosts = map(host_of, oned.info("one.hostpool.info").findall("HOST"))
+    return {host.number: host for host in hosts}
 
 
 def read_machines(oned: Oned, numbers: Collection[int]) -> Iterator[Machine]:
@@ -177,7 +178,8 @@ def read_machines(oned: Oned, numbers: Collection[int]) -> Iterator[Machine]:
     for number in sorted(large.intersection(numbers)):
         # As long as nothing is known, it must not count as off or gone.
         unknown = replace(_machine(vm.Machine(Element("VM"))), number=number, state=State.BUSY)
-        yield replace(next(read("one.vmpool.info", number, number), unknown), too_large=True)
+        brief_vm = next(read("one.vmpool.info", number, number), unknown)
+        yield replace(brief_vm, too_large=True)
 
 
 def count_machines(oned: Oned) -> Counter[str]:
@@ -189,8 +191,13 @@ def count_machines(oned: Oned) -> Counter[str]:
         counts[State.UNKNOWN.value] += 1
 
     for one in map(vm.Machine, oned.pool("one.vmpool.info", leave_out)):
-        away = "stored" if one.state in STORED else "waiting"
-        counts[away if (state := _state(one)) is State.GONE else state.value] += 1
+        state = _state(one)
+        if state is not State.GONE:
+            counts[state.value] += 1
+        elif one.state in STORED:
+            counts["stored"] += 1
+        else:
+            counts["waiting"] += 1
     return counts
 
 
@@ -199,6 +206,7 @@ def read_cloud(oned: Oned) -> Cloud:
     hosts = read_hosts(oned)
     numbers = {number for host in hosts.values() for number in host.machines | host.had}
     machines = {one.number: one for one in read_machines(oned, numbers)}
+    # The second item is the owner's SCHED_REQUIREMENTS, which may refer to monitoring data.
     if any(one.requirements[1] for one in machines.values()):
         add_measurements((host.element for host in hosts.values()), oned.info)
     datastores = {_number(one, "ID"): one for one in oned.info("one.datastorepool.info")}

@@ -256,8 +256,9 @@ class _Trial:
             _, words, hint = STEPS[len(self._times)]
             hint = error.hint or hint.format(number=self.number, host=self.host)
             return f"{words}: {error}", f"Look at {hint}", self._cloud("log")
-        problem = self._judge_ports()
-        return problem, _OPEN_HINT.format(host=self.host) if problem else "", ""
+        if problem := self._judge_ports():
+            return problem, _OPEN_HINT.format(host=self.host), ""
+        return "", "", ""
 
     def _judge_ports(self) -> str:
         """Note what the security groups were seen to do; return a problem, or an empty text."""
@@ -287,8 +288,8 @@ class _Trial:
             self._times.append(time.monotonic())
 
     def _tell(self) -> None:
-        step = STEPS[len(self._times)][0]
-        self._progress(f"waiting for: {step}", int(time.monotonic() - self._begun), 0)
+        title, _, _ = STEPS[len(self._times)]
+        self._progress(f"waiting for: {title}", int(time.monotonic() - self._begun), 0)
 
     def _read(self) -> ElementTree.Element:
         """Return the machine as OpenNebula describes it, and take over what is new.
@@ -301,7 +302,8 @@ class _Trial:
         if record is not None:
             self.host = record.findtext("HOSTNAME", "")
             # OpenNebula sets RSTIME when the image is copied.
-            self._reach(2 if record.findtext("RSTIME", "0") != "0" else 1)
+            is_image_copied = record.findtext("RSTIME", "0") != "0"
+            self._reach(2 if is_image_copied else 1)
         if state in (_RUNNING, _POWEROFF):
             self._reach(_UNTIL_RUNNING)
         if state not in (*_ON_THE_WAY, _RUNNING):
@@ -380,10 +382,11 @@ class _Trial:
         """Follow the ssh program until the key is accepted; return the reason if it is not."""
         reason = "no answer"
         for event in _events(program, self._end):
-            if event.get("event") in ("answers", "in"):
-                self._reach(len(STEPS) - (event["event"] == "answers"))
             if event.get("event") == "in":
+                self._reach(len(STEPS))
                 return ""
+            if event.get("event") == "answers":
+                self._reach(len(STEPS) - 1)  # all but the login
             reason = event.get("reason", reason)
             self._tell()
             self._read()

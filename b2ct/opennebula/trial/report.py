@@ -66,7 +66,8 @@ class MachineReport:
         lines += [f"  {line}" for line in step_lines(self.steps)]
         if self.good:
             lines.append(f"Reachable over ssh at {self.address} after {human_time(self.seconds)}.")
-            lines += [f"Security groups: {self.filtering}."] if self.filtering else []
+            if self.filtering:
+                lines.append(f"Security groups: {self.filtering}.")
         else:
             lines.append(f"FAILED: {self.explanation}")
         if self.kept:
@@ -84,14 +85,11 @@ class MachineReport:
 
 def step_lines(steps: Sequence[Step]) -> list[str]:
     """Return a line for each step: its title, its time, and a bar."""
-    longest = max([step.seconds for step in steps], default=0) or 1
-    return (
-        aligned(
-            [
-                (step.title, f"{step.seconds:6.1f} s", "#" * round(_BAR * step.seconds / longest))
-                for step in steps
-            ]
-        )
-        if steps
-        else []
-    )
+    if not steps:
+        return []
+    longest_s = max(step.seconds for step in steps) or 1
+    rows = []
+    for step in steps:
+        bar = "#" * round(_BAR * step.seconds / longest_s)
+        rows.append((step.title, f"{step.seconds:6.1f} s", bar))
+    return aligned(rows)

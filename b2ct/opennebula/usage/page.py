@@ -27,16 +27,20 @@ class Chart(NamedTuple):
 
 def html(report: UsageReport) -> str:
     """Return the page."""
-    ranked = sorted(report.grouped("organisation").items(), key=lambda one: -one[1].core_s)
-    organisations = {name: amount for (name,), amount in ranked}
+    totals = {name: amount for (name,), amount in report.grouped("organisation").items()}
+    ranked_names = sorted(totals, key=lambda name: -totals[name].core_s)
+    organisations = {name: totals[name] for name in ranked_names}
     colours = {name: _COLOURS[min(n, len(_COLOURS) - 1)] for n, name in enumerate(organisations)}
     months = _months(report)
     amounts = report.grouped("month", "organisation")
     charts = []
     for figure, title in _CHARTS.items():
         values = {key: amount.figures()[figure] or 0 for key, amount in amounts.items()}
-        columns = {one: {name: values.get((one, name), 0) for name in colours} for one in months}
-        if highest := max((sum(one.values()) for one in columns.values()), default=0):
+        columns = {}
+        for month in months:
+            columns[month] = {name: values.get((month, name), 0) for name in colours}
+        highest = max((sum(column.values()) for column in columns.values()), default=0)
+        if highest:
             charts.append(Chart(title, columns, _ticks(highest)))
     return page_template("b2ct.opennebula.usage").render(
         report=report,
@@ -50,8 +54,11 @@ def html(report: UsageReport) -> str:
 
 def _months(report: UsageReport) -> list[str]:
     """Return the months from the first to the last, also those without usage."""
-    used = [int(month[:4]) * 12 + int(month[5:]) - 1 for (month,) in report.grouped("month")]
-    return [f"{n // 12}-{n % 12 + 1:02}" for n in range(used[0], used[-1] + 1)] if used else []
+    # Number the months consecutively, from January of year 0.
+    indexes = [int(month[:4]) * 12 + int(month[5:]) - 1 for (month,) in report.grouped("month")]
+    if not indexes:
+        return []
+    return [f"{index // 12}-{index % 12 + 1:02}" for index in range(indexes[0], indexes[-1] + 1)]
 
 
 def _ticks(highest: float) -> list[float]:

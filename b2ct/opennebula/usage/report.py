@@ -46,7 +46,8 @@ class Amount(NamedTuple):
     @classmethod
     def total(cls, amounts: Iterable[Amount]) -> Amount:
         """Add amounts."""
-        return cls._make(map(sum, zip(cls(), *amounts, strict=True)))
+        values_by_field = zip(cls(), *amounts, strict=True)
+        return cls._make(map(sum, values_by_field))
 
     def priced(self, rates: Rates | None) -> Amount:
         """Return the amount with its cost, rounded to cents so that all sums of costs agree."""
@@ -79,10 +80,11 @@ class Amount(NamedTuple):
 
     def cells(self) -> list[str]:
         """Return the figures for people, in the order of ``HEADS``."""
-        return [
-            "–" if value is None else format(value, ",.1f" if key.endswith("hours") else ".0%")
-            for key, value in self.figures().items()
-        ]
+        cells = []
+        for key, value in self.figures().items():
+            number_format = ",.1f" if key.endswith("hours") else ".0%"
+            cells.append("–" if value is None else format(value, number_format))
+        return cells
 
 
 @dataclass(frozen=True)
@@ -105,32 +107,39 @@ class UsageReport:
             raise B2ctError("a newer b2ct has deployed this site", "use that version")
         if not sums["counted"]:
             raise B2ctError("the first count is not finished", "see: journalctl -u b2ct-usage")
-        amounts = {tuple(row[:3]): Amount(*row[3:]) for row in sums["rows"]}
+        amounts: dict[tuple[str, ...], Amount] = {}
+        for month, organisation, user, *figures in sums["rows"]:
+            amounts[month, organisation, user] = Amount(*figures)
         return cls(site, datetime.fromtimestamp(sums["counted"], UTC), amounts)
 
     def select(
         self, by: Sequence[str], first: str, last: str, organisations: Sequence[str]
     ) -> UsageReport:
         """Return the report of some months, and of some organisations or else all."""
-        known = sorted({key[1] for key in self.amounts})
+        known = sorted({organisation for _, organisation, _ in self.amounts})
         for name in organisations:
             if name not in known:
                 hint = f"there are: {', '.join(known) or 'none'}"
                 raise B2ctError(f"no usage of an organisation {name!r} was counted", hint)
-        amounts = {
-            key: amount
-            for key, amount in self.amounts.items()
-            if first <= key[0] <= last and key[1] in (organisations or known)
+        amounts = {}
+        for key, amount in self.amounts.items():
+            month, organisation, _ = key
+            if first <= month <= last and organisation in (organisations or known):
+                amounts[key] = amount
+        # Remote VMs belong to no organisation; Slurm knows whose jobs ran on them.
+        abroad = {
+            (month, cloud): usage
+            for (month, cloud), usage in self.abroad.items()
+            if first <= month <= last
         }
-        # Slurm knows whose jobs ran there; the machines belong to no organisation.
-        abroad = {key: use for key, use in self.abroad.items() if first <= key[0] <= last}
         return replace(self, amounts=amounts, by=by, abroad={} if organisations else abroad)
 
     def priced(self, prices: Prices) -> UsageReport:
         """Return the report with costs, each at the prices of its month."""
-        amounts = {
-            key: amount.priced(prices.rates_in(key[0])) for key, amount in self.amounts.items()
-        }
+        amounts = {}
+        for key, amount in self.amounts.items():
+            month, _, _ = key
+            amounts[key] = amount.priced(prices.rates_in(month))
         return replace(self, amounts=amounts, prices=prices)
 
     @property
@@ -169,7 +178,8 @@ class UsageReport:
         """Return the sums by some keys, sorted."""
         groups: dict[tuple[str, ...], list[Amount]] = {}
         for key, amount in self.amounts.items():
-            groups.setdefault(tuple(key[KEYS.index(one)] for one in by), []).append(amount)
+            group = tuple(key[KEYS.index(column)] for column in by)
+            groups.setdefault(group, []).append(amount)
         return {key: Amount.total(groups[key]) for key in sorted(groups)}
 
     def as_json(self) -> dict[str, Any]:
@@ -201,14 +211,16 @@ class UsageReport:
         title = f"Usage of {self.site}, counted until {self.counted:%Y-%m-%d %H:%M} UTC"
         if not self.amounts:
             return f"{title}\nNo VM ran in this period.\n"
-        groups = [*self.grouped(*self.by).items(), (("total", "", "")[: len(self.by)], self.total)]
-        cells = [self.heads, *(self.cells(amount) for _, amount in groups)]
+        groups = self.grouped(*self.by)
+        total_label = ("total", "", "")[: len(self.by)]
+        labels = [self.by, *groups, total_label]
+        cells = [self.heads, *map(self.cells, groups.values()), self.cells(self.total)]
         widths = [max(map(len, column)) for column in zip(*cells, strict=True)]
-        head, *rows = (
-            [*map(printable, key), *map(str.rjust, row, widths)]
-            for key, row in zip([self.by, *(key for key, _ in groups)], cells, strict=True)
-        )
-        return f"{title}\n\n{table(head, rows)}\n"
+        rows = []
+        for label, figures in zip(labels, cells, strict=True):
+            rows.append([*map(printable, label), *map(str.rjust, figures, widths)])
+        headings, *body = rows
+        return f"{title}\n\n{table(headings, body)}\n"
 
     def as_csv(self) -> str:
         """Return the rows for a spreadsheet, with the mark by which Excel knows UTF-8."""

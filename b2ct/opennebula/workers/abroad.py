@@ -56,8 +56,9 @@ def read_abroad(hosts: Hosts) -> dict[str, Abroad]:
 
 def use_by_month(hosts: Hosts) -> dict[tuple[str, str], tuple[int, float]]:
     """Return the machines that were started, and the hours, by month and cloud."""
-    return {
-        (month, name): (one.get("started", {}).get(month, 0), hours)
-        for name, one in _report(hosts)["clouds"].items()
-        for month, hours in one["hours"].items()
-    }
+    usage = {}
+    for name, counters in _report(hosts)["clouds"].items():
+        for month, hours in counters["hours"].items():
+            started_count = counters.get("started", {}).get(month, 0)
+            usage[month, name] = (started_count, hours)
+    return usage

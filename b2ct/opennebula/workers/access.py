@@ -119,10 +119,10 @@ def read_access(loaded: LoadedSite, vault: VaultOptions, login: Login) -> Access
     passwords = control.variables.get("opennebula_objects_user_passwords") or {}
     secrets = control.variables.get("ec2_secrets") or {}
     return Access(
-        public_name(site),
-        HTTPS_PORT,
-        authority if signs_front_end else "",
-        dict(passwords),
-        dict(secrets),
-        authority if signs_grid else "",
+        host=public_name(site),
+        port=HTTPS_PORT,
+        authority=authority if signs_front_end else "",
+        passwords=dict(passwords),
+        ec2_secrets=dict(secrets),
+        grid_authority=authority if signs_grid else "",
     )

@@ -31,11 +31,11 @@ With a token in BEARER_TOKEN:
 
 def grid_facts(site: Site, partition: str, authority: str) -> dict[str, Any] | None:
     """Return the facts as JSON's types; None if the partition takes no grid jobs."""
-    tokens = [
-        {claim: account[setting] for setting, claim in _CLAIMS.items() if setting in account}
-        for account in grid.accounts(site)
-        if account["partition"] == partition
-    ]
+    tokens = []
+    for account in grid.accounts(site):
+        if account["partition"] == partition:
+            claims = {claim: account[key] for key, claim in _CLAIMS.items() if key in account}
+            tokens.append(claims)
     if not tokens:
         return None
     return {
@@ -50,9 +50,9 @@ def grid_facts(site: Site, partition: str, authority: str) -> dict[str, Any] | N
 def grid_text(site: Site, facts: dict[str, Any]) -> str:
     """Return the text for the organisation's administrators."""
     workers = site.workers[facts["queue"]]
-    claims = [
-        "".join(f"  {claim}={value}" for claim, value in token.items()) for token in facts["tokens"]
-    ]
+    claims = []
+    for token in facts["tokens"]:
+        claims.append("".join(f"  {claim}={value}" for claim, value in token.items()))
     text = _TEXT.format(
         site=site.site,
         workers=workers,

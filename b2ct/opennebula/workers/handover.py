@@ -114,6 +114,7 @@ class Handover:
         }
         if self._by_ec2:
             login = {"EC2": self.access.ec2_endpoint, "access key": self.name}
+        lifetime = f"{one.lifetime_hours} hours; then a worker is removed, whatever it does"
         facts = login | {
             "secret key" if self._by_ec2 else "password": self.password or "comes separately",
             "template": self.name,
@@ -121,7 +122,7 @@ class Handover:
             "one worker": f"{size.cpu} processors, {format_size(size.memory)} of memory,"
             f" {format_size(size.disk)} of disk",
             "limit": f"{one.number} workers at a time",
-            "lifetime": f"{one.lifetime_hours} hours; then a worker is removed, whatever it does",
+            "lifetime": lifetime,
             "CVMFS": ", ".join(one.needed_repositories) or "no repositories",
         }
         lines = [
