@@ -19,10 +19,10 @@ from pathlib import Path
 sys.path.insert(0, "/usr/lib/b2ct/b2ct_node.zip")
 from b2ct_node.client import Client
 from b2ct_node.hypervisors import run_on
-from b2ct_node.machines import MINE, NOT_DONE, RUNNING, read_machines
 from b2ct_node.programs.ec2 import PORT
 from b2ct_node.programs.ec2.client import signed_query
 from b2ct_node.rounds import settings_of
+from b2ct_node.vms import MINE, NOT_DONE, RUNNING, read_machines
 
 #: On the hypervisor: reset a guest, and print the seconds from its agent's answer to its secrets.
 WATCH = """

@@ -31,10 +31,10 @@ from b2ct.maintain.backups.backup import Part, Saving  # noqa: E402 - needs the 
 from b2ct.maintain.backups.restic import Restic  # noqa: E402 - needs the path
 from b2ct.maintain.site import RunningSite  # noqa: E402 - needs the path
 from b2ct.opennebula.frontend import Frontend  # noqa: E402 - needs the path
-from b2ct.opennebula.machines.drain import away_from  # noqa: E402 - needs the path
-from b2ct.opennebula.machines.placement import Consents, plan  # noqa: E402 - needs the path
-from b2ct.opennebula.machines.state import read_cloud  # noqa: E402 - needs the path
 from b2ct.opennebula.oned import open_oned  # noqa: E402 - needs the path
+from b2ct.opennebula.vms.drain import away_from  # noqa: E402 - needs the path
+from b2ct.opennebula.vms.placement import Consents, plan  # noqa: E402 - needs the path
+from b2ct.opennebula.vms.state import read_cloud  # noqa: E402 - needs the path
 from b2ct.remote.connection import Connection  # noqa: E402 - needs the path
 from b2ct.remote.fleet import Fleet  # noqa: E402 - needs the path
 from b2ct.remote.hosts import RemoteHosts  # noqa: E402 - needs the path

@@ -197,7 +197,7 @@ def _replaced_ranges(pools: Pools, variables: Variables) -> Iterator[Edit]:
 
 
 def _datastores(site: Site, oned: Oned, variables: Variables) -> Iterator[Edit]:
-    from ansible_collections.b2ct.cloud.plugins.module_utils.node.machines import Machine
+    from ansible_collections.b2ct.cloud.plugins.module_utils.node.vms import Machine
     from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import datastore_changes
 
     stores = {text_of(store, "NAME"): store for store in oned.pool("one.datastorepool.info")}

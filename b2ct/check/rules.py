@@ -16,22 +16,6 @@ from b2ct.check.clusters import (
     storage_clients,
     storage_reach,
 )
-from b2ct.check.machines import (
-    boards,
-    buildings,
-    disks,
-    fencing,
-    general,
-    hypervisors,
-    identity,
-    kernel,
-    outlets,
-    proxy,
-    releases,
-    repositories,
-    sources,
-    volumes,
-)
 from b2ct.check.networks import (
     addresses,
     devices,
@@ -45,6 +29,22 @@ from b2ct.check.networks import (
     routes,
     virtual_networks,
     vpn,
+)
+from b2ct.check.nodes import (
+    bmc,
+    buildings,
+    disks,
+    fencing,
+    general,
+    hypervisors,
+    identity,
+    kernel,
+    outlets,
+    proxy,
+    releases,
+    repositories,
+    sources,
+    volumes,
 )
 from b2ct.check.opennebula import (
     attributes,
@@ -145,7 +145,7 @@ RULES: Final[tuple[Callable[[Report], None], ...]] = (
     outlets.outlets,
     outlets.repeated_outlets,
     outlets.pacemaker_plugs,
-    boards.settings,
+    bmc.settings,
     cluster.members,
     cluster.releases,
     cluster.links,

@@ -18,7 +18,7 @@ from b2ct.commands._options import (
     site_argument,
     vault_options,
 )
-from b2ct.commands._silence import needs_nodes, no_node_answers, stop
+from b2ct.commands._unreachable import needs_nodes, no_node_answers, stop
 from b2ct.errors import B2ctError
 from b2ct.inventory.groups import groups
 from b2ct.model import Site

@@ -18,8 +18,8 @@ from b2ct.commands._options import (
     is_off_option,
     refuse_unknown_checks,
 )
-from b2ct.commands._silence import command_name, no_node_answers, print_json, reported, stop
 from b2ct.commands._site import show, site_options
+from b2ct.commands._unreachable import command_name, no_node_answers, print_json, reported, stop
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, read_site
 from b2ct.remote.fleet import Login
@@ -28,7 +28,7 @@ from b2ct.text.suggest import quoted
 if TYPE_CHECKING:
     from b2ct.maintain.site import RunningSite
     from b2ct.maintain.work import Work
-    from b2ct.remote.silence import Silence
+    from b2ct.remote.unreachable import Silence
 
 _EXIT_CODES = (
     "The exit code is 0 on success, 1 if a step failed (with --dry-run: if something blocks the"
@@ -172,7 +172,7 @@ def moving_options(command: Command) -> Command:
         **own: Any,  # noqa: ANN401 - click's
     ) -> object:
         from b2ct.maintain.evacuation.drain import Moving
-        from b2ct.opennebula.machines.placement import Consents
+        from b2ct.opennebula.vms.placement import Consents
 
         consents = Consents(interrupt, own.pop("remove_workers", False))
         return command(*args, moving=Moving(consents, jobs, limit_s), **own)

@@ -10,8 +10,8 @@ from pathlib import Path
 import click
 
 from b2ct.commands._options import consent_option
-from b2ct.commands._silence import print_json, reported, reported_as_stage
 from b2ct.commands._site import EXIT_PROBLEMS, discard_option, lost_option, site_options
+from b2ct.commands._unreachable import print_json, reported, reported_as_stage
 from b2ct.errors import B2ctError
 from b2ct.load import LoadedSite, VaultOptions, read_site
 from b2ct.remote.fleet import Login

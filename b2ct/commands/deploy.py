@@ -26,8 +26,8 @@ from b2ct.commands._options import (
     stage_options,
     vault_options,
 )
-from b2ct.commands._silence import needs_nodes, reported_as_stage
 from b2ct.commands._site import EXIT_PROBLEMS, host_pattern
+from b2ct.commands._unreachable import needs_nodes, reported_as_stage
 from b2ct.commands.plan import show_plan
 from b2ct.load import VaultOptions, read_site
 from b2ct.remote.fleet import Login

@@ -141,7 +141,7 @@ def capture_command(
     """
     from b2ct.image.capture import capture, golden_node
     from b2ct.remote.hosts import RemoteHosts, open_hosts
-    from b2ct.remote.life import answer_of
+    from b2ct.remote.liveness import answer_of
 
     loaded = read_site(site)
     golden = golden_node(loaded.site, node)

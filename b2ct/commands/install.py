@@ -64,10 +64,10 @@ def command(
       b2ct install torino node1 node2
       b2ct install torino node2 --consent --json
     """
-    from b2ct.board.admit import Consents, admitted
-    from b2ct.board.isos import check_isos, made_isos
-    from b2ct.board.report import Outcome, Plan, ProgressView
-    from b2ct.board.run import install
+    from b2ct.bmc.admit import Consents, admitted
+    from b2ct.bmc.isos import check_isos, made_isos
+    from b2ct.bmc.report import Outcome, Plan, ProgressView
+    from b2ct.bmc.run import install
     from b2ct.deploy.session import locked, name_unfinished
     from b2ct.render import choose_nodes
     from b2ct.system.process import contained

@@ -10,8 +10,8 @@ from typing import Any
 import click
 
 from b2ct.commands._options import nodes_argument, refuse_unknown_checks, stage_options
-from b2ct.commands._silence import no_node_answers, stop
 from b2ct.commands._site import EXIT_PROBLEMS, host_pattern, site_options
+from b2ct.commands._unreachable import no_node_answers, stop
 from b2ct.load import VaultOptions, read_site
 from b2ct.remote.fleet import Login
 

@@ -12,8 +12,8 @@ import click
 
 from b2ct.check.report import short_list
 from b2ct.commands._options import consent_option, dry_run_option, nodes_argument
-from b2ct.commands._silence import no_node_answers, stop
 from b2ct.commands._site import EXIT_PROBLEMS, host_pattern, site_options
+from b2ct.commands._unreachable import no_node_answers, stop
 from b2ct.errors import B2ctError
 from b2ct.leftovers import report
 from b2ct.load import VaultOptions, read_site
@@ -119,7 +119,7 @@ def _print_json(
 
 
 def _name_silent(hosts: RemoteHosts, names: Collection[str]) -> None:
-    from b2ct.remote.life import no_answer
+    from b2ct.remote.liveness import no_answer
 
     for name, answer in hosts.run_each(dict.fromkeys(sorted(names), "true")).items():
         if answer.error:

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import click
 
-from b2ct.commands._silence import reported_as_stage
 from b2ct.commands._site import EXIT_PROBLEMS, show_state, site_options
+from b2ct.commands._unreachable import reported_as_stage
 from b2ct.errors import B2ctError
 from b2ct.load import LoadedSite, VaultOptions, read_site
 from b2ct.remote.fleet import Login

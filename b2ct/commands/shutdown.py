@@ -52,7 +52,7 @@ def command(
       b2ct shutdown torino --consent
       b2ct shutdown torino --consent --suspend --force-off
     """
-    from b2ct.maintain.switching.power_machines import Patience
+    from b2ct.maintain.switching.power_vms import Patience
     from b2ct.maintain.switching.shutdown import shutdown
 
     if not consent and not click.get_current_context().params["dry_run"]:

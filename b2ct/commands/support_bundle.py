@@ -9,8 +9,8 @@ from pathlib import Path
 import click
 
 from b2ct.commands._options import SizeType, consent_option, nodes_argument
-from b2ct.commands._silence import no_node_answers, stop
 from b2ct.commands._site import show, site_options
+from b2ct.commands._unreachable import no_node_answers, stop
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, read_site
 from b2ct.remote.fleet import Login, fleet

@@ -71,11 +71,11 @@ def command(
       b2ct usage torino --by organisation --from 2027-01 --to 2027-03
       b2ct usage torino --from 2027 --csv usage.csv --html usage.html
     """
-    from b2ct.derived.abroad import workers_node
+    from b2ct.derived.vpn import workers_node
     from b2ct.opennebula.frontend import open_cloud
     from b2ct.opennebula.usage.page import html
     from b2ct.opennebula.usage.report import KEYS, STALE_S, fetch
-    from b2ct.opennebula.workers.abroad import use_by_month
+    from b2ct.opennebula.workers.bursting import use_by_month
     from iso_builder.atomic import write_atomically
 
     if first > last:

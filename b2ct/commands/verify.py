@@ -16,8 +16,8 @@ from b2ct.commands._options import (
     vault_options,
     write_output,
 )
-from b2ct.commands._silence import needs_nodes, no_node_answers, stop
 from b2ct.commands._site_path import SitePath
+from b2ct.commands._unreachable import needs_nodes, no_node_answers, stop
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, read_site
 from b2ct.remote.fleet import Login, plain_fleet

@@ -63,7 +63,7 @@ def try_(
       b2ct vm try torino --template worker --keep
     """
     from b2ct.opennebula.frontend import open_cloud
-    from b2ct.opennebula.trial.machine import try_machine
+    from b2ct.opennebula.trial.vm import try_machine
 
     loaded = read_site(site)
     chosen = template or loaded.site.opennebula.test_template

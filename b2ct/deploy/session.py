@@ -36,7 +36,7 @@ from b2ct.remote.connection import socket_folder
 from b2ct.remote.fleet import Login, SelectedHosts, connections, select_hosts
 from b2ct.remote.hosts import HEARD, RemoteHosts
 from b2ct.remote.record import Record
-from b2ct.remote.silence import silence_of
+from b2ct.remote.unreachable import silence_of
 from b2ct.system.process import contained
 from b2ct.text.console import ProgressPrinter, say
 from b2ct.text.redact import Redactor

@@ -24,7 +24,7 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any, Final
 
-from b2ct.deploy import lock, lock_keeper
+from b2ct.deploy import lock, lock_agent
 from b2ct.errors import B2ctError
 from b2ct.model import Role, Site
 from b2ct.remote.connection import Connection, NodeBackend
@@ -93,15 +93,15 @@ def _nodes(
     count: int | None = None,
     suffix: str = "",
     sockets: Path | None = None,
-) -> tuple[list[lock_keeper.Node], str]:
+) -> tuple[list[lock_agent.Node], str]:
     """Return the nodes that b2ct can reach itself, control nodes first, and why one is missing.
 
     Their order depends on neither ``--limit`` nor the order in site.yml.
     """
     control = site.with_role(Role.CONTROL)
     file = os.environ.get("B2CT_LOCK_FILE") or FILE
-    command = f"set -- {shlex.quote(file + suffix)}\n{lock_keeper.ON_NODE}"
-    nodes: list[lock_keeper.Node] = []
+    command = f"set -- {shlex.quote(file + suffix)}\n{lock_agent.ON_NODE}"
+    nodes: list[lock_agent.Node] = []
     why_not = "the site has no nodes"
     for name in sorted(site.nodes, key=lambda name: (name not in control, name)):
         try:
@@ -134,8 +134,8 @@ def _owner(state: Path) -> str:
 
 
 @contextlib.contextmanager
-def _keeper(nodes: list[lock_keeper.Node], owner: str) -> Iterator[subprocess.Popen[bytes]]:
-    request = lock_keeper.Request(
+def _keeper(nodes: list[lock_agent.Node], owner: str) -> Iterator[subprocess.Popen[bytes]]:
+    request = lock_agent.Request(
         nodes=nodes[:_KEEPERS],
         spares=nodes[_KEEPERS:],
         owner=owner,
@@ -146,7 +146,7 @@ def _keeper(nodes: list[lock_keeper.Node], owner: str) -> Iterator[subprocess.Po
     with (
         debug.timed("ssh", names, "site lock"),
         subprocess.Popen(
-            [sys.executable, "-I", "-S", lock_keeper.__file__],
+            [sys.executable, "-I", "-S", lock_agent.__file__],
             bufsize=0,
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,

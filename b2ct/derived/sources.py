@@ -9,9 +9,9 @@ from typing import Any, Final
 from urllib.parse import unquote, urlsplit
 
 from b2ct.derived.once import once
-from b2ct.model.machines.install import Package, UrlType
-from b2ct.model.machines.proxy import is_among
-from b2ct.model.machines.releases import Family, Release, trees
+from b2ct.model.nodes.install import Package, UrlType
+from b2ct.model.nodes.proxy import is_among
+from b2ct.model.nodes.releases import Family, Release, trees
 from b2ct.model.opennebula.lines import repository_address
 from b2ct.model.resolved import ResolvedNode
 from b2ct.model.service import Secret

@@ -9,7 +9,7 @@ from b2ct.derived.datastores import datastores
 from b2ct.derived.once import once
 from b2ct.model import Role, Site
 from b2ct.model.opennebula.cloud import DatastoreType
-from b2ct.node.machines import MOST_PENDING
+from b2ct.node.vms import MOST_PENDING
 
 #: oned's limits for one round of the scheduler. At either one, a round stops for up to 15 s.
 PER_HOST: Final = "MAX_ACTIONS_PER_HOST"

@@ -1,6 +1,6 @@
 """New servers for a site: from the records that install keys write, or from a list."""
 
-from b2ct.discover.boards import board_addresses, clashes
+from b2ct.discover.bmc import board_addresses, clashes
 from b2ct.discover.compare import Finding, compare
 from b2ct.discover.lists import ServerList, read_list
 from b2ct.discover.plan import Plan, Wishes, plan_nodes

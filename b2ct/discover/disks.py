@@ -9,7 +9,7 @@ from typing import Any, Final
 from b2ct.discover.record import RecordedDisk, ServerRecord
 from b2ct.load.document import parse
 from b2ct.model import Disk, DiskType
-from b2ct.model.machines.storage import DRIVE_SERIAL, Drive
+from b2ct.model.nodes.storage import DRIVE_SERIAL, Drive
 from b2ct.new.disk import disk_lines
 
 #: The installer's doubts that a server's own drive bays and RAID controllers raise, too.

@@ -9,13 +9,13 @@ from ipaddress import ip_address
 from typing import Any, Final
 from urllib.parse import urlsplit
 
-from b2ct.check.machines.fencing import plain_address
-from b2ct.discover.boards import addresses_in
+from b2ct.check.nodes.fencing import plain_address
+from b2ct.discover.bmc import addresses_in
 from b2ct.discover.record import ServerRecord
 from b2ct.errors import Note
 from b2ct.model import BOARD_AGENTS, FenceDevice, Node, ResolvedNode, Role, Site, merged_hardware
 from b2ct.model.clusters.cluster import SBD_AGENT
-from b2ct.model.machines.fencing import NODE_PLACEHOLDER, PLUG_OPTIONS
+from b2ct.model.nodes.fencing import NODE_PLACEHOLDER, PLUG_OPTIONS
 
 #: Options that choose one server behind a device that several share.
 _OUTLET_OPTIONS: Final = frozenset({*PLUG_OPTIONS, "target", "uuid"})

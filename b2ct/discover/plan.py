@@ -12,7 +12,7 @@ from b2ct.check.networks.networks import Address
 from b2ct.check.report import short_list
 from b2ct.discover import disks, fencing
 from b2ct.discover.addresses import FreeAddresses
-from b2ct.discover.boards import addresses_in
+from b2ct.discover.bmc import addresses_in
 from b2ct.discover.compare import Comparison
 from b2ct.discover.listed import MisfitError, listed_addresses, listed_cards, may_be
 from b2ct.discover.record import ListedServer, RecordedDisk, ServerRecord

@@ -10,7 +10,7 @@ from ipaddress import ip_network
 from pathlib import Path
 from typing import Any, Final
 
-from b2ct.discover.boards import IN_COMMENT, addresses_in
+from b2ct.discover.bmc import IN_COMMENT, addresses_in
 from b2ct.discover.compare import Comparison
 from b2ct.discover.plan import Plan
 from b2ct.discover.record import ServerRecord

@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from b2ct.errors import B2ctError
-from b2ct.lab import inventory, keeper, running
+from b2ct.lab import inventory, running, supervisor
 from b2ct.lab.cables import set_cable
 from b2ct.lab.make import IDENTITY_FILE
 from b2ct.lab.monitor import qmp
@@ -77,7 +77,7 @@ class Lab:
 
         :param with_me: end it with the calling thread.
         """
-        command = [sys.executable, "-m", keeper.__name__, str(self.folder)]
+        command = [sys.executable, "-m", supervisor.__name__, str(self.folder)]
         with (self.folder / "keeper.err").open("wb") as errors:
             child = subprocess.Popen(
                 tied(command) if with_me else command,
@@ -244,7 +244,7 @@ class Lab:
                 time.sleep(0.05)
             main_process.kill()
         for guest in self.running.guests:
-            left = running.noted_process(guest.folder / keeper.PROCESS_FILE)
+            left = running.noted_process(guest.folder / supervisor.PROCESS_FILE)
             if left is not None:
                 left.kill()
         shutil.rmtree(self.running.sockets, ignore_errors=True)
@@ -312,7 +312,7 @@ class Lab:
 
     def process(self, name: str) -> Process | None:
         """Return the process of a guest's QEMU, if it runs."""
-        file = self.running.guest(name).folder / keeper.PROCESS_FILE
+        file = self.running.guest(name).folder / supervisor.PROCESS_FILE
         process = running.noted_process(file)
         return process if process is not None and process.alive else None
 

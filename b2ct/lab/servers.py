@@ -41,7 +41,7 @@ from b2ct.media.image_key import fetch_keys
 from b2ct.media.make import make_usb_from_image
 from b2ct.media.request import MediumRequest
 from b2ct.model import DEBIAN_RELEASES, Disk, DiskType, Drive, ResolvedNode, Site, VolumeGroup
-from b2ct.model.machines.storage import SELECTORS
+from b2ct.model.nodes.storage import SELECTORS
 from b2ct.render.debian.storage import needed_mib
 from b2ct.render.parts import OVERHEAD, member_mib, volumes_mib
 from b2ct.system.ssh_keys import new_key, write_private

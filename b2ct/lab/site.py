@@ -21,7 +21,7 @@ from b2ct.load.document import parse
 from b2ct.load.site import parse_site, read_bytes
 from b2ct.load.text import decode
 from b2ct.model import SBD_AGENT, ResolvedNode, Site
-from b2ct.model.machines.kernel import Kernel
+from b2ct.model.nodes.kernel import Kernel
 
 #: The fence agent for the lab's power switch.
 AGENT: Final = "fence_b2ctlab"

@@ -16,9 +16,9 @@ from b2ct.load.document import Document
 from b2ct.load.usual_words import own_word
 from b2ct.load.working_form import working_form
 from b2ct.model import Site
-from b2ct.model.machines.releases import ReleaseId, release_hint
 from b2ct.model.marks import DURATIONS, Unit
 from b2ct.model.networks.bonding import OPTIONS as BOND_OPTIONS
+from b2ct.model.nodes.releases import ReleaseId, release_hint
 from b2ct.model.types import PATTERNS, decimal_comma
 from b2ct.text.suggest import misspelt
 

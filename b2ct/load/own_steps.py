@@ -14,7 +14,7 @@ from b2ct.errors import B2ctError, Fault, Problem, ProblemsError
 from b2ct.load.document import Document
 from b2ct.load.text import decode, syntax_problems
 from b2ct.model import Site
-from b2ct.model.machines.own_steps import read_own_file, read_script
+from b2ct.model.nodes.own_steps import read_own_file, read_script
 
 _LARGEST: Final = 8 << 20
 _OF_A_PLAY: Final = frozenset({"hosts", "import_playbook", "ansible.builtin.import_playbook"})

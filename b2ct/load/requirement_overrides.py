@@ -9,7 +9,7 @@ from typing import Final
 from b2ct.inventory.groups import groups
 from b2ct.load.variable_files import plain_variables
 from b2ct.model import Site
-from b2ct.model.machines.requirements import Override
+from b2ct.model.nodes.requirements import Override
 
 _MEMORY: Final = "precheck_memory_mb"
 _VIRTUALIZATION: Final = "precheck_virtualization"

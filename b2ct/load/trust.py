@@ -9,7 +9,7 @@ from typing import Final
 from b2ct.documents.yaml_path import dotted
 from b2ct.errors import Problem
 from b2ct.load.document import Document
-from b2ct.model.machines.proxy import PEM_BEGIN
+from b2ct.model.nodes.proxy import PEM_BEGIN
 
 _MAX_BYTES: Final = 1 << 20
 

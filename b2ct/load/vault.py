@@ -37,8 +37,8 @@ from b2ct.load.typed import refuse_newer
 from b2ct.load.vault_passwords import HOW_TO_GIVE, Vault, VaultOptions
 from b2ct.load.vault_text import FORMAT_KEY, exact_text, unreadable
 from b2ct.model import Site
-from b2ct.model.machines.own_steps import NO_SECRETS, read_script
-from b2ct.model.machines.releases import Family
+from b2ct.model.nodes.own_steps import NO_SECRETS, read_script
+from b2ct.model.nodes.releases import Family
 from b2ct.text.suggest import did_you_mean, distance, nearest, quoted
 
 VAULT_FILE: Final = "vault.yml"

@@ -14,8 +14,8 @@ from b2ct.documents.yaml_path import YamlPath
 from b2ct.load import shape
 from b2ct.load.edit import one_line
 from b2ct.model import Disk, FenceDevice, Network, Volume
-from b2ct.model.machines.board import Board
 from b2ct.model.networks.addresses import Subnet4
+from b2ct.model.nodes.bmc import Board
 from b2ct.model.types import HostOrAddress
 
 #: Of a longer form, the hint would be hard to read.

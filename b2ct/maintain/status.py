@@ -15,25 +15,25 @@ from b2ct.clusters import pair, san
 from b2ct.clusters.cluster import ClusterMembers
 from b2ct.clusters.pair_nodes import PairNodes
 from b2ct.deploy.unfinished import in_order
-from b2ct.derived.abroad import sites_nodes, workers_node
+from b2ct.derived.vpn import sites_nodes, workers_node
 from b2ct.errors import B2ctError
 from b2ct.maintain import node_health, user_access
 from b2ct.maintain.site import RunningSite, step_of
 from b2ct.maintain.switching.power import HELD
-from b2ct.maintain.switching.power_machines import is_closed, is_shut_down, noted
+from b2ct.maintain.switching.power_vms import is_closed, is_shut_down, noted
 from b2ct.model import Role, Site
 from b2ct.model.opennebula.lines import line_name
 from b2ct.model.paths import TLS_FOLDER
 from b2ct.model.services.backup import BACKUP_NOTE, overdue
 from b2ct.node import rounds
-from b2ct.opennebula.machines.guests import unmanaged
-from b2ct.opennebula.machines.state import Host, State, count_machines, read_hosts
 from b2ct.opennebula.release import ASK_RELEASE, read_release, untested
-from b2ct.opennebula.workers.abroad import Abroad, read_abroad
+from b2ct.opennebula.vms.guests import unmanaged
+from b2ct.opennebula.vms.state import Host, State, count_machines, read_hosts
+from b2ct.opennebula.workers.bursting import Abroad, read_abroad
 from b2ct.opennebula.workers.software import read_logs
 from b2ct.remote import clocks
 from b2ct.remote.hosts import CommandResult, in_sections, sections
-from b2ct.remote.life import no_answer
+from b2ct.remote.liveness import no_answer
 from b2ct.text.console import human_count, human_size, table
 from b2ct.verify.disk_usage import read_usage
 

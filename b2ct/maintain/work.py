@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from b2ct.errors import B2ctError, Interrupted
-from b2ct.opennebula.machines.placement import Move
+from b2ct.opennebula.vms.placement import Move
 from b2ct.remote.record import Job
 from b2ct.text.console import say
 

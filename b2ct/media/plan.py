@@ -9,7 +9,7 @@ from b2ct.errors import B2ctError
 from b2ct.media.manifest import Manifest
 from b2ct.media.request import MediumRequest
 from b2ct.model import RELEASES, Family, Release, ReleaseId, ResolvedNode, Site
-from b2ct.model.machines.kernel import console_arguments
+from b2ct.model.nodes.kernel import console_arguments
 from b2ct.render import Hashes, Rendered, choose_nodes, render_all, render_site
 from b2ct.render.debian.storage import beyond_preseed
 from iso_builder.plan import BootEntry, MediaPlan

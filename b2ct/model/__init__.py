@@ -8,17 +8,20 @@ from b2ct.model.clusters.cluster import SBD_AGENT, WATCHDOG_PATHS_S, Sbd
 from b2ct.model.clusters.database import DatabaseMode
 from b2ct.model.clusters.ha import Ha, HaEngine, HaService
 from b2ct.model.clusters.san import Lun, San, SanDriver, SanTransport
-from b2ct.model.machines.fencing import (
+from b2ct.model.networks.bonding import BondMode
+from b2ct.model.networks.lvs import Lvs, LvsKind, LvsService
+from b2ct.model.networks.network import IPv4, IPv6, Network, Purpose, Range4, Range6
+from b2ct.model.nodes.fencing import (
     AGENTS_WITHOUT_POWER_OFF,
     BOARD_AGENTS,
     FENCE_AGENTS,
     FenceDevice,
 )
-from b2ct.model.machines.general import Admin
-from b2ct.model.machines.install import Question
-from b2ct.model.machines.node import Addresses, Attachment, Hardware, Node
-from b2ct.model.machines.releases import DEBIAN_RELEASES, RELEASES, Family, Release, ReleaseId
-from b2ct.model.machines.storage import (
+from b2ct.model.nodes.general import Admin
+from b2ct.model.nodes.install import Question
+from b2ct.model.nodes.node import Addresses, Attachment, Hardware, Node
+from b2ct.model.nodes.releases import DEBIAN_RELEASES, RELEASES, Family, Release, ReleaseId
+from b2ct.model.nodes.storage import (
     Disk,
     DiskRule,
     DiskType,
@@ -29,9 +32,6 @@ from b2ct.model.machines.storage import (
     VolumeGroup,
     VolumePurpose,
 )
-from b2ct.model.networks.bonding import BondMode
-from b2ct.model.networks.lvs import Lvs, LvsKind, LvsService
-from b2ct.model.networks.network import IPv4, IPv6, Network, Purpose, Range4, Range6
 from b2ct.model.opennebula.software import OWN_SETTINGS, OpenNebulaDatabase
 from b2ct.model.resolved import Kind, Link, ResolvedNode, as_addresses, merged_hardware
 from b2ct.model.services.cache import SquidFlavour

@@ -9,12 +9,13 @@ from ipaddress import IPv4Address, IPv4Interface, IPv6Address, IPv6Interface
 from typing import Literal
 
 from b2ct.model.clusters.cluster import SBD_AGENT
-from b2ct.model.machines.board import ResolvedBoard, merged_board, resolved_board
-from b2ct.model.machines.fencing import ResolvedDevice, resolved_devices
-from b2ct.model.machines.kernel import Kernel
-from b2ct.model.machines.node import Addresses, Attachment, Bond, Hardware, Node
-from b2ct.model.machines.releases import Family, Release
-from b2ct.model.machines.storage import (
+from b2ct.model.networks.network import Network, Purpose, Route
+from b2ct.model.nodes.bmc import ResolvedBoard, merged_board, resolved_board
+from b2ct.model.nodes.fencing import ResolvedDevice, resolved_devices
+from b2ct.model.nodes.kernel import Kernel
+from b2ct.model.nodes.node import Addresses, Attachment, Bond, Hardware, Node
+from b2ct.model.nodes.releases import Family, Release
+from b2ct.model.nodes.storage import (
     SELECTORS,
     Disk,
     Volume,
@@ -22,7 +23,6 @@ from b2ct.model.machines.storage import (
     group_name,
     volume_groups,
 )
-from b2ct.model.networks.network import Network, Purpose, Route
 from b2ct.model.opennebula.cloud import VLAN
 from b2ct.model.sections import Sections
 from b2ct.model.types import Role

@@ -13,13 +13,13 @@ from b2ct.model.clusters.database import MariaDb
 from b2ct.model.clusters.ha import Ha
 from b2ct.model.clusters.nfs import NfsMount
 from b2ct.model.clusters.san import San
-from b2ct.model.machines.general import General
-from b2ct.model.machines.install import Install
-from b2ct.model.machines.node import Hardware, Node, NodeDefaults
-from b2ct.model.machines.releases import RELEASES, Release
 from b2ct.model.networks.lvs import Lvs
 from b2ct.model.networks.network import Network, Purpose
 from b2ct.model.networks.vpn import Vpn
+from b2ct.model.nodes.general import General
+from b2ct.model.nodes.install import Install
+from b2ct.model.nodes.node import Hardware, Node, NodeDefaults
+from b2ct.model.nodes.releases import RELEASES, Release
 from b2ct.model.opennebula.cloud import CloudName
 from b2ct.model.opennebula.software import OpenNebula
 from b2ct.model.services.backup import Backup

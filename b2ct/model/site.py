@@ -10,8 +10,8 @@ from b2ct.model.clusters.cluster import Sbd, SbdTimes, sbd_times
 from b2ct.model.clusters.database import DatabaseMode
 from b2ct.model.clusters.ha import HaService
 from b2ct.model.clusters.san import SanTransport
-from b2ct.model.machines.releases import RELEASES, Release, ReleaseId
-from b2ct.model.machines.requirements import Override
+from b2ct.model.nodes.releases import RELEASES, Release, ReleaseId
+from b2ct.model.nodes.requirements import Override
 from b2ct.model.resolved import ResolvedNode, resolve
 from b2ct.model.sections import Sections
 from b2ct.model.types import Role

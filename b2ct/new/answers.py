@@ -8,12 +8,12 @@ from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
 from typing import Final
 
-from b2ct.check.machines.general import keyboards, locales
+from b2ct.check.nodes.general import keyboards, locales
 from b2ct.errors import Problem, ProblemsError
 from b2ct.model import RELEASES, ReleaseId
-from b2ct.model.machines.public_keys import SshKey
-from b2ct.model.machines.releases import release_hint
 from b2ct.model.networks.addresses import Address4, Subnet4
+from b2ct.model.nodes.public_keys import SshKey
+from b2ct.model.nodes.releases import release_hint
 from b2ct.model.types import DomainName, HostName, HostOrAddress, UserName
 from b2ct.new.addresses import (
     NO_RANGE,

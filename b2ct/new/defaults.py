@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from ipaddress import IPv4Address
 from pathlib import Path
 
-from b2ct.check.machines.general import keyboards, locales
+from b2ct.check.nodes.general import keyboards, locales
 from b2ct.model.types import LOGIN
 
 _ZONES = "zoneinfo/"

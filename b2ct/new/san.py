@@ -13,8 +13,8 @@ from typing import Final
 from b2ct.check.clusters.san import MOST_MEMBERS
 from b2ct.model import SanTransport
 from b2ct.model.clusters.san import Iqn, Wwid
-from b2ct.model.machines.fencing import NODE_PLACEHOLDER
 from b2ct.model.networks.addresses import Address4, Subnet4
+from b2ct.model.nodes.fencing import NODE_PLACEHOLDER
 from b2ct.model.types import HostOrAddress
 from b2ct.new.addresses import (
     boards_problem,

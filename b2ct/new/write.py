@@ -12,7 +12,7 @@ from urllib.parse import urlsplit
 import jinja2
 
 from b2ct.check.el import lacks
-from b2ct.check.machines.sources import ELREPO
+from b2ct.check.nodes.sources import ELREPO
 from b2ct.errors import B2ctError
 from b2ct.load import VAULT_FILE, check_text
 from b2ct.load.vault_passwords import Vault

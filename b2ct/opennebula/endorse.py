@@ -21,8 +21,8 @@ from b2ct.image.sharing.publish import md5_of, publish
 from b2ct.image.sharing.qcow2 import prepared_disk
 from b2ct.node import appliances
 from b2ct.node.bans import Bans
-from b2ct.node.machines import MINE
 from b2ct.node.user_text import number_of, printable, text_of, write_template
+from b2ct.node.vms import MINE
 from b2ct.opennebula.desktop.importing import Request, upload
 from b2ct.opennebula.desktop.lookup import find, id_of
 from b2ct.opennebula.desktop.transfer import Transfer

@@ -15,7 +15,7 @@ from b2ct.model import Role
 from b2ct.remote.connection import socket_folder
 from b2ct.remote.fleet import Login, Target, fleet
 from b2ct.remote.hosts import RemoteHosts
-from b2ct.remote.life import no_answer
+from b2ct.remote.liveness import no_answer
 
 
 @dataclass(frozen=True)

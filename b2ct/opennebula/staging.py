@@ -13,7 +13,7 @@ from b2ct.derived.datastore_folders import location
 from b2ct.derived.starts import cache_percent, cached_datastores
 from b2ct.errors import B2ctError
 from b2ct.model import Role, Site
-from b2ct.node.ours import Ours
+from b2ct.node.ownership import Ours
 from b2ct.node.user_text import number_of, printable, text_of
 from b2ct.opennebula.frontend import Frontend
 from b2ct.opennebula.oned import Oned, open_oned

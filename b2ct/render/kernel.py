@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from b2ct.data import collection_folder
 from b2ct.model import ResolvedNode, Site
-from b2ct.model.machines.kernel import Kernel, console_arguments
+from b2ct.model.nodes.kernel import Kernel, console_arguments
 from b2ct.render.parts import TargetFile
 from b2ct.render.views import UnknownMachine
 

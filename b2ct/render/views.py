@@ -24,9 +24,9 @@ from b2ct.model import (
     VolumeGroup,
     VolumePurpose,
 )
-from b2ct.model.machines.own_steps import read_script
-from b2ct.model.machines.requirements import Requirements, requirements
 from b2ct.model.networks.network import Route
+from b2ct.model.nodes.own_steps import read_script
+from b2ct.model.nodes.requirements import Requirements, requirements
 from b2ct.model.paths import VOLUME_GROUP
 from b2ct.model.resolved import network_routes
 from b2ct.render.parts import (

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from b2ct.derived.pair import Pair, pair
 from b2ct.model import BOARD_AGENTS, ResolvedNode, San, SanDriver, SanTransport, Site, format_size
 from b2ct.model.clusters.cluster import SBD_AGENT
-from b2ct.model.machines.fencing import ResolvedDevice
+from b2ct.model.nodes.fencing import ResolvedDevice
 
 _Row = tuple[str, ...]
 _SETTINGS = ("setting", "value")

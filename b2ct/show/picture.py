@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from ipaddress import IPv4Interface, IPv6Interface
 
-from b2ct.check.machines.volumes import capacity, reserved
+from b2ct.check.nodes.volumes import capacity, reserved
 from b2ct.model import (
     Disk,
     DiskRule,

@@ -10,7 +10,7 @@ from typing import Any
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
 
-from b2ct.derived.abroad import joined_network
+from b2ct.derived.vpn import joined_network
 from b2ct.errors import B2ctError
 from b2ct.inventory.secrets import VPN, check_secret, rule_for
 from b2ct.load import VAULT_FILE, LoadedSite, VaultOptions, load_secrets

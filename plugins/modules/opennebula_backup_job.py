@@ -76,8 +76,8 @@ from typing import Any
 from xml.etree.ElementTree import Element
 
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import OneError
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.machines import read_machines
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import number_of, text_of
+from ansible_collections.b2ct.cloud.plugins.module_utils.node.vms import read_machines
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import template as texts
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import Plan, Step, run
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.owned import Owned

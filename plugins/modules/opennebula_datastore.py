@@ -103,13 +103,13 @@ from typing import Any
 from xml.etree.ElementTree import Element
 
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import OneError
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.machines import read_machines
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.storage_drivers import (
     IMAGES_AS_FILES,
     LVM,
 )
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.upload_folder import is_upload_folder
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import number_of, text_of
+from ansible_collections.b2ct.cloud.plugins.module_utils.node.vms import read_machines
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import template as texts
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.clustered import Clustered
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.datastore_changes import (

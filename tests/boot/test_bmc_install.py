@@ -14,7 +14,7 @@ import pytest
 from click.testing import CliRunner
 from pydantic import SecretStr
 
-from b2ct.board import isos
+from b2ct.bmc import isos
 from b2ct.cli import main
 from b2ct.lab.qemu import FASTER
 from b2ct.load import Secrets

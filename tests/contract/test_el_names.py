@@ -13,8 +13,8 @@ import yaml
 
 from b2ct.check.clusters import san
 from b2ct.check.el import MAJORS, facts, repository
-from b2ct.check.machines import sources
 from b2ct.check.networks import vpn
+from b2ct.check.nodes import sources
 from b2ct.check.rules import RULES
 from b2ct.check.services import monitoring
 from b2ct.model import AGENTS_WITHOUT_POWER_OFF, FENCE_AGENTS, Kind

@@ -20,13 +20,13 @@ from b2ct.deploy import on_host
 from b2ct.image.revocations import revocations
 from b2ct.image.store import images
 from b2ct.lab import running
-from b2ct.node.machines import Machine
 from b2ct.node.packing import script
 from b2ct.node.programs import usage
 from b2ct.node.programs.ban_list import parse
 from b2ct.node.programs.idle.notes import Note, Notebook
 from b2ct.node.programs.overflow import ledger
 from b2ct.node.user_text import read_xml
+from b2ct.node.vms import Machine
 from b2ct.vendor.store import Store
 from tests.releases.stored import since, stored  # noqa: F401 - a fixture
 from tests.support.node import grid_bans

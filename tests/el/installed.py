@@ -3,7 +3,7 @@
 import json
 
 from b2ct.model import ResolvedNode
-from b2ct.model.machines.kernel import argument_name
+from b2ct.model.nodes.kernel import argument_name
 from tests.boot.qemu import MachineError
 from tests.boot.ssh import Ssh
 

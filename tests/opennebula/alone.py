@@ -25,7 +25,7 @@ from b2ct.derived import starts
 from b2ct.inventory.restricted import with_restrictions
 from b2ct.model import Site
 from b2ct.node.client import DEFAULT_ENDPOINT, Client, OneError
-from b2ct.node.machines import ALL, NOT_DONE, RUNNING, Machine
+from b2ct.node.vms import ALL, NOT_DONE, RUNNING, Machine
 from tests.support.doubles.ssh_vms import ssh_server, sshd_command, users_with_sshd
 from tests.support.node.node_programs import at_oned, installed
 from tests.support.waiting import until

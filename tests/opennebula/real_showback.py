@@ -19,8 +19,8 @@ from click.testing import CliRunner
 
 from b2ct.cli import main
 from b2ct.node.client import Client
-from b2ct.node.machines import ALL
 from b2ct.node.programs.usage import Count, open_store, sums
+from b2ct.node.vms import ALL
 from b2ct.remote.hosts import CommandResult
 from tests.opennebula.alone import RealCloud, isolate
 from tests.support.pages import section

@@ -23,8 +23,8 @@ from b2ct.load import load_site
 from b2ct.node import serveradmin
 from b2ct.node.client import DEFAULT_ENDPOINT, Client, OneError
 from b2ct.node.programs.guard.relay import SECRET_FILE, Relay
+from b2ct.node.programs.guard.token_exchange import Voucher
 from b2ct.node.programs.guard.tokens import Tokens
-from b2ct.node.programs.guard.voucher import Voucher
 from tests.containers.places import ROOT
 from tests.opennebula.alone import RealCloud
 from tests.support.node.filter_calls import as_xml

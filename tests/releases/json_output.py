@@ -20,7 +20,7 @@ from unittest import mock
 import click
 from click.testing import CliRunner
 
-from b2ct.board import report as install_report
+from b2ct.bmc import report as install_report
 from b2ct.cli import main
 from b2ct.clusters.drill import DrillReport
 from b2ct.clusters.fencing import FenceReport, FenceStatus
@@ -43,7 +43,7 @@ from b2ct.maintain.backups.saved import Saved, whole_backups
 from b2ct.maintain.status import Status
 from b2ct.maintain.work import Work
 from b2ct.media.manifest import Manifest as MediaManifest
-from b2ct.node.programs.idle.judge import Judge
+from b2ct.node.programs.idle.policy import Judge
 from b2ct.opennebula.accounts import AccountList
 from b2ct.opennebula.desktop.report import Exported, Imported
 from b2ct.opennebula.endorse import Endorsed
@@ -57,7 +57,7 @@ from b2ct.opennebula.workers.send_image import Sent
 from b2ct.opennebula.workers.software import SoftwareChecks
 from b2ct.raid.replace import Replacement
 from b2ct.remote.record import Entry
-from b2ct.remote.silence import Silence
+from b2ct.remote.unreachable import Silence
 from b2ct.show import vpn
 from b2ct.support.archive import Bundle
 from b2ct.text.console import ProgressPrinter

@@ -36,12 +36,12 @@ from b2ct.maintain.updates.upgrade_steps import Fact
 from b2ct.maintain.updates.upgrade_steps import Plan as UpgradePlan
 from b2ct.media.manifest import Manifest as MediaManifest
 from b2ct.node import rounds
+from b2ct.node.capacity import Needs
 from b2ct.node.programs import usage
 from b2ct.node.programs.deployed.rules import Edit
 from b2ct.node.programs.ec2.gateway import ACTIONS
 from b2ct.node.programs.jail import record as quarantine
 from b2ct.node.programs.overflow import ledger
-from b2ct.node.room import Needs
 from b2ct.opennebula.trial import on_frontend
 from b2ct.remote.record import Entry
 from b2ct.support.gather import Gathered

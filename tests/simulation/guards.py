@@ -8,8 +8,8 @@ from b2ct.deploy import unfinished
 from b2ct.maintain import spare, status
 from b2ct.maintain.backups import backup_cloud, restore, retention
 from b2ct.node.programs.reconcile.compare import Reconciler
-from b2ct.opennebula.machines.placement import Consents
-from b2ct.remote import life
+from b2ct.opennebula.vms.placement import Consents
+from b2ct.remote import liveness
 from b2ct.verify import gate
 from tests.simulation.wiring import everywhere
 
@@ -40,7 +40,7 @@ GUARDS = {
     "give-up-hint": lambda patch: patch.setattr(unfinished, "can_give_up", lambda *_: True),
     "quorum": _blind(spare, "_cluster"),
     "pair": _blind(spare, "_pair"),
-    "signs-of-life": lambda patch: patch.setattr(life, "_SIGNS_OF_LIFE", re.compile("(?!)")),
+    "signs-of-life": lambda patch: patch.setattr(liveness, "_SIGNS_OF_LIFE", re.compile("(?!)")),
     "unfinished-in-status": _blind(status, "_unfinished"),
     "backup-waits": lambda patch: patch.setitem(unfinished.BESIDE, "upgrade", {"backup"}),
     "retention": _only_the_last_backup,

@@ -5,8 +5,8 @@ from __future__ import annotations
 from ipaddress import IPv4Address, IPv6Address
 from typing import Final
 
-from b2ct.check.machines.fencing import fence_device_path
 from b2ct.check.named import check_names, with_paths
+from b2ct.check.nodes.fencing import fence_device_path
 from b2ct.check.report import Report, short_list
 from b2ct.derived.datastore_folders import inside, location
 from b2ct.derived.pair import front_end_pair, pair

@@ -13,7 +13,7 @@ from b2ct.derived.datastores import datastores as all_datastores
 from b2ct.derived.equipment import endpoint
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import Lun, ResolvedNode, San, SanDriver, SanTransport, Site, format_size
-from b2ct.model.machines.storage import group_name
+from b2ct.model.nodes.storage import group_name
 from b2ct.model.paths import VOLUME_GROUP
 from b2ct.text.suggest import did_you_mean
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from b2ct.check.clusters.san import named_disks
-from b2ct.check.machines.fencing import fence_device_path
+from b2ct.check.nodes.fencing import fence_device_path
 from b2ct.check.report import Report, short_list
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import SBD_AGENT, WATCHDOG_PATHS_S, Lun, Sbd

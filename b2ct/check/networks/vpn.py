@@ -9,9 +9,9 @@ from typing import Final
 
 from b2ct.check import el
 from b2ct.check.report import Report
-from b2ct.derived.abroad import gateways, joined_network, sites_nodes, tunnel_subnets, workers_node
 from b2ct.derived.equipment import equipment, ipv4
 from b2ct.derived.reach import leased_subnets
+from b2ct.derived.vpn import gateways, joined_network, sites_nodes, tunnel_subnets, workers_node
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import Role, Site
 from b2ct.model.networks.vpn import Vpn

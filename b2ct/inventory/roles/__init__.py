@@ -17,7 +17,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from b2ct.compat.old_names import Kind, old_names
-from b2ct.derived.abroad import sites_nodes
+from b2ct.derived.vpn import sites_nodes
 from b2ct.inventory.roles import (
     ban_list,
     base,

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import Any
 
-from b2ct.derived.abroad import WORKERS_DEVICE, host_and_port, mark
 from b2ct.derived.batch_resolved import batch_node, batch_workers
 from b2ct.derived.cloud_resolved import virtual_networks
 from b2ct.derived.pair import front_end_pair
 from b2ct.derived.starts import paced_workers
+from b2ct.derived.vpn import WORKERS_DEVICE, host_and_port, mark
 from b2ct.derived.workers_resolved import leased
 from b2ct.inventory.roles.opennebula import control_nodes
 from b2ct.inventory.roles.opennebula_objects import PASSWORDS

@@ -7,11 +7,11 @@ from ipaddress import ip_address
 from typing import Any, Final
 from urllib.parse import urlsplit
 
-from b2ct.derived.abroad import tunnel_subnets
 from b2ct.derived.sources import indexes, package_access, proxy_for
+from b2ct.derived.vpn import tunnel_subnets
 from b2ct.model import ResolvedNode, Role, Site, VolumePurpose
 from b2ct.model import ports as numbers
-from b2ct.model.machines.requirements import requirements
+from b2ct.model.nodes.requirements import requirements
 from b2ct.model.service import Secret
 
 _NGINX: Final = ("nginx", "httpd", "apache2")

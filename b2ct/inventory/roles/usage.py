@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from b2ct.model import ResolvedNode, Role, Site
-from b2ct.model.machines.proxy import is_among
+from b2ct.model.nodes.proxy import is_among
 
 
 def group_members(site: Site) -> tuple[str, ...]:

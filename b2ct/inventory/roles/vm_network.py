@@ -7,13 +7,13 @@ from collections.abc import Iterable, Iterator, Sequence
 from ipaddress import IPv4Interface, IPv4Network
 from typing import Any
 
-from b2ct.derived.abroad import SITES_DEVICE, gateways, sites_nodes
 from b2ct.derived.cloud_resolved import nat_network
 from b2ct.derived.equipment import Endpoint, endpoint, ipv4
 from b2ct.derived.lvs_resolved import balanced_services
 from b2ct.derived.once import once
 from b2ct.derived.pair import front_end_pair
 from b2ct.derived.reach import closed_subnets
+from b2ct.derived.vpn import SITES_DEVICE, gateways, sites_nodes
 from b2ct.derived.wiring import tunnel_links, wiring, wirings
 from b2ct.inventory.roles import lvs
 from b2ct.inventory.shared import shared_list

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from b2ct.derived.abroad import host_and_port, joined_network, sites_nodes
+from b2ct.derived.vpn import host_and_port, joined_network, sites_nodes
 from b2ct.inventory.secrets import VPN
 from b2ct.model import ResolvedNode, Site
 from b2ct.model.networks.network import Allowed

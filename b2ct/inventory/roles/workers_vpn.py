@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from b2ct.derived.abroad import workers_node
+from b2ct.derived.vpn import workers_node
 from b2ct.inventory.roles.cache import caches
 from b2ct.model import ResolvedNode, Site
 from b2ct.model.ports import (

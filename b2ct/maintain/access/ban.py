@@ -17,14 +17,14 @@ from b2ct.maintain.access.rotate_serveradmin import serveradmin_password
 from b2ct.maintain.site import RunningSite, until_none
 from b2ct.maintain.work import Step, Work
 from b2ct.model.opennebula.cloud import OWN_USERS
-from b2ct.node import machines as vm
+from b2ct.node import vms as vm
 from b2ct.node.bans import Keeper
 from b2ct.node.pools import RECORD_TYPE, read_pools
 from b2ct.node.user_text import number_of, printable
 from b2ct.opennebula.accounts import Account, read_account, read_accounts
-from b2ct.opennebula.machines.state import Machine, State, read_machines
 from b2ct.opennebula.objects import compare
 from b2ct.opennebula.oned import BadAnswerError, Oned, RefusedError
+from b2ct.opennebula.vms.state import Machine, State, read_machines
 from b2ct.text.console import human_count, say
 from b2ct.text.suggest import did_you_mean
 

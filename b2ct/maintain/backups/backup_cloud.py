@@ -16,8 +16,8 @@ from b2ct.maintain.backups.saved import About, Saved
 from b2ct.maintain.site import RunningSite
 from b2ct.model import Role
 from b2ct.model.paths import ONEADMIN_HOME
-from b2ct.node.machines import ANY_STATE, NOT_DONE
 from b2ct.node.user_text import printable
+from b2ct.node.vms import ANY_STATE, NOT_DONE
 from b2ct.opennebula.oned import Oned
 from b2ct.remote.hosts import in_sections, sections
 

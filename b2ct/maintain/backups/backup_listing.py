@@ -13,10 +13,10 @@ from b2ct.derived.storage import placements
 from b2ct.maintain.backups.stores import IMAGES, SAN, VOLUMES
 from b2ct.maintain.site import RunningSite
 from b2ct.model import Role, SanDriver, Site
-from b2ct.node.machines import ALL, Machine
 from b2ct.node.storage_drivers import LVM, SHARED_FOLDER, system_driver
 from b2ct.node.user_text import number_of, text_of
-from b2ct.opennebula.machines.state import STORED
+from b2ct.node.vms import ALL, Machine
+from b2ct.opennebula.vms.state import STORED
 
 #: States of an image whose file is whole, and does not change (include/Image.h).
 _RESTING: Final = {"1", "2", "3", "6"}

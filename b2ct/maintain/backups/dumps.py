@@ -15,7 +15,7 @@ from b2ct.node.packing import script
 from b2ct.remote.connection import socket_folder
 from b2ct.remote.fleet import Login, fleet
 from b2ct.remote.hosts import RemoteHosts
-from b2ct.remote.life import no_answer
+from b2ct.remote.liveness import no_answer
 from b2ct.text.suggest import did_you_mean
 
 #: Each dump is read to its end.

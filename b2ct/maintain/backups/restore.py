@@ -26,13 +26,13 @@ from b2ct.maintain.backups.stores import SiteStore, site_stores
 from b2ct.maintain.final_check import final_check, only_the_check
 from b2ct.maintain.services import STOPPED, release_opennebula, start_opennebula, stop_opennebula
 from b2ct.maintain.site import RunningSite, until_none
-from b2ct.maintain.switching.power_machines import is_shut_down, open_zone
+from b2ct.maintain.switching.power_vms import is_shut_down, open_zone
 from b2ct.maintain.work import Step, Work
 from b2ct.model import HaEngine, Role
 from b2ct.model.paths import ONEADMIN_HOME, RESTORE_NOTES
-from b2ct.opennebula.machines.measured import MEASURED_S, Measurements
-from b2ct.opennebula.machines.state import read_hosts
-from b2ct.remote.life import against_off
+from b2ct.opennebula.vms.measured import MEASURED_S, Measurements
+from b2ct.opennebula.vms.state import read_hosts
+from b2ct.remote.liveness import against_off
 from b2ct.remote.record import Job
 from iso_builder.progress import Progress
 

@@ -14,7 +14,7 @@ from b2ct.maintain.site import RunningSite, step_of
 from b2ct.model import Role
 from b2ct.model.paths import ONEADMIN_HOME
 from b2ct.remote.hosts import CommandResult
-from b2ct.remote.life import not_asked
+from b2ct.remote.liveness import not_asked
 
 
 def silent(running: RunningSite, name: str, answer: CommandResult) -> str:

@@ -16,7 +16,7 @@ from b2ct.maintain.site import RunningSite
 from b2ct.maintain.work import Step, Work
 from b2ct.model import Role
 from b2ct.model.paths import DUMP_NOTE
-from b2ct.remote.life import against_off
+from b2ct.remote.liveness import against_off
 from b2ct.remote.record import Job
 
 NAME: Final = "database restore"

@@ -12,12 +12,12 @@ from b2ct.errors import B2ctError
 from b2ct.maintain.site import RunningSite, until_none
 from b2ct.maintain.work import Step, Work
 from b2ct.model import Role
-from b2ct.opennebula.machines.drain import Mover, away_from, back_to, monitor, put_back, take_out
-from b2ct.opennebula.machines.guests import Witnesses, ask_guests
-from b2ct.opennebula.machines.measured import MEASURED_S, Measurements
-from b2ct.opennebula.machines.placement import Consents, Goal, Move, plan
-from b2ct.opennebula.machines.state import Cloud, Machine, read_cloud, read_hosts
-from b2ct.remote import life
+from b2ct.opennebula.vms.drain import Mover, away_from, back_to, monitor, put_back, take_out
+from b2ct.opennebula.vms.guests import Witnesses, ask_guests
+from b2ct.opennebula.vms.measured import MEASURED_S, Measurements
+from b2ct.opennebula.vms.placement import Consents, Goal, Move, plan
+from b2ct.opennebula.vms.state import Cloud, Machine, read_cloud, read_hosts
+from b2ct.remote import liveness
 from b2ct.remote.record import Job
 from b2ct.text.console import human_count
 
@@ -172,7 +172,7 @@ def check_empty(running: RunningSite, names: Sequence[str]) -> list[str]:
     problems = []
     for name, answer in ask_guests(running.hosts, names).items():
         if answer.code != 0:
-            problems.append(life.not_asked(name, answer))
+            problems.append(liveness.not_asked(name, answer))
         elif answer.text:
             guests = short_list(answer.text.split())
             problems.append(f"{name} still runs {guests}; see: onehost show {name}")

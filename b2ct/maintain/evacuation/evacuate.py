@@ -6,7 +6,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import replace
 from functools import partial
 
-from b2ct.check.machines.buildings import lost_with, restore_quorum
+from b2ct.check.nodes.buildings import lost_with, restore_quorum
 from b2ct.check.report import short_list
 from b2ct.clusters import pair, switch
 from b2ct.clusters.pair_nodes import PairNodes
@@ -15,10 +15,10 @@ from b2ct.maintain.evacuation import drain
 from b2ct.maintain.site import RunningSite, step_of
 from b2ct.maintain.work import Step, Work
 from b2ct.model import Role, SanDriver, Site
-from b2ct.opennebula.machines.drain import away_from
-from b2ct.opennebula.machines.placement import Consents, Goal
-from b2ct.opennebula.machines.state import AT_REST, Cloud
-from b2ct.remote import life
+from b2ct.opennebula.vms.drain import away_from
+from b2ct.opennebula.vms.placement import Consents, Goal
+from b2ct.opennebula.vms.state import AT_REST, Cloud
+from b2ct.remote import liveness
 from b2ct.text.suggest import did_you_mean
 from iso_builder.progress import silent
 
@@ -91,7 +91,7 @@ def after_loss(running: RunningSite, building: str, moving: drain.Moving, *, is_
     cloud = drain.look(running)
     hosts = [host for host in cloud.hosts.values() if host.name in names]
     work = Work(remedy="wait some minutes; if the building is not lost, leave out --lost")
-    work.obstacles = life.against_off(running.hosts, names, power=False)
+    work.obstacles = liveness.against_off(running.hosts, names, power=False)
     work.obstacles += [f"OpenNebula still uses {host.name}" for host in hosts if host.state == "on"]
     if not hosts:
         return work
@@ -129,11 +129,11 @@ def _tagged(names: Collection[str], cloud: Cloud) -> Goal:
 
 def fence(running: RunningSite, names: Sequence[str], *, is_off: bool) -> list[str]:
     """Switch hosts off: one that only seems dead would write to the disks of its machines."""
-    failed = life.fence(running.hosts, running.frontend().name, names)
+    failed = liveness.fence(running.hosts, running.frontend().name, names)
     # Also after a success: the device may be that of another machine.
     fenced = [name for name in names if name not in failed]
-    alive = life.against_off(running.hosts, failed)
-    alive += life.against_off(running.hosts, fenced, power=False)
+    alive = liveness.against_off(running.hosts, failed)
+    alive += liveness.against_off(running.hosts, fenced, power=False)
     if not alive and (is_off or not failed):
         return []
     seen = "if you have seen that they are off, and that they stay off, add --is-off"
@@ -144,7 +144,7 @@ def fence(running: RunningSite, names: Sequence[str], *, is_off: bool) -> list[s
 def confirm(running: RunningSite, names: Sequence[str], survivors: Sequence[str]) -> list[str]:
     """Tell Pacemaker that members are off: until it knows, GFS2 stays frozen on the others."""
     # The admin's word may be old by now, if an earlier run did the fencing.
-    if alive := life.against_off(running.hosts, names, power=False):
+    if alive := liveness.against_off(running.hosts, names, power=False):
         return alive
     for member in survivors:
         quorum = running.hosts.run(member, "crm_node --quorum")

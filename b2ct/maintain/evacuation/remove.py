@@ -28,10 +28,10 @@ from b2ct.maintain.site import BOOT_ID, RunningSite, is_this_machine, open_site,
 from b2ct.maintain.spare import can_spare
 from b2ct.maintain.work import Step, Work
 from b2ct.model import DatabaseMode, Role, Site
-from b2ct.opennebula.machines.drain import away_from
-from b2ct.opennebula.machines.guests import GUESTS
-from b2ct.opennebula.machines.state import read_hosts
-from b2ct.remote import life
+from b2ct.opennebula.vms.drain import away_from
+from b2ct.opennebula.vms.guests import GUESTS
+from b2ct.opennebula.vms.state import read_hosts
+from b2ct.remote import liveness
 from b2ct.remote.fleet import Fleet
 from b2ct.remote.hosts import in_sections, sections
 from b2ct.remote.record import Job
@@ -146,10 +146,10 @@ class _Removal:
             self.names |= {name, node.fqdn, connection.address, known_hosts.lookup(connection).name}
             if self.dead:
                 # It may still have power: it is fenced first.
-                alive = life.against_off(running.hosts, [name], power=False)
+                alive = liveness.against_off(running.hosts, [name], power=False)
                 work.obstacles += [f"{why}, so it is not dead" for why in alive]
             elif own.code:
-                work.obstacles.append(life.not_asked(name, own, "--is-off"))
+                work.obstacles.append(liveness.not_asked(name, own, "--is-off"))
             elif is_this_machine(sections(own.text)["boot"]):
                 work.obstacles.append(f"{name} is this workstation")
         for other, answer in answers.items():

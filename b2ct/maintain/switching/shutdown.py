@@ -10,7 +10,7 @@ from b2ct.errors import B2ctError
 from b2ct.maintain.evacuation import drain
 from b2ct.maintain.site import BOOT_ID, RunningSite, is_this_machine, until_none
 from b2ct.maintain.switching.power import ABOVE_MACHINES, BELOW_MACHINES, Power, script
-from b2ct.maintain.switching.power_machines import (
+from b2ct.maintain.switching.power_vms import (
     Closer,
     Patience,
     about_locks,
@@ -21,10 +21,10 @@ from b2ct.maintain.switching.power_machines import (
 )
 from b2ct.maintain.work import Step, Work
 from b2ct.model import Role
-from b2ct.opennebula.machines.guests import GUESTS
-from b2ct.opennebula.machines.state import State
+from b2ct.opennebula.vms.guests import GUESTS
+from b2ct.opennebula.vms.state import State
 from b2ct.remote.hosts import in_sections, sections
-from b2ct.remote.life import Life, against_off, life_of, not_asked
+from b2ct.remote.liveness import Life, against_off, life_of, not_asked
 from b2ct.text.console import human_count
 
 

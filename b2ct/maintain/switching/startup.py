@@ -16,11 +16,11 @@ from b2ct.maintain.access.rotate import finish_writing
 from b2ct.maintain.site import RunningSite, until_none
 from b2ct.maintain.switching.alone import start_alone, survivor
 from b2ct.maintain.switching.power import ABOVE_MACHINES, BELOW_FRONTEND, FRONTEND, Power
-from b2ct.maintain.switching.power_machines import open_zone, start_machines
+from b2ct.maintain.switching.power_vms import open_zone, start_machines
 from b2ct.maintain.switching.volumes import activate_volumes
 from b2ct.maintain.work import Step, Work
 from b2ct.model import Role
-from b2ct.remote.life import against_off
+from b2ct.remote.liveness import against_off
 from b2ct.text.console import say
 
 #: The areas of checks that must pass with half an HA pair. Failures in the others become notes.
@@ -90,8 +90,8 @@ def _switch_on(
     usable = set(by_board)
 
     def switch(name: str) -> None:
-        from b2ct.board.admit import board_password
-        from b2ct.board.redfish import open_server
+        from b2ct.bmc.admit import board_password
+        from b2ct.bmc.redfish import open_server
 
         assert secrets is not None
         node = running.site.resolved[name]

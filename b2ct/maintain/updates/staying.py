@@ -9,11 +9,11 @@ from collections.abc import Collection
 from dataclasses import dataclass
 
 from b2ct.maintain.switching.power import Power
-from b2ct.maintain.switching.power_machines import Closer, Patience, start_machines
+from b2ct.maintain.switching.power_vms import Closer, Patience, start_machines
 from b2ct.maintain.switching.volumes import activate_volumes
-from b2ct.opennebula.machines.drain import away_from
-from b2ct.opennebula.machines.placement import Consents, plan
-from b2ct.opennebula.machines.state import AT_REST, Cloud, Machine, State, read_hosts
+from b2ct.opennebula.vms.drain import away_from
+from b2ct.opennebula.vms.placement import Consents, plan
+from b2ct.opennebula.vms.state import AT_REST, Cloud, Machine, State, read_hosts
 
 
 @dataclass(frozen=True)

@@ -19,10 +19,10 @@ from b2ct.maintain.switching.power import BELOW_MACHINES, HELD, Power
 from b2ct.maintain.updates.staying import Staying, can_restart
 from b2ct.maintain.work import Step, Work
 from b2ct.model import Role
-from b2ct.opennebula.machines.drain import away_from, back_to, take_out
-from b2ct.opennebula.machines.placement import Consents, Move
+from b2ct.opennebula.vms.drain import away_from, back_to, take_out
+from b2ct.opennebula.vms.placement import Consents, Move
 from b2ct.remote.hosts import in_sections, sections
-from b2ct.remote.life import not_asked
+from b2ct.remote.liveness import not_asked
 from b2ct.remote.record import Job
 from b2ct.text.console import human_count, say
 

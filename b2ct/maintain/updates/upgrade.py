@@ -11,12 +11,12 @@ from b2ct.clusters.pair_nodes import PairNodes
 from b2ct.deploy.installed import question
 from b2ct.maintain.backups.restore_choice import set_line
 from b2ct.maintain.site import RunningSite, step_of
-from b2ct.maintain.updates.upgrade_room import lacks_room
+from b2ct.maintain.updates.upgrade_space import lacks_room
 from b2ct.maintain.updates.upgrade_steps import ASK_MIGRATION, LONG_S, Fact, Plan, Upgrade
 from b2ct.maintain.work import Step, Work
 from b2ct.model import Role
 from b2ct.model.opennebula.lines import numbers
-from b2ct.opennebula.machines.state import read_hosts
+from b2ct.opennebula.vms.state import read_hosts
 from b2ct.remote.hosts import in_sections, sections
 from b2ct.remote.record import Job
 from b2ct.text.console import say

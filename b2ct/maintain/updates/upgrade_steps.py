@@ -21,10 +21,10 @@ from b2ct.derived.pair import address_query
 from b2ct.errors import B2ctError
 from b2ct.maintain.services import start_opennebula, stop_opennebula
 from b2ct.maintain.site import RunningSite, cause, step_of, until_none
-from b2ct.maintain.switching.power_machines import is_closed
+from b2ct.maintain.switching.power_vms import is_closed
 from b2ct.model import Role
 from b2ct.model.opennebula.lines import line_of
-from b2ct.opennebula.machines.state import read_hosts
+from b2ct.opennebula.vms.state import read_hosts
 from b2ct.remote.hosts import CommandResult
 from b2ct.remote.old_marks import HARMLESS
 from b2ct.remote.record import Job

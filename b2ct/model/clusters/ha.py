@@ -7,8 +7,8 @@ from typing import Annotated, Final
 
 from pydantic import Field
 
-from b2ct.model.machines.storage import FileSystem
 from b2ct.model.marks import BITS, PER_SECOND, SECONDS
+from b2ct.model.nodes.storage import FileSystem
 from b2ct.model.types import (
     NOT_A_BOOLEAN,
     HostName,

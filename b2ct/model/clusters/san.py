@@ -8,8 +8,8 @@ from typing import Annotated, Any, Final, Literal
 
 from pydantic import AfterValidator, BeforeValidator, Field
 
-from b2ct.model.machines.storage import size_or_rest
 from b2ct.model.marks import SECONDS
+from b2ct.model.nodes.storage import size_or_rest
 from b2ct.model.paths import DATASTORES
 from b2ct.model.types import (
     NOT_A_BOOLEAN,

@@ -13,7 +13,7 @@ from functools import cache
 from typing import Any, Final
 
 from b2ct.data import collection_folder
-from b2ct.model.machines.releases import Release
+from b2ct.model.nodes.releases import Release
 
 TABLE: Final = collection_folder("meta") / "opennebula_lines.json"
 

@@ -6,8 +6,8 @@ from typing import Annotated, Final
 
 from pydantic import Field
 
-from b2ct.model.machines.general import Admin
 from b2ct.model.marks import MINUTES
+from b2ct.model.nodes.general import Admin
 from b2ct.model.types import NOT_A_BOOLEAN, HostName, Model, SectionName
 
 #: Homes of the users of the queue; the controller and its workers share this folder.

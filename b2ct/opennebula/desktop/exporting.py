@@ -13,8 +13,8 @@ from b2ct.image.desktop.disks import FORMATS, Disk, require_qemu_img
 from b2ct.image.desktop.ova import write_ova
 from b2ct.image.desktop.ovf import Hardware
 from b2ct.image.desktop.scratch import Scratch, fill, scratch_files
-from b2ct.node.machines import Machine, size_of
 from b2ct.node.user_text import number_of, printable
+from b2ct.node.vms import Machine, size_of
 from b2ct.opennebula.desktop.report import CopiedDisk, Exported
 from b2ct.opennebula.desktop.transfer import READY, Transfer
 from iso_builder.atomic import atomic_output

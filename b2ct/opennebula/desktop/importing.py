@@ -11,10 +11,10 @@ from xml.etree.ElementTree import Element
 
 from b2ct.errors import B2ctError
 from b2ct.image.desktop.disks import Disk
-from b2ct.image.desktop.machine import read_machine
 from b2ct.image.desktop.ovf import Hardware
 from b2ct.image.desktop.scratch import scratch_files
-from b2ct.node.ours import Ours
+from b2ct.image.desktop.vm import read_machine
+from b2ct.node.ownership import Ours
 from b2ct.node.storage_drivers import BLOCK_ONLY, system_requirement
 from b2ct.node.user_text import number_of, printable, text_of
 from b2ct.opennebula.desktop.lookup import find, id_of

@@ -22,10 +22,10 @@ from xml.etree.ElementTree import Element
 from b2ct.errors import B2ctError
 from b2ct.image.desktop.scratch import blocks, size_of
 from b2ct.model.paths import ONEADMIN_HOME
-from b2ct.node.machines import MINE
 from b2ct.node.packing import script_of
 from b2ct.node.user_text import printable, write_xml
-from b2ct.opennebula.desktop import courier
+from b2ct.node.vms import MINE
+from b2ct.opennebula.desktop import on_frontend
 from b2ct.opennebula.frontend import Frontend
 from b2ct.opennebula.oned import Oned, RefusedError, open_oned
 from b2ct.remote.connection import NodeBackend
@@ -65,9 +65,9 @@ class Transfer:
     def upload(self, file: IO[bytes], what: str) -> str:
         """Copy a file to the front-end, in place of the previous one, and return its path."""
         with self._talking():
-            courier.send(self._requests, ["put"])
+            on_frontend.send(self._requests, ["put"])
             content = blocks(file, f"uploading {what}", size_of(file), self.progress)
-            courier.send_file(self._requests, content)
+            on_frontend.send_file(self._requests, content)
             return str(json.loads(self._answers.readline()))
 
     def download(self, image: Element, what: str) -> Iterator[bytes]:
@@ -87,8 +87,8 @@ class Transfer:
     def _receive(self, request: list[str | None], what: str) -> Iterator[bytes]:
         done = 0
         with self._talking():
-            courier.send(self._requests, request)
-            for block in courier.receive_file(self._answers):
+            on_frontend.send(self._requests, request)
+            for block in on_frontend.receive_file(self._answers):
                 done += len(block)
                 self.progress(f"downloading {what}", done, 0)
                 yield block
@@ -103,7 +103,7 @@ class Transfer:
     def begin(self) -> None:
         """Refuse a second run, and remove what a killed one has left."""
         with self._talking():
-            self._requests.write(courier.BEGIN)
+            self._requests.write(on_frontend.BEGIN)
             self._requests.flush()
             alone = json.loads(self._answers.readline())
         if not alone:
@@ -172,7 +172,7 @@ def open_transfer(
     # With a wrong password, sudo would wait for another one on the program's input.
     if (login := hosts.run(front.name, "true")).code:
         raise B2ctError(f"{front.name}: {login.reason}")
-    source = script_of(Path(courier.__file__))
+    source = script_of(Path(on_frontend.__file__))
     words = ["python3", "-c", source, front.auth_file, front.copy_folder]
     backend = NodeBackend(hosts.connections[front.name], hosts.sockets, 0)
     argv, typed = backend.call(f"exec {shlex.join([*words, name])}")

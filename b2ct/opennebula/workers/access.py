@@ -19,7 +19,7 @@ from b2ct.model.services.workers import Workers
 from b2ct.remote.connection import socket_folder
 from b2ct.remote.fleet import Login, fleet
 from b2ct.remote.hosts import RemoteHosts
-from b2ct.remote.life import answer_of
+from b2ct.remote.liveness import answer_of
 from b2ct.text.suggest import did_you_mean
 
 #: Where every node keeps the certificate of the site's authority.

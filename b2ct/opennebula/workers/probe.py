@@ -17,7 +17,7 @@ from b2ct.errors import B2ctError
 from b2ct.model.opennebula.cloud import OWN_USERS
 from b2ct.model.services.workers import StartedBy, Workers
 from b2ct.node import client
-from b2ct.node.ours import find_own
+from b2ct.node.ownership import find_own
 from b2ct.node.pools import read_pool
 from b2ct.node.programs.ec2.client import ask
 from b2ct.node.programs.ec2.errors import Ec2Error

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any, Final
 from urllib.parse import urlsplit
 
-from b2ct.derived.abroad import workers_node
+from b2ct.derived.vpn import workers_node
 from b2ct.errors import B2ctError
 from b2ct.image.workers.debian import worker_image
 from b2ct.inventory.roles.batch import cloud_settings

@@ -21,8 +21,8 @@ from b2ct.model.services.workers import StartedBy, Workers
 from b2ct.node.packing import script
 from b2ct.node.user_text import printable
 from b2ct.opennebula.frontend import Frontend
-from b2ct.opennebula.trial.machine import try_machine
 from b2ct.opennebula.trial.report import MachineReport
+from b2ct.opennebula.trial.vm import try_machine
 from b2ct.remote.hosts import RemoteHosts
 from b2ct.text.console import human_count
 from iso_builder.progress import Progress

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from b2ct.derived.sources import security_mirror
 from b2ct.model import Release, Site
-from b2ct.model.machines.kernel import console_arguments
+from b2ct.model.nodes.kernel import console_arguments
 from b2ct.render.debian.facts import (
     COMPONENTS,
     installer_keyboard,

@@ -18,7 +18,7 @@ from dataclasses import dataclass
 
 from b2ct.errors import B2ctError
 from b2ct.model import Family, ResolvedNode, Volume, VolumePurpose
-from b2ct.model.machines.storage import group_name
+from b2ct.model.nodes.storage import group_name
 from b2ct.model.paths import VOLUME_GROUP
 from b2ct.render.debian.facts import BOOT_MIB, EFI_MIB, FILE_SYSTEM
 from b2ct.render.parts import LEAST_REST, MIB, OVERHEAD, size_mib, whole_extents

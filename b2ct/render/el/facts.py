@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import StrEnum
 
-from b2ct.model.machines.releases import trees
+from b2ct.model.nodes.releases import trees
 
 
 class TimeStyle(StrEnum):

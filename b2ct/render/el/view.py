@@ -9,8 +9,8 @@ from typing import Final
 
 from b2ct.derived.sources import Source, media_sources, proxy_for
 from b2ct.model import Release, ResolvedNode, Site
-from b2ct.model.machines.install import SelinuxMode
-from b2ct.model.machines.kernel import console_arguments
+from b2ct.model.nodes.install import SelinuxMode
+from b2ct.model.nodes.kernel import console_arguments
 from b2ct.render.el.facts import FACTS, Facts, TimeStyle
 from b2ct.render.el.installation import installation, later_packages, package_lines
 from b2ct.render.el.network_files import UNUSED_CARDS_DOWN

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from testinfra.host import Host
 
-from b2ct.model.machines.storage import group_name
+from b2ct.model.nodes.storage import group_name
 from b2ct.model.paths import VOLUME_GROUP
 
 GROUPS = ("all",)

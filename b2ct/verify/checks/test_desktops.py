@@ -8,7 +8,7 @@ from xml.etree.ElementTree import Element
 import pytest
 
 from b2ct.model import Role
-from b2ct.node.machines import MINE
+from b2ct.node.vms import MINE
 from b2ct.opennebula.desktop.template import IMPORTED, OVMF_CODE
 from b2ct.opennebula.desktop.transfer import ERROR, TEMPORARY
 from b2ct.opennebula.oned import Oned

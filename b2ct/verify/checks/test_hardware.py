@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from testinfra.host import Host
 
-from b2ct.model.machines.kernel import argument_name
+from b2ct.model.nodes.kernel import argument_name
 
 GROUPS = ("all",)
 UNITS = ("b2ct-passthrough",)

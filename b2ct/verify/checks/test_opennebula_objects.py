@@ -25,9 +25,9 @@ from b2ct.check.networks.leases import held_addresses
 from b2ct.model.opennebula.cloud import DIRECTORY_DRIVERS
 from b2ct.node.user_text import number_of
 from b2ct.opennebula.frontend import is_active
-from b2ct.opennebula.machines.guests import unmanaged
-from b2ct.opennebula.machines.state import DRAINED, host_of
 from b2ct.opennebula.objects import probe, read_answer
+from b2ct.opennebula.vms.guests import unmanaged
+from b2ct.opennebula.vms.state import DRAINED, host_of
 from b2ct.remote.hosts import RemoteHosts
 from b2ct.verify.job import Job
 from b2ct.verify.objects import AGAIN, TAGS, Cloud, noun

@@ -7,7 +7,7 @@ import json
 import pytest
 from testinfra.host import Host
 
-from b2ct.opennebula.workers.abroad import REPORT
+from b2ct.opennebula.workers.bursting import REPORT
 from b2ct.verify import companions, tunnels
 
 GROUPS = ("overflow",)

@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 from testinfra.host import Host
 
-from b2ct.node.machines import Machine
 from b2ct.node.storage_drivers import LVM, SHARED_FOLDER
+from b2ct.node.vms import Machine
 from b2ct.opennebula import storage_contents
 from b2ct.opennebula.oned import Oned
 from b2ct.opennebula.storage_contents import Storage

@@ -10,8 +10,8 @@ from testinfra.host import Host
 
 from b2ct.model import Role
 from b2ct.opennebula.frontend import Frontend, is_active
-from b2ct.opennebula.trial.machine import STEPS, try_machine
 from b2ct.opennebula.trial.report import MachineReport
+from b2ct.opennebula.trial.vm import STEPS, try_machine
 from b2ct.remote.hosts import RemoteHosts
 from b2ct.verify.job import STEP, Job
 

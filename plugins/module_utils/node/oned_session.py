@@ -6,7 +6,7 @@ from typing import Any
 from xml.etree.ElementTree import Element
 
 from .client import Client
-from .ours import Ours
+from .ownership import Ours
 from .pools import read_pool
 
 

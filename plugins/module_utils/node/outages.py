@@ -9,8 +9,8 @@ from typing import NamedTuple
 from xml.etree.ElementTree import Element
 
 from .hypervisors import HostError, run_on
-from .machines import Machine
 from .user_text import UnreadableError, number_of, read_xml, text_of
+from .vms import Machine
 
 SETTINGS = "/etc/b2ct/host-failure.json"
 #: Host attribute: when the front-end last fenced it. In oned's database, it survives a failover.

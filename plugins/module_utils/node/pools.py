@@ -7,8 +7,8 @@ from collections.abc import Callable, Iterable, Iterator
 from xml.etree.ElementTree import Element, SubElement
 
 from .client import NO_EXISTS, BadAnswerError, OneError, RefusedError, TooLargeError
-from .machines import ALL, MINE, NOT_DONE, in_parts, left_out
 from .user_text import number_of, printable, text_of
+from .vms import ALL, MINE, NOT_DONE, in_parts, left_out
 
 #: The types of b2ct's documents. oned takes any number; OneFlow and its like begin with 100.
 RECORD_TYPE = 2228

@@ -6,8 +6,8 @@ The facts are from the scripts in OpenNebula's src/tm_mad, of the releases 6.10 
 from pathlib import Path
 from xml.etree.ElementTree import Element
 
-from .machines import Machine
 from .user_text import text_of
+from .vms import Machine
 
 #: They expect the same folder on all hosts of a datastore, and never move a VM's files.
 SHARED_FOLDER = ("shared", "qcow2")

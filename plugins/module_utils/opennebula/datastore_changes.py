@@ -9,7 +9,6 @@ from typing import Any
 from xml.etree.ElementTree import Element
 
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.lists import numbered
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.machines import Machine
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.storage_drivers import (
     IMAGES_AS_FILES,
     LVM,
@@ -17,6 +16,7 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.node.storage_drivers im
     system_driver,
 )
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import number_of, text_of
+from ansible_collections.b2ct.cloud.plugins.module_utils.node.vms import Machine
 
 #: The types of datastores, in the order of oned's numbers.
 TYPES = ("image", "system", "file", "backup")

@@ -8,7 +8,7 @@ from xml.etree.ElementTree import Element
 
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.bans import Bans
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import Client, OneError
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.ours import Ours
+from ansible_collections.b2ct.cloud.plugins.module_utils.node.ownership import Ours
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.pools import read_pool
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import (
     number_of,

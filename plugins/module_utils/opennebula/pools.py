@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from xml.etree.ElementTree import Element
 
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import OneError
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.ours import Ours
+from ansible_collections.b2ct.cloud.plugins.module_utils.node.ownership import Ours
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.pools import RECORD_TYPE, read_pools
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import (
     number_of,

@@ -14,7 +14,7 @@ import pytest
 from ansible.parsing.vault import VaultLib, VaultSecret
 from click.testing import CliRunner, Result
 
-from b2ct.board import idrac, redfish, run
+from b2ct.bmc import idrac, redfish, run
 from b2ct.cli import main
 from b2ct.image.store import SYSTEM, Image, Manifest
 from b2ct.vendor.checksums import sha256_of
@@ -157,7 +157,7 @@ def room(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Room]:
         (tmp_path / "image" / name).write_text(name)
     hashes = {name: sha256_of(tmp_path / "image" / name) for name in (SYSTEM, *STARTERS)}
     image = Image(tmp_path / "image", Manifest("debian-13", "", "", "2026-01-02", 1, 1000, hashes))
-    monkeypatch.setattr("b2ct.board.isos.choose_images", lambda *_: (image,))
+    monkeypatch.setattr("b2ct.bmc.isos.choose_images", lambda *_: (image,))
     with emulated_boards(tmp_path / "boards", MACS) as boards:
         made = Room(tmp_path, boards)
         boards.on_power = made.on_power

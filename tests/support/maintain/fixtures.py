@@ -24,8 +24,8 @@ from b2ct.load import VaultOptions, read_site
 from b2ct.maintain.evacuation.drain import Moving
 from b2ct.maintain.site import RunningSite, open_site
 from b2ct.maintain.work import Work
-from b2ct.opennebula.machines.placement import Consents
 from b2ct.opennebula.oned import Oned as Relay
+from b2ct.opennebula.vms.placement import Consents
 from b2ct.remote.fleet import Login
 from b2ct.remote.hosts import RemoteHosts
 from tests.support.doubles.oned import Oned
@@ -185,7 +185,7 @@ def bench(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Bench]:
     monkeypatch.setenv("NODES", str(tmp_path / "nodes"))
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
     monkeypatch.delenv("B2CT_LOCK_FILE", raising=False)
-    monkeypatch.setattr("b2ct.opennebula.machines.drain.PAUSE_S", 0.01)
+    monkeypatch.setattr("b2ct.opennebula.vms.drain.PAUSE_S", 0.01)
     monkeypatch.setattr("b2ct.maintain.site.PAUSE_S", 0.01)
     # These nodes have no nginx, and share the network of this machine.
     monkeypatch.setattr("b2ct.maintain.user_access.unusable_services", lambda *_: [])

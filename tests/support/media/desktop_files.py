@@ -2,8 +2,8 @@
 
 import os
 
-from b2ct.image.desktop.machine import read_machine
 from b2ct.image.desktop.scratch import scratch_files
+from b2ct.image.desktop.vm import read_machine
 from iso_builder.progress import silent
 from tests.support.media.desktops import content_of
 

@@ -8,9 +8,9 @@ from concurrent.futures import wait
 
 from b2ct.node import client
 from b2ct.node.hypervisors import HostError
-from b2ct.node.machines import ACTIVE
-from b2ct.node.programs.jail import checks, warden
-from b2ct.node.programs.jail.warden import NOTE, Warden
+from b2ct.node.programs.jail import checks, controller
+from b2ct.node.programs.jail.controller import NOTE, Warden
+from b2ct.node.vms import ACTIVE
 from tests.support.ansible import role_settings
 from tests.support.opennebula.client import LOGIN, Client
 
@@ -41,7 +41,7 @@ class Site(Client):
         self.told = {}
         self.silent = set()
         self.now = int(time.time())
-        monkeypatch.setattr(warden, "run_on", self.run_on)
+        monkeypatch.setattr(controller, "run_on", self.run_on)
         monkeypatch.setattr(checks, "PAUSES_S", (0,))
         monkeypatch.setattr(checks, "_AS_NOBODY", ())
         self.restart()

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from b2ct.load import check_text
-from b2ct.model.machines.board import ResolvedBoard
+from b2ct.model.nodes.bmc import ResolvedBoard
 from tests.support.sites.site_texts import BASE, altered, told
 
 PRINT = "ab" * 32

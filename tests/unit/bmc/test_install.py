@@ -14,7 +14,7 @@ import trustme
 from click.testing import CliRunner
 from werkzeug.wrappers import Response
 
-from b2ct.board import run
+from b2ct.bmc import run
 from b2ct.cli import main
 from b2ct.remote import record
 from b2ct.vendor.checksums import sha256_of

@@ -13,7 +13,7 @@ from sushy.oem.dell.resources.manager.manager import DellManagerExtension
 from sushy_tools.emulator import main
 from werkzeug.wrappers import Response
 
-from b2ct.board import idrac, run
+from b2ct.bmc import idrac, run
 from b2ct.errors import B2ctError
 from tests.support.doubles.bmc_fixtures import Room
 from tests.support.doubles.bmc_install import assert_clean, edit_answers, resets, watch_insertions

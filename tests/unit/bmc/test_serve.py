@@ -10,7 +10,7 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from b2ct.board.serve import IsoServer
+from b2ct.bmc.serve import IsoServer
 from b2ct.errors import B2ctError
 
 CONTENT = random.Random(1).randbytes(600_000)

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from b2ct.check.machines.volumes import reserved
+from b2ct.check.nodes.volumes import reserved
 from b2ct.model import RELEASES, Family, ReleaseId, Role
 from b2ct.render.el.facts import FACTS
 from tests.support.sites.site_texts import BASE, Apple, altered, notes, told
@@ -135,7 +135,7 @@ def test_advice(apple: Apple, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -
     for old, new in BESIDES.get(apple.name, []):
         text, _ = altered(old, new, text)
         line = altered(old, new, text.replace(new, old))[1]
-    monkeypatch.setattr("b2ct.check.machines.releases.version", lambda _: "2.16.19")
+    monkeypatch.setattr("b2ct.check.nodes.releases.version", lambda _: "2.16.19")
     found = notes(tmp_path, text)
     expected = f"{line}: note: {apple.told}"
     if not line:
@@ -152,7 +152,7 @@ def test_el_8_needs_an_older_ansible(
         "release: almalinux-9", f"release: {release} #!\nopennebula: {{version: '6.10'}}"
     )
     for ours in ("2.17.0", "2.19.14"):
-        monkeypatch.setattr("b2ct.check.machines.releases.version", lambda _, ours=ours: ours)
+        monkeypatch.setattr("b2ct.check.nodes.releases.version", lambda _, ours=ours: ours)
         assert notes(tmp_path, text) == [
             f"{line}: note: install.release: install media can be built, but ansible-core "
             f"{ours} on this"
@@ -161,7 +161,7 @@ def test_el_8_needs_an_older_ansible(
             " has Python 3.6; before you deploy: pip install 'ansible-core~=2.16.0' (no longer"
             " maintained); or choose EL 9"
         ]
-    monkeypatch.setattr("b2ct.check.machines.releases.version", lambda _: "2.16.19")
+    monkeypatch.setattr("b2ct.check.nodes.releases.version", lambda _: "2.16.19")
     assert notes(tmp_path, text) == []
 
 

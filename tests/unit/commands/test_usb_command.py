@@ -13,8 +13,8 @@ from click.testing import CliRunner
 
 from b2ct.cli import main
 from iso_builder.oemdrv import build_oemdrv
+from tests.support.media.fake_usb_key import STICK, plugged_in
 from tests.support.media.fakehost import FakeHost
-from tests.support.media.fakestick import STICK, plugged_in
 from tests.support.waiting import FAR_S
 
 needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="loop devices need root")

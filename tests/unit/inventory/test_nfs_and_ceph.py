@@ -5,7 +5,7 @@ import pytest
 from b2ct.inventory.roles.opennebula_objects import site_variables
 from b2ct.load import load_site
 from b2ct.node.client import Client
-from b2ct.node.machines import read_machines
+from b2ct.node.vms import read_machines
 from b2ct.opennebula.vms_at_risk import vms_at_risk
 from tests.support.doubles.oned.stage import Stage
 from tests.support.opennebula.fixtures import cloud  # noqa: F401 - a fixture

@@ -12,8 +12,8 @@ import pytest
 from iso_builder import writer
 from iso_builder.errors import MediaError
 from iso_builder.writer import write_image
+from tests.support.media.fake_usb_key import STICK, attach, plugged_in
 from tests.support.media.fakehost import FakeHost
-from tests.support.media.fakestick import STICK, attach, plugged_in
 
 pytestmark = [
     pytest.mark.integration,

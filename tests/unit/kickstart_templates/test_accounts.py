@@ -8,7 +8,7 @@ from pykickstart.parser import KickstartParser
 from pykickstart.version import makeVersion
 
 from b2ct.model import ReleaseId
-from b2ct.model.machines.general import Admin
+from b2ct.model.nodes.general import Admin
 from b2ct.render import render_node
 from tests.support.doubles.fake_server import script
 from tests.support.installers.cases import SomeHashes, case_site

@@ -20,9 +20,9 @@ from xml.etree.ElementTree import fromstring
 import pytest
 
 from b2ct.maintain.backups import backup, backup_listing
-from b2ct.node.machines import Machine
 from b2ct.node.programs import volumes
 from b2ct.node.programs.volumes import extents, thin
+from b2ct.node.vms import Machine
 from tests.support.clusters.san_disks import san  # noqa: F401 - a fixture
 from tests.support.doubles.oned import attributes as at
 from tests.support.doubles.oned import images

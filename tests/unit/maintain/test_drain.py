@@ -8,8 +8,8 @@ from dataclasses import replace
 import pytest
 
 from b2ct.maintain.evacuation import drain
-from b2ct.opennebula.machines import placement
-from b2ct.opennebula.machines.placement import Consents
+from b2ct.opennebula.vms import placement
+from b2ct.opennebula.vms.placement import Consents
 from tests.support.doubles.oned import Fault
 from tests.support.doubles.oned import attributes as at
 from tests.support.maintain.fixtures import MOVING, finish, with_kills

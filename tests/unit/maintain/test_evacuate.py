@@ -8,11 +8,11 @@ from types import SimpleNamespace
 
 import pytest
 
-from b2ct.check.machines.buildings import lost_with
+from b2ct.check.nodes.buildings import lost_with
 from b2ct.maintain.evacuation import drain, evacuate
 from b2ct.maintain.site import step_of
 from b2ct.model import DatabaseMode, SanDriver
-from b2ct.opennebula.machines.placement import Consents
+from b2ct.opennebula.vms.placement import Consents
 from b2ct.remote.hosts import CommandResult, RemoteHosts
 from tests.support.maintain.control import give_units
 from tests.support.maintain.fixtures import MOVING, finish, with_kills
@@ -177,7 +177,7 @@ def test_check_notes_a_pair_in_one_building(tmp_path):
      ("abcd", "ab", True, True), ("abcd", "cd", True, False)],
 )  # fmt: skip
 def test_majorities(members, gone, galera, cluster, monkeypatch):
-    monkeypatch.setattr("b2ct.check.machines.buildings.database_members", lambda _: [*members])
+    monkeypatch.setattr("b2ct.check.nodes.buildings.database_members", lambda _: [*members])
     mariadb = SimpleNamespace(mode=DatabaseMode.GALERA)
     site = SimpleNamespace(
         lvs=None, ha_nodes=(), mariadb=mariadb, cluster=True, cluster_nodes=tuple(members)
@@ -203,9 +203,9 @@ def test_pacemaker_is_told_which_members_are_off(monkeypatch, driver, quorum, fr
         hosts=SimpleNamespace(run=lambda member, _command: answers[member]),
         run=lambda member, _what, script: told.append((member, script)),
     )
-    monkeypatch.setattr(evacuate.life, "against_off", lambda *_, **__: ["node1 answers"])
+    monkeypatch.setattr(evacuate.liveness, "against_off", lambda *_, **__: ["node1 answers"])
     assert evacuate.confirm(running, ["node1"], [*answers]) == ["node1 answers"]
-    monkeypatch.setattr(evacuate.life, "against_off", lambda *_, **__: [])
+    monkeypatch.setattr(evacuate.liveness, "against_off", lambda *_, **__: [])
     assert "answers on none of node3" in evacuate.confirm(running, ["node1"], ["node3"])[0]
     assert not told
     problems = evacuate.confirm(running, ["node1", "node2"], [*answers])

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from b2ct.remote import life
+from b2ct.remote import liveness
 from b2ct.remote.hosts import CommandResult, RemoteHosts
-from b2ct.remote.life import Life
+from b2ct.remote.liveness import Life
 
 pytestmark = pytest.mark.integration
 
@@ -36,13 +36,13 @@ JUMP = "\nstdio forwarding failed\nConnection closed by UNKNOWN port 65535"
 def test_a_refusal_is_a_sign_of_life_and_silence_is_none(bench, said, alive):
     bench.program(bench.folder.parent / "bin/ssh", f"#!/bin/sh\necho '{said}' >&2; exit 255")
     with bench.running() as running:
-        assert bool(life.against_off(running.hosts, ["node2"])) == alive
-        hint = life.not_asked("node2", running.hosts.run("node2", "true"), "--is-off node2")
+        assert bool(liveness.against_off(running.hosts, ["node2"])) == alive
+        hint = liveness.not_asked("node2", running.hosts.run("node2", "true"), "--is-off node2")
     assert ("--is-off" in hint) != alive
 
 
 def test_a_command_that_fails_suggests_no_option():
-    assert life.not_asked("a", CommandResult(1, "no\nlibvirt"), "--is-off a") == (
+    assert liveness.not_asked("a", CommandResult(1, "no\nlibvirt"), "--is-off a") == (
         "a cannot be asked: libvirt"
     )
 
@@ -58,12 +58,12 @@ def test_the_fence_device_of_a_silent_node_is_asked(bench, monkeypatch, code, sa
     real = RemoteHosts.run
 
     def run(hosts, node, command, **options):
-        if command == f"{life.FENCE} node2 status":
+        if command == f"{liveness.FENCE} node2 status":
             return CommandResult(code, said)
         return real(hosts, node, command, **options)
 
     monkeypatch.setattr(RemoteHosts, "run", run)
     with bench.running() as running:
-        assert life.ask(running.hosts, ["node2"])["node2"][0] is known
-        assert bool(life.against_off(running.hosts, ["node2"])) == (known is Life.ALIVE)
-        assert not life.against_off(running.hosts, ["node2"], power=False)
+        assert liveness.ask(running.hosts, ["node2"])["node2"][0] is known
+        assert bool(liveness.against_off(running.hosts, ["node2"])) == (known is Life.ALIVE)
+        assert not liveness.against_off(running.hosts, ["node2"], power=False)

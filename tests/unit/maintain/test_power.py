@@ -13,9 +13,9 @@ from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions
 from b2ct.maintain.site import BOOT_ID
 from b2ct.maintain.spare import can_spare
-from b2ct.maintain.switching import power_machines as machines
+from b2ct.maintain.switching import power_vms as machines
 from b2ct.maintain.switching.power import BELOW_MACHINES, Power
-from b2ct.maintain.switching.power_machines import Closer, Patience
+from b2ct.maintain.switching.power_vms import Closer, Patience
 from b2ct.maintain.switching.shutdown import shutdown
 from b2ct.maintain.switching.startup import startup
 from b2ct.maintain.updates.update import update

@@ -51,7 +51,7 @@ def test_no_word_counts_against_a_fence_device_that_sees_power(halls, monkeypatc
     halls.stage.host("node1")["lost"] = True
     halls.put("node1", "down")
     halls.program(halls.nodes / "bin/fence", '#!/bin/sh\n[ "$2" = status ] && echo on')
-    monkeypatch.setattr("b2ct.remote.life.FENCE", "fence")
+    monkeypatch.setattr("b2ct.remote.liveness.FENCE", "fence")
     assert "has power" in halls.b2ct("evacuate", "a", "--lost", "--is-off", code=1).stdout
     assert "has power" in halls.b2ct("node remove", "node1", "--is-off", code=1).stdout
     assert halls.stage.places() == {number: ("node1", "UNKNOWN")}

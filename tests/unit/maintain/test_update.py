@@ -13,7 +13,7 @@ from b2ct.maintain.evacuation import drain
 from b2ct.maintain.site import step_of
 from b2ct.maintain.switching.power import Power
 from b2ct.maintain.updates.update import update
-from b2ct.opennebula.machines.placement import Consents
+from b2ct.opennebula.vms.placement import Consents
 from b2ct.remote.hosts import RemoteHosts
 from tests.support.maintain.fixtures import MOVING, finish, with_kills
 from tests.support.maintain.power import press

@@ -23,7 +23,7 @@ from b2ct.maintain.services import start_opennebula
 from b2ct.maintain.site import RunningSite, step_of
 from b2ct.maintain.updates import upgrade_steps
 from b2ct.maintain.updates.upgrade import upgrade
-from b2ct.maintain.updates.upgrade_room import lacks_room
+from b2ct.maintain.updates.upgrade_space import lacks_room
 from b2ct.maintain.updates.upgrade_steps import Upgrade
 from b2ct.opennebula.oned import Oned as Relay
 from b2ct.remote.hosts import CommandResult, RemoteHosts

@@ -19,7 +19,7 @@ from b2ct.lab.site import lab_site
 from b2ct.load import read_site
 from b2ct.media.debian import _refuse_proxy_and_trust
 from b2ct.model import RELEASES, ReleaseId, Site
-from b2ct.model.machines.proxy import is_among
+from b2ct.model.nodes.proxy import is_among
 from b2ct.render import NoHashes, render_node
 from tests.support.sites.proxy import CA, PEM, load, text
 from tests.support.sites.site_texts import BASE, notes, told

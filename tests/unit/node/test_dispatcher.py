@@ -5,13 +5,13 @@ from __future__ import annotations
 import pytest
 
 from b2ct.node import client
-from b2ct.node.machines import ACTIVE, DONE, FAILURES, HOLD, MOST_PENDING, PENDING, Machine
+from b2ct.node.capacity import needs_of
 from b2ct.node.programs import dispatcher
 from b2ct.node.programs.dispatcher import backfill
 from b2ct.node.programs.dispatcher.backfill import MOST_HOSTS, PATIENCE_S, Backfill
 from b2ct.node.programs.dispatcher.cloud import Cloud
-from b2ct.node.room import needs_of
 from b2ct.node.user_text import read_xml
+from b2ct.node.vms import ACTIVE, DONE, FAILURES, HOLD, MOST_PENDING, PENDING, Machine
 from tests.support.doubles.oned import Fate
 from tests.support.opennebula.client import LOGIN, Client
 from tests.support.opennebula.fixtures import make_oned

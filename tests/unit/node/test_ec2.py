@@ -24,10 +24,10 @@ from libcloud.compute.drivers.ec2 import EucNodeDriver
 from b2ct.inventory import inventory
 from b2ct.load import load_site
 from b2ct.node.client import LostError
-from b2ct.node.machines import ACTIVE, DONE, MOST_PENDING, POWEROFF
 from b2ct.node.programs.ec2 import account, gateway, launch, signature, wire
 from b2ct.node.programs.ec2.catalogue import image_id
 from b2ct.node.programs.ec2.client import signed_query
+from b2ct.node.vms import ACTIVE, DONE, MOST_PENDING, POWEROFF
 from tests.support.ansible import role_settings
 from tests.support.doubles.oned import Fate, Fault
 from tests.support.doubles.oned import attributes as at

@@ -15,7 +15,7 @@ import pytest
 
 from b2ct.node.client import Client as NodeClient
 from b2ct.node.client import RefusedError
-from b2ct.node.programs.guard import knocking, methods, templates
+from b2ct.node.programs.guard import methods, port_probe, templates
 from b2ct.node.programs.guard.calls import Call, read_call, write_call
 from b2ct.node.programs.guard.filtering import filtered
 from b2ct.node.programs.guard.relay import LARGEST_CALL
@@ -300,7 +300,7 @@ def test_rocci_s_health_check_sees_whether_oned_runs(tmp_path):
 
 def test_verify_tells_a_filtered_route_from_a_direct_one(front):
     faults = [
-        knocking.fault_of_route(NodeClient(endpoint, login="none"))
+        port_probe.fault_of_route(NodeClient(endpoint, login="none"))
         for endpoint in (front.filter, front.guard, front.oned.endpoint)
     ]
     assert faults == ["", "", "it is not filtered"]

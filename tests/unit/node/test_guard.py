@@ -19,7 +19,7 @@ from b2ct.inventory import inventory
 from b2ct.load import load_site, read_site
 from b2ct.node import serveradmin
 from b2ct.node.client import Client as NodeClient
-from b2ct.node.programs.guard import proof, voucher
+from b2ct.node.programs.guard import proof, token_exchange
 from b2ct.node.programs.guard.tokens import Tokens
 from b2ct.verify.checks import test_opennebula_frontend as checks
 from plugins.module_utils.oned_conf import only
@@ -198,7 +198,7 @@ def test_it_outlives_oned_and_callers_that_hang_up(front: Front) -> None:
 def test_no_changed_token_is_vouched_for(tmp_path: Path) -> None:
     (tmp_path / "sunstone_auth").write_text("serveradmin:password\n")
     tokens = Tokens(str(tmp_path / "one_auth"))
-    judge = voucher.Voucher("", tokens, "SECRET")
+    judge = token_exchange.Voucher("", tokens, "SECRET")
     judge._groups = lambda name: frozenset({"1"})
     login = f"serveradmin:ada:{tokens.seal(f'serveradmin:ada:{int(time.time()) + 1800}')}"
     body = "<methodCall><methodName>one.vm.info</methodName><params><param><value>{}</value>"

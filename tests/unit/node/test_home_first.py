@@ -8,7 +8,7 @@ from types import SimpleNamespace
 import pytest
 
 from b2ct.node import slurm as commands
-from b2ct.node.programs.overflow import keeper, ledger
+from b2ct.node.programs.overflow import ledger, scaler
 from b2ct.node.programs.overflow.cloud import RUNS, Found
 from tests.support.ansible.templates import load
 from tests.support.doubles.remote_clouds import rendered, variables
@@ -103,11 +103,11 @@ def test_a_worker_with_too_few_processors_is_removed_and_its_job_goes_elsewhere(
     )
     tunnel = SimpleNamespace(new_peer=lambda _: ("a", "b", "10.99.0.2"), public_key=lambda: "c")
     (tmp_path / "padova.cloud-config").touch()
-    monkeypatch.setattr(keeper, "FOLDER", str(tmp_path))
+    monkeypatch.setattr(scaler, "FOLDER", str(tmp_path))
     monkeypatch.setattr(ledger, "FILE", str(tmp_path / "ledger.json"))
-    monkeypatch.setitem(keeper.KINDS, "opennebula", lambda _: cloud)
+    monkeypatch.setitem(scaler.KINDS, "opennebula", lambda _: cloud)
     books = ledger.Ledger()
-    program = keeper.Keeper(
+    program = scaler.Keeper(
         books.book(padova), books, tunnel, {"lost_minutes": 15}, is_former=False
     )
 

@@ -11,12 +11,12 @@ import pytest
 import yaml
 
 from b2ct.node import client
-from b2ct.node.machines import ACTIVE, POWEROFF, read_machines
 from b2ct.node.pools import JAIL_TYPE
 from b2ct.node.programs.guard.values import check_text
-from b2ct.node.programs.jail import gate, script, warden
-from b2ct.node.programs.jail.warden import NOTE
+from b2ct.node.programs.jail import controller, gate, script
+from b2ct.node.programs.jail.controller import NOTE
 from b2ct.node.user_text import read_xml
+from b2ct.node.vms import ACTIVE, POWEROFF, read_machines
 from tests.support.node.quarantine import DAY, Site
 from tests.support.opennebula.fixtures import make_oned
 from tests.support.pages import section
@@ -81,8 +81,8 @@ def test_a_check_that_does_not_run_leaves_it_shut_and_tells_the_owner(
     site, monkeypatch, check, words, problems
 ):
     mails = []
-    monkeypatch.setattr(warden.Mailer, "send", lambda _, *mail: mails.append(mail))
-    monkeypatch.setattr(warden, "_MAIL_AT", 2)
+    monkeypatch.setattr(controller.Mailer, "send", lambda _, *mail: mails.append(mail))
+    monkeypatch.setattr(controller, "_MAIL_AT", 2)
     site.settings |= {"check": check, "mail": {"domain": "example.org"}}
     site.settings["check_minutes"] = 0.002 if "sleep" in check else 1
     site.rounds(1)
@@ -106,7 +106,7 @@ def test_no_check_runs_while_its_hypervisor_cannot_be_told(site):
 @pytest.fixture
 def set_gateway(site, monkeypatch, tmp_path):
     """Put a new VM behind NAT, with a check that passes; there is no gateway yet."""
-    monkeypatch.setattr(warden, "GATEWAY", str(tmp_path))
+    monkeypatch.setattr(controller, "GATEWAY", str(tmp_path))
     site.settings |= {"nat_bridge": "jailed", "check": "true"}
     site.rounds(1)
     site.start()
@@ -290,7 +290,7 @@ def test_only_leased_addresses_are_checked_and_a_later_card_is_checked_too(site,
             one.element.find("TEMPLATE").extend([read_xml(decoy.format(n)) for n in (1, 10**12)])
             yield one
 
-    monkeypatch.setattr(warden, "read_machines", with_decoys)
+    monkeypatch.setattr(controller, "read_machines", with_decoys)
     site.rounds(3)
     assert site.free == ["one-0-0"]
     assert [name for name, _ in site.told["node0"]["held"]] == ["one-0-1", "one-1-1"]
@@ -318,7 +318,7 @@ def test_a_card_without_an_address_is_free_only_before_and_after_the_jail(site):
 def test_a_card_that_is_down_is_a_problem_and_delays_no_check(site, monkeypatch):
     site.rounds(1)
     site.settings["check"] = "true"
-    monkeypatch.setattr(warden, "run_on", lambda *call: site.run_on(*call) + "x is down\n")
+    monkeypatch.setattr(controller, "run_on", lambda *call: site.run_on(*call) + "x is down\n")
     site.start()
     assert sorted(site.rounds(3)) == ["node0: x is down", "node1: x is down"]
     assert site.free == ["one-0-0"]

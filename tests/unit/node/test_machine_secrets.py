@@ -22,10 +22,10 @@ from b2ct.inventory.secrets import check_needed
 from b2ct.node import client
 from b2ct.node.bans import Keeper
 from b2ct.node.hypervisors import HostError
-from b2ct.node.machines import ACTIVE
-from b2ct.node.ours import NOTES_KEY
+from b2ct.node.ownership import NOTES_KEY
 from b2ct.node.programs import machine_secrets
 from b2ct.node.programs.machine_secrets import Courier, archive, on_host
+from b2ct.node.vms import ACTIVE
 from tests.support.ansible import role_settings
 from tests.support.debs import unpack_with_needs
 from tests.support.opennebula.client import Client

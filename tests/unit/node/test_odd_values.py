@@ -15,9 +15,9 @@ from b2ct.node.requirements import requirement
 from b2ct.node.user_text import amount_of, number_of, read_xml
 from b2ct.node.vm_groups import Affinities
 from b2ct.opennebula.desktop import exporting
-from b2ct.opennebula.machines.placement import Consents, plan
-from b2ct.opennebula.machines.state import State, count_machines, read_cloud
 from b2ct.opennebula.oned import Oned
+from b2ct.opennebula.vms.placement import Consents, plan
+from b2ct.opennebula.vms.state import State, count_machines, read_cloud
 
 pytestmark = pytest.mark.integration
 

@@ -20,16 +20,16 @@ from botocore.stub import ANY, Stubber
 
 from b2ct.node import slurm
 from b2ct.node.client import OneError
-from b2ct.node.machines import ACTIVE, HOLD, Machine
 from b2ct.node.programs import batch, overflow
 from b2ct.node.programs.ec2 import account
 from b2ct.node.programs.ec2.account import Ec2Error
 from b2ct.node.programs.ec2.catalogue import image_id
-from b2ct.node.programs.overflow import keeper, ledger
+from b2ct.node.programs.overflow import ledger, scaler
 from b2ct.node.programs.overflow.cloud import RUNS, Found
 from b2ct.node.programs.overflow.opennebula import OpenNebula
 from b2ct.node.programs.overflow.tunnel import Tunnel
 from b2ct.node.user_text import read_xml
+from b2ct.node.vms import ACTIVE, HOLD, Machine
 from b2ct.opennebula.workers import send_image
 from tests.support.ansible import role_settings
 from tests.support.doubles.oned import Fault
@@ -131,10 +131,10 @@ def abroad(request, make_oned, tmp_path, monkeypatch):
         one = Abroad(other, request.param)
         clock = SimpleNamespace(time=lambda: one.now, strftime=time.strftime, gmtime=time.gmtime)
         for owner, name, value in (
-            (keeper, "FOLDER", str(tmp_path)),
+            (scaler, "FOLDER", str(tmp_path)),
             (account, "RATE", 10_000),
             (overflow, "_CLEARING_S", (0, 0)),
-            (keeper, "time", clock),
+            (scaler, "time", clock),
             (ledger, "time", clock),
             (ledger, "FILE", str(tmp_path / "ledger.json")),
             (overflow, "slurm_nodes", one.slurm_nodes),
@@ -190,7 +190,7 @@ def test_after_a_kill_at_any_step_each_machine_is_known_or_removed(abroad, monke
 
         return call
 
-    kind = keeper.KINDS[abroad.cloud["kind"]]
+    kind = scaler.KINDS[abroad.cloud["kind"]]
     for owner, name in ((ledger, "replace_file"), (kind, "start"), (kind, "remove")):
         monkeypatch.setattr(owner, name, mortal(getattr(owner, name)))
     for steps in itertools.count(1):
@@ -206,7 +206,7 @@ def test_after_a_kill_at_any_step_each_machine_is_known_or_removed(abroad, monke
         assert abroad.machines == [] and abroad.peers == {}
         is_last = left[0] > 0
         left[0] = 0
-        abroad.round(keeper.SETTLE_S + 1)
+        abroad.round(scaler.SETTLE_S + 1)
         abroad.round(slurm.PAUSE_S + 1)
         assert abroad.report["machines"] == 0 and abroad.nodes["padova-1"] == OFF
         if is_last:
@@ -223,7 +223,7 @@ def test_without_the_ledger_only_machines_with_the_mark_are_removed(abroad):
     for user, mark in (("ada", "b2ct-other-0123456789"), ("bob", MARK)):
         password = SECRETS[user] if abroad.is_ec2 else PASSWORD
         settings = abroad.cloud | {"user": user, "password": password, "mark": mark}
-        keeper.KINDS[abroad.cloud["kind"]](settings).start("1" * 32, b"")
+        scaler.KINDS[abroad.cloud["kind"]](settings).start("1" * 32, b"")
         own.append(abroad.machines[-1]["id"])
     assert len(abroad.working(1)) == 5
     Path(ledger.FILE).unlink()
@@ -317,7 +317,7 @@ def test_a_worker_that_has_switched_itself_off_is_removed(abroad):
     (number,) = abroad.working(1)
     abroad.other("one.vm.action", "poweroff-hard", number)
     until("it is off", lambda: abroad.machines[0]["state"] == 8)
-    abroad.round(keeper.SETTLE_S)
+    abroad.round(scaler.SETTLE_S)
     # For EC2 it is already on its way out: the other site's hook removes it.
     until("it is gone", lambda: abroad.is_ec2 or not abroad.machines)
     assert abroad.peers == {}
@@ -409,7 +409,7 @@ def test_the_image_is_served_under_one_name_only(tmp_path):
 
 def test_a_controller_that_leaves_removes_its_machines_and_not_those_of_the_next(abroad):
     abroad.working(1)
-    keeper.KINDS[abroad.cloud["kind"]](abroad.cloud).start("1" * 32, b"")
+    scaler.KINDS[abroad.cloud["kind"]](abroad.cloud).start("1" * 32, b"")
     _, of_next = abroad.settled()
     overflow.clear()
     assert abroad.settled() == [of_next]
@@ -514,7 +514,7 @@ class Meter:
         self.woken = {}
         abroad.nodes = {f"padova-{it}": OFF for it in range(1, number + 1)}
         abroad.cloud |= {"number": number, "hours_per_month": 10**6}
-        monkeypatch.setitem(keeper.KINDS, "opennebula", lambda _: self)
+        monkeypatch.setitem(scaler.KINDS, "opennebula", lambda _: self)
         monkeypatch.setattr(Tunnel, "new_peer", lambda *_: ("private", "public", "10.99.0.2"))
         monkeypatch.setattr(ledger, "replace_file", lambda path, text, _: path.write_text(text))
         self.remove = self.running.remove
@@ -615,7 +615,7 @@ def test_no_volume_outlives_its_worker():
         {"DeviceName": "/dev/sdb", "NoDevice": ""},
         {"DeviceName": "/dev/sdc", "Ebs": kept | {"VolumeSize": 80}},
     ]
-    cloud = keeper.Ec2({
+    cloud = scaler.Ec2({
         "mark": MARK, "endpoint": "http://127.0.0.1:1", "region": "one", "authority": "",
         "user": "dummy", "password": "dummy", "image": "ami-1", "type": "small",
         "parameters": {"BlockDeviceMappings": given},
@@ -658,7 +658,7 @@ def test_a_misspelt_parameter_is_named_and_counts_no_machine(abroad):
     abroad.cloud["parameters"] = {"SubnetID": "x"}
     abroad.round(padova_1=WANTED)
     assert abroad.report["machines"] == 0
-    assert '"SubnetID"' in abroad.round(keeper.SETTLE_S + 1)[0]
+    assert '"SubnetID"' in abroad.round(scaler.SETTLE_S + 1)[0]
 
 
 @pytest.mark.parametrize(

@@ -6,9 +6,9 @@ import subprocess
 
 import pytest
 
-from b2ct.node.machines import Machine
 from b2ct.node.storage_drivers import disks_left_behind
 from b2ct.node.user_text import read_xml
+from b2ct.node.vms import Machine
 from tests.storage.lvm_double import EXTENT
 from tests.support.node.storage_site import Site
 from tests.support.opennebula.fixtures import cloud

@@ -8,9 +8,9 @@ import pytest
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import lost
 
 from b2ct.node import client
-from b2ct.node.machines import EPHEMERAL, read_machines
 from b2ct.node.pools import RECORD_TYPE, read_pools
 from b2ct.node.user_text import read_xml, write_xml
+from b2ct.node.vms import EPHEMERAL, read_machines
 from b2ct.opennebula.objects import compare
 from tests.support.doubles.oned import Fault
 from tests.support.opennebula.client import Client

@@ -23,8 +23,8 @@ from click.testing import CliRunner, Result
 from b2ct.cli import main
 from b2ct.errors import B2ctError
 from b2ct.node import packing
-from b2ct.opennebula.trial.machine import STEPS, try_machine
 from b2ct.opennebula.trial.report import MachineReport
+from b2ct.opennebula.trial.vm import STEPS, try_machine
 from b2ct.system.ssh_keys import new_key
 from tests.support.doubles.oned import Fate, Fault
 from tests.support.doubles.oned import attributes as at

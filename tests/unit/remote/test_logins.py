@@ -21,7 +21,7 @@ from b2ct.remote.connection import (
     SessionBackend,
 )
 from b2ct.remote.hosts import CommandResult
-from b2ct.remote.life import Life, life_of
+from b2ct.remote.liveness import Life, life_of
 from tests.support import ordinary
 from tests.support.deploy.fixtures import PASSWORD, ROOT
 from tests.support.deploy.workstation import SUDO_PASSWORD, Node

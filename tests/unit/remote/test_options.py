@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from b2ct.board.systems import ask_new
+from b2ct.bmc.systems import ask_new
 from b2ct.cli import main
 from b2ct.deploy import playbook
 from b2ct.deploy.installed import CHECKED

@@ -15,7 +15,7 @@ import pytest
 
 from b2ct.inventory.roles.opennebula import ports
 from b2ct.load import load_site
-from b2ct.node.programs.guard.knocking import reaches
+from b2ct.node.programs.guard.port_probe import reaches
 from b2ct.node.serveradmin import FILTER
 from b2ct.verify.checks import test_opennebula_frontend as checks
 from tests.support.ansible.templates import evaluate

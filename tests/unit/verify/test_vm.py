@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from b2ct import verify
-from b2ct.opennebula.trial.machine import STEPS, try_machine
+from b2ct.opennebula.trial.vm import STEPS, try_machine
 from tests.support.doubles.oned import Fate
 from tests.support.doubles.ssh_vms import Cloud, small_cloud, ssh_server
 from tests.support.verify.vm_report import report

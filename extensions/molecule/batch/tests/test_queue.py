@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from b2ct.node.client import Client
-from b2ct.node.machines import read_machines
+from b2ct.node.vms import read_machines
 from tests.support.waiting import until
 
 testinfra_hosts = ["ssh://control1"]

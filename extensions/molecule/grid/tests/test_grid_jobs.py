@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from b2ct.node.client import Client
-from b2ct.node.machines import read_machines
+from b2ct.node.vms import read_machines
 from tests.containers.grid import GridJobs, Submitter, on, trust
 from tests.support.waiting import until
 

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 import testinfra
 
-from b2ct.check.machines.buildings import restore_quorum
+from b2ct.check.nodes.buildings import restore_quorum
 from b2ct.load import load_site
 from tests.support.waiting import until
 

@@ -23,10 +23,10 @@ from xml.etree.ElementTree import Element
 
 from .. import slurm
 from ..client import Client, OneError, RefusedError
-from ..machines import ACTIVE, ALL, ENDING, HOLD, MINE, PENDING, Machine, in_parts, read_machines
-from ..ours import find_own
+from ..ownership import find_own
 from ..slurm import log, update
 from ..user_text import number_of, printable, text_of
+from ..vms import ACTIVE, ALL, ENDING, HOLD, MINE, PENDING, Machine, in_parts, read_machines
 
 FOLDER = "/etc/b2ct/batch"
 ANSWER_S = 30

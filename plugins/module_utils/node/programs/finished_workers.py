@@ -16,8 +16,8 @@ import time
 from typing import Any
 
 from ..client import DEFAULT_AUTH_FILE, BadAnswerError, Client, OneError, RefusedError
-from ..machines import EPHEMERAL, POWEROFF, Machine, read_machine, read_machines
 from ..user_text import printable
+from ..vms import EPHEMERAL, POWEROFF, Machine, read_machine, read_machines
 
 #: Seconds before each further attempt, while oned does not answer.
 PAUSES_S = (1, 2, 5, 10, 20)

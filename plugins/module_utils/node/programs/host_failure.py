@@ -28,10 +28,10 @@ import time
 from collections.abc import Iterator
 
 from ..client import BadAnswerError, Client, OneError, RefusedError
-from ..machines import ACTIVE, RELAUNCH, UNKNOWN, Machine, read_machine
 from ..outages import FENCED_AT, fenced_at, started, survey
 from ..storage_drivers import disks_left_behind
 from ..user_text import number_of, printable, read_xml, text_of
+from ..vms import ACTIVE, RELAUNCH, UNKNOWN, Machine, read_machine
 
 FENCE = ["sudo", "-n", "/usr/local/sbin/b2ct-fence"]
 #: States of a host in ERROR, monitored or not.

@@ -23,7 +23,9 @@ from xml.etree.ElementTree import Element
 
 from ..client import NO_EXISTS, Client, OneError, RefusedError
 from ..hypervisors import AT_ONCE, HostError, run_on
-from ..machines import (
+from ..outages import listed_hosts, started, survey
+from ..user_text import number_of, text_of
+from ..vms import (
     ACTIVE,
     FAILURES,
     POWEROFF,
@@ -34,8 +36,6 @@ from ..machines import (
     read_machine,
     read_machines,
 )
-from ..outages import listed_hosts, started, survey
-from ..user_text import number_of, text_of
 from .host_failure import HOST_ERROR, exclusively, handle, log, parse, runs_elsewhere
 
 VOLUMES = "/usr/local/sbin/b2ct-volumes"

@@ -12,9 +12,9 @@ from .. import appliances, rounds
 from ..bans import Bans
 from ..causes import Cause, Problem
 from ..client import Client
-from ..machines import MINE
 from ..pools import read_pool
 from ..user_text import number_of, text_of, write_template
+from ..vms import MINE
 
 NAME = "marketplace"
 PAUSE_S = 15

@@ -8,7 +8,7 @@ from typing import Any
 from xml.etree.ElementTree import Element
 
 from ..oned_session import OnedSession
-from ..ours import Ours
+from ..ownership import Ours
 from ..user_text import text_of
 
 

@@ -16,9 +16,9 @@ from xml.etree.ElementTree import Element
 
 from ..client import Client, OneError
 from ..lists import MOST_LISTED, short_list
-from ..machines import ACTIVE, FAILURES, RUNNING, UNKNOWN
 from ..pools import read_pool
 from ..user_text import number_of, printable, text_of
+from ..vms import ACTIVE, FAILURES, RUNNING, UNKNOWN
 
 DEFAULT_TIMEOUT_S = 1800
 PAUSE_S = 5.0

@@ -21,10 +21,10 @@ from typing import Any
 from xml.etree import ElementTree
 
 from ..client import Client, OneError, RefusedError
-from ..machines import MINE, read_machines
-from ..ours import Ours, find_own
+from ..ownership import Ours, find_own
 from ..pools import read_pool
 from ..user_text import number_of, numbers_in, printable, text_of, write_xml
+from ..vms import MINE, read_machines
 
 #: The attribute of a test machine: host, process and start time of the program that started it.
 MARK = "B2CT_TEST_MACHINE"

@@ -8,8 +8,8 @@ import argparse
 import time
 
 from ...client import Client, OneError
-from ...machines import HOLD, MOST_PENDING, PENDING, Machine
 from ...user_text import number_of, text_of
+from ...vms import HOLD, MOST_PENDING, PENDING, Machine
 from .backfill import Backfill
 from .cloud import Cloud
 

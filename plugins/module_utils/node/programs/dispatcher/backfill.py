@@ -6,7 +6,12 @@ The scheduler places all machines. This only removes workers, and tells how many
 from collections.abc import Iterator, Sequence
 from xml.etree.ElementTree import Element
 
-from ...machines import (
+from ...capacity import Needs, Room, add_measurements, needs_of
+from ...pools import read_pool
+from ...requirements import requirement
+from ...user_text import number_of, text_of
+from ...vm_groups import Affinities
+from ...vms import (
     ACTIVE,
     DRAINED,
     ENDING,
@@ -17,11 +22,6 @@ from ...machines import (
     UNKNOWN,
     Machine,
 )
-from ...pools import read_pool
-from ...requirements import requirement
-from ...room import Needs, Room, add_measurements, needs_of
-from ...user_text import number_of, text_of
-from ...vm_groups import Affinities
 from .cloud import Cloud
 
 #: If a machine has had room for so many seconds and still waits, another host is tried: at most so

@@ -5,8 +5,8 @@ import time
 from collections.abc import Iterable, Iterator
 
 from ...client import BadAnswerError, Client, RefusedError
-from ...machines import ALL, NOT_DONE, Machine, read_machine, read_machines
 from ...user_text import printable
+from ...vms import ALL, NOT_DONE, Machine, read_machine, read_machines
 
 #: A complaint is repeated after this many seconds.
 _AGAIN_S = 600

@@ -1,8 +1,8 @@
 """The attributes of an instance: its type and its user data can change while it is off."""
 
-from ... import machines as vm
-from ...machines import Machine
+from ... import vms as vm
 from ...user_text import merged_vector, text_of, write_template
+from ...vms import Machine
 from .account import ATTRIBUTE, Account, packed, unpacked
 from .catalogue import instance_type
 from .errors import Ec2Error, invalid

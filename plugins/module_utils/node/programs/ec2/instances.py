@@ -4,11 +4,11 @@ import re
 import time
 from collections.abc import Callable, Iterator
 
-from ... import machines as vm
+from ... import vms as vm
 from ...client import AUTHORIZATION, NO_EXISTS, BadAnswerError, RefusedError
-from ...machines import Machine
 from ...pools import NewerFormatError
 from ...user_text import number_of, text_of, write_template
+from ...vms import Machine
 from .account import ATTRIBUTE, Account, packed, unpacked
 from .catalogue import PLATFORM, ZONE, image_id
 from .errors import Ec2Error, invalid

@@ -9,10 +9,10 @@ import time
 import uuid
 from pathlib import Path
 
-from ... import machines as vm
+from ... import vms as vm
 from ...client import LostError, RefusedError
-from ...machines import Machine
 from ...user_text import merged_vector, number_of, text_of, write_template
+from ...vms import Machine
 from .account import ATTRIBUTE, OVERDUE_S, SETTLE_S, Account, packed, unpacked
 from .catalogue import images, instance_type
 from .errors import Ec2Error, invalid

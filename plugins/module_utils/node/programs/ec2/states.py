@@ -1,7 +1,7 @@
 """EC2's state for each state of oned (include/VirtualMachine.h)."""
 
-from ... import machines as vm
-from ...machines import Machine
+from ... import vms as vm
+from ...vms import Machine
 
 CODES = {
     "pending": 0, "running": 16, "shutting-down": 32, "terminated": 48, "stopping": 64,

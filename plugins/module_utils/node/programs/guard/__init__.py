@@ -12,7 +12,7 @@ import json
 import sys
 
 from ...client import Client, OneError
-from .knocking import fault_of_route, reaches
+from .port_probe import fault_of_route, reaches
 from .proof import report
 from .relay import serve
 from .tampering import Scan

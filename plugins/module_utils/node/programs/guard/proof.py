@@ -8,8 +8,8 @@ from typing import Any
 from ... import serveradmin
 from ...client import AUTHENTICATION, Client, RefusedError
 from ...user_text import printable, text_of
+from .token_exchange import is_plain
 from .tokens import Tokens
-from .voucher import is_plain
 
 
 def report(oned: Client, guard: str = serveradmin.GUARD) -> "dict[str, Any]":

@@ -25,9 +25,9 @@ from .filtering import filtered
 from .methods import FOR_ADMINS
 from .publishing import check_appliance
 from .questions import INTERNAL, raise_unless_no
+from .token_exchange import Voucher, objection_to
 from .tokens import Tokens
 from .values import ObjectionError
-from .voucher import Voucher, objection_to
 from .workers import Workers
 
 #: The driver reads it. Each start makes a new one, and systemd removes it when the guard stops.

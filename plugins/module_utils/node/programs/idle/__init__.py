@@ -21,8 +21,8 @@ from ...client import Client, OneError
 from ...mail import Mailer
 from ...user_text import printable
 from .cloud import Cloud
-from .judge import Judge
 from .notes import Notebook
+from .policy import Judge
 from .steps import act
 
 SETTINGS = "/etc/b2ct/idle.json"

@@ -7,10 +7,10 @@ from pathlib import Path
 from xml.etree.ElementTree import Element
 
 from ...client import NO_EXISTS, BadAnswerError, Client, RefusedError
-from ...machines import DRAINED, UNDEPLOYED, read_machine, read_machines
 from ...user_text import number_of, text_of
-from .machine import Machine
+from ...vms import DRAINED, UNDEPLOYED, read_machine, read_machines
 from .notes import NOTE, Note, Notebook
+from .vm import Machine
 
 #: ``LCM_STATE`` while a machine is stopped or undeployed, and after that has failed.
 LEAVING = (5, 10, 29, 30)

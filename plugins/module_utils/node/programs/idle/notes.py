@@ -12,9 +12,9 @@ from collections.abc import Container
 from pathlib import Path
 from typing import NamedTuple
 
-from ...machines import POWEROFF, UNDEPLOYED, Machine
-from ...ours import Notes
+from ...ownership import Notes
 from ...user_text import number_of
+from ...vms import POWEROFF, UNDEPLOYED, Machine
 
 NOTE = "B2CT_IDLE"
 FORMAT = 1

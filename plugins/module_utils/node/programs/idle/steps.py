@@ -5,9 +5,9 @@ from collections import defaultdict
 from ...client import RefusedError
 from ...mail import Mailer
 from ...user_text import number_of
-from .judge import DAY, Judge, when
-from .machine import Machine
 from .notes import Note
+from .policy import DAY, Judge, when
+from .vm import Machine
 
 #: By task: the subject of a mail, and the text below its list of machines.
 LETTERS = {

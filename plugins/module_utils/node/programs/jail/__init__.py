@@ -13,7 +13,7 @@ import time
 from ... import rounds
 from ...client import Client
 from . import gate
-from .warden import Warden
+from .controller import Warden
 
 NAME = "jail"
 PAUSE_S = 5

@@ -4,7 +4,7 @@ import time
 from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Any
 
-from ...machines import Machine
+from ...vms import Machine
 from .script import run_script
 
 #: It reads what a guest answers, so it gets no rights.

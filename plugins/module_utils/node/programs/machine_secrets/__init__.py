@@ -19,9 +19,9 @@ from typing import Any
 from ... import rounds
 from ...client import BadAnswerError, Client, RefusedError
 from ...hypervisors import AT_ONCE, HostError, run_on
-from ...machines import RUNNING, Machine, read_machine, read_machines
-from ...ours import Notes
+from ...ownership import Notes
 from ...user_text import number_of, text_of
+from ...vms import RUNNING, Machine, read_machine, read_machines
 from . import on_host
 from .access import objection
 

@@ -5,8 +5,8 @@ from xml.etree.ElementTree import Element
 from ... import serveradmin
 from ...bans import Bans, is_enabled
 from ...client import Client
-from ...machines import Machine
 from ...user_text import number_of, printable, text_of
+from ...vms import Machine
 
 #: USE opens the console. ADMIN lets the owner save the memory.
 _TOO_MUCH = ("OWNER_A", "GROUP_U", "GROUP_M", "GROUP_A", "OTHER_U", "OTHER_M", "OTHER_A")

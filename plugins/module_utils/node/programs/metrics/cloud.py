@@ -7,8 +7,8 @@ from typing import Any
 from xml.etree.ElementTree import Element
 
 from ...client import Client, RefusedError
-from ...machines import ACTIVE, FAILURES, UNKNOWN, read_machines
 from ...user_text import number_of, text_of
+from ...vms import ACTIVE, FAILURES, UNKNOWN, read_machines
 from .probe import PATIENCE, MetricsError, complain, run
 from .samples import Sample
 

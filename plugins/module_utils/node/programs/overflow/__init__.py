@@ -20,8 +20,8 @@ from ... import rounds
 from ...causes import Problem
 from ...client import OneError
 from ...slurm import Nodes, slurm_nodes
-from .keeper import Keeper
 from .ledger import Ledger
+from .scaler import Keeper
 from .tunnel import SignOfLife, Tunnel
 
 NAME = "overflow"

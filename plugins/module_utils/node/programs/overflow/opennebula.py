@@ -4,9 +4,9 @@ import re
 from base64 import b64encode
 from xml.etree.ElementTree import Element
 
-from ... import machines as vm
+from ... import vms as vm
 from ...client import Client, OneError, RefusedError
-from ...ours import find_own
+from ...ownership import find_own
 from ...pools import read_pool
 from ...user_text import merged_vector, number_of, text_of, write_template
 from .cloud import ANSWER_S, IS_OFF, RUNS, WAITS, Cloud, Found, FullError, NotStartedError

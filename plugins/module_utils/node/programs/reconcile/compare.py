@@ -7,7 +7,9 @@ from typing import Any
 from xml.etree.ElementTree import Element
 from xml.parsers.expat import ExpatError
 
-from ...machines import (
+from ...storage_drivers import disks_left_behind
+from ...user_text import number_of, printable, text_of
+from ...vms import (
     ACTIVE,
     DONE,
     PENDING,
@@ -19,8 +21,6 @@ from ...machines import (
     UNKNOWN,
     Machine,
 )  # fmt: skip
-from ...storage_drivers import disks_left_behind
-from ...user_text import number_of, printable, text_of
 from ..survey import MAC
 from .database import MANAGE, USE, Database
 from .leases import Holds

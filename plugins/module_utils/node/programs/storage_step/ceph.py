@@ -3,8 +3,8 @@
 import json
 from contextlib import suppress
 
-from ...machines import size_of
 from ...user_text import text_of
+from ...vms import size_of
 from .attempts import BlockVolume, creating
 from .bridges import bridges_of, choose, hosts_of
 from .hosts import StepError, run_on

@@ -7,9 +7,9 @@ remove the source before the copy is on the disk, and the driver lvm ignores a f
 from pathlib import Path
 from typing import NamedTuple
 
-from ...machines import Machine
 from ...storage_drivers import LVM, disks_left_behind
 from ...user_text import text_of
+from ...vms import Machine
 from .hosts import StepError, call, function, is_true_on, run_on, staging_folder
 
 

@@ -3,7 +3,6 @@
 import sys
 from pathlib import Path
 
-from ...machines import Machine
 from ...storage_drivers import (
     LVM,
     NEED_SHARED_FOLDER,
@@ -14,6 +13,7 @@ from ...storage_drivers import (
     is_thin,
 )
 from ...user_text import text_of
+from ...vms import Machine
 from . import folders
 from .folders import Folder
 from .hosts import StepError, call, succeeds_on

@@ -1,7 +1,7 @@
 """Check a disk that the driver shared or qcow2 has copied from its image."""
 
-from ...machines import size_of
 from ...user_text import text_of
+from ...vms import size_of
 from .hosts import StepError, function, succeeds_on
 from .step import Step, location
 from .stored_vms import is_disk

@@ -7,8 +7,8 @@ from pathlib import Path
 from xml.etree.ElementTree import Element
 
 from ...client import DEFAULT_AUTH_FILE, DEFAULT_ENDPOINT, Client
-from ...machines import Machine, read_machine
 from ...user_text import text_of
+from ...vms import Machine, read_machine
 from .hosts import StepError
 from .notes import Notes
 

@@ -2,8 +2,8 @@
 
 from pathlib import Path
 
-from ...machines import size_of
 from ...storage_drivers import is_thin
+from ...vms import size_of
 from .attempts import creating
 from .hosts import StepError, call, run_on
 from .lvm import MIB, Volume, volume_of

@@ -17,8 +17,8 @@ from pathlib import Path
 from typing import Any
 
 from ...client import Client, OneError
-from ...machines import RUNNING
 from ...user_text import printable, text_of
+from ...vms import RUNNING
 from .answers import Answers
 from .count import GAP_S, Count
 from .purging import purge

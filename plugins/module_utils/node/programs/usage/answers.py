@@ -9,8 +9,8 @@ from typing import NamedTuple
 from xml.etree.ElementTree import Element, SubElement
 
 from ...client import NO_EXISTS, BadAnswerError, Client, RefusedError, TooLargeError
-from ...machines import ALL, ANY_STATE, NOT_DONE, Machine, left_out, read_machine, read_machines
 from ...user_text import number_of
+from ...vms import ALL, ANY_STATE, NOT_DONE, Machine, left_out, read_machine, read_machines
 
 #: Machines in a page of the pool.
 PAGE = 1000

@@ -11,8 +11,8 @@ from typing import NamedTuple
 from xml.etree.ElementTree import Element
 
 from ...client import Client, OneError
-from ...machines import RUNNING, UNKNOWN
 from ...user_text import number_of, text_of
+from ...vms import RUNNING, UNKNOWN
 from .answers import Answers
 from .store import noted
 

@@ -5,8 +5,8 @@ import subprocess
 import time
 
 from ...client import Client, OneError
-from ...machines import DONE
 from ...user_text import number_of
+from ...vms import DONE
 from .answers import Answers
 from .count import DAY, Count
 

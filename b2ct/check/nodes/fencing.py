@@ -1,0 +1,103 @@
+"""Rules about fencing: how nodes are switched off by others."""
+
+from __future__ import annotations
+
+import re
+from ipaddress import ip_address
+
+from b2ct.check.nodes.fence_options import agents, check_options
+from b2ct.check.report import Report
+from b2ct.documents.yaml_path import YamlPath
+from b2ct.model import BOARD_AGENTS, FENCE_AGENTS, FenceDevice, Site
+from b2ct.text.suggest import nearest
+
+_SECRET = re.compile(r"pass(?:w(?:or)?d)?(?:_script)?|passphrase|token|.*_password|secret")
+#: Options that b2ct sets for the agent and for Pacemaker.
+_OWN = frozenset({"action", "pcmk_host_list", "pcmk_host_map", "pcmk_host_check", "nodename"})
+
+
+def devices(report: Report) -> None:
+    """A device's agent is spelt right, and its options hold no secret and nothing of b2ct's."""
+    for path, fence in _places(report.site):
+        for position, device in enumerate(fence):
+            _device(report, (*path, position), device)
+            check_options(report, (*path, position), device)
+
+
+def _device(report: Report, path: YamlPath, device: FenceDevice) -> None:
+    agent = device.agent
+    is_known = agent in FENCE_AGENTS or agent in agents()
+    near = None if is_known else nearest(agent, FENCE_AGENTS, likeness=0.88)
+    if near is not None:
+        report.problem(
+            (*path, "agent"), f"unknown fence agent {agent!r}", f"did you mean {near!r}?"
+        )
+    for name in device.options:
+        place = (*path, "options", name)
+        if _SECRET.fullmatch(name):
+            report.problem(
+                place,
+                "a secret does not belong in site.yml",
+                "put it into vault.yml as vault_fence_passwords: {NODE: …} and remove it here",
+            )
+        elif name in _OWN:
+            report.problem(place, f"b2ct itself sets {name}", "remove it")
+    if agent in BOARD_AGENTS and "ip" not in device.options:
+        report.problem(
+            (*path, "options"), f"{agent} needs the address of the BMC", "add ip: ADDRESS"
+        )
+    if device.with_previous and path[-1] == 0:
+        report.problem(
+            (*path, "with_previous"),
+            "this is the first entry, with none before it",
+            "remove it",
+        )
+
+
+def targets(report: Report) -> None:
+    """No BMC has a node's own address."""
+    site = report.site
+    own = {
+        address: node.name
+        for node in site.resolved.values()
+        for link in node.links
+        for address in link.fixed
+    }
+    for name, node in site.resolved.items():
+        for position, device in enumerate(node.fence):
+            address = plain_address(device.options.get("ip", ""))
+            if device.agent not in BOARD_AGENTS or not address:
+                continue
+            path = (*fence_device_path(site, name, position), "options")
+            if address in own:
+                report.problem(
+                    path,
+                    f"{address} is an address of {own[address]} itself, which does not answer when"
+                    " it must be switched off",
+                    "write the address of its BMC",
+                    depends_on=[("nodes", own[address])],
+                )
+
+
+def plain_address(address: str) -> str:
+    """Return the standard spelling of an address or host name."""
+    try:
+        return str(ip_address(address))
+    except ValueError:
+        return address.lower()
+
+
+def _places(site: Site) -> list[tuple[YamlPath, tuple[FenceDevice, ...]]]:
+    """Return every list of fence devices with its path."""
+    sections: list[tuple[YamlPath, tuple[FenceDevice, ...]]] = []
+    sections += [(("hardware", name, "fence"), kind.fence) for name, kind in site.hardware.items()]
+    sections += [(("nodes", name, "fence"), node.fence) for name, node in site.nodes.items()]
+    return sections
+
+
+def fence_device_path(site: Site, name: str, position: int) -> YamlPath:
+    """Return the path of a node's fence device: at the node, or at its hardware."""
+    node = site.nodes[name]
+    if node.fence or node.hardware is None:
+        return ("nodes", name, "fence", position)
+    return ("hardware", node.hardware, "fence", position)

@@ -1,0 +1,155 @@
+"""Rules about kernel arguments, and PCI devices for virtual machines."""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+from b2ct.check.report import Report
+from b2ct.documents.yaml_path import YamlPath
+from b2ct.model import Role
+from b2ct.model.nodes.kernel import argument_name
+
+_PAGE: Final = "docs/reference/opennebula.md, PCI and GPU passthrough"
+_NO_IOMMU: Final = re.compile(r"(intel_|amd_)?iommu=(.*,)?off(,.*)?")
+#: With it the kernel opens no IPv6 socket (Documentation/networking/ipv6.rst of Linux).
+_NO_IPV6: Final = re.compile(r"ipv6\.disable=0*[1-9][0-9]*")
+#: Of dracut.cmdline(7), and iscsi_* of Debian's open-iscsi.
+_NETWORK_DISK: Final = re.compile(
+    r"rd\.(iscsi|nvmf)\.|iscsi_[a-z_]+(=|$)|fcoe=|netroot=iscsi|ip=ibft"
+)
+
+
+def _path(report: Report, name: str, key: str) -> YamlPath:
+    """Return where a node gets a key from."""
+    node = report.site.nodes[name]
+    own = key in node.model_fields_set or node.hardware is None
+    return ("nodes", name, key) if own else ("hardware", str(node.hardware), key)
+
+
+def passthrough(report: Report) -> None:
+    """A node that passes devices through is a hypervisor with an IOMMU."""
+    found: dict[YamlPath, tuple[str, str]] = {}
+    for name, node in report.site.resolved.items():
+        kernel = node.kernel
+        if report.site.nodes[name].passthrough and Role.HYPERVISOR not in node.roles:
+            found["nodes", name, "passthrough"] = (
+                f"{name} runs no VMs",
+                "remove this setting, or give the node the role hypervisor",
+            )
+        if not kernel.passthrough:
+            continue
+        if node.release.legacy:
+            found[_path(report, name, "passthrough")] = (
+                f"b2ct cannot pass devices through on {node.release.title}",
+                "choose a current release, or give such nodes passthrough: []",
+            )
+        for off in filter(_NO_IOMMU.fullmatch, kernel.own_arguments):
+            found[_path(report, name, "kernel_arguments")] = (
+                f"{off} switches off the IOMMU, which passthrough needs",
+                "remove one of the two",
+            )
+    for path, (message, hint) in found.items():
+        report.problem(path, message, hint)
+
+
+def bound_by_arguments(report: Report) -> None:
+    """Devices are not taken from their drivers before b2ct can see who needs them."""
+    paths = []
+    for name, node in report.site.resolved.items():
+        for argument in node.kernel.own_arguments:
+            if argument_name(argument).replace("_", "-") in {"vfio-pci.ids", "pci-stub.ids"}:
+                paths.append(_path(report, name, "kernel_arguments"))
+    for path in dict.fromkeys(paths):
+        report.note(
+            path,
+            "the kernel takes every device with these IDs, also one that the node needs",
+            f"list the IDs under passthrough instead, which checks that (see {_PAGE})",
+        )
+
+
+def ipv6(report: Report) -> None:
+    """IPv6 stays in the kernel of a node with nginx, or with an IPv6 address."""
+    found: dict[YamlPath, tuple[str, str]] = {}
+    for name, node in report.site.resolved.items():
+        for off in filter(_NO_IPV6.fullmatch, node.kernel.own_arguments):
+            path = _path(report, name, "kernel_arguments")
+            if any(link.ipv6 for link in node.links):
+                found[path] = (f"with {off}, {name} cannot have its IPv6 address", "remove it")
+            elif Role.CONTROL in node.roles:
+                message = f"with {off}, nginx on {name} cannot listen on [::] and does not start"
+                hint = "remove it, or write ipv6.disable_ipv6=1, which only keeps addresses away"
+                found.setdefault(path, (message, hint))
+    for path, (message, hint) in found.items():
+        report.fault(path, message, hint)
+
+
+def network_disks(report: Report) -> None:
+    """Nobody takes arguments of the installed kernel for a way to a system disk in the network."""
+    paths = [
+        _path(report, name, "kernel_arguments")
+        for name, node in report.site.resolved.items()
+        if any(map(_NETWORK_DISK.match, node.kernel.own_arguments))
+    ]
+    for path in dict.fromkeys(paths):
+        report.note(
+            path,
+            "a system disk on iSCSI, FCoE or NVMe over Fabrics is not supported: the installer"
+            " does not get these arguments, and logs in to no target",
+            "install on a disk of the server (see docs/reference/limitations.md)",
+        )
+
+
+def templates(report: Report) -> None:
+    """Some hypervisor passes through the PCI devices that a template asks for."""
+    site = report.site
+    available_ids: list[list[str]] = []
+    for node in site.resolved.values():
+        available_ids += [pci_id.split(":") for pci_id in node.kernel.passthrough]
+    for name, template in site.opennebula.templates.items():
+        pci = template.attributes.get("PCI") or ()
+        requests = pci if isinstance(pci, tuple | list) else (pci,)
+        for request in requests:
+            vendor = _requested_pci_id(request, "VENDOR")
+            device = _requested_pci_id(request, "DEVICE")
+            if any(
+                vendor in ("", available_vendor) and device in ("", available_device)
+                for available_vendor, available_device in available_ids
+            ):
+                continue
+            example = f"{vendor}:{device}" if vendor and device else "VENDOR:DEVICE"
+            report.note(
+                ("opennebula", "templates", name, "attributes", "PCI"),
+                "no hypervisor passes such a device through, so none has the IOMMU and the driver"
+                " vfio-pci set up for it",
+                f'add passthrough: ["{example}"] to their hardware (see {_PAGE})',
+                depends_on=[("hardware",), ("nodes",)],
+            )
+            break
+
+
+def _requested_pci_id(request: object, key: str) -> str:
+    """Return the VENDOR or DEVICE of a PCI attribute as four hex digits; empty for any."""
+    text = str(request.get(key, "")).lower() if isinstance(request, dict) else ""
+    return text.removeprefix("0x").zfill(4) if text else ""
+
+
+def filters(report: Report) -> None:
+    """A filter of the admin's own has an effect, and hides no device of ``passthrough``."""
+    site = report.site
+    passing = [name for name, node in site.resolved.items() if node.kernel.passthrough]
+    for name, host in site.opennebula.hosts.items():
+        if "PCI_FILTER" not in host.attributes:
+            continue
+        if not site.opennebula.line.host_pci_filter:
+            message = f"OpenNebula {site.opennebula.version} ignores this attribute"
+        elif passing:
+            message = f"this replaces the filter that b2ct generates for {name}"
+        else:
+            message = "this only narrows what OpenNebula's probe reports, by default no device"
+        report.note(
+            ("opennebula", "hosts", name, "attributes", "PCI_FILTER"),
+            message,
+            f"remove it, and list the devices under passthrough of the hardware (see {_PAGE})",
+            depends_on=[("hardware",), ("nodes",), ("opennebula", "version")],
+        )
