@@ -57,29 +57,33 @@ class LazyGroup(click.Group):
         self, ctx: click.Context, args: list[str]
     ) -> tuple[str | None, click.Command | None, list[str]]:
         """Find a command, and refuse it if it cannot work on this workstation."""
-        name, command, rest = super().resolve_command(ctx, args)
-        if name and not ctx.resilient_parsing and {*ctx.help_option_names}.isdisjoint(rest):
+        name, command, remaining_args = super().resolve_command(ctx, args)
+        if (
+            name
+            and not ctx.resilient_parsing
+            and {*ctx.help_option_names}.isdisjoint(remaining_args)
+        ):
             require_system(name)
-        return name, command, rest
+        return name, command, remaining_args
 
     def list_commands(self, ctx: click.Context) -> list[str]:
         """Return the commands in the order in which an admin needs them, then the hidden ones."""
         return [*COMMANDS, *renamed(Kind.COMMAND)]
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
-        """Import and return one command."""
-        if today := renamed(Kind.COMMAND).get(cmd_name):
-            group, name = today.split()
-            old = copy(cast("click.Group", self.get_command(ctx, group)).commands[name])
-            old.name = cmd_name
-            old.hidden = True
-            return old
+        """Import and return a command; for a former name, return a hidden copy of its successor."""
+        if current_name := renamed(Kind.COMMAND).get(cmd_name):
+            group, name = current_name.split()
+            alias = copy(cast("click.Group", self.get_command(ctx, group)).commands[name])
+            alias.name = cmd_name
+            alias.hidden = True
+            return alias
         if cmd_name not in COMMANDS:
             return None
         module = importlib.import_module(f"b2ct.commands.{COMMANDS[cmd_name]}")
         command: click.Command = module.command
         command.name = cmd_name
-        _complete(command, cmd_name)
+        _prepare_command(command, cmd_name)
         return command
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
@@ -89,7 +93,10 @@ class LazyGroup(click.Group):
             commands = filter(None, (self.get_command(ctx, name) for name in names))
             with formatter.section(group.capitalize()):
                 formatter.write_dl(
-                    [(f"{one.name:{width}}", one.get_short_help_str()) for one in commands]
+                    [
+                        (f"{command.name:{width}}", command.get_short_help_str())
+                        for command in commands
+                    ]
                 )
 
     def invoke(self, ctx: click.Context) -> Any:  # noqa: ANN401 - click's own signature
@@ -102,13 +109,13 @@ class LazyGroup(click.Group):
             exit_with_error(error)
 
 
-def _complete(command: click.Command, name: str) -> None:
-    """Add the old options, and have lists of commands show the whole first sentence of the help."""
+def _prepare_command(command: click.Command, name: str) -> None:
+    """Add former option names and an untruncated short help to a command and its subcommands."""
     add_old_options(command, name)
     command.short_help = command.get_short_help_str(sys.maxsize)
     if isinstance(command, click.Group):
-        for word, below in command.commands.items():
-            _complete(below, f"{name} {word}")
+        for subcommand_name, subcommand in command.commands.items():
+            _prepare_command(subcommand, f"{name} {subcommand_name}")
 
 
 def exit_with_error(error: B2ctError | MediaError | KeyboardInterrupt) -> NoReturn:
@@ -122,17 +129,19 @@ def exit_with_error(error: B2ctError | MediaError | KeyboardInterrupt) -> NoRetu
             click.echo(str(problem), err=True)
         click.echo(f"{error.message}.", err=True)
     else:
-        click.echo(f"error: {_shown(error.message)}", err=True)
+        click.echo(f"error: {_escape_control_chars(error.message)}", err=True)
         if error.hint:
-            click.echo(f"  hint: {_shown(error.hint)}", err=True)
+            click.echo(f"  hint: {_escape_control_chars(error.hint)}", err=True)
     sys.exit(EXIT_BAD_INPUT)
 
 
-def _shown(text: str) -> str:
-    """Return a text, which may quote a device or a file, with lines and tabs as its only codes."""
-    # The surrogates are the bytes of a file name that is not UTF-8.
-    others = re.compile(r"[^\n\t\udca0-\udcff]+")
-    return others.sub(lambda part: printable(part[0], len(part[0])), text.replace("\r\n", "\n"))
+def _escape_control_chars(text: str) -> str:
+    """Make a text that may quote a device or file printable, but keep newlines and tabs."""
+    # Also keep the surrogates: they are the bytes of a file name that is not UTF-8.
+    unchecked_runs = re.compile(r"[^\n\t\udca0-\udcff]+")
+    return unchecked_runs.sub(
+        lambda match: printable(match[0], len(match[0])), text.replace("\r\n", "\n")
+    )
 
 
 @click.group(cls=LazyGroup, context_settings={"help_option_names": ["-h", "--help"]})

@@ -48,7 +48,7 @@ def measure(pair: LabPair, kinds: Sequence[str], count: int) -> dict[str, list[D
         for number in range(1, count + 1):
             pair.wait_whole()
             load = os.getloadavg()[0]
-            report = drills.drill(
+            report = drills.run_drill(
                 pair.nodes, kind, disruption_of(pair, kind), lambda *_: None, limit_s=PATIENCE_S
             )
             found.setdefault(kind, []).append(report)

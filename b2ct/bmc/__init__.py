@@ -1,1 +1,1 @@
-"""Install servers through their management boards, with Redfish and a virtual CD."""
+"""Install servers through their BMCs, with Redfish and a virtual CD."""

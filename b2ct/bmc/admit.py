@@ -1,4 +1,4 @@
-"""Decide whether nodes may be installed through their boards. Nothing is changed."""
+"""Decide whether nodes may be installed through their BMCs. Nothing is changed."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from b2ct.text.console import human_count
 
 @dataclass(frozen=True)
 class Consents:
-    """``reinstall``: to lose what is on a node. ``power_cut``: to kill what may run on it."""
+    """The admin's consent to erase a node (``reinstall``) and to cut its power (``power_cut``)."""
 
     reinstall: bool = False
     power_cut: bool = False
@@ -29,29 +29,29 @@ class Consents:
 
 @dataclass(frozen=True)
 class Target:
-    """A node that may be installed. ``found`` is ``off``, ``idle`` or ``unknown``."""
+    """A node that may be installed. ``state`` is ``off``, ``idle`` or ``unknown``."""
 
     node: ResolvedNode
     server: Server
     connection: Connection
-    found: str
+    state: str
 
     @property
     def url(self) -> str:
-        """The address of its board."""
+        """The URL of the node's BMC."""
         assert self.node.board is not None
         return self.node.board.url
 
 
 @contextlib.contextmanager
-def admitted(
+def admitted_targets(
     loaded: LoadedSite,
     nodes: Sequence[ResolvedNode],
     secrets: Secrets,
     connection_to: Callable[[str], Connection],
     consents: Consents,
 ) -> Iterator[tuple[Target, ...]]:
-    """Log in to the boards of the nodes until the block ends, if all of them may be installed.
+    """Log in to the nodes' BMCs and yield the targets, if every node may be installed.
 
     :raises ProblemsError: with the reason for each node that may not.
     """
@@ -60,26 +60,26 @@ def admitted(
 
         def admit(node: ResolvedNode) -> Target | Problem:
             try:
-                password = board_password(node, secrets, loaded.path.parent / VAULT_FILE)
+                password = bmc_password(node, secrets, loaded.path.parent / VAULT_FILE)
                 server = sessions.enter_context(
                     open_server(loaded.site, node, password, loaded.path.parent)
                 )
-                server.demand_virtual_cd()
+                server.require_virtual_cd()
                 connection = connections[node.name]
-                state = judge(node, server, connection, consents)
+                state = validate_node_state(node, server, connection, consents)
                 return Target(node, server, connection, state)
             except B2ctError as error:
                 return Problem(node.name, 0, printable(error.message), error.hint)
 
         with ThreadPoolExecutor(len(nodes)) as pool:
             results = list(pool.map(admit, nodes))
-        if problems := [one for one in results if isinstance(one, Problem)]:
+        if problems := [result for result in results if isinstance(result, Problem)]:
             raise ProblemsError(problems)
-        yield tuple(one for one in results if isinstance(one, Target))
+        yield tuple(result for result in results if isinstance(result, Target))
 
 
-def board_password(node: ResolvedNode, secrets: Secrets, vault: Path) -> str:
-    """Return the password of a node's board, if site.yml has all that is needed to use it."""
+def bmc_password(node: ResolvedNode, secrets: Secrets, vault: Path) -> str:
+    """Return a node's BMC password; raise if site.yml or the vault lacks a needed entry."""
     if node.board is None or not node.board.url or not node.board.user:
         raise B2ctError(
             "site.yml does not name its BMC",
@@ -100,23 +100,28 @@ def board_password(node: ResolvedNode, secrets: Secrets, vault: Path) -> str:
     return password.get_secret_value()
 
 
-def judge(node: ResolvedNode, server: Server, connection: Connection, consents: Consents) -> str:
-    """Return the state of a node, as in :class:`Target`; raise if its power must not be cut."""
-    off = server.is_off()
-    known = systems.ask(connection)
-    # What a system with an unknown host key says is a reason to refuse, but none to go on.
-    system = systems.ask_new(connection) if known.silence else known
-    answers = not system.silence
-    erasing = any(group.disk and group.disk.erase is not Erase.BLANK for group in node.groups)
-    if answers and (off or system.node not in ("", node.name)):
-        who = "its server is off, but another host" if off else system.node
+def validate_node_state(
+    node: ResolvedNode, server: Server, connection: Connection, consents: Consents
+) -> str:
+    """Return ``off``, ``idle`` or ``unknown``; raise if it is unsafe to reinstall the node."""
+    is_off = server.is_off()
+    trusted_system = systems.probe_system(connection)
+    # A reply from a system with an unknown host key can justify a refusal, but never an
+    # installation.
+    system = (
+        systems.probe_with_any_host_key(connection) if trusted_system.ssh_error else trusted_system
+    )
+    responds = not system.ssh_error
+    erases_disks = any(group.disk and group.disk.erase is not Erase.BLANK for group in node.groups)
+    if responds and (is_off or system.node not in ("", node.name)):
+        responder = "its server is off, but another host" if is_off else system.node
         raise B2ctError(
-            f"{who} answers at its address {connection.address}",
+            f"{responder} answers at its address {connection.address}",
             "switch that host off, or correct the address",
         )
-    if system.machines:
+    if system.vm_count:
         raise B2ctError(
-            f"it runs {human_count(system.machines, 'virtual machine')}",
+            f"it runs {human_count(system.vm_count, 'virtual machine')}",
             "move them away first:"
             " see docs/core/operate-the-site.md, Drain a hypervisor with live migration"
             " (maintenance mode)",
@@ -126,15 +131,21 @@ def judge(node: ResolvedNode, server: Server, connection: Connection, consents: 
             "it is installed, and site.yml does not allow erasing its disk",
             "give its disk erase: b2ct, and add --consent",
         )
-    needed = {}
-    if not consents.reinstall and (answers or erasing):
-        needed["--consent"] = "it has a running system" if answers else "its disks would be erased"
-    if not consents.power_cut and not off and known.silence:
-        needed["--consent-to-power-cut"] = (
-            f"it is switched on, and ssh cannot tell whether it runs VMs ({known.silence})"
+    missing_consents = {}
+    if not consents.reinstall and (responds or erases_disks):
+        missing_consents["--consent"] = (
+            "it has a running system" if responds else "its disks would be erased"
         )
-    if needed:
-        raise B2ctError("; ".join(needed.values()), f"if that is right, add {' '.join(needed)}")
-    if off:
+    if not consents.power_cut and not is_off and trusted_system.ssh_error:
+        missing_consents["--consent-to-power-cut"] = (
+            "it is switched on, and ssh cannot tell whether it runs VMs"
+            f" ({trusted_system.ssh_error})"
+        )
+    if missing_consents:
+        raise B2ctError(
+            "; ".join(missing_consents.values()),
+            f"if that is right, add {' '.join(missing_consents)}",
+        )
+    if is_off:
         return "off"
-    return "unknown" if known.silence else "idle"
+    return "unknown" if trusted_system.ssh_error else "idle"

@@ -1,8 +1,8 @@
-"""Dell's boards: which of them need Dell's own call for the next start, and that call.
+"""Detect Dell iDRACs that need an OEM call to set the next boot device, and make that call.
 
-The facts are those of Ironic's ``drivers/modules/drac/boot.py``, sushy's ``oem/dell``, and Dell's
+The facts come from Ironic's ``drivers/modules/drac/boot.py``, sushy's ``oem/dell``, and Dell's
 ``SetNextOneTimeBootVirtualMediaDeviceOemREDFISH.py``. sushy's own function for the call is not
-used: it may start the old system, waits without a limit, and does not look at the job's result.
+used: it may boot the old system, waits without a timeout, and ignores the job's result.
 """
 
 from __future__ import annotations
@@ -20,34 +20,35 @@ from sushy.oem.dell.constants import IDRAC_JOB_RUNNING
 
 from b2ct.errors import B2ctError
 
-#: The only drive that an iDRAC 10 starts from; it may list another one first.
-DRIVE: Final = "1"
-JOB_S: Final = 300.0
-PAUSE_S: Final = 2.0
-#: The generations of servers with an iDRAC 9. Its manager's model is such as "16G Monolithic".
-_IDRAC_9: Final = range(14, 17)
-_UNFINISHED: Final = ("New", "Pending", "Starting", "Running")
-_BY_HAND: Final = "insert the ISO of b2ct iso build yourself"
+#: The only virtual drive that an iDRAC 10 boots from; it may list another drive first.
+BOOT_DRIVE_ID: Final = "1"
+JOB_TIMEOUT_S: Final = 300.0
+POLL_INTERVAL_S: Final = 2.0
+#: The server generations with an iDRAC 9. The manager's model looks like "16G Monolithic".
+_IDRAC_9_GENERATIONS: Final = range(14, 17)
+_UNFINISHED_STATES: Final = ("New", "Pending", "Starting", "Running")
+_MANUAL_HINT: Final = "insert the ISO of b2ct iso build yourself"
 
 
 @dataclass(frozen=True)
 class Idrac10:
-    """The manager ``identity``, which takes settings at the address ``action``."""
+    """An iDRAC 10: its manager ID (``identity``) and configuration import URL (``action``)."""
 
     connector: Connector
     identity: str
     action: str
 
     def boot_once_from_cd(self) -> None:
-        """Choose the virtual CD for the next start. The board may switch the server on."""
-        self._import("VCD-DVD")
+        """Select the virtual CD for the next boot. The BMC may power the server on."""
+        self._set_first_boot_device("VCD-DVD")
 
-    def forget_cd(self) -> None:
-        """Take that back, on a server that is off and stays so."""
-        self._import("Normal", HostPowerState="Off")
+    def cancel_cd_boot(self) -> None:
+        """Undo :meth:`boot_once_from_cd` on a server that is off, and leave it off."""
+        self._set_first_boot_device("Normal", HostPowerState="Off")
 
-    def _import(self, device: str, **options: str) -> None:
-        # The job fails if there are blanks between the elements.
+    def _set_first_boot_device(self, device: str, **options: str) -> None:
+        """Set the one-time boot device by importing a configuration profile; await the job."""
+        # The job fails if there is whitespace between the XML elements.
         profile = (
             f'<SystemConfiguration><Component FQDD="{self.identity}">'
             '<Attribute Name="ServerBoot.1#BootOnce">Enabled</Attribute>'
@@ -55,26 +56,27 @@ class Idrac10:
             "</Component></SystemConfiguration>"
         )
         data = {"ShareParameters": {"Target": ["ALL"]}, "ImportBuffer": profile, **options}
-        end = time.monotonic() + JOB_S
+        deadline = time.monotonic() + JOB_TIMEOUT_S
         while True:
             try:
-                answer = self.connector.post(self.action, data=data)
+                response = self.connector.post(self.action, data=data)
                 break
             except exceptions.HTTPError as error:
-                if IDRAC_JOB_RUNNING not in str(error) or time.monotonic() > end:
+                if IDRAC_JOB_RUNNING not in str(error) or time.monotonic() > deadline:
                     raise
-                time.sleep(PAUSE_S)
-        if answer.status_code == HTTPStatus.ACCEPTED:
-            self._await_job(answer.headers["Location"], device, end)
+                time.sleep(POLL_INTERVAL_S)
+        if response.status_code == HTTPStatus.ACCEPTED:
+            self._await_job(response.headers["Location"], device, deadline)
 
-    def _await_job(self, address: str, device: str, end: float) -> None:
+    def _await_job(self, job_url: str, device: str, deadline: float) -> None:
+        """Poll the import job until it succeeds; raise if it fails or the deadline passes."""
         reason = "it has not ended"
-        while time.monotonic() < end:
-            time.sleep(PAUSE_S)
-            answer = self.connector.get(address)
-            task = answer.json() if answer.content else {}
+        while time.monotonic() < deadline:
+            time.sleep(POLL_INTERVAL_S)
+            response = self.connector.get(job_url)
+            task = response.json() if response.content else {}
             state = task.get("TaskState", "Completed")
-            if answer.status_code == HTTPStatus.ACCEPTED or state in _UNFINISHED:
+            if response.status_code == HTTPStatus.ACCEPTED or state in _UNFINISHED_STATES:
                 continue
             if state == "Completed" and task.get("TaskStatus") != "Critical":
                 return
@@ -87,10 +89,10 @@ class Idrac10:
         )
 
 
-def idrac_10(system: Any, connector: Connector) -> Idrac10 | None:  # noqa: ANN401 - of sushy
-    """Return the board if it is an iDRAC 10; None if Redfish's own call chooses the virtual CD.
+def detect_idrac_10(system: Any, connector: Connector) -> Idrac10 | None:  # noqa: ANN401 - of sushy
+    """Return the BMC if it is an iDRAC 10, or None if standard Redfish can boot the CD.
 
-    :raises B2ctError: it is an iDRAC that takes Redfish's CD for the physical drive.
+    :raises B2ctError: the BMC is an iDRAC that maps Redfish's CD to the physical drive.
     """
     if "Dell" not in (system.manufacturer or "").split():
         return None
@@ -98,20 +100,24 @@ def idrac_10(system: Any, connector: Connector) -> Idrac10 | None:  # noqa: ANN4
         if manager.manager_type is not sushy.ManagerType.BMC:
             continue
         version = manager.firmware_version or ""
-        number = re.match(r"\d\d", manager.model or "")
-        generation = int(number[0]) if number else None
-        # An iDRAC 10 counts its firmware from 1 again.
-        if version[:2] in ("6.", "7.") and (generation is None or generation in _IDRAC_9):
+        model_match = re.match(r"\d\d", manager.model or "")
+        generation = int(model_match[0]) if model_match else None
+        # With the iDRAC 10, firmware versions start from 1 again.
+        if version[:2] in ("6.", "7.") and (
+            generation is None or generation in _IDRAC_9_GENERATIONS
+        ):
             return None
-        if generation is None or generation >= _IDRAC_9.stop:
+        if generation is None or generation >= _IDRAC_9_GENERATIONS.stop:
             for name, action in manager.json.get("Actions", {}).get("Oem", {}).items():
                 if name.endswith("#OemManager.ImportSystemConfiguration"):
                     return Idrac10(connector, manager.identity, action["target"])
-            hint = f"it does not offer ImportSystemConfiguration, as an iDRAC 10 does: {_BY_HAND}"
-        elif generation in _IDRAC_9:
-            hint = f"update this iDRAC 9 to version 6 or 7, or {_BY_HAND}"
+            hint = (
+                f"it does not offer ImportSystemConfiguration, as an iDRAC 10 does: {_MANUAL_HINT}"
+            )
+        elif generation in _IDRAC_9_GENERATIONS:
+            hint = f"update this iDRAC 9 to version 6 or 7, or {_MANUAL_HINT}"
         else:
-            hint = f"BMCs before iDRAC 9 are not supported: {_BY_HAND}"
+            hint = f"BMCs before iDRAC 9 are not supported: {_MANUAL_HINT}"
         raise B2ctError(
             f"an iDRAC with firmware {version} cannot be told to start from its virtual CD", hint
         )

@@ -23,14 +23,18 @@ from b2ct.vendor.resolve import resolve_base
 
 @dataclass(frozen=True)
 class Iso:
-    """An open ISO that has no name any more, and the SHA256 of its kickstart or preseed."""
+    """An open, already deleted ISO file, and the SHA256 of its kickstart or preseed."""
 
     file: BinaryIO
     kickstart: str
 
 
-def _requests(nodes: Sequence[ResolvedNode]) -> dict[ReleaseId, MediumRequest]:
-    """Each run has its own kickstarts: they identify its systems, and install them only once."""
+def _requests_by_release(nodes: Sequence[ResolvedNode]) -> dict[ReleaseId, MediumRequest]:
+    """Return one ISO request for each release that the nodes use.
+
+    A random run ID makes the kickstarts unique to this run, so they identify the systems that they
+    installed, and install each only once.
+    """
     run_id = secrets.token_hex(16)
     requests = {}
     for release in dict.fromkeys(node.release.id for node in nodes):
@@ -40,8 +44,8 @@ def _requests(nodes: Sequence[ResolvedNode]) -> dict[ReleaseId, MediumRequest]:
 
 
 def check_isos(site: Site, nodes: Sequence[ResolvedNode]) -> None:
-    """Raise the errors of :func:`made_isos` that show without building anything."""
-    for request in _requests(nodes).values():
+    """Raise those errors of :func:`build_isos` that can be detected without a build."""
+    for request in _requests_by_release(nodes).values():
         selection = select_nodes(site, request)
         if selection.release.family is Family.EL:
             refuse_kept_volumes(selection, request)
@@ -49,35 +53,40 @@ def check_isos(site: Site, nodes: Sequence[ResolvedNode]) -> None:
 
 
 @contextlib.contextmanager
-def made_isos(
+def build_isos(
     site: Site, hashes: Hashes, nodes: Sequence[ResolvedNode], *, as_json: bool
 ) -> Iterator[dict[ReleaseId, Iso]]:
-    """Build the ISOs, and show the progress. Not even a killed run leaves a finished one behind."""
-    with contextlib.ExitStack() as files:
+    """Build the ISOs and yield them open but deleted, so a killed run leaves no finished ISO."""
+    with contextlib.ExitStack() as open_files:
         isos = {}
-        for release, request in _requests(nodes).items():
+        for release, request in _requests_by_release(nodes).items():
             with tempfile.TemporaryDirectory(prefix="b2ct-install-") as folder:
-                made = _make(site, hashes, request, Path(folder, "install.iso"), as_json=as_json)
-                (kickstart,) = made.manifest.kickstarts.values()
-                isos[release] = Iso(files.enter_context(made.out.open("rb")), kickstart)
+                medium = _build_iso(
+                    site, hashes, request, Path(folder, "install.iso"), as_json=as_json
+                )
+                (kickstart,) = medium.manifest.kickstarts.values()
+                isos[release] = Iso(open_files.enter_context(medium.out.open("rb")), kickstart)
         yield isos
 
 
-def _make(
+def _build_iso(
     site: Site, hashes: Hashes, request: MediumRequest, out: Path, *, as_json: bool
 ) -> FinishedMedium:
-    # Nobody is at the console, where a question would take its default after a while.
-    quiet = site.with_sections(install=site.install.model_copy(update={"ask": ()}))
+    """Build an unattended installer ISO for one release, and show the progress."""
+    # Nobody is at the console, so a prompt would only wait and then take its default.
+    unattended_site = site.with_sections(install=site.install.model_copy(update={"ask": ()}))
     with ProgressPrinter(as_json=as_json) as progress:
         if select_nodes(site, request).release.family is Family.EL:
             base = resolve_base(choose_base(site, request, kind="iso"), progress)
-            # The media check would read all of it through the board once more.
-            return make_iso(quiet, hashes, request, base, out, media_check=False, progress=progress)
-        with ProgressPrinter(as_json=as_json, unit="%") as building:
-            images = choose_images(site, request, building)
-        keys, missing = fetch_keys(site, images)
-        for reason in missing:
-            say(f"note: {reason}")
+            # The media check would read the whole ISO through the BMC a second time.
+            return make_iso(
+                unattended_site, hashes, request, base, out, media_check=False, progress=progress
+            )
+        with ProgressPrinter(as_json=as_json, unit="%") as image_progress:
+            images = choose_images(site, request, image_progress)
+        keys, missing_key_notes = fetch_keys(site, images)
+        for note in missing_key_notes:
+            say(f"note: {note}")
         return make_iso_from_image(
-            quiet, hashes, request, images, out, keys=keys, progress=progress
+            unattended_site, hashes, request, images, out, keys=keys, progress=progress
         )

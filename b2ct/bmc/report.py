@@ -12,9 +12,9 @@ from b2ct.bmc.admit import Target
 from b2ct.bmc.run import Installation
 from b2ct.text.console import human_size, human_time, say, table
 
-#: A step that lasts is shown again after this time.
-_AGAIN_S: Final = 30.0
-_FOUND: Final = {
+#: A long step is printed again after this time.
+_REPEAT_INTERVAL_S: Final = 30.0
+_STATE_DESCRIPTIONS: Final = {
     "off": "is off",
     "idle": "runs no VMs, and is shut down",
     "unknown": "does not answer, and loses power",
@@ -22,112 +22,129 @@ _FOUND: Final = {
 
 
 class ProgressView:
-    """Prints a line to standard error when a node begins a step, and now and then within it."""
+    """Prints a line to standard error when a node begins a step, and periodically during it."""
 
     def __init__(self, *, as_json: bool) -> None:
-        self._json = as_json
-        self._begun = time.monotonic()
-        self._shown: dict[str, tuple[str, float]] = {}
+        self._as_json = as_json
+        self._started_at = time.monotonic()
+        self._last_printed: dict[str, tuple[str, float]] = {}
 
-    def __call__(self, runs: Sequence[Installation]) -> None:
-        """Print what is new."""
-        now = time.monotonic() - self._begun
-        for one in runs:
-            name = one.target.node.name
-            step = one.step
-            read = one.offer.sent
-            former, when = self._shown.get(name, ("waiting", now))
-            if step == former and (one.result or now - when < _AGAIN_S):
+    def __call__(self, installations: Sequence[Installation]) -> None:
+        """Print each node's step if it has changed, or was last printed a while ago."""
+        elapsed = time.monotonic() - self._started_at
+        for installation in installations:
+            name = installation.target.node.name
+            step = installation.step
+            bytes_read = installation.offer.sent
+            last_step, printed_at = self._last_printed.get(name, ("waiting", elapsed))
+            if step == last_step and (
+                installation.result or elapsed - printed_at < _REPEAT_INTERVAL_S
+            ):
                 continue
-            self._shown[name] = step, now
-            if self._json:
-                say(json.dumps({"event": "step", "node": name, "step": step, "read": read}))
+            self._last_printed[name] = step, elapsed
+            if self._as_json:
+                say(json.dumps({"event": "step", "node": name, "step": step, "read": bytes_read}))
             else:
-                amount = f", {human_size(read)} read" if read and not one.result else ""
-                say(f"{human_time(now):>7}  {name}: {step}{amount}")
+                amount = (
+                    f", {human_size(bytes_read)} read"
+                    if bytes_read and not installation.result
+                    else ""
+                )
+                say(f"{human_time(elapsed):>7}  {name}: {step}{amount}")
 
 
-def _facts(target: Target) -> dict[str, Any]:
+def _target_fields(target: Target) -> dict[str, Any]:
+    """Return the JSON fields that describe a node to install."""
     node = target.node
     return {
         "node": node.name,
         "board": target.url,
         "release": node.release.id.value,
-        "found": target.found,
+        "found": target.state,
         "erase": {group.name: group.disk.erase.value for group in node.groups if group.disk},
     }
 
 
 @dataclass(frozen=True)
-class Plan:
+class InstallPlan:
     """The result of a dry run."""
 
     targets: Sequence[Target]
 
     def as_json(self) -> dict[str, Any]:
-        """Return it for programs."""
-        return {"dry_run": True, "nodes": [_facts(target) for target in self.targets]}
+        """Return the plan as JSON data."""
+        return {"dry_run": True, "nodes": [_target_fields(target) for target in self.targets]}
 
     def as_text(self) -> str:
-        """Return it for the admin."""
+        """Return the plan as a table of the nodes that would be installed."""
         rows = []
-        for fields in map(_facts, self.targets):
+        for fields in map(_target_fields, self.targets):
             erase_modes = ", ".join(dict.fromkeys(fields["erase"].values()))
-            state = _FOUND[fields["found"]]
+            state = _STATE_DESCRIPTIONS[fields["found"]]
             rows.append((fields["node"], fields["board"], fields["release"], erase_modes, state))
         node_table = table(("node", "board", "release", "erase", "server"), rows)
         return f"These nodes would be installed; nothing was changed.\n{node_table}\n"
 
 
 @dataclass(frozen=True)
-class Outcome:
-    """The result of a run."""
+class InstallOutcome:
+    """The results of all installations of a run."""
 
     runs: Sequence[Installation]
 
     @property
     def good(self) -> bool:
-        """Whether all nodes are installed, and their boards are as they were."""
-        return all(one.result == "installed" and not one.left for one in self.runs)
+        """Whether all nodes are installed, and nothing is left to clean up on their BMCs."""
+        return all(
+            installation.result == "installed" and not installation.cleanup_errors
+            for installation in self.runs
+        )
 
     @property
     def interrupted(self) -> bool:
         """Whether Ctrl-C has ended an installation."""
-        return any(one.result == "interrupted" for one in self.runs)
+        return any(installation.result == "interrupted" for installation in self.runs)
 
     def as_json(self) -> dict[str, Any]:
-        """Return it for programs."""
+        """Return each node's result as JSON data."""
         nodes = [
-            _facts(one.target)
+            _target_fields(installation.target)
             | {
-                "result": one.result,
-                "reason": one.reason,
-                "power_switched": one.touched,
-                "left_on_board": one.left,
-                "host_key": one.host_key,
-                "seconds": round(one.seconds),
+                "result": installation.result,
+                "reason": installation.reason,
+                "power_switched": installation.power_switched,
+                "left_on_board": installation.cleanup_errors,
+                "host_key": installation.host_key,
+                "seconds": round(installation.seconds),
             }
-            for one in self.runs
+            for installation in self.runs
         ]
         return {"dry_run": False, "nodes": nodes}
 
     def as_text(self) -> str:
-        """Return it for the admin."""
+        """Return each node's result as text, with the steps that are left to the admin."""
         lines = []
-        for one in self.runs:
-            name = one.target.node.name
-            address = one.target.connection.address
-            if one.result == "installed":
+        for installation in self.runs:
+            name = installation.target.node.name
+            address = installation.target.connection.address
+            if installation.result == "installed":
                 lines += [
-                    f"{name}: installed in {human_time(one.seconds)}, host key {one.host_key}",
+                    f"{name}: installed in {human_time(installation.seconds)}, host key"
+                    f" {installation.host_key}",
                     f"  accept it: ssh-keygen -R {address}; ssh {address} hostname",
                 ]
             else:
-                lines.append(f"{name}: {one.result}" + (f": {one.reason}" if one.reason else ""))
+                lines.append(
+                    f"{name}: {installation.result}"
+                    + (f": {installation.reason}" if installation.reason else "")
+                )
                 lines.append(
                     "  its power was switched: it may be off, or partly installed"
-                    if one.touched
+                    if installation.power_switched
                     else "  the server was not touched"
                 )
-            lines += [f"  do it on the BMC yourself: {what}" for what in one.left]
+            lines += [
+                f"  do it on the BMC yourself: {leftover}"
+                for leftover in installation.cleanup_errors
+            ]
         return "".join(f"{line}\n" for line in lines)

@@ -1,7 +1,7 @@
-"""Serve ISOs to boards over HTTP: each board has an address of its own, for a limited time.
+"""Serve ISOs to BMCs over HTTP: each BMC gets its own URL, for a limited time.
 
-An ISO holds password hashes. So the server listens only on the addresses of this machine that lead
-to the boards, and answers only a request with a secret path from the board that was given it.
+An ISO contains password hashes. So the server listens only on the workstation's addresses that
+route to the BMCs, and answers only requests for a secret path from the BMC that was given it.
 """
 
 from __future__ import annotations
@@ -22,37 +22,37 @@ from urllib.parse import urlsplit
 
 from b2ct.errors import B2ctError
 
-#: Some boards take only names that end in .iso.
-_PATH: Final = re.compile(r"/b2ct-[0-9a-f]{32}\.iso")
-_RANGE: Final = re.compile(r"bytes=([0-9]{0,18})-([0-9]{0,18})")
-_CHUNK: Final = 256 << 10
-#: How long a connection may be idle that has not asked for an ISO yet.
-_STRANGER_S: Final = 30.0
-#: Open connections, each with a thread: of one board's address, and of all other addresses.
-_MOST_OF_A_BOARD = 256
-_MOST_OF_STRANGERS = 8
+#: Some BMCs accept only names that end in .iso.
+_ISO_PATH: Final = re.compile(r"/b2ct-[0-9a-f]{32}\.iso")
+_RANGE_HEADER: Final = re.compile(r"bytes=([0-9]{0,18})-([0-9]{0,18})")
+_CHUNK_BYTES: Final = 256 << 10
+#: How long a connection may be idle before it has requested an ISO.
+_IDLE_TIMEOUT_S: Final = 30.0
+#: Limits on open connections (one thread each): per BMC address, and for all other clients.
+_MAX_BMC_CONNECTIONS = 256
+_MAX_OTHER_CONNECTIONS = 8
 
 
 def is_served_address(address: str) -> bool:
-    """Return whether an address is one that b2ct has given to a board, in whichever run."""
-    return bool(_PATH.fullmatch(address[address.rfind("/") :]))
+    """Return whether a URL is one that b2ct gave to a BMC, in this run or an earlier one."""
+    return bool(_ISO_PATH.fullmatch(address[address.rfind("/") :]))
 
 
 @dataclass
-class Offer:
-    """An ISO for one board. ``sent`` counts the bytes that it has read."""
+class IsoOffer:
+    """An ISO served to one BMC at a secret URL. ``sent`` counts the bytes that the BMC has read."""
 
     address: str
     iso: BinaryIO
-    readers: frozenset[str]
+    allowed_ips: frozenset[str]
     sent: int = 0
-    #: Who else has asked for it: a board behind NAT has another address.
-    refused: str = ""
+    #: The last other address that requested the ISO. A BMC behind NAT shows up here.
+    refused_ip: str = ""
     withdrawn: bool = False
     connections: set[socket.socket] = field(default_factory=set)
 
     def withdraw(self) -> None:
-        """Stop serving, also in the middle of an answer."""
+        """Stop serving the ISO, and abort any download in progress."""
         self.withdrawn = True
         for connection in list(self.connections):
             with contextlib.suppress(OSError):
@@ -60,31 +60,31 @@ class Offer:
 
 
 class IsoServer:
-    """Listens on the addresses that its offers need, until it is closed."""
+    """An HTTP server for ISOs. It listens on the local addresses that route to the BMCs."""
 
     def __init__(self, port: int = 0) -> None:
         self._port = port
         self._listeners: dict[str, _Listener] = {}
-        self._offers: dict[str, Offer] = {}
+        self._offers: dict[str, IsoOffer] = {}
 
-    def offer(self, iso: BinaryIO, board_url: str) -> Offer:
-        """Offer an open ISO to a board.
+    def offer(self, iso: BinaryIO, bmc_url: str) -> IsoOffer:
+        """Start serving an open ISO to one BMC, at a new secret URL.
 
-        :raises B2ctError: no route leads to the board, or the port cannot be used.
+        :raises B2ctError: there is no route to the BMC, or the port cannot be used.
         """
-        family, own, readers = _route(board_url)
-        if own not in self._listeners:
+        family, local_ip, bmc_ips = _route_to_bmc(bmc_url)
+        if local_ip not in self._listeners:
             try:
-                self._listeners[own] = _Listener(family, (own, self._port), self._offers)
+                self._listeners[local_ip] = _Listener(family, (local_ip, self._port), self._offers)
             except OSError as error:
                 raise B2ctError(
-                    f"cannot serve the ISO on port {self._port} of {own}: {error.strerror}",
+                    f"cannot serve the ISO on port {self._port} of {local_ip}: {error.strerror}",
                     "choose another one with --port",
                 ) from None
-        host = f"[{own}]" if family == socket.AF_INET6 else own
+        host = f"[{local_ip}]" if family == socket.AF_INET6 else local_ip
         path = f"/b2ct-{secrets.token_hex(16)}.iso"
-        port = self._listeners[own].server_address[1]
-        self._offers[path] = Offer(f"http://{host}:{port}{path}", iso, readers)
+        port = self._listeners[local_ip].server_address[1]
+        self._offers[path] = IsoOffer(f"http://{host}:{port}{path}", iso, bmc_ips)
         return self._offers[path]
 
     def close(self) -> None:
@@ -97,61 +97,63 @@ class IsoServer:
             listener.server_close()
 
 
-def _route(board_url: str) -> tuple[socket.AddressFamily, str, frozenset[str]]:
-    """Return this machine's address towards a board, with its family, and the board's addresses."""
-    url = urlsplit(board_url)
+def _route_to_bmc(bmc_url: str) -> tuple[socket.AddressFamily, str, frozenset[str]]:
+    """Return the address family, the local IP that routes to a BMC, and the BMC's IPs."""
+    url = urlsplit(bmc_url)
     with contextlib.suppress(OSError):
         entries = socket.getaddrinfo(url.hostname, url.port or 443, type=socket.SOCK_DGRAM)
         bmc_addresses = frozenset(str(socket_address[0]) for *_, socket_address in entries)
         # Sort by family, for IPv4 first: more BMCs can download over it.
-        for family, kind, _, _, address in sorted(entries, key=lambda entry: entry[0]):
-            with contextlib.suppress(OSError), socket.socket(family, kind) as probe:
+        for family, socket_type, _, _, address in sorted(entries, key=lambda entry: entry[0]):
+            with contextlib.suppress(OSError), socket.socket(family, socket_type) as probe:
                 probe.connect(address)  # chooses the route, and sends nothing
                 return family, probe.getsockname()[0], bmc_addresses
-    raise B2ctError(f"no route leads to the BMC {board_url}", "check board.url")
+    raise B2ctError(f"no route leads to the BMC {bmc_url}", "check board.url")
 
 
 class _Listener(ThreadingTCPServer):
+    """A threaded server on one local address, with connection limits for its clients."""
+
     allow_reuse_address = True
     daemon_threads = True
     request_queue_size = 128
 
     def __init__(
-        self, family: socket.AddressFamily, address: tuple[str, int], offers: dict[str, Offer]
+        self, family: socket.AddressFamily, address: tuple[str, int], offers: dict[str, IsoOffer]
     ) -> None:
         self.address_family = family
         self.offers = offers
-        #: The board's address of each connection; empty for a stranger's.
-        self._open: dict[object, str] = {}
+        #: The BMC's address for each open connection; empty if the client is not a BMC.
+        self._senders: dict[object, str] = {}
         super().__init__(address, _Handler)
         threading.Thread(target=self.serve_forever, args=(0.1,), daemon=True).start()
 
     def verify_request(self, request: object, client_address: Any) -> bool:  # noqa: ANN401
-        """Take a connection, unless its sender has too many."""
+        """Accept a connection, unless its sender already has too many open."""
         client_ip = client_address[0]
-        is_bmc = any(client_ip in offer.readers for offer in list(self.offers.values()))
+        is_bmc = any(client_ip in offer.allowed_ips for offer in list(self.offers.values()))
         sender = client_ip if is_bmc else ""
-        limit = _MOST_OF_A_BOARD if is_bmc else _MOST_OF_STRANGERS
-        if list(self._open.values()).count(sender) >= limit:
+        limit = _MAX_BMC_CONNECTIONS if is_bmc else _MAX_OTHER_CONNECTIONS
+        if list(self._senders.values()).count(sender) >= limit:
             return False
-        self._open[request] = sender
+        self._senders[request] = sender
         return True
 
     def close_request(self, request: Any) -> None:  # noqa: ANN401 - as in socketserver
-        self._open.pop(request, None)
+        self._senders.pop(request, None)
         super().close_request(request)
 
 
 class _Handler(BaseHTTPRequestHandler):
-    """Boards read an ISO like a disk: many ranges over one connection, with long pauses."""
+    """Serves ISOs. BMCs read them like a disk: many ranges on one connection, with long pauses."""
 
     protocol_version = "HTTP/1.1"
-    timeout = _STRANGER_S
+    timeout = _IDLE_TIMEOUT_S
     disable_nagle_algorithm = True
     server: _Listener
 
     def handle(self) -> None:
-        with contextlib.suppress(OSError):  # boards hang up when they have enough
+        with contextlib.suppress(OSError):  # BMCs disconnect when they have read enough
             super().handle()
         for offer in list(self.server.offers.values()):
             offer.connections.discard(self.connection)
@@ -160,9 +162,10 @@ class _Handler(BaseHTTPRequestHandler):
         """Log nothing: the paths are secret."""
 
     def do_GET(self) -> None:
+        """Send the ISO or a byte range of it; answer 404 unless it is offered to the client."""
         offer = self.server.offers.get(self.path)
-        if offer is not None and self.client_address[0] not in offer.readers:
-            offer.refused = self.client_address[0]
+        if offer is not None and self.client_address[0] not in offer.allowed_ips:
+            offer.refused_ip = self.client_address[0]
             offer = None
         if offer is not None:
             offer.connections.add(self.connection)
@@ -171,34 +174,39 @@ class _Handler(BaseHTTPRequestHandler):
             return
         self.connection.settimeout(None)
         size = os.fstat(offer.iso.fileno()).st_size
-        part = _part(self.headers.get("Range", ""), size)
-        if part is None:
-            part = range(size)
+        byte_range = _parse_range(self.headers.get("Range", ""), size)
+        if byte_range is None:
+            byte_range = range(size)
             self.send_response(HTTPStatus.OK)
-        elif part:
+        elif byte_range:
             self.send_response(HTTPStatus.PARTIAL_CONTENT)
-            self.send_header("Content-Range", f"bytes {part.start}-{part.stop - 1}/{size}")
+            self.send_header(
+                "Content-Range", f"bytes {byte_range.start}-{byte_range.stop - 1}/{size}"
+            )
         else:
             self.send_response(HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE)
             self.send_header("Content-Range", f"bytes */{size}")
         self.send_header("Accept-Ranges", "bytes")
         self.send_header("Content-Type", "application/octet-stream")
-        self.send_header("Content-Length", str(len(part)))
+        self.send_header("Content-Length", str(len(byte_range)))
         self.end_headers()
         if self.command == "GET":
-            for chunk in _chunks(offer.iso, part):
+            for chunk in _read_chunks(offer.iso, byte_range):
                 self.wfile.write(chunk)
                 offer.sent += len(chunk)
 
     do_HEAD = do_GET  # noqa: N815 - the name that http.server calls
 
 
-def _part(header: str, size: int) -> range | None:
-    """Return the bytes of a Range header; None for one that is ignored (RFC 9110, 14.2)."""
-    found = _RANGE.fullmatch(header.strip())
-    if found is None or found.groups() == ("", ""):
+def _parse_range(header: str, size: int) -> range | None:
+    """Return the byte offsets that a Range header requests (RFC 9110, 14.2).
+
+    Return None if the header must be ignored, and an empty range if it is not satisfiable.
+    """
+    match = _RANGE_HEADER.fullmatch(header.strip())
+    if match is None or match.groups() == ("", ""):
         return None
-    first, last = found.groups()
+    first, last = match.groups()
     if not first:
         return range(max(size - int(last), 0), size)
     if last and int(last) < int(first):
@@ -206,6 +214,6 @@ def _part(header: str, size: int) -> range | None:
     return range(int(first), min(int(last) + 1, size) if last else size)
 
 
-def _chunks(iso: BinaryIO, part: range) -> Iterator[bytes]:
-    for start in part[::_CHUNK]:
-        yield os.pread(iso.fileno(), min(_CHUNK, part.stop - start), start)
+def _read_chunks(iso: BinaryIO, byte_range: range) -> Iterator[bytes]:
+    for start in byte_range[::_CHUNK_BYTES]:
+        yield os.pread(iso.fileno(), min(_CHUNK_BYTES, byte_range.stop - start), start)

@@ -1,4 +1,4 @@
-"""Ask the system at a node's address over ssh: what runs there, and what has installed it."""
+"""Probe the system at a node's address over SSH: its VMs, and the kickstart that installed it."""
 
 from __future__ import annotations
 
@@ -10,17 +10,17 @@ from typing import Final
 from b2ct.remote.connection import Connection, NodeBackend, NotReachableError, TooSlowError
 from b2ct.remote.hosts import ANSWER_S, in_sections, sections
 
-_QUESTIONS: Final = in_sections(
+_PROBE_SCRIPT: Final = in_sections(
     {
         "installed": "cat /etc/b2ct/installed.json 2>/dev/null",
         "key": "ssh-keygen -l -f /etc/ssh/ssh_host_ed25519_key.pub 2>/dev/null",
-        # Processes, because libvirt may hang while its machines run.
+        # List processes, because libvirt may hang while its VMs still run.
         "programs": "cat /proc/[0-9]*/comm 2>/dev/null",
         "end": "",
     }
 )
-_QEMU: Final = re.compile(r"^(?:qemu-kvm.*|qemu-system.*|kvm)$", re.MULTILINE)
-#: For a system whose host key nobody knows yet. ssh takes the first value of each option.
+_QEMU_PROCESS: Final = re.compile(r"^(?:qemu-kvm.*|qemu-system.*|kvm)$", re.MULTILINE)
+#: SSH options for a system whose host key is not known yet. ssh uses an option's first value.
 _ANY_HOST_KEY: Final = tuple(
     f"-o{option}"
     for option in (
@@ -31,42 +31,42 @@ _ANY_HOST_KEY: Final = tuple(
 
 
 @dataclass(frozen=True)
-class System:
-    """What a system has answered; ``silence`` says why nothing has.
+class ProbedSystem:
+    """The result of probing a system. ``ssh_error`` says why there was no answer.
 
-    ``node`` and ``kickstart`` (a SHA256) are empty unless b2ct has installed it.
+    ``node`` and ``kickstart`` (a SHA256) are empty unless b2ct installed the system.
     """
 
-    silence: str = ""
+    ssh_error: str = ""
     node: str = ""
     kickstart: str = ""
-    machines: int = 0
+    vm_count: int = 0
     host_key: str = ""
 
 
-def ask(connection: Connection) -> System:
-    """Ask a system whose host key is known, as root."""
+def probe_system(connection: Connection) -> ProbedSystem:
+    """Probe a system as root, over a connection that checks the host key."""
     try:
-        done = NodeBackend(connection, None, ANSWER_S).run(_QUESTIONS)
+        result = NodeBackend(connection, None, ANSWER_S).run(_PROBE_SCRIPT)
     except (NotReachableError, TooSlowError) as error:
         reason = str(error).partition(" to: ")[0]
-        return System(silence=reason or "no answer")
-    answers = sections(done.stdout)
-    if "end" not in answers or not answers.get("programs"):
-        last_line = done.stderr.strip().rpartition("\n")[2]
-        return System(silence=last_line or "no complete answer")
+        return ProbedSystem(ssh_error=reason or "no answer")
+    outputs = sections(result.stdout)
+    if "end" not in outputs or not outputs.get("programs"):
+        last_line = result.stderr.strip().rpartition("\n")[2]
+        return ProbedSystem(ssh_error=last_line or "no complete answer")
     try:
-        installed = json.loads(answers.get("installed", ""))
+        installed = json.loads(outputs.get("installed", ""))
         node, kickstart = str(installed["node"]), str(installed["kickstart_sha256"])
     except (ValueError, KeyError, TypeError):
         node = kickstart = ""
-    key = re.search(r"SHA256:[A-Za-z0-9+/]+", answers.get("key", ""))
-    machines = len(_QEMU.findall(answers["programs"]))
-    host_key = key[0] if key else ""
-    return System(node=node, kickstart=kickstart, machines=machines, host_key=host_key)
+    key_match = re.search(r"SHA256:[A-Za-z0-9+/]+", outputs.get("key", ""))
+    vm_count = len(_QEMU_PROCESS.findall(outputs["programs"]))
+    host_key = key_match[0] if key_match else ""
+    return ProbedSystem(node=node, kickstart=kickstart, vm_count=vm_count, host_key=host_key)
 
 
-def ask_new(connection: Connection) -> System:
-    """Ask a system with any host key. It gets no password, and its key is not remembered."""
+def probe_with_any_host_key(connection: Connection) -> ProbedSystem:
+    """Probe a system whatever its host key. Send no password, and do not store the key."""
     options = (*_ANY_HOST_KEY, *connection.options)
-    return ask(replace(connection, options=options, become=False, become_password=None))
+    return probe_system(replace(connection, options=options, become=False, become_password=None))

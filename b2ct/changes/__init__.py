@@ -1,1 +1,1 @@
-"""Find the edits of site.yml that a deployed site does not survive, before any node is changed."""
+"""Find edits of site.yml that would break a deployed site, before any node is changed."""

@@ -21,17 +21,17 @@ from b2ct.remote.fleet import Target
 from b2ct.remote.hosts import RemoteHosts
 from b2ct.text.console import say
 
-_COROSYNC: Final = {"cluster_name": "cluster_name", "cluster_members": "cluster_members"}
-#: For each group, the program's options and the variables that have their values.
-_OPTIONS: Final = {
+_COROSYNC_OPTIONS: Final = {"cluster_name": "cluster_name", "cluster_members": "cluster_members"}
+#: For each inventory group: the program's options, and the variables that supply their values.
+_OPTIONS_BY_GROUP: Final = {
     "all": {"hostname": "base_hostname", "interfaces": "network_interfaces"},
     "control": {"db_backend": "opennebula_frontend_db_backend"},
     "ha": {"drbd_nodes": "drbd_nodes", "drbd_resources": "drbd_resources"},
-    "cluster": _COROSYNC,
+    "cluster": _COROSYNC_OPTIONS,
     "pair_pacemaker": {
         "pair_volumes": "pair_pacemaker_volumes",
         "pair_units": "pair_pacemaker_units",
-        **_COROSYNC,
+        **_COROSYNC_OPTIONS,
     },
     "pair_heartbeat": {
         "pair_volumes": "pair_heartbeat_volumes",
@@ -39,16 +39,16 @@ _OPTIONS: Final = {
         "pair_links": "pair_heartbeat_links",
     },
 }
-_SAN: Final = {
+_SAN_VARIABLES: Final = {
     "driver": "san_driver",
     "volume_group": "san_volume_group",
     "name": "san_filesystem",
     "mount": "san_mount",
 }
 _SBD_KEYS: Final = ("disks", "erase", "watchdog_timeout", "msgwait")
-#: By group and option, the variables for the keys of an option that is a mapping.
-_MAPPINGS: Final = {
-    ("san", "san"): _SAN,
+#: Options whose value is a mapping: by (group, option), the variable that supplies each key.
+_MAPPING_OPTIONS: Final = {
+    ("san", "san"): _SAN_VARIABLES,
     ("san", "san_luns"): {"luns": "san_luns", "volume_group": "san_volume_group"},
     ("sbd", "sbd"): {key: f"cluster_sbd_{key}" for key in _SBD_KEYS},
     ("ceph_client", "ceph"): {"fsid": "ceph_client_fsid", "pools": "ceph_client_pools"},
@@ -75,8 +75,8 @@ class NodeState(BaseModel, frozen=True):
 
 
 @dataclass
-class Nodes:
-    """The nodes of a site. One without an entry in ``states`` is unknown, not empty."""
+class DeployedNodes:
+    """The queried state of a site's nodes. A node missing from ``states`` is unknown, not empty."""
 
     site: Site
     target_of: Callable[[str], Target]
@@ -87,12 +87,12 @@ class Nodes:
 
     @property
     def hosts(self) -> RemoteHosts:
-        """The connections to the nodes that were asked."""
+        """The connections to the nodes that were queried."""
         connections = {name: target.connection for name, target in self.targets.items()}
         return RemoteHosts(self.site, connections, self.sockets)
 
-    def ask(self, names: Collection[str], *, find_vms: bool = False) -> None:
-        """Read the state of some nodes."""
+    def read_states(self, names: Collection[str], *, find_vms: bool = False) -> None:
+        """Run the ``deployed`` program on the named nodes; store their states or failures."""
         commands = {}
         for name in self.site.nodes:
             if name not in names or name in self.unreachable:
@@ -101,55 +101,61 @@ class Nodes:
                 self.targets[name] = self.target_of(name)
             except B2ctError:  # only Ansible can reach it, and the roles have their own guards
                 continue
-            commands[name] = self._command(self.targets[name], find_vms=find_vms)
-        for name, answer in self.hosts.run_each(commands).items():
-            last_line = answer.text.rpartition("\n")[2]
-            if answer.error:
+            commands[name] = self._program_command(self.targets[name], find_vms=find_vms)
+        for name, result in self.hosts.run_each(commands).items():
+            last_line = result.text.rpartition("\n")[2]
+            if result.error:
                 self.unreachable.add(name)
-            elif answer.code:
+            elif result.code:
                 self.unreachable.add(name)
                 say(f"note: {name} is not compared with site.yml: {printable(last_line)}")
             else:
                 self.states[name] = NodeState.model_validate_json(last_line)
 
-    def _command(self, target: Target, *, find_vms: bool) -> str:
-        wanted = _wanted(self.site, target)
+    def _program_command(self, target: Target, *, find_vms: bool) -> str:
+        """Return the shell command that runs the ``deployed`` program on a node."""
+        options = _program_options(self.site, target)
         if find_vms:
-            wanted["find_vms"] = location(self.site)
+            options["find_vms"] = location(self.site)
         interpreter = str(target.variables.get("ansible_python_interpreter", ""))
         python = interpreter if interpreter.startswith("/") else "python3"
-        return shlex.join([python, "-ISc", script("deployed"), json.dumps(wanted)])
+        return shlex.join([python, "-ISc", script("deployed"), json.dumps(options)])
 
     def edits(self) -> Iterator[Edit]:
-        """Yield what each node refuses by itself."""
+        """Yield the unsafe edits that each node reported, with the node's name filled in."""
         for name, state in self.states.items():
             for edit in state.edits:
                 setting = tuple(name if key == THIS_NODE else key for key in edit.setting)
                 yield edit._replace(setting=setting, used_by=f"{edit.used_by} on {name}")
 
 
-def _wanted(site: Site, target: Target) -> dict[str, Any]:
-    """Return the program's options. A variable is missing if only a playbook can expand it."""
+def _program_options(site: Site, target: Target) -> dict[str, Any]:
+    """Return the options for the ``deployed`` program, from a node's Ansible variables.
+
+    A variable that only a playbook can expand is missing.
+    """
     variables = target.variables
-    wanted: dict[str, Any] = {"groups": target.groups}
+    options: dict[str, Any] = {"groups": target.groups}
     for group in target.groups:
-        wanted |= {option: variables.get(name) for option, name in _OPTIONS.get(group, {}).items()}
-    for (group, option), keys in _MAPPINGS.items():
+        options |= {
+            option: variables.get(name) for option, name in _OPTIONS_BY_GROUP.get(group, {}).items()
+        }
+    for (group, option), keys in _MAPPING_OPTIONS.items():
         if group in target.groups and target.unknown.isdisjoint(keys.values()):
-            wanted[option] = {key: variables.get(name) for key, name in keys.items()}
+            options[option] = {key: variables.get(name) for key, name in keys.items()}
     if site.san is None:
-        wanted.setdefault("san", {"driver": "none"})
-    wanted["without_sbd"] = "cluster" in target.groups and "sbd" not in target.groups
+        options.setdefault("san", {"driver": "none"})
+    options["without_sbd"] = "cluster" in target.groups and "sbd" not in target.groups
     if "cluster" in target.groups and "cluster_arbitrator_address" not in target.unknown:
-        wanted["cluster_arbitrator_address"] = variables.get("cluster_arbitrator_address", "")
+        options["cluster_arbitrator_address"] = variables.get("cluster_arbitrator_address", "")
     if variables.get("mariadb_galera"):
-        wanted["galera_name"] = variables.get("mariadb_galera_name")
+        options["galera_name"] = variables.get("mariadb_galera_name")
     settings = variables.get("opennebula_frontend_settings")
     if "control" in target.groups and settings is not None:
-        wanted["datastore_location"] = settings.get("DATASTORE_LOCATION", "")
-    names = {path: name for name, path in nfs_mounts(site)[target.name].items()}
-    wanted["nfs_mounts"] = [
-        {**mount, "name": names.get(mount["path"], "NAME")}
+        options["datastore_location"] = settings.get("DATASTORE_LOCATION", "")
+    mount_names = {path: name for name, path in nfs_mounts(site)[target.name].items()}
+    options["nfs_mounts"] = [
+        {**mount, "name": mount_names.get(mount["path"], "NAME")}
         for mount in variables.get("nfs_client_mounts", ())
     ]
-    return wanted
+    return options

@@ -1,4 +1,4 @@
-"""Compare OpenNebula's objects with the site's, by the rules that the modules apply later."""
+"""Compare OpenNebula's objects with site.yml, by the rules that the Ansible modules apply later."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any, Final
 from xml.etree.ElementTree import Element
 
-from b2ct.changes.nodes import Nodes
+from b2ct.changes.nodes import DeployedNodes
 from b2ct.derived.cloud_resolved import nat_network
 from b2ct.derived.datastores import datastores
 from b2ct.errors import B2ctError
@@ -29,17 +29,22 @@ Variables = Mapping[str, Any]
 _DRIVER_KEYS: Final = ("TYPE", "DS_MAD", "TM_MAD")
 
 
-def edits(nodes: Nodes) -> list[Edit]:
-    """Return the edits that oned's objects do not allow. A deployment may have to repair oned."""
+def unsafe_edits(nodes: DeployedNodes) -> list[Edit]:
+    """Return the edits that conflict with the existing OpenNebula objects.
+
+    If oned cannot be queried, only print a note: the deployment may be needed to repair oned.
+    """
     from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import OneError
 
-    control = nodes.site.with_role(Role.CONTROL)
-    fronts = [name for name in control if name in nodes.states and nodes.states[name].has_cloud]
-    running = [name for name in fronts if nodes.states[name].runs_oned]
+    control_nodes = nodes.site.with_role(Role.CONTROL)
+    frontends = [
+        name for name in control_nodes if name in nodes.states and nodes.states[name].has_cloud
+    ]
+    running = [name for name in frontends if nodes.states[name].runs_oned]
     failure = ""
-    for name in running or fronts:
+    for name in running or frontends:
         try:
-            return list(_edits_on(nodes, name))
+            return list(_edits_on_frontend(nodes, name))
         except (B2ctError, OneError) as error:
             failure = error.message
     if failure:
@@ -47,85 +52,96 @@ def edits(nodes: Nodes) -> list[Edit]:
     return []
 
 
-def _edits_on(nodes: Nodes, name: str) -> Iterator[Edit]:
+def _edits_on_frontend(nodes: DeployedNodes, name: str) -> Iterator[Edit]:
+    """Query oned on the named front-end, and yield the edits that conflict with its objects."""
     from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.pools import Pools
 
     variables = nodes.targets[name].variables
-    front = Frontend.of(name, variables)
-    command = ["python3", "-c", probe(), front.endpoint, front.auth_file, front.ca_file]
-    answer = nodes.hosts.run(name, shlex.join(command))
-    if answer.code:
-        raise B2ctError(printable(answer.reason.rpartition("\n")[2]))
-    pools = Pools(read_answer(answer.text))
-    yield from _hosts(nodes, name, pools, variables)
-    yield from _images(pools, variables)
-    yield from _networks(pools, variables, _new_vlans(nodes))
+    frontend = Frontend.of(name, variables)
+    command = ["python3", "-c", probe(), frontend.endpoint, frontend.auth_file, frontend.ca_file]
+    result = nodes.hosts.run(name, shlex.join(command))
+    if result.code:
+        raise B2ctError(printable(result.reason.rpartition("\n")[2]))
+    pools = Pools(read_answer(result.text))
+    yield from _host_edits(nodes, name, pools, variables)
+    yield from _image_edits(pools, variables)
+    yield from _network_edits(pools, variables, _new_vlans(nodes))
     if nodes.states[name].has_nat:
-        yield from _nat(nodes.site, pools, variables, nodes.states[name].nat_gateway)
+        yield from _nat_edits(nodes.site, pools, variables, nodes.states[name].nat_gateway)
     if variables.get("opennebula_objects_whole_site"):
-        yield from _replaced_ranges(pools, variables)
+        yield from _address_range_edits(pools, variables)
     if variables.get("opennebula_objects_datastores"):
-        with open_oned(nodes.hosts, front) as oned:
-            yield from _datastores(nodes.site, oned, variables)
+        with open_oned(nodes.hosts, frontend) as oned:
+            yield from _datastore_edits(nodes.site, oned, variables)
 
 
-def _vms_of(element: Element) -> str:
-    return numbered("VM", [text_of(number, ".") for number in element.findall("VMS/ID")])
+def _describe_vms(element: Element) -> str:
+    """Return the VMs that use a host or an image, as text for a message; empty if none."""
+    return numbered("VM", [text_of(vm_id, ".") for vm_id in element.findall("VMS/ID")])
 
 
-def _hosts(nodes: Nodes, front: str, pools: Pools, variables: Variables) -> Iterator[Edit]:
+def _host_edits(
+    nodes: DeployedNodes, frontend: str, pools: Pools, variables: Variables
+) -> Iterator[Edit]:
+    """Yield edits that rename an OpenNebula host, or cut off a host that still has VMs."""
     from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import host_changes
 
     site = nodes.site
-    etc_hosts = nodes.states[front].etc_hosts
+    etc_hosts = nodes.states[frontend].etc_hosts
     hosts = {text_of(host, "NAME"): host for host in pools.every("host").values()}
     addresses = {name: site.resolved[name].address for name in site.with_role(Role.HYPERVISOR)}
     renamed = host_changes.renamed(hosts.values(), etc_hosts, addresses)
     for old, new in renamed.items():
         yield Edit(("nodes", new), old, new, f"OpenNebula's host {old}")
-    lines = (*variables.get("base_hosts", ()), *variables.get("base_hosts_extra", ()))
-    staying = {*site.nodes, *renamed}
-    for entry in lines:
-        staying.update(entry["names"])
+    hosts_entries = (*variables.get("base_hosts", ()), *variables.get("base_hosts_extra", ()))
+    remaining_names = {*site.nodes, *renamed}
+    for entry in hosts_entries:
+        remaining_names.update(entry["names"])
     for name, host in hosts.items():
         was_node = f"{name}.{site.site.domain}" in etc_hosts
-        if was_node and name not in staying and _vms_of(host) and _is_cut_off(nodes, front, name):
-            yield Edit(("nodes",), f"a site with {name}", "one without it", _vms_of(host))
+        if (
+            was_node
+            and name not in remaining_names
+            and _describe_vms(host)
+            and _is_cut_off(nodes, frontend, name)
+        ):
+            yield Edit(("nodes",), f"a site with {name}", "one without it", _describe_vms(host))
 
 
-def _is_cut_off(nodes: Nodes, front: str, name: str) -> bool:
-    """Whether a hypervisor that leaves site.yml loses its cluster, NAT network or name."""
+def _is_cut_off(nodes: DeployedNodes, frontend: str, name: str) -> bool:
+    """Return whether a hypervisor dropped from site.yml loses its cluster, NAT or hostname."""
     if nodes.site.cluster_nodes or any(network.nat for network in nodes.site.networks.values()):
         return True
-    answer = nodes.hosts.run(front, shlex.join(["getent", "--service=dns", "ahosts", name]))
-    return nodes.states[front].etc_hosts.get(name) not in answer.text.split()
+    dns_lookup = nodes.hosts.run(frontend, shlex.join(["getent", "--service=dns", "ahosts", name]))
+    return nodes.states[frontend].etc_hosts.get(name) not in dns_lookup.text.split()
 
 
-def _images(pools: Pools, variables: Variables) -> Iterator[Edit]:
-    for wanted in variables.get("opennebula_objects_images", ()):
-        image = pools.find("image", wanted["name"], wanted.get("owner") or "")
+def _image_edits(pools: Pools, variables: Variables) -> Iterator[Edit]:
+    """Yield edits of an image's datastore, path or format, or of its persistence in use."""
+    for desired in variables.get("opennebula_objects_images", ()):
+        image = pools.find("image", desired["name"], desired.get("owner") or "")
         if image is None:
             continue
-        section = ("opennebula", "images", wanted["name"])
-        vms = _vms_of(image)
+        section = ("opennebula", "images", desired["name"])
+        vms = _describe_vms(image)
         keys = ["datastore", "path"]
         if not text_of(image, "PATH"):  # otherwise the image's file decides its format
             keys.append("format")
         for key in keys:
             old = text_of(image, key.upper())
-            new = wanted.get(key) or ""
+            new = desired.get(key) or ""
             if key == "format":
                 old = old.lower()
                 new = new.lower()
             if new and old != new:
                 yield Edit((*section, key), old or "none", new, f"image {text_of(image, 'ID')}")
         is_persistent = number_of(image, "PERSISTENT") == 1
-        if vms and wanted.get("persistent", is_persistent) != is_persistent:
+        if vms and desired.get("persistent", is_persistent) != is_persistent:
             old, new = ("true", "false") if is_persistent else ("false", "true")
             yield Edit((*section, "persistent"), old, new, vms)
 
 
-def _new_vlans(nodes: Nodes) -> set[str]:
+def _new_vlans(nodes: DeployedNodes) -> set[str]:
     """Return the IDs of the VLANs that a node is about to get, and that no hypervisor has yet."""
     gained: set[str] = set()
     deployed: set[str] = set()
@@ -139,11 +155,12 @@ def _new_vlans(nodes: Nodes) -> set[str]:
     return gained - deployed
 
 
-def _networks(pools: Pools, variables: Variables, new_vlans: set[str]) -> Iterator[Edit]:
+def _network_edits(pools: Pools, variables: Variables, new_vlans: set[str]) -> Iterator[Edit]:
+    """Yield the edits of virtual networks that the Ansible module would refuse."""
     from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import network_changes
 
-    wanted = variables.get("opennebula_objects_networks", ())
-    for refusal in network_changes.refusals(pools, wanted, new_vlans):
+    desired_networks = variables.get("opennebula_objects_networks", ())
+    for refusal in network_changes.refusals(pools, desired_networks, new_vlans):
         setting = ("opennebula", "virtual_networks", refusal.network, *refusal.setting)
         used_by = short_list(refusal.users, MOST_LISTED) or f"network {refusal.network}"
         explanation = f"{refusal.message}; {refusal.hint}"
@@ -161,85 +178,107 @@ def _lease_holders(pools: Pools) -> dict[Element, set[int]]:
     return holders
 
 
-def _nat(site: Site, pools: Pools, variables: Variables, deployed_gateway: str) -> Iterator[Edit]:
-    """Running VMs keep their route to the gateway, which b2ct would stop or renumber."""
-    nat = nat_network(site)
-    gateways = {}
-    for wanted in variables.get("opennebula_objects_networks", ()):
-        existing = pools.find("network", wanted["name"], wanted.get("owner") or "")
-        gateways[existing] = wanted.get("attributes", {}).get("GATEWAY")
-    for network, holders in _lease_holders(pools).items():
-        vms = numbered("VM", holders)
+def _nat_edits(
+    site: Site, pools: Pools, variables: Variables, deployed_gateway: str
+) -> Iterator[Edit]:
+    """Yield edits that disable NAT or change its gateway while VMs use the network.
+
+    Running VMs keep their route to the old gateway, which b2ct would stop or renumber.
+    """
+    nat_name = nat_network(site)
+    desired_gateways = {}
+    for desired in variables.get("opennebula_objects_networks", ()):
+        existing = pools.find("network", desired["name"], desired.get("owner") or "")
+        desired_gateways[existing] = desired.get("attributes", {}).get("GATEWAY")
+    for network, vm_ids in _lease_holders(pools).items():
+        vms = numbered("VM", vm_ids)
         if text_of(network, "BRIDGE") != NAT_BRIDGE or not vms:
             continue
         name = printable(text_of(network, "NAME"))
         old = printable(text_of(network, "TEMPLATE/GATEWAY"))
-        new = gateways.get(network)
-        if network not in gateways and old == deployed_gateway:  # site.yml has replaced it
+        new = desired_gateways.get(network)
+        if network not in desired_gateways and old == deployed_gateway:  # site.yml has replaced it
             new = variables.get("vm_network_gateway", "").partition("/")[0]
-        if nat is None:
+        if nat_name is None:
             yield Edit(("networks", name, "nat"), "true", "false", vms)
         elif old and new and old != new:
-            yield Edit(("networks", nat, "ipv4", "gateway"), old, new, vms)
+            yield Edit(("networks", nat_name, "ipv4", "gateway"), old, new, vms)
 
 
-def _replaced_ranges(pools: Pools, variables: Variables) -> Iterator[Edit]:
+def _address_range_edits(pools: Pools, variables: Variables) -> Iterator[Edit]:
+    """Yield edits that replace an address range that is still in use."""
     from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import lost, ranges, record
 
     networks = variables.get("opennebula_objects_networks", ())
     requested = {network["name"]: record.requested_ranges(network) for network in networks}
-    for old in lost.address_ranges(record.Comparison(pools, {"networks": networks}), named=True):
-        if old.users:
-            name = old.name.rpartition("/")[0]
-            new = ", ".join(map(ranges.shown, requested[name])) or "none"
+    for old_range in lost.address_ranges(
+        record.Comparison(pools, {"networks": networks}), named=True
+    ):
+        if old_range.users:
+            name = old_range.name.rpartition("/")[0]
+            new_ranges = ", ".join(map(ranges.shown, requested[name])) or "none"
             setting = ("opennebula", "virtual_networks", name, "ranges")
-            yield Edit(setting, old.detail, new, short_list(old.users, MOST_LISTED))
+            yield Edit(
+                setting, old_range.detail, new_ranges, short_list(old_range.users, MOST_LISTED)
+            )
 
 
-def _datastores(site: Site, oned: Oned, variables: Variables) -> Iterator[Edit]:
+def _datastore_edits(site: Site, oned: Oned, variables: Variables) -> Iterator[Edit]:
+    """Yield edits of existing datastores that would strand their images or VMs."""
     from ansible_collections.b2ct.cloud.plugins.module_utils.node.vms import Machine
     from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import datastore_changes
 
-    stores = {text_of(store, "NAME"): store for store in oned.pool("one.datastorepool.info")}
-    for wanted in variables["opennebula_objects_datastores"]:
-        store = stores.get(wanted["name"])
-        if store is None:
+    stores_by_name = {
+        text_of(datastore, "NAME"): datastore for datastore in oned.pool("one.datastorepool.info")
+    }
+    for desired in variables["opennebula_objects_datastores"]:
+        datastore = stores_by_name.get(desired["name"])
+        if datastore is None:
             continue
-        yield from _reordered(site, stores, wanted)
-        requested = _requested(wanted)
-        yield from _ceph_cluster(site, store, requested)
-        if not datastore_changes.guarded_changes(store, requested):
+        yield from _datastore_order_edits(site, stores_by_name, desired)
+        requested = _requested_attributes(desired)
+        yield from _ceph_fsid_edits(site, datastore, requested)
+        if not datastore_changes.guarded_changes(datastore, requested):
             continue
         vms = [Machine(vm) for vm in oned.pool("one.vmpool.info")]
-        for change in datastore_changes.strandings(store, requested, vms):
-            setting = _datastore_setting(site, wanted["name"], change.key)
+        for change in datastore_changes.strandings(datastore, requested, vms):
+            setting = _datastore_setting(site, desired["name"], change.key)
             yield Edit(setting, change.old, change.new, change.users)
 
 
-def _reordered(site: Site, stores: Mapping[str, Element], wanted: Variables) -> Iterator[Edit]:
-    """The position of a datastore is taken for its ID, which decides whether it is on a mount."""
-    name = wanted["name"]
+def _datastore_order_edits(
+    site: Site, stores_by_name: Mapping[str, Element], desired: Variables
+) -> Iterator[Edit]:
+    """Yield an edit if a reordering gives a datastore the position of another one's ID.
+
+    b2ct takes a datastore's position in site.yml for its ID, and the ID decides whether its
+    directory is on a mount.
+    """
+    name = desired["name"]
     declared = datastores(site)
-    is_derived = name in declared and wanted.get("update_tm_mad") == "while_unused"
-    if not is_derived or wanted["tm_mad"] == text_of(stores[name], "TM_MAD"):
+    is_derived = name in declared and desired.get("update_tm_mad") == "while_unused"
+    if not is_derived or desired["tm_mad"] == text_of(stores_by_name[name], "TM_MAD"):
         return
     mounts = [export.mount for export in site.nfs.values()]
     if site.san:
         mounts.append(site.san.filesystem.mount)
     if declared[name].folder not in mounts:
         return
-    number = declared[name].number
-    for other in (declared.keys() & stores.keys()) - {name}:
-        if number_of(stores[other], "ID") == number:
-            new = f"{name} in the position of ID {number}"
-            yield Edit(("opennebula", "datastores"), other, new, declared[name].folder)
+    expected_id = declared[name].number
+    for other_name in (declared.keys() & stores_by_name.keys()) - {name}:
+        if number_of(stores_by_name[other_name], "ID") == expected_id:
+            new = f"{name} in the position of ID {expected_id}"
+            yield Edit(("opennebula", "datastores"), other_name, new, declared[name].folder)
 
 
-def _requested(datastore: Variables) -> dict[str, Any]:
-    """Return the attributes that the module would set. It alone compares those from the vault."""
-    secret = datastore.get("secret_attributes", ())
+def _requested_attributes(datastore: Variables) -> dict[str, Any]:
+    """Return the datastore attributes that the Ansible module would set.
+
+    Attributes from the vault are left out: only the module compares them.
+    """
+    secret_keys = datastore.get("secret_attributes", ())
     attributes = datastore.get("attributes", {})
-    requested = {key.upper(): value for key, value in attributes.items() if key not in secret}
+    requested = {key.upper(): value for key, value in attributes.items() if key not in secret_keys}
     if datastore.get("only_registered_bridges"):
         requested.pop("BRIDGE_LIST", None)
     if "type" in datastore:
@@ -252,20 +291,28 @@ def _requested(datastore: Variables) -> dict[str, Any]:
 
 
 def _datastore_setting(site: Site, name: str, key: str) -> tuple[str, ...]:
+    """Return the path of the setting in site.yml that determines a datastore attribute."""
     section = site.opennebula.datastores.get(name)
     if key == "POOL_NAME" and section and key not in section.attributes:
         return ("ceph", "pool")
-    below = (key.lower(),) if key in _DRIVER_KEYS else ("attributes", key)
-    return ("opennebula", "datastores", name, *below)
+    subpath = (key.lower(),) if key in _DRIVER_KEYS else ("attributes", key)
+    return ("opennebula", "datastores", name, *subpath)
 
 
-def _ceph_cluster(site: Site, store: Element, requested: Variables) -> Iterator[Edit]:
-    """A datastore has the cluster's ID only as part of the UUID of libvirt's secret."""
-    files = {text_of(store, "TEMPLATE/CEPH_CONF"), requested.get("CEPH_CONF")}
-    if site.ceph is None or files != {CONFIGURATION} or store.find("IMAGES/ID") is None:
+def _ceph_fsid_edits(site: Site, datastore: Element, requested: Variables) -> Iterator[Edit]:
+    """Yield an edit if ``ceph.fsid`` changes for a datastore that has images.
+
+    A datastore records the Ceph cluster's ID only as part of the UUID of libvirt's secret.
+    """
+    ceph_conf_paths = {text_of(datastore, "TEMPLATE/CEPH_CONF"), requested.get("CEPH_CONF")}
+    if (
+        site.ceph is None
+        or ceph_conf_paths != {CONFIGURATION}
+        or datastore.find("IMAGES/ID") is None
+    ):
         return
-    secret = text_of(store, "TEMPLATE/CEPH_SECRET")
-    with_old_user = site.ceph.model_copy(update={"user": text_of(store, "TEMPLATE/CEPH_USER")})
+    secret = text_of(datastore, "TEMPLATE/CEPH_SECRET")
+    with_old_user = site.ceph.model_copy(update={"user": text_of(datastore, "TEMPLATE/CEPH_USER")})
     if secret not in (with_old_user.secret, requested.get("CEPH_SECRET")):
-        used_by = f"the images of the datastore {text_of(store, 'NAME')}"
+        used_by = f"the images of the datastore {text_of(datastore, 'NAME')}"
         yield Edit(("ceph", "fsid"), "the ID in " + CONFIGURATION, site.ceph.fsid, used_by)

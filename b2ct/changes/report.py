@@ -1,4 +1,4 @@
-"""Changed settings as the admin sees them: with line, class and procedure."""
+"""Report changed settings to the admin, each with its line, change class and procedure."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from b2ct.node.programs.deployed.rules import PROCEDURES, Edit
 
 @dataclass(frozen=True)
 class ChangedSetting:
-    """A change that is refused, or that needs a consent. The fields are those of a plan's JSON."""
+    """A change that is refused or needs consent. The fields are keys of a plan's JSON."""
 
     file: str
     line: int
@@ -32,7 +32,7 @@ class ChangedSetting:
 
     @property
     def is_fixed(self) -> bool:
-        """Whether no consent allows it."""
+        """Whether the change is refused even with ``--consent``."""
         return self.change_class is ChangeClass.FIXED
 
     @property
@@ -42,46 +42,47 @@ class ChangedSetting:
         return Problem(self.file, self.line, self.message, f"{action}: see {self.procedure}")
 
 
-def place(loaded: LoadedSite, *setting: str) -> str:
+def setting_location(loaded: LoadedSite, *setting: str) -> str:
     """Return a setting's file and line, such as ``site.yml:12``."""
-    return f"{loaded.path}:{_lines(loaded)(setting)}"
+    return f"{loaded.path}:{_line_lookup(loaded)(setting)}"
 
 
-def _lines(loaded: LoadedSite) -> Callable[[tuple[str, ...]], int]:
+def _line_lookup(loaded: LoadedSite) -> Callable[[tuple[str, ...]], int]:
+    """Return a function that maps a setting's path to its line number in site.yml."""
     file = str(loaded.path)
     return parse_site(decode(read_bytes(loaded.path), file), file).line
 
 
-def located(loaded: LoadedSite, edits: Sequence[Edit]) -> tuple[ChangedSetting, ...]:
-    """Return each change once, with all that uses it, in the order of the file."""
+def changed_settings(loaded: LoadedSite, edits: Sequence[Edit]) -> tuple[ChangedSetting, ...]:
+    """Merge edits that differ only in ``used_by`` into changed settings, sorted by line."""
     if not edits:
         return ()
-    line_of = _lines(loaded)
-    users: dict[Edit, list[str]] = {}
+    line_of = _line_lookup(loaded)
+    users_by_edit: dict[Edit, list[str]] = {}
     for edit in dict.fromkeys(edits):
-        users.setdefault(edit._replace(used_by=""), []).append(edit.used_by)
+        users_by_edit.setdefault(edit._replace(used_by=""), []).append(edit.used_by)
     settings = []
-    for edit, used_by in users.items():
-        declared = on_change(edit.setting)
-        assert declared is not None, edit.setting
+    for edit, used_by in users_by_edit.items():
+        change_rule = on_change(edit.setting)
+        assert change_rule is not None, edit.setting
         changed = ChangedSetting(
             file=str(loaded.path),
-            line=line_of(_written_at(loaded.site, edit.setting)),
+            line=line_of(_source_setting(loaded.site, edit.setting)),
             setting=".".join(edit.setting),
             old=edit.old,
             new=edit.new,
             used_by=tuple(used_by),
-            change_class=declared.change_class,
-            risk=declared.risk,
+            change_class=change_rule.change_class,
+            risk=change_rule.risk,
             message=str(edit._replace(used_by=short_list(used_by))),
-            procedure=f"{PROCEDURES}, {declared.procedure}",
+            procedure=f"{PROCEDURES}, {change_rule.procedure}",
         )
         settings.append(changed)
     return tuple(sorted(settings, key=lambda changed: changed.line))
 
 
-def _written_at(site: Site, setting: tuple[str, ...]) -> tuple[str, ...]:
-    """Return the place in site.yml from which a setting follows, if it is not written itself."""
+def _source_setting(site: Site, setting: tuple[str, ...]) -> tuple[str, ...]:
+    """Return the setting in site.yml that an implicit setting derives from, else itself."""
     match setting:
         case ("opennebula", "virtual_networks", name, *_):
             if name not in site.opennebula.virtual_networks:
@@ -91,7 +92,7 @@ def _written_at(site: Site, setting: tuple[str, ...]) -> tuple[str, ...]:
     return setting
 
 
-def refuse(settings: Iterable[ChangedSetting], *, consent: bool) -> None:
+def refuse_unsafe_changes(settings: Iterable[ChangedSetting], *, consent: bool) -> None:
     """Raise ProblemsError with the changes that a deployment must not apply."""
     problems = [changed.problem for changed in settings if changed.is_fixed or not consent]
     if problems:

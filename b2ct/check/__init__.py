@@ -1,4 +1,4 @@
-"""Rules that compare several keys of a site file, one module for each subject."""
+"""Validation rules that compare several settings of a site file, one module for each subject."""
 
 from b2ct.check.report import Report
 from b2ct.check.rules import check

@@ -8,28 +8,28 @@ from typing import Final
 
 from b2ct.model import Family, Release
 
-#: The major releases that the facts are about.
-MAJORS: Final = (8, 9, 10)
+#: The major releases that ``data/el.txt`` describes, in the order of its columns.
+EL_MAJORS: Final = (8, 9, 10)
 
 
 @functools.cache
-def facts(kind: str) -> dict[str, tuple[str, ...]]:
-    """Return the facts of a kind, such as ``package``: what the file says of each name."""
+def el_facts(kind: str) -> dict[str, tuple[str, ...]]:
+    """Return the rows of ``data/el.txt`` of one kind, such as ``package``, keyed by name."""
     text = resources.files("b2ct.check").joinpath("data", "el.txt").read_text("utf-8")
-    lines = (line.split() for line in text.splitlines())
-    return {words[1]: tuple(words[2:]) for words in lines if words[:1] == [kind]}
+    rows = (line.split() for line in text.splitlines())
+    return {fields[1]: tuple(fields[2:]) for fields in rows if fields[:1] == [kind]}
 
 
-def repository(package: str, major: int) -> str | None:
-    """Return the repository that has a package; None where the release lacks it."""
-    found = facts("package")[package][MAJORS.index(major)]
-    return None if found == "-" else found
+def package_repository(package: str, major: int) -> str | None:
+    """Return the repository that has a package, or None if the EL release lacks it."""
+    repo_name = el_facts("package")[package][EL_MAJORS.index(major)]
+    return None if repo_name == "-" else repo_name
 
 
-def lacks(release: Release, package: str) -> bool:
-    """Return whether no known repository has a package for a release."""
+def lacks_package(release: Release, package: str) -> bool:
+    """Return whether the release is an EL release whose known repositories lack a package."""
     return (
         release.family is Family.EL
-        and release.major in MAJORS
-        and repository(package, release.major) is None
+        and release.major in EL_MAJORS
+        and package_repository(package, release.major) is None
     )

@@ -1,4 +1,4 @@
-"""Checks for lists of names in the site file: each name exists, and stands there once."""
+"""Checks for lists of names in the site file: each name must exist, and appear only once."""
 
 from __future__ import annotations
 
@@ -13,31 +13,33 @@ from b2ct.text.suggest import did_you_mean
 def check_names(
     report: Report,
     section: Literal["nodes", "networks"],
-    named: Iterable[tuple[YamlPath, str]],
+    entries: Iterable[tuple[YamlPath, str]],
     *,
-    again: str = "remove one",
-    among: Iterable[str] | None = None,
-    fits: Callable[[YamlPath, str], bool] = lambda path, name: True,
+    repeat_hint: str = "remove one",
+    suggestions: Iterable[str] | None = None,
+    is_suitable: Callable[[YamlPath, str], bool] = lambda path, name: True,
 ) -> list[tuple[YamlPath, str]]:
-    """Report unknown and repeated names; return the others.
+    """Report unknown and repeated names; return the valid ones with their paths.
 
-    :param again: the hint for a repeated name.
-    :param among: names to suggest; if None, all names of the section.
-    :param fits: checks a known name; it reports problems itself, and then returns False.
+    :param repeat_hint: the hint for a repeated name.
+
+    :param suggestions: names to suggest; if None, all names of the section.
+
+    :param is_suitable: checks a known name; it reports any problem itself and returns False.
     """
-    known = report.site.nodes if section == "nodes" else report.site.networks
-    seen: set[str] = set()
-    good = []
-    for path, name in named:
-        if name not in known:
-            report_missing(report, section, path, name, among)
-        elif fits(path, name):
-            if name in seen:
-                report.problem(path, f"{name!r} is named twice", again)
+    defined_names = report.site.nodes if section == "nodes" else report.site.networks
+    seen_names: set[str] = set()
+    valid_entries = []
+    for path, name in entries:
+        if name not in defined_names:
+            report_missing(report, section, path, name, suggestions)
+        elif is_suitable(path, name):
+            if name in seen_names:
+                report.problem(path, f"{name!r} is named twice", repeat_hint)
             else:
-                good.append((path, name))
-        seen.add(name)
-    return good
+                valid_entries.append((path, name))
+        seen_names.add(name)
+    return valid_entries
 
 
 def report_missing(
@@ -45,18 +47,18 @@ def report_missing(
     section: Literal["nodes", "networks"],
     path: YamlPath,
     name: str,
-    among: Iterable[str] | None = None,
+    suggestions: Iterable[str] | None = None,
 ) -> None:
     """Report a name that is not in ``section``."""
-    known = report.site.nodes if section == "nodes" else report.site.networks
+    defined_names = report.site.nodes if section == "nodes" else report.site.networks
     report.problem(
         path,
         f"unknown {section.removesuffix('s')} {name!r}",
-        did_you_mean(name, known if among is None else among),
+        did_you_mean(name, defined_names if suggestions is None else suggestions),
         depends_on=[(section, name)],
     )
 
 
-def with_paths(where: YamlPath, names: Iterable[str]) -> list[tuple[YamlPath, str]]:
+def with_paths(list_path: YamlPath, names: Iterable[str]) -> list[tuple[YamlPath, str]]:
     """Return each name of a list with its path in the site file."""
-    return [((*where, position), name) for position, name in enumerate(names)]
+    return [((*list_path, position), name) for position, name in enumerate(names)]

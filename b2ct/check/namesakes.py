@@ -13,9 +13,9 @@ from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import Site
 from b2ct.model.opennebula.cloud import OWN_GROUPS, OWN_USERS
 
-#: Names, each with the path at which it stands.
-_Names = list[tuple[str, YamlPath]]
-#: The objects that OpenNebula has without a key in the site file.
+#: Names, each with its path in the site file.
+_NamesWithPaths = list[tuple[str, YamlPath]]
+#: OpenNebula's built-in objects, which need no entry in the site file.
 _BUILT_IN: Final[dict[str, Iterable[str]]] = {
     "clusters": (DEFAULT_CLUSTER,),
     "datastores": BUILT_IN,
@@ -25,52 +25,52 @@ _BUILT_IN: Final[dict[str, Iterable[str]]] = {
 }
 
 
-def letter_case(report: Report) -> None:
-    """Two names of one kind differ in more than the case of their letters."""
-    for names in _kinds(report.site):
-        first: dict[str, tuple[str, YamlPath]] = {}
+def check_letter_case(report: Report) -> None:
+    """Note two names of the same kind that differ only in letter case."""
+    for names in _namespaces(report.site):
+        first_spellings: dict[str, tuple[str, YamlPath]] = {}
         for name, path in names:
-            other, place = first.setdefault(name.lower(), (name, path))
-            if other != name:
-                where = f"on line {report.line(place)}" if place else "of OpenNebula"
+            first_name, first_path = first_spellings.setdefault(name.lower(), (name, path))
+            if first_name != name:
+                origin = f"on line {report.line(first_path)}" if first_path else "of OpenNebula"
                 report.note(
                     path,
-                    f"{name!r} and {other!r} {where} differ only in case, and are two names",
-                    f"write {other} if you mean the same, else choose another name",
+                    f"{name!r} and {first_name!r} {origin} differ only in case, and are two names",
+                    f"write {first_name} if you mean the same, else choose another name",
                 )
 
 
-def _kinds(site: Site) -> Iterator[_Names]:
-    """Iterate over the lists of names that are for one kind of thing."""
+def _namespaces(site: Site) -> Iterator[_NamesWithPaths]:
+    """Yield a list of names for each kind of object, such as buildings or groups."""
     yield [
         (node.building, ("nodes", name, "building"))
         for name, node in site.nodes.items()
         if node.building
     ]
-    for path, names in _named(site, ()):
-        implicit_names = _given(site, path)
+    for path, names in _name_mappings(site, ()):
+        implicit_names = _implicit_names(site, path)
         yield implicit_names + [(name, (*path, name)) for name in names]
-    groups: _Names = [(name, ()) for name in OWN_GROUPS]
+    groups: _NamesWithPaths = [(name, ()) for name in OWN_GROUPS]
     groups += [(name, ("opennebula", "groups", name)) for name in site.opennebula.groups]
     for name, workers in site.workers.items():
         groups.append((workers.organisation, ("workers", name, "organisation")))
     yield groups
 
 
-def _named(value: object, path: YamlPath) -> Iterator[tuple[YamlPath, Iterable[str]]]:
-    """Iterate over the sections whose keys are names."""
+def _name_mappings(value: object, path: YamlPath) -> Iterator[tuple[YamlPath, Iterable[str]]]:
+    """Yield the path and the keys of each mapping below ``value`` whose keys are names."""
     if isinstance(value, BaseModel):
-        for key, part in vars(value).items():
-            if part and key in value.model_fields_set:
-                yield from _named(part, (*path, key))
+        for key, child in vars(value).items():
+            if child and key in value.model_fields_set:
+                yield from _name_mappings(child, (*path, key))
     elif isinstance(value, dict):
         yield path, value
-        for name, part in value.items():
-            yield from _named(part, (*path, name))
+        for name, child in value.items():
+            yield from _name_mappings(child, (*path, name))
 
 
-def _given(site: Site, path: YamlPath) -> _Names:
-    """Return the names that a section has without naming them."""
+def _implicit_names(site: Site, path: YamlPath) -> _NamesWithPaths:
+    """Return the names that a section has implicitly: inherited, derived or built in."""
     if path[:1] == ("nodes",) and len(path) == 3:
         _, node_name, section = path
         hardware = site.nodes[str(node_name)].hardware or ""
@@ -79,5 +79,5 @@ def _given(site: Site, path: YamlPath) -> _Names:
         return [(name, ("hardware", hardware, key, name)) for name in names]
     if path == ("opennebula", "virtual_networks"):
         return [(name, ("networks", name)) for name in site.networks]
-    is_cloud = path[:1] == ("opennebula",) and len(path) == 2
-    return [(name, ()) for name in _BUILT_IN.get(str(path[-1]), ()) if is_cloud]
+    is_opennebula_section = path[:1] == ("opennebula",) and len(path) == 2
+    return [(name, ()) for name in _BUILT_IN.get(str(path[-1]), ()) if is_opennebula_section]

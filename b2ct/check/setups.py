@@ -8,86 +8,88 @@ from dataclasses import dataclass
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import RELEASES, Hardware, Node, Release, Site, merged_hardware
 
-#: Keys of ``hardware`` that a node can override.
-_OWN = frozenset({"bonds", "attach", "disk", "disks", "volumes"})
+#: The settings of a ``hardware`` entry that a node can override.
+_OVERRIDABLE_SETTINGS = frozenset({"bonds", "attach", "disk", "disks", "volumes"})
 
 
 @dataclass(frozen=True)
-class Setup:
-    """The hardware of all nodes that use a description unchanged, or of a node that differs.
+class HardwareSetup:
+    """The hardware of all nodes that use a ``hardware`` entry unchanged, or of a node that differs.
 
-    ``name`` is the description's name; None if there is none. ``node`` is the node that
-    overrides part of it; None where all ``nodes`` use the description unchanged.
+    ``name`` is the entry's name, or None if there is no entry. ``node`` names the node that
+    overrides part of it, and ``node_entry`` holds that node's settings; both are None if all
+    ``nodes`` use the entry unchanged.
     """
 
     hardware: Hardware
     name: str | None
     node: str | None
     nodes: tuple[str, ...]
-    own: Node | None
+    node_entry: Node | None
     releases: tuple[Release, ...]
 
-    def path(self, section: str, *rest: str | int) -> YamlPath:
-        """Return the path where a value is set: at the node if it sets it, else at the hardware."""
-        if self.node is not None and (self.name is None or self._node_says(section, rest)):
-            return ("nodes", self.node, section, *rest)
+    def path(self, section: str, *subpath: str | int) -> YamlPath:
+        """Return a setting's path: under the node if it overrides it, else under ``hardware``."""
+        if self.node is not None and (self.name is None or self._is_set_on_node(section, subpath)):
+            return ("nodes", self.node, section, *subpath)
         if self.name is None:
             return ("hardware",)
-        return ("hardware", self.name, section, *rest)
+        return ("hardware", self.name, section, *subpath)
 
     def depends_on(self, section: str) -> tuple[YamlPath, ...]:
-        """Return the paths that decide what the section holds."""
-        places: list[YamlPath] = []
+        """Return the paths of the settings that determine a section of this hardware."""
+        paths: list[YamlPath] = []
         if self.name is not None:
-            places.append(("hardware", self.name, section))
+            paths.append(("hardware", self.name, section))
         if self.node is not None:
-            places += [("nodes", self.node, "hardware"), ("nodes", self.node, section)]
-        return tuple(places)
+            paths += [("nodes", self.node, "hardware"), ("nodes", self.node, section)]
+        return tuple(paths)
 
-    def _node_says(self, section: str, rest: tuple[str | int, ...]) -> bool:
-        assert self.own is not None
-        if section not in self.own.model_fields_set:
+    def _is_set_on_node(self, section: str, subpath: tuple[str | int, ...]) -> bool:
+        """Return whether the node's own entry sets the value at ``section`` and ``subpath``."""
+        assert self.node_entry is not None
+        if section not in self.node_entry.model_fields_set:
             return False
-        value = getattr(self.own, section)
-        if not rest or value is None:
+        value = getattr(self.node_entry, section)
+        if not subpath or value is None:
             return True
-        if section == "disks" and len(rest) > 1 and (disk := value.get(rest[0])):
-            return rest[1] in disk.model_fields_set
-        return rest[0] in (value.model_fields_set if section == "disk" else value)
+        if section == "disks" and len(subpath) > 1 and (disk := value.get(subpath[0])):
+            return subpath[1] in disk.model_fields_set
+        return subpath[0] in (value.model_fields_set if section == "disk" else value)
 
 
-def is_described(site: Site, node: Node) -> bool:
-    """Whether the site says what hardware a node has: by its name, or for this node alone."""
+def has_hardware_description(site: Site, node: Node) -> bool:
+    """Return whether site.yml describes a node's hardware: by name, or in its own entry."""
     if node.hardware is not None:
         return node.hardware in site.hardware
-    return not site.hardware or bool(node.model_fields_set & _OWN)
+    return not site.hardware or bool(node.model_fields_set & _OVERRIDABLE_SETTINGS)
 
 
-def setups(site: Site) -> Iterator[Setup]:
-    """Iterate over the setups of a site, without nodes whose hardware is unknown."""
-    alike: dict[str, list[str]] = {name: [] for name in site.hardware}
+def hardware_setups(site: Site) -> Iterator[HardwareSetup]:
+    """Yield the site's distinct hardware setups; skip nodes whose hardware is unknown."""
+    nodes_by_hardware: dict[str, list[str]] = {name: [] for name in site.hardware}
     for name, node in site.nodes.items():
-        if not is_described(site, node):
+        if not has_hardware_description(site, node):
             continue
-        if node.hardware is not None and not node.model_fields_set & _OWN:
-            alike[node.hardware].append(name)
+        if node.hardware is not None and not node.model_fields_set & _OVERRIDABLE_SETTINGS:
+            nodes_by_hardware[node.hardware].append(name)
             continue
-        yield Setup(
+        yield HardwareSetup(
             hardware=merged_hardware(site, node),
             name=node.hardware,
             node=name,
             nodes=(name,),
-            own=node,
+            node_entry=node,
             releases=(site.release_of(node),),
         )
-    for hardware, names in alike.items():
-        used = {site.release_of(site.nodes[name]).id for name in names}
-        releases = tuple(RELEASES[ident] for ident in sorted(used))
-        yield Setup(
+    for hardware, names in nodes_by_hardware.items():
+        release_ids = {site.release_of(site.nodes[name]).id for name in names}
+        releases = tuple(RELEASES[release_id] for release_id in sorted(release_ids))
+        yield HardwareSetup(
             hardware=site.hardware[hardware],
             name=hardware,
             node=None,
             nodes=tuple(names),
-            own=None,
+            node_entry=None,
             releases=releases,
         )

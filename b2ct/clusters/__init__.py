@@ -1,5 +1,5 @@
-"""The running clusters of a site: the failover pair, and the hypervisors with their shared disks.
+"""Operate a site's running clusters: the HA pair, and the hypervisors with their SAN.
 
-The state is read from the nodes over ssh, as root, and is not stored here. `b2ct verify` uses the
-same functions to check it.
+The state is read from the nodes over SSH, as root, and is not stored on the workstation. `b2ct
+verify` uses the same functions to check it.
 """

@@ -18,39 +18,42 @@ if TYPE_CHECKING:
 CRM_MON: Final = "crm_mon --one-shot --inactive --output-as=xml"
 
 
-def read_cluster(listing: str) -> State:
+def read_cluster(crm_mon_xml: str) -> State:
     """Return the state of the cluster from the output of :data:`CRM_MON`.
 
     :raises ValueError: the output does not describe a cluster.
     """
-    # Not at the top: if the collection is imported before Ansible's loader, Ansible misses it.
+    # Imported late: if the collection is imported before Ansible's loader, Ansible does not find
+    # it.
     from ansible_collections.b2ct.cloud.plugins.module_utils.cluster_state import read
 
-    return read(listing)
+    return read(crm_mon_xml)
 
 
 @dataclass(frozen=True)
 class ClusterMembers(RemoteHosts):
-    """The members of a site's cluster."""
+    """SSH connections to the members of a site's cluster."""
 
     @property
     def names(self) -> tuple[str, ...]:
-        """Their names, in the order of the site file."""
+        """The members' names, in the order of the site file."""
         return self.site.cluster_nodes
 
     def cluster(self, without: str = "") -> tuple[str, State]:
-        """Return the name of a member that sees the cluster, and what it sees.
+        """Return the name of the first member that answers crm_mon, and the cluster's state.
 
-        :raises B2ctError: none does.
+        :param without: a member that is not asked.
+
+        :raises B2ctError: no member answers.
         """
         reason = "it has no other member"
         for name in self.names:
             if name == without:
                 continue
-            answer = self.run(name, CRM_MON)
-            if answer.code == 0:
-                return name, read_cluster(answer.text)
-            reason = f"{name}: {answer.reason}"
+            result = self.run(name, CRM_MON)
+            if result.code == 0:
+                return name, read_cluster(result.text)
+            reason = f"{name}: {result.reason}"
         raise B2ctError(
             f"no member of the cluster answers: {reason}",
             "see docs/core/set-up-the-san.md, or set it up with: b2ct deploy SITE --stage storage",

@@ -21,13 +21,15 @@ from iso_builder.progress import Progress, silent
 if TYPE_CHECKING:
     from ansible_collections.b2ct.cloud.plugins.module_utils.cluster_state import State
 
-#: The reason for a device that gives none itself.
-_UNUSED: Final = "no member runs it; a member that has just started needs a while for its devices"
-#: Seconds for a device to answer, for a member to be off and on, and to be back in the cluster.
-DEVICE_S: Final = 150.0
-FENCE_S: Final = 240
-RETURN_S: Final = 1200.0
-_PAUSE_S: Final = 2.0
+#: The error for a device that fails without giving a reason.
+_NOT_RUNNING_REASON: Final = (
+    "no member runs it; a member that has just started needs a while for its devices"
+)
+#: Timeouts: for a device to answer, for a member's power cycle, and for it to rejoin the cluster.
+DEVICE_TIMEOUT_S: Final = 150.0
+FENCE_TIMEOUT_S: Final = 240
+REJOIN_TIMEOUT_S: Final = 1200.0
+_POLL_INTERVAL_S: Final = 2.0
 
 
 @dataclass(frozen=True)
@@ -45,15 +47,15 @@ class DeviceStatus:
     error: str
 
     def __post_init__(self) -> None:
-        # It may quote the device.
+        # The error may contain raw output of the device.
         object.__setattr__(self, "error", printable(" ".join(self.error.split())))
 
 
 @dataclass(frozen=True)
 class FenceStatus:
-    """The devices of a cluster, and what is wrong with them and with SBD.
+    """The state of a cluster's fence devices and of SBD, with their problems.
 
-    ``enabled`` is None where the cluster did not say whether it fences at all.
+    ``enabled`` is None if the cluster did not report whether fencing is enabled.
     """
 
     site: str
@@ -63,22 +65,23 @@ class FenceStatus:
     problems: tuple[str, ...] = ()
 
     def as_json(self) -> dict[str, Any]:
-        """Return it as JSON's types."""
+        """Return the status as JSON data."""
         return with_old_keys("fence status", {**asdict(self), "good": not self.problems})
 
     def as_text(self) -> str:
-        """Return it in words."""
+        """Return a line for each device, each member's SBD and each problem."""
         lines = []
-        for one in self.devices:
-            monitor = one.watched_by or "no member"
-            answer = "NO ANSWER" if one.error else f"answers, monitored by {monitor}"
-            lines.append(f"{one.node}: level {one.level}, {one.agent}: {answer}")
+        for device in self.devices:
+            monitor = device.watched_by or "no member"
+            state_text = "NO ANSWER" if device.error else f"answers, monitored by {monitor}"
+            lines.append(f"{device.node}: level {device.level}, {device.agent}: {state_text}")
         lines += [member.as_text() for member in self.sbd]
         lines += [f"problem: {problem}" for problem in self.problems]
         return "\n".join(lines) + "\n"
 
 
-def _check_switch(status: FenceStatus) -> Iterator[str]:
+def _check_enabled(status: FenceStatus) -> Iterator[str]:
+    """Yield a problem unless Pacemaker's stonith-enabled is known to be true."""
     if status.enabled is None:
         yield "the cluster does not say whether fencing is switched on"
     elif not status.enabled:
@@ -93,14 +96,14 @@ def _check_devices(status: FenceStatus) -> Iterator[str]:
 
 #: The checks of fencing by their titles; each function returns the problems that it finds.
 CHECKS: Final[Mapping[str, Callable[[FenceStatus], Iterator[str]]]] = {
-    "fencing is switched on": _check_switch,
+    "fencing is switched on": _check_enabled,
     "its devices answer": _check_devices,
 }
 
 
 @dataclass(frozen=True)
 class FenceReport:
-    """A member that was switched off and came back; seconds since the order."""
+    """The result of a fencing test; times are seconds since the fence command."""
 
     node: str
     by: str
@@ -108,7 +111,7 @@ class FenceReport:
     back: float
 
     def as_json(self) -> dict[str, Any]:
-        """Return it as JSON's types."""
+        """Return the report as JSON data."""
         return {
             "node": self.node,
             "by": self.by,
@@ -117,63 +120,71 @@ class FenceReport:
         }
 
     def as_text(self) -> str:
-        """Return it as one line."""
+        """Return the report as one line of text."""
         return (
             f"{self.node}: off and on by {self.by} in {self.off_and_on:.0f} s,"
             f" as before after {self.back:.0f} s"
         )
 
 
-def status(
+def query_fence_status(
     members: ClusterMembers, progress: Progress = silent, names: Sequence[str] = ()
 ) -> FenceStatus:
-    """Query the fencing devices of the named members through Pacemaker; by default of all.
+    """Query the fence devices and SBD of the named members (default: all) through Pacemaker.
 
     :raises B2ctError: no member sees the cluster.
     """
-    speaker, state = members.cluster()
+    queried_member, state = members.cluster()
     devices = [
         (device, name)
         for name in names or members.names
         for device in members.site.resolved[name].fence
     ]
-    answers = []
-    for done, (device, name) in enumerate(devices):
-        progress("querying the devices", done, len(devices))
+    device_statuses = []
+    for index, (device, name) in enumerate(devices):
+        progress("querying the devices", index, len(devices))
         # Query a device where Pacemaker runs it, which is never on the node that it fences.
-        places = state.running.get(device.name, ())
+        running_on = state.running.get(device.name, ())
         result = members.run(
-            places[0] if places else speaker,
+            running_on[0] if running_on else queried_member,
             "stonith_admin --query %s",
             device.name,
-            timeout_s=DEVICE_S,
+            timeout_s=DEVICE_TIMEOUT_S,
         )
-        failures = "; ".join(str(one) for one in state.failures if one.resource == device.name)
+        failures = "; ".join(
+            str(failure) for failure in state.failures if failure.resource == device.name
+        )
         error = ""
         if result.code != 0:
-            error = result.error or failures or result.text or _UNUSED
-        watched_by = places[0] if places else ""
-        answers.append(
+            error = result.error or failures or result.text or _NOT_RUNNING_REASON
+        watched_by = running_on[0] if running_on else ""
+        device_statuses.append(
             DeviceStatus(device.name, name, device.agent, device.level, watched_by, error)
         )
     progress("querying the devices", len(devices), len(devices))
-    switch = members.run(speaker, "crm_attribute --query --name stonith-enabled --quiet")
-    enabled = None if switch.error else switch.text == "true"
-    judged = tuple(
-        replace(one, problems=tuple(sbd.problems(members.site, one)))
-        for one in sbd.status(members, names)
+    stonith_enabled = members.run(
+        queried_member, "crm_attribute --query --name stonith-enabled --quiet"
     )
-    found = FenceStatus(members.site.site.name, enabled, tuple(answers), judged)
-    problems = [problem for check in CHECKS.values() for problem in check(found)]
+    enabled = None if stonith_enabled.error else stonith_enabled.text == "true"
+    sbd_statuses = tuple(
+        replace(sbd_status, problems=tuple(sbd.find_problems(members.site, sbd_status)))
+        for sbd_status in sbd.query_sbd_status(members, names)
+    )
+    partial_status = FenceStatus(
+        members.site.site.name, enabled, tuple(device_statuses), sbd_statuses
+    )
+    problems = [problem for check in CHECKS.values() for problem in check(partial_status)]
     # Several members report the same problem of a disk.
-    problems += dict.fromkeys(problem for one in judged for problem in one.problems)
-    return replace(found, problems=tuple(problems))
+    problems += dict.fromkeys(
+        problem for sbd_status in sbd_statuses for problem in sbd_status.problems
+    )
+    return replace(partial_status, problems=tuple(problems))
 
 
 def refuse_unless_ready(members: ClusterMembers, nodes: Sequence[str], progress: Progress) -> None:
-    """Refuse a power cycle where it could do harm.
+    """Refuse a power cycle that could do harm.
 
-    :raises B2ctError: a node is not a member, a member is away, or a device does not answer.
+    :raises B2ctError: a node is not a member, a member is offline, or a device does not answer.
     """
     for name in nodes:
         if name not in members.names:
@@ -183,57 +194,60 @@ def refuse_unless_ready(members: ClusterMembers, nodes: Sequence[str], progress:
     _, state = members.cluster()
     if missing := state.missing({}, members.names):
         raise B2ctError(f"the cluster is incomplete: {missing[0]}", "bring all members back first")
-    problems = status(members, progress).problems
+    problems = query_fence_status(members, progress).problems
     if problems:
         raise B2ctError(problems[0], "see all with: b2ct fence status SITE")
 
 
-def test(members: ClusterMembers, node: str, progress: Progress) -> FenceReport:
+def run_fence_test(members: ClusterMembers, node: str, progress: Progress) -> FenceReport:
     """Power a member off and on through its devices, and wait until its resources run again.
 
     :raises B2ctError: it was not switched off, or did not come back.
     """
-    place, before = members.cluster(without=node)
-    begun = time.monotonic()
+    fencing_member, state_before = members.cluster(without=node)
+    started_at = time.monotonic()
     progress(f"switching {node} off and on", 0, 0)
-    limit = _limit_s(members)
-    done = members.run(
-        place, f"stonith_admin --reboot %s --timeout {limit}", node, timeout_s=limit + 60.0
+    timeout_s = _power_cycle_timeout_s(members)
+    result = members.run(
+        fencing_member,
+        f"stonith_admin --reboot %s --timeout {timeout_s}",
+        node,
+        timeout_s=timeout_s + 60.0,
     )
-    if done.code != 0:
+    if result.code != 0:
         raise B2ctError(
-            f"{place} could not switch {node} off: {done.reason}",
+            f"{fencing_member} could not switch {node} off: {result.reason}",
             "see which device fails with: b2ct fence status SITE",
         )
-    cycled = time.monotonic() - begun
+    cycle_s = time.monotonic() - started_at
     missing = ["its state is unknown"]
-    while (waited := time.monotonic() - begun) < RETURN_S:
+    while (waited := time.monotonic() - started_at) < REJOIN_TIMEOUT_S:
         progress(f"waiting for {node}", int(waited), 0)
         _, state_now = members.cluster(without=node)
-        missing = _missing(before, state_now, node)
+        missing = _not_recovered(state_before, state_now, node)
         if not missing:
-            return FenceReport(node, place, cycled, time.monotonic() - begun)
-        time.sleep(_PAUSE_S)
+            return FenceReport(node, fencing_member, cycle_s, time.monotonic() - started_at)
+        time.sleep(_POLL_INTERVAL_S)
     raise B2ctError(
-        f"{node} did not come back within {RETURN_S:.0f} s: {missing[0]}",
-        f"look at its console, and at: journalctl -u pacemaker on {place}",
+        f"{node} did not come back within {REJOIN_TIMEOUT_S:.0f} s: {missing[0]}",
+        f"look at its console, and at: journalctl -u pacemaker on {fencing_member}",
     )
 
 
-def _limit_s(members: ClusterMembers) -> int:
-    """Return the time limit for a power cycle; with SBD there is time for a poison pill."""
+def _power_cycle_timeout_s(members: ClusterMembers) -> int:
+    """Return the timeout for a power cycle; with SBD it allows time for a poison pill."""
     if members.site.sbd is None:
-        return FENCE_S
-    return max(FENCE_S, 2 * members.site.sbd_times.fence)
+        return FENCE_TIMEOUT_S
+    return max(FENCE_TIMEOUT_S, 2 * members.site.sbd_times.fence)
 
 
-def _missing(before: State, now: State, node: str) -> list[str]:
-    """Return the resources that do not run everywhere again, or that the member is not back."""
+def _not_recovered(before: State, now: State, node: str) -> list[str]:
+    """Return what has not recovered: the node itself, or resources on fewer nodes than before."""
     if node not in now.online:
         return [f"{node} is not in the cluster"]
-    lost = [
+    degraded = [
         name
-        for name, places in before.running.items()
-        if len(places) > len(now.running.get(name, ()))
+        for name, running_on in before.running.items()
+        if len(running_on) > len(now.running.get(name, ()))
     ]
-    return [f"{name} does not run everywhere" for name in lost]
+    return [f"{name} does not run everywhere" for name in degraded]

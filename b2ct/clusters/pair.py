@@ -1,4 +1,4 @@
-"""The state of the failover pair: which node is active, and whether the other can take over.
+"""The state of the HA pair: which node is active, and whether the other can take over.
 
 `b2ct ha status` and `b2ct verify` both use :data:`CHECKS`.
 """
@@ -10,16 +10,16 @@ from dataclasses import asdict, dataclass
 from functools import cached_property
 from typing import Any, Final
 
-from b2ct.clusters.pair_nodes import NodeStatus, PairNodes, question, read
+from b2ct.clusters.pair_nodes import NodeStatus, PairNodes, parse_node_status, status_script
 from b2ct.compat.aliases import with_old_keys
 
-#: The state of a copy that has all data.
-_GOOD_DISK: Final = "UpToDate"
-_CONNECTED: Final = ("Connected", "Established")
-#: The names of the cluster engines for a link that works.
-_GOOD_LINKS: Final = ("up", "connected")
+#: DRBD's disk state for a replica that has all data.
+_UP_TO_DATE: Final = "UpToDate"
+_CONNECTED_STATES: Final = ("Connected", "Established")
+#: The states that Heartbeat and Corosync report for a working link.
+_LINK_UP_STATES: Final = ("up", "connected")
 #: Exit codes of ``b2ct-fence NODE status`` when the power is known: on, off.
-_POWER_IS_KNOWN: Final = (0, 2)
+_POWER_KNOWN_CODES: Final = (0, 2)
 
 
 @dataclass(frozen=True)
@@ -48,7 +48,7 @@ class PairStatus:
         return active[0] if len(active) == 1 else None
 
     def as_json(self) -> dict[str, Any]:
-        """Return it as JSON's types."""
+        """Return the status as JSON data."""
         report = {
             "site": self.site,
             "engine": self.engine,
@@ -61,9 +61,9 @@ class PairStatus:
         return with_old_keys("ha status", report)
 
     def as_text(self) -> str:
-        """Return it as text, with the problems."""
-        where = f"on {self.active.name}" if self.active else "not on exactly one node"
-        lines = [f"{self.site}: {self.address} is {where} ({self.engine})"]
+        """Return the state of both nodes and the pair's problems as text."""
+        location = f"on {self.active.name}" if self.active else "not on exactly one node"
+        lines = [f"{self.site}: {self.address} is {location} ({self.engine})"]
         for node in self.nodes:
             lines += _node_lines(node)
         lines += [f"  ! {problem}" for problem in self.problems]
@@ -74,6 +74,7 @@ class PairStatus:
 
 
 def _node_lines(node: NodeStatus) -> Iterator[str]:
+    """Yield the text lines for one node: its role, engine, volumes, links and units."""
     if node.error:
         yield f"  {node.name}: no answer: {node.error}"
         return
@@ -95,21 +96,24 @@ def _node_lines(node: NodeStatus) -> Iterator[str]:
         yield "    units: " + ", ".join(f"{name} {state}" for name, state in node.units.items())
 
 
-def status(nodes: PairNodes, *, fencing: bool = False) -> PairStatus:
-    """Query both nodes.
+def query_pair_status(nodes: PairNodes, *, fencing: bool = False) -> PairStatus:
+    """Query both nodes of the HA pair, and return their status.
 
-    :param fencing: also let each query the other one's fencing devices, which takes seconds.
+    :param fencing: also let each node query the other's fence devices, which takes seconds.
     """
-    answers = nodes.run_each({name: question(nodes, name) for name in nodes.names})
-    errors = dict.fromkeys(nodes.names, "")
+    results = nodes.run_each({name: status_script(nodes, name) for name in nodes.names})
+    fencing_errors = dict.fromkeys(nodes.names, "")
     if fencing:
         commands = {
-            name: f"/usr/local/sbin/b2ct-fence {nodes.other(name)} status" for name in errors
+            name: f"/usr/local/sbin/b2ct-fence {nodes.other(name)} status"
+            for name in fencing_errors
         }
-        for name, done in nodes.run_each(commands).items():
-            if done.code not in _POWER_IS_KNOWN:
-                errors[name] = done.reason or "no reason is given"
-    first, second = (read(nodes, name, answers[name], errors[name]) for name in nodes.names)
+        for name, fence_result in nodes.run_each(commands).items():
+            if fence_result.code not in _POWER_KNOWN_CODES:
+                fencing_errors[name] = fence_result.reason or "no reason is given"
+    first, second = (
+        parse_node_status(nodes, name, results[name], fencing_errors[name]) for name in nodes.names
+    )
     return PairStatus(
         site=nodes.site.site.name,
         engine=nodes.pair.engine.value,
@@ -118,10 +122,11 @@ def status(nodes: PairNodes, *, fencing: bool = False) -> PairStatus:
     )
 
 
-Nodes = Sequence[NodeStatus]
+NodeStatuses = Sequence[NodeStatus]
 
 
-def _check_place(nodes: Nodes) -> Iterator[str]:
+def _check_single_active(nodes: NodeStatuses) -> Iterator[str]:
+    """Yield a problem if both nodes hold the VIP or volumes, or if neither is active."""
     if all(node.holds_anything for node in nodes):
         yield (
             "both nodes have the VIP or volumes of the HA pair:"
@@ -134,13 +139,14 @@ def _check_place(nodes: Nodes) -> Iterator[str]:
             yield "the services run on no node: see docs/guides/repair-the-ha-pair.md"
 
 
-def _check_answers(nodes: Nodes) -> Iterator[str]:
+def _check_reachable(nodes: NodeStatuses) -> Iterator[str]:
     for node in nodes:
         if node.error:
             yield f"{node.name} does not answer: {node.error}"
 
 
-def _check_engine(nodes: Nodes) -> Iterator[str]:
+def _check_engine(nodes: NodeStatuses) -> Iterator[str]:
+    """Yield a problem if a node's cluster engine is down, or misses its peer or a link."""
     for node in nodes:
         if node.engine == "activating":
             yield (
@@ -152,22 +158,24 @@ def _check_engine(nodes: Nodes) -> Iterator[str]:
         elif node.sees_peer != "active" and not node.error:
             yield f"{node.name} sees the other node as {node.sees_peer}"
         for link, state in node.links.items():
-            if node.engine == "active" and state not in _GOOD_LINKS:
+            if node.engine == "active" and state not in _LINK_UP_STATES:
                 yield f"{node.name}: the link {link} is {state}"
 
 
-def _check_fencing(nodes: Nodes) -> Iterator[str]:
-    mend = "set with b2ct-ha-alone; when the other node is back: systemctl stop b2ct-ha-alone"
+def _check_fencing(nodes: NodeStatuses) -> Iterator[str]:
+    """Yield a problem if a node was told to run alone, or cannot fence its peer."""
+    remedy = "set with b2ct-ha-alone; when the other node is back: systemctl stop b2ct-ha-alone"
     for node in nodes:
         if node.peer_is_off:
-            yield f"{node.name} assumes the other node is off, even if fencing fails: {mend}"
+            yield f"{node.name} assumes the other node is off, even if fencing fails: {remedy}"
         elif node.alone:
-            yield f"{node.name} runs without the other node: {mend}"
+            yield f"{node.name} runs without the other node: {remedy}"
         if node.fencing:
             yield f"{node.name} cannot fence the other node: {node.fencing}"
 
 
-def _check_copies(nodes: Nodes) -> Iterator[str]:
+def _check_replication(nodes: NodeStatuses) -> Iterator[str]:
+    """Yield a problem for each DRBD replica that is disconnected or not up to date."""
     for node in nodes:
         if node.barred:
             yield f"{node.name} cannot take over until its copy is in sync: the other one is newer"
@@ -177,13 +185,14 @@ def _check_copies(nodes: Nodes) -> Iterator[str]:
                     f"{node.name}: the volume {name} refuses the other copy (StandAlone),"
                     " see docs/guides/repair-the-ha-pair.md, Split brain"
                 )
-            elif volume.connection not in _CONNECTED:
+            elif volume.connection not in _CONNECTED_STATES:
                 yield f"{node.name}: the volume {name} is {volume.connection}"
-            if volume.disk != _GOOD_DISK:
+            if volume.disk != _UP_TO_DATE:
                 yield f"{node.name}: its copy of {name} is {volume.disk}"
 
 
-def _check_units(nodes: Nodes) -> Iterator[str]:
+def _check_units(nodes: NodeStatuses) -> Iterator[str]:
+    """Yield problems with services: down on the active node, up on standby, wrong at boot."""
     for node in nodes:
         for unit, state in node.units.items():
             if node.active and state != "active":
@@ -194,12 +203,12 @@ def _check_units(nodes: Nodes) -> Iterator[str]:
             yield f"{node.name} has wrong settings for the next boot; run: {command}"
 
 
-#: The checks of the pair by their titles, the most serious first; each returns its problems.
-CHECKS: Final[Mapping[str, Callable[[Nodes], Iterator[str]]]] = {
-    "address and volumes are together on one node": _check_place,
-    "both nodes answer": _check_answers,
+#: The HA pair's checks by title, the most serious first; each yields its problems.
+CHECKS: Final[Mapping[str, Callable[[NodeStatuses], Iterator[str]]]] = {
+    "address and volumes are together on one node": _check_single_active,
+    "both nodes answer": _check_reachable,
     "the engine runs, and sees the other node on every link": _check_engine,
     "each node can fence the other one": _check_fencing,
-    "both copies of every volume are connected and up to date": _check_copies,
+    "both copies of every volume are connected and up to date": _check_replication,
     "the services run on the active node only": _check_units,
 }

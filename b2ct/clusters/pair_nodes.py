@@ -1,4 +1,4 @@
-"""Query both nodes of the failover pair, and read their answers."""
+"""Query both nodes of the HA pair, and parse their output."""
 
 from __future__ import annotations
 
@@ -19,22 +19,22 @@ from b2ct.model import HaEngine
 from b2ct.remote.fleet import Login
 from b2ct.remote.hosts import CommandResult, RemoteHosts, in_sections, open_hosts, sections
 
-#: Files of ``b2ct-ha-alone`` that are there while its settings hold.
+#: The directory with the flag files of ``b2ct-ha-alone``, which exist while its settings apply.
 _ALONE_FOLDER: Final = "/run/b2ct-ha-alone"
-#: Prefix of the constraints that DRBD's handler of a broken replication (crm-fence-peer) makes.
+#: The prefix of the constraints that DRBD's crm-fence-peer handler adds when replication breaks.
 _DRBD_CONSTRAINT: Final = "drbd-fence-by-handler-"
 
 
 @dataclass(frozen=True)
 class PairNodes(RemoteHosts):
-    """Both nodes of a failover pair."""
+    """SSH connections to both nodes of the HA pair."""
 
     @cached_property
     def pair(self) -> Pair:
         """The pair as the site describes it."""
-        found = pair(self.site)
-        assert found is not None, "open_pair and the group ha guarantee it"
-        return found
+        ha_pair = pair(self.site)
+        assert ha_pair is not None, "open_pair and the group ha guarantee it"
+        return ha_pair
 
     @property
     def names(self) -> tuple[str, str]:
@@ -44,14 +44,14 @@ class PairNodes(RemoteHosts):
     @property
     def mounts(self) -> dict[str, str]:
         """The mount point of each replicated volume."""
-        return {name: str(one.mount) for name, one in self.pair.section.volumes.items()}
+        return {name: str(volume.mount) for name, volume in self.pair.section.volumes.items()}
 
     def other(self, name: str) -> str:
         """Return the name of the other node."""
         return self.names[1] if name == self.names[0] else self.names[0]
 
     def engine_name(self, name: str) -> str:
-        """Return the engine's name of a node: in Heartbeat it is that of ``uname -n``."""
+        """Return the name by which the cluster engine knows a node; in Heartbeat, ``uname -n``."""
         if self.pair.engine is HaEngine.PACEMAKER:
             return name
         return kernel_name(next(node for node in self.pair.nodes if node.name == name))
@@ -59,9 +59,9 @@ class PairNodes(RemoteHosts):
 
 @contextlib.contextmanager
 def open_pair(loaded: LoadedSite, vault: VaultOptions, login: Login) -> Iterator[PairNodes]:
-    """Open connections to the failover pair of a site.
+    """Open connections to both nodes of a site's HA pair.
 
-    :raises B2ctError: the site has none.
+    :raises B2ctError: the site has no HA pair.
     """
     if pair(loaded.site) is None:
         raise B2ctError(
@@ -105,146 +105,155 @@ class NodeStatus:
 
     @property
     def active(self) -> bool:
-        """Whether the node has the address, and has mounted every volume."""
+        """Whether the node has the VIP, and has mounted every replicated volume."""
         return self.address and all(volume.mounted for volume in self.volumes.values())
 
     @property
     def holds_anything(self) -> bool:
-        """Whether the node has the address or a volume."""
+        """Whether the node has the VIP, or has mounted a replicated volume."""
         return self.address or any(volume.mounted for volume in self.volumes.values())
 
 
-def question(nodes: PairNodes, name: str) -> str:
-    """Return the shell script that prints the state of a node, in sections."""
+def status_script(nodes: PairNodes, name: str) -> str:
+    """Return the shell script that prints a node's state, in named sections."""
     peer = nodes.engine_name(nodes.other(name))
-    heartbeat = nodes.pair.engine is HaEngine.HEARTBEAT
-    watched = shlex.join([f"{nodes.pair.engine.value}.service", *units(nodes.site)])
-    parts = {
+    is_heartbeat = nodes.pair.engine is HaEngine.HEARTBEAT
+    unit_names = shlex.join([f"{nodes.pair.engine.value}.service", *units(nodes.site)])
+    commands = {
         "address": address_query(nodes.pair.address.ip),
-        "units": f"systemctl show --property=LoadState,ActiveState,UnitFileState {watched}",
+        "units": f"systemctl show --property=LoadState,ActiveState,UnitFileState {unit_names}",
         "notes": f"ls {_ALONE_FOLDER}",
     }
     for resource, mount in nodes.mounts.items():
         quoted = shlex.quote(resource)
-        parts[f"volume {resource}"] = (
+        commands[f"volume {resource}"] = (
             f"echo $(drbdadm role {quoted}) $(drbdadm cstate {quoted}) $(drbdadm dstate {quoted})"
             f" $(mountpoint -q {shlex.quote(mount)} && echo mounted)"
         )
-    if heartbeat:
-        parts |= {"group": "cl_status rscstatus", "peer": f"cl_status nodestatus {peer}"}
-        node = next(one for one in nodes.pair.nodes if one.name == name)
+    if is_heartbeat:
+        commands |= {"group": "cl_status rscstatus", "peer": f"cl_status nodestatus {peer}"}
+        node = next(pair_node for pair_node in nodes.pair.nodes if pair_node.name == name)
         for network in nodes.pair.links:
             device = nodes.pair.link(node, network).interface
-            parts[f"link {device}"] = f"cl_status hblinkstatus {peer} {device}"
+            commands[f"link {device}"] = f"cl_status hblinkstatus {peer} {device}"
     else:
-        parts |= {
+        commands |= {
             "cluster": CRM_MON,
             "constraints": "cibadmin --query --scope constraints",
             "links": "corosync-cfgtool -s",
         }
-    return in_sections(parts)
+    return in_sections(commands)
 
 
-def read(nodes: PairNodes, name: str, answer: CommandResult, fencing: str = "") -> NodeStatus:
-    """Return the state of a node from the output of the script of :func:`question`."""
-    if answer.error:
-        return NodeStatus(name, error=answer.error)
-    parts = sections(answer.text)
+def parse_node_status(
+    nodes: PairNodes, name: str, result: CommandResult, fencing_error: str = ""
+) -> NodeStatus:
+    """Parse the output of :func:`status_script` into a node's status."""
+    if result.error:
+        return NodeStatus(name, error=result.error)
+    outputs = sections(result.text)
     peer = nodes.engine_name(nodes.other(name))
     if nodes.pair.engine is HaEngine.HEARTBEAT:
-        sees_peer = parts.get("peer") or "unknown"
+        sees_peer = outputs.get("peer") or "unknown"
         barred = False
         links = {
-            part.removeprefix("link "): state or "unknown"
-            for part, state in parts.items()
-            if part.startswith("link ")
+            section.removeprefix("link "): state or "unknown"
+            for section, state in outputs.items()
+            if section.startswith("link ")
         }
     else:
-        sees_peer = _pacemaker_sees(parts.get("cluster", ""), peer)
-        barred = peer in _allowed_by_drbd(parts.get("constraints", ""))
-        links = _corosync_links(parts.get("links", ""))
-    address = bool(re.search(r"\binet\b", parts.get("address", "")))
+        sees_peer = _pacemaker_peer_state(outputs.get("cluster", ""), peer)
+        barred = peer in _allowed_by_drbd(outputs.get("constraints", ""))
+        links = _corosync_links(outputs.get("links", ""))
+    has_vip = bool(re.search(r"\binet\b", outputs.get("address", "")))
     # systemctl prints one block for each unit; the cluster engine's comes first.
-    blocks = re.split(r"\n\s*\n", parts.get("units", ""))
-    engine_unit, *service_units = map(_properties, blocks)
-    installed = {
+    blocks = re.split(r"\n\s*\n", outputs.get("units", ""))
+    engine_unit, *service_units = map(_parse_properties, blocks)
+    installed_units = {
         unit: block
         for unit, block in zip(units(nodes.site), service_units, strict=False)
         if block.get("LoadState") != "not-found"
     }
-    boot = [f"systemctl disable {unit}" for unit, block in installed.items()
+    boot_fixes = [f"systemctl disable {unit}" for unit, block in installed_units.items()
             if block.get("UnitFileState") == "enabled"]  # fmt: skip
     if engine_unit.get("UnitFileState") == "disabled":
-        boot.append(f"systemctl enable {nodes.pair.engine.value}")
+        boot_fixes.append(f"systemctl enable {nodes.pair.engine.value}")
     # Heartbeat reports local and foreign resources even for a node without any: only its
     # state "transition" means something.
-    if parts.get("group") == "transition":
+    if outputs.get("group") == "transition":
         holds = "moving"
-    elif address:
+    elif has_vip:
         holds = "all"
     else:
         holds = "none"
-    notes = parts.get("notes", "").split()
+    flag_files = outputs.get("notes", "").split()
     return NodeStatus(
         name=name,
         engine=engine_unit.get("ActiveState", "unknown"),
-        alone="alone" in notes,
-        peer_is_off="peer-is-off" in notes,
+        alone="alone" in flag_files,
+        peer_is_off="peer-is-off" in flag_files,
         barred=barred,
         holds=holds,
         sees_peer=sees_peer,
-        address=address,
+        address=has_vip,
         links=links,
-        volumes={volume: _volume(parts.get(f"volume {volume}", "")) for volume in nodes.mounts},
-        units={unit: block.get("ActiveState", "unknown") for unit, block in installed.items()},
-        boot=tuple(boot),
-        fencing=fencing,
+        volumes={
+            volume: _parse_volume(outputs.get(f"volume {volume}", "")) for volume in nodes.mounts
+        },
+        units={
+            unit: block.get("ActiveState", "unknown") for unit, block in installed_units.items()
+        },
+        boot=tuple(boot_fixes),
+        fencing=fencing_error,
     )
 
 
-def _properties(block: str) -> dict[str, str]:
+def _parse_properties(block: str) -> dict[str, str]:
+    """Parse one unit's KEY=VALUE lines from ``systemctl show``."""
     return dict(line.split("=", 1) for line in block.splitlines() if "=" in line)
 
 
-def _pacemaker_sees(listing: str, peer: str) -> str:
+def _pacemaker_peer_state(crm_mon_xml: str, peer: str) -> str:
+    """Return the peer's state in crm_mon's output: ``active``, ``dead`` or ``unknown``."""
     try:
-        return "active" if peer in read_cluster(listing).online else "dead"
+        return "active" if peer in read_cluster(crm_mon_xml).online else "dead"
     except ValueError:
         return "unknown"
 
 
-def _allowed_by_drbd(constraints: str) -> set[str]:
-    """Return the nodes that DRBD lets become active while the copies are not in sync."""
+def _allowed_by_drbd(constraints_xml: str) -> set[str]:
+    """Return the nodes that DRBD's constraints allow to be active while out of sync."""
     try:
-        locations = ET.fromstring(constraints).iter("rsc_location")  # noqa: S314 - Pacemaker's own
+        locations = ET.fromstring(constraints_xml).iter("rsc_location")  # noqa: S314 - Pacemaker's own
     except ET.ParseError:
         return set()
     return {
-        str(part.get("value"))
+        str(expression.get("value"))
         for location in locations
         if str(location.get("id")).startswith(_DRBD_CONSTRAINT)
-        for part in location.iter("expression")
+        for expression in location.iter("expression")
     }
 
 
-def _corosync_links(listing: str) -> dict[str, str]:
-    """Return the state of each link from ``corosync-cfgtool -s``; the node itself is localhost."""
-    found: dict[str, str] = {}
-    for part in listing.split("LINK ID ")[1:]:
-        states = re.findall(r"nodeid: *\d+:\s*(\S+)", part)
-        found |= {part.split()[0]: state for state in states if state != "localhost"}
-    return found
+def _corosync_links(output: str) -> dict[str, str]:
+    """Return each link's state from ``corosync-cfgtool -s``, skipping the node itself."""
+    state_by_link: dict[str, str] = {}
+    for link_block in output.split("LINK ID ")[1:]:
+        states = re.findall(r"nodeid: *\d+:\s*(\S+)", link_block)
+        state_by_link |= {link_block.split()[0]: state for state in states if state != "localhost"}
+    return state_by_link
 
 
-def _volume(answer: str) -> Volume:
-    words = answer.split()
-    mounted = "mounted" in words
-    words = [word for word in words if word != "mounted"]
-    if len(words) < 3:
+def _parse_volume(output: str) -> Volume:
+    """Parse a line of DRBD's role, connection state and disk states, and maybe "mounted"."""
+    fields = output.split()
+    mounted = "mounted" in fields
+    fields = [token for token in fields if token != "mounted"]
+    if len(fields) < 3:
         return Volume(mounted=mounted)
     # DRBD 9 prints one word for each connection; the pair has a single one.
-    role = words[0]
-    connection = words[1]
-    disks = words[-1]
-    disk, _, peer_disk = disks.partition("/")
+    role = fields[0]
+    connection = fields[1]
+    disk_states = fields[-1]
+    disk, _, peer_disk = disk_states.partition("/")
     return Volume(role.partition("/")[0], connection, disk, peer_disk or "DUnknown", mounted)

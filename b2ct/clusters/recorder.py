@@ -1,4 +1,4 @@
-"""A test client that writes numbered records through the pair's service address.
+"""A test client that writes numbered records through the HA pair's virtual IP.
 
 A record is acknowledged when it is synced to the replicated volume of the active node. After a
 failover the other node must have all acknowledged records.
@@ -25,43 +25,45 @@ from b2ct.remote.connection import Connection, NodeBackend
 from b2ct.text import debug
 
 #: Runs on the active node, and refuses to write unless the volume is mounted.
-_PROGRAM: Final = script("drill_writer")
-#: The relay prints this to its standard error when ssh answers at the address.
-_ANSWERS: Final = "b2ct: the address answers\n"
-#: A ProxyCommand for ssh that connects as soon as a node has the address.
-_RELAY: Final = script("drill_relay")
+_WRITER_PROGRAM: Final = script("drill_writer")
+#: The relay prints this line to its standard error when sshd answers at the VIP.
+_CONNECTED_MARKER: Final = "b2ct: the address answers\n"
+#: A ProxyCommand for ssh that connects as soon as a node has the VIP.
+_RELAY_PROGRAM: Final = script("drill_relay")
 FOLDER: Final = drill_writer.FOLDER
-_REACH_S: Final = 3
-_AGAIN_S: Final = 0.5
+_PROBE_TIMEOUT_S: Final = 3
+_RECONNECT_PAUSE_S: Final = 0.5
 #: ssh notices a dead connection after twice this time: before the other node takes over.
-_ALIVE_S: Final = 4
+_KEEPALIVE_S: Final = 4
 #: The relay ends a connection that was accepted and then sends nothing for this time.
-_SILENCE_S: Final = 4 * _ALIVE_S
+_IDLE_TIMEOUT_S: Final = 4 * _KEEPALIVE_S
 _SSH_PORT: Final = 22
-#: The name for the host keys of both nodes, whichever of them has the address.
-_ALIAS: Final = "b2ct-pair"
+#: The HostKeyAlias under which both nodes' host keys are accepted, whichever has the VIP.
+_HOST_KEY_ALIAS: Final = "b2ct-pair"
 
 
 class Recorder:
-    """Write records in a separate thread, and reconnect as often as necessary.
+    """A client that writes records in a separate thread, and reconnects as often as necessary.
 
-    ``acknowledged`` holds (number, time.time()) of each record; ``doubtful`` are those that were
-    sent and whose answer never came: they may be there or not. ``answered`` holds time.time() of
-    each connection that ssh took up behind the address.
+    ``acknowledged`` holds (number, time.time()) for each confirmed record. ``doubtful`` holds the
+    numbers of records that were sent but never confirmed: they may or may not be stored.
+    ``connect_times`` holds time.time() for each time that sshd answered at the VIP.
     """
 
-    def __init__(self, nodes: PairNodes, through: str, name: str, pause_s: float = 0.05) -> None:
-        self._argv, self._typed = _call(nodes, through, name)
+    def __init__(
+        self, nodes: PairNodes, login_node: str, file_name: str, pause_s: float = 0.05
+    ) -> None:
+        self._argv, self._sudo_input = _writer_command(nodes, login_node, file_name)
         self._pause_s = pause_s
         self._stop = threading.Event()
-        self._thread = threading.Thread(target=self._work, daemon=True)
+        self._thread = threading.Thread(target=self._reconnect_loop, daemon=True)
         self._process: subprocess.Popen[bytes] | None = None
         self.acknowledged: list[tuple[int, float]] = []
         self.doubtful: list[int] = []
         self.error = ""
         self.connections = 0
-        self.answered: list[float] = []
-        self._next = 1
+        self.connect_times: list[float] = []
+        self._next_record_id = 1
 
     def __enter__(self) -> Recorder:
         self._thread.start()
@@ -69,72 +71,76 @@ class Recorder:
 
     def __exit__(self, *_: object) -> None:
         self._stop.set()
-        self._end()
+        self._kill_ssh()
         self._thread.join(timeout=15)
 
     def wait(self, count: int, limit_s: float) -> bool:
-        """Wait until ``count`` more records are acknowledged; return whether they are."""
-        total = len(self.acknowledged) + count
-        end = time.monotonic() + limit_s
-        while time.monotonic() < end:
-            if len(self.acknowledged) >= total:
+        """Wait until ``count`` more records are acknowledged; return False on timeout."""
+        target_count = len(self.acknowledged) + count
+        deadline = time.monotonic() + limit_s
+        while time.monotonic() < deadline:
+            if len(self.acknowledged) >= target_count:
                 return True
             time.sleep(0.1)
         return False
 
-    def _work(self) -> None:
+    def _reconnect_loop(self) -> None:
         while not self._stop.is_set():
             with debug.timed("ssh", "virtual IP", "write test records"):
-                self._connect()
-            self._stop.wait(_AGAIN_S)
+                self._run_session()
+            self._stop.wait(_RECONNECT_PAUSE_S)
 
-    def _connect(self) -> None:
+    def _run_session(self) -> None:
+        """Start the remote writer over SSH, and write records until the connection ends."""
         process = subprocess.Popen(
             self._argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE
         )
         self._process = process
         assert process.stdin and process.stdout and process.stderr
-        words: list[str] = []
-        listener = threading.Thread(target=self._listen, args=(process.stderr, words), daemon=True)
-        listener.start()
+        stderr_lines: list[str] = []
+        stderr_reader = threading.Thread(
+            target=self._read_stderr, args=(process.stderr, stderr_lines), daemon=True
+        )
+        stderr_reader.start()
         try:
-            if self._typed:
-                process.stdin.write(self._typed)
+            if self._sudo_input:
+                process.stdin.write(self._sudo_input)
                 process.stdin.flush()
             if process.stdout.readline().strip() == b"ready":
                 self.connections += 1
-                self._write(process)
+                self._write_records(process)
             else:
-                listener.join(timeout=5)
-                self.error = "".join(words).strip()[-300:]
+                stderr_reader.join(timeout=5)
+                self.error = "".join(stderr_lines).strip()[-300:]
         except (OSError, ValueError):
             pass
         finally:
-            self._end()
+            self._kill_ssh()
 
-    def _listen(self, stream: IO[bytes], words: list[str]) -> None:
-        """Note when the address answers; keep ssh's other messages."""
+    def _read_stderr(self, stream: IO[bytes], stderr_lines: list[str]) -> None:
+        """Record the time when the VIP answers; collect ssh's other messages."""
         for line in stream:
-            if line.decode(errors="replace") == _ANSWERS:
-                self.answered.append(time.time())
+            if line.decode(errors="replace") == _CONNECTED_MARKER:
+                self.connect_times.append(time.time())
             else:
-                words.append(line.decode(errors="replace"))
+                stderr_lines.append(line.decode(errors="replace"))
 
-    def _write(self, process: subprocess.Popen[bytes]) -> None:
+    def _write_records(self, process: subprocess.Popen[bytes]) -> None:
+        """Send numbered records until one is not acknowledged, or the recorder is stopped."""
         assert process.stdin and process.stdout
         while not self._stop.is_set():
-            number = self._next
-            self._next = self._next + 1
-            self.doubtful.append(number)
-            process.stdin.write(f"{number}\n".encode())
+            record_id = self._next_record_id
+            self._next_record_id = self._next_record_id + 1
+            self.doubtful.append(record_id)
+            process.stdin.write(f"{record_id}\n".encode())
             process.stdin.flush()
-            if process.stdout.readline().strip() != str(number).encode():
+            if process.stdout.readline().strip() != str(record_id).encode():
                 return
-            self.acknowledged.append((number, time.time()))
-            self.doubtful.remove(number)
+            self.acknowledged.append((record_id, time.time()))
+            self.doubtful.remove(record_id)
             self._stop.wait(self._pause_s)
 
-    def _end(self) -> None:
+    def _kill_ssh(self) -> None:
         process = self._process
         if process is None:
             return
@@ -144,74 +150,92 @@ class Recorder:
             process.wait(timeout=10)
 
 
-def _call(nodes: PairNodes, through: str, name: str) -> tuple[list[str], bytes | None]:
-    """Return the ssh command that writes through the address, and the input for sudo."""
-    own = nodes.connections[through]
-    if own.local:
+def _writer_command(
+    nodes: PairNodes, login_node: str, file_name: str
+) -> tuple[list[str], bytes | None]:
+    """Return the ssh command that runs the writer through the VIP, and the stdin for sudo."""
+    node_connection = nodes.connections[login_node]
+    if node_connection.local:
         raise B2ctError(
             "a drill cannot run on a node of the HA pair",
             "run it from another host, over ssh",
         )
     mount = next(iter(nodes.mounts.values()))
     address = str(nodes.pair.address.ip)
-    port = _port(nodes)
+    port = _vip_ssh_port(nodes)
     options = [
         *("-o", "ControlMaster=no", "-o", "ControlPath=none"),
         # These come first: they override the options for a node's own address and host key.
-        *("-o", f"HostName={address}", "-o", f"Port={port}", "-o", f"HostKeyAlias={_ALIAS}"),
-        *("-o", "StrictHostKeyChecking=yes", "-o", f"UserKnownHostsFile={_keys(nodes)}"),
-        *("-o", f"ServerAliveInterval={_ALIVE_S}", "-o", "ServerAliveCountMax=2"),
-        # The relay waits until the address is there.
+        *(
+            "-o",
+            f"HostName={address}",
+            "-o",
+            f"Port={port}",
+            "-o",
+            f"HostKeyAlias={_HOST_KEY_ALIAS}",
+        ),
+        *(
+            "-o",
+            "StrictHostKeyChecking=yes",
+            "-o",
+            f"UserKnownHostsFile={_write_known_hosts(nodes)}",
+        ),
+        *("-o", f"ServerAliveInterval={_KEEPALIVE_S}", "-o", "ServerAliveCountMax=2"),
+        # No timeout: the relay waits until a node has the VIP.
         *("-o", "ConnectTimeout=0"),
     ]
-    relay = ["-c", _RELAY, address, str(port), str(_SILENCE_S), _ANSWERS]
-    if _reachable(address, port):
-        proxy = [sys.executable, *relay]
+    relay_args = ["-c", _RELAY_PROGRAM, address, str(port), str(_IDLE_TIMEOUT_S), _CONNECTED_MARKER]
+    if _ssh_answers(address, port):
+        proxy = [sys.executable, *relay_args]
     else:
-        proxy = _through(own, nodes.sockets, shlex.join(["python3", *relay]))
+        proxy = _jump_command(node_connection, nodes.sockets, shlex.join(["python3", *relay_args]))
     options += ["-o", f"ProxyCommand={shlex.join(proxy)}".replace("%", "%%")]
-    moving = dataclasses.replace(own, address=address, port=port, options=(*options, *own.options))
-    program = shlex.join(["python3", "-c", _PROGRAM, mount, name])
-    remote, typed = NodeBackend(moving, nodes.sockets, 0).call_reader(program)
+    vip_connection = dataclasses.replace(
+        node_connection, address=address, port=port, options=(*options, *node_connection.options)
+    )
+    program = shlex.join(["python3", "-c", _WRITER_PROGRAM, mount, file_name])
+    argv, sudo_input = NodeBackend(vip_connection, nodes.sockets, 0).call_reader(program)
     # ssh takes the first value of an option: ours come before the shared connection's.
-    return [remote[0], *options, *remote[1:]], typed
+    return [argv[0], *options, *argv[1:]], sudo_input
 
 
-def _port(nodes: PairNodes) -> int:
-    """Return the ssh port at the service address; 22 if the nodes have different ones."""
-    ports = {one.port for one in nodes.connections.values()}
+def _vip_ssh_port(nodes: PairNodes) -> int:
+    """Return the SSH port at the VIP: the nodes' common port, or 22 if they differ."""
+    ports = {connection.port for connection in nodes.connections.values()}
     return (ports.pop() or _SSH_PORT) if len(ports) == 1 else _SSH_PORT
 
 
-def _keys(nodes: PairNodes) -> Path:
-    """Write a known_hosts file with the host keys of both nodes for the address."""
-    found = nodes.run_each(dict.fromkeys(nodes.names, "cat /etc/ssh/ssh_host_*_key.pub"))
+def _write_known_hosts(nodes: PairNodes) -> Path:
+    """Write a known_hosts file that accepts both nodes' host keys for the VIP; return it."""
+    results = nodes.run_each(dict.fromkeys(nodes.names, "cat /etc/ssh/ssh_host_*_key.pub"))
     lines = []
-    for name, answer in found.items():
-        if answer.code != 0:
-            raise B2ctError(f"cannot read the host keys of {name}: {answer.reason}")
-        lines += [f"{_ALIAS} {' '.join(key.split()[:2])}" for key in answer.text.splitlines()]
+    for name, result in results.items():
+        if result.code != 0:
+            raise B2ctError(f"cannot read the host keys of {name}: {result.reason}")
+        lines += [
+            f"{_HOST_KEY_ALIAS} {' '.join(key.split()[:2])}" for key in result.text.splitlines()
+        ]
     file = nodes.sockets / "known_hosts"
     file.write_text("\n".join(lines) + "\n", encoding="utf-8")
     return file
 
 
-def _reachable(address: str, port: int) -> bool:
-    """Whether ssh answers there; a connection alone proves nothing in some networks."""
+def _ssh_answers(address: str, port: int) -> bool:
+    """Return whether an SSH banner arrives; in some networks a connection proves nothing."""
     with (
         contextlib.suppress(OSError),
-        socket.create_connection((address, port), _REACH_S) as link,
+        socket.create_connection((address, port), _PROBE_TIMEOUT_S) as sock,
     ):
-        return link.recv(4) == b"SSH-"
+        return sock.recv(4) == b"SSH-"
     return False
 
 
-def _through(connection: Connection, sockets: Path, command: str) -> list[str]:
-    """Return an ssh command that runs a command on a node.
+def _jump_command(connection: Connection, sockets: Path, command: str) -> list[str]:
+    """Return an ssh command that runs a command on a node, without sudo.
 
-    It is for admins who cannot reach the service address themselves. It uses the existing shared
-    connection if there is one, because a drill makes many attempts.
+    It serves admins who cannot reach the VIP directly. It reuses the shared connection if one
+    exists, because a drill makes many attempts.
     """
-    plain = dataclasses.replace(connection, become=False)
-    words = NodeBackend(plain, sockets, 0).call(command)[0]
-    return [words[0], "-o", "ControlMaster=no", *words[1:]]
+    unprivileged = dataclasses.replace(connection, become=False)
+    argv = NodeBackend(unprivileged, sockets, 0).call(command)[0]
+    return [argv[0], "-o", "ControlMaster=no", *argv[1:]]

@@ -16,13 +16,13 @@ from b2ct.clusters.cluster import ClusterMembers
 from b2ct.model import Sbd, Site
 from b2ct.remote.hosts import SECTION, CommandResult, in_sections, sections
 
-_LIST_DEVICES: Final = Path(__file__).with_name("sbd_devices.sh").read_text("utf-8")
-_QUESTION: Final = in_sections(
+_LIST_DEVICES_SCRIPT: Final = Path(__file__).with_name("sbd_devices.sh").read_text("utf-8")
+_STATUS_SCRIPT: Final = in_sections(
     {
         "state": "systemctl is-active sbd",
         "held": "readlink /proc/$(systemctl show --value --property MainPID sbd)/fd/* |"
         " grep watchdog",
-        "watchdogs": shlex.join(["sh", "-c", _LIST_DEVICES, "sh", SECTION]),
+        "watchdogs": shlex.join(["sh", "-c", _LIST_DEVICES_SCRIPT, "sh", SECTION]),
     }
 )
 
@@ -54,56 +54,60 @@ class SbdStatus:
     software: bool = False
     armed: bool = False
     timeout: int = 0
-    #: What `b2ct fence status` has found wrong with it.
+    #: The problems that `b2ct fence status` has found with SBD on this member.
     problems: tuple[str, ...] = ()
 
     def as_text(self) -> str:
-        """Return it as one line."""
+        """Return the state of the daemon, the disks and the watchdog as one line."""
         if self.error:
             return f"{self.node}: no answer"
-        read = [disk.device for disk in self.disks if disk.is_read]
+        readable_disks = [disk.device for disk in self.disks if disk.is_read]
         watchdog = f"{self.watchdog}, {self.timeout} s" if self.watchdog else "no watchdog"
         if self.watchdog and not self.armed:
             watchdog += ", not armed"
         state = "runs" if self.running else "DOES NOT RUN"
-        return f"{self.node}: SBD {state}, reads {', '.join(read) or 'no disk'}; {watchdog}"
+        return (
+            f"{self.node}: SBD {state}, reads {', '.join(readable_disks) or 'no disk'}; {watchdog}"
+        )
 
 
-def status(members: ClusterMembers, names: Sequence[str] = ()) -> tuple[SbdStatus, ...]:
-    """Query the named members, by default all; return nothing at a site without SBD."""
+def query_sbd_status(members: ClusterMembers, names: Sequence[str] = ()) -> tuple[SbdStatus, ...]:
+    """Query SBD on the named members (default: all); return nothing if the site has no SBD."""
     if members.site.sbd is None:
         return ()
-    answers = members.run_each(dict.fromkeys(names or members.names, _QUESTION))
-    return tuple(_read(name, answer) for name, answer in answers.items())
+    results = members.run_each(dict.fromkeys(names or members.names, _STATUS_SCRIPT))
+    return tuple(_parse_status(name, result) for name, result in results.items())
 
 
-def problems(site: Site, member: SbdStatus) -> list[str]:
+def find_problems(site: Site, member: SbdStatus) -> list[str]:
     """Return what is wrong with SBD on a member."""
     return [problem for check in CHECKS.values() for problem in check(site, member)]
 
 
-def _read(name: str, answer: CommandResult) -> SbdStatus:
-    if answer.code != 0:
-        return SbdStatus(name, error=answer.reason)
-    # Not at the top: if the collection is imported before Ansible's loader, Ansible misses it.
+def _parse_status(name: str, result: CommandResult) -> SbdStatus:
+    """Parse the output of ``_STATUS_SCRIPT`` into a member's SBD status."""
+    if result.code != 0:
+        return SbdStatus(name, error=result.reason)
+    # Imported late: if the collection is imported before Ansible's loader, Ansible does not find
+    # it.
     from ansible_collections.b2ct.cloud.plugins.module_utils.watchdog import SOFTWARE, kernel_name
 
-    parts = sections(answer.text)
-    held = re.search(r"/(watchdog\d*)\s*$", parts.get("held", ""))
-    device = kernel_name(held[1]) if held else ""
+    outputs = sections(result.text)
+    open_watchdog = re.search(r"/(watchdog\d*)\s*$", outputs.get("held", ""))
+    device = kernel_name(open_watchdog[1]) if open_watchdog else ""
     state, timeout, identity = "", "0", ""
-    for line in parts.get("watchdogs", "").splitlines():
+    for line in outputs.get("watchdogs", "").splitlines():
         columns = line.split("|", 3)
         if len(columns) == 4 and columns[0] == device:
             _, state, timeout, identity = columns
             break
     return SbdStatus(
         name,
-        running=parts.get("state") == "active",
+        running=outputs.get("state") == "active",
         disks=tuple(
-            _disk(part.removeprefix("disk "), listing)
-            for part, listing in parts.items()
-            if part.startswith("disk ")
+            _parse_disk(section.removeprefix("disk "), output)
+            for section, output in outputs.items()
+            if section.startswith("disk ")
         ),
         watchdog=identity or device,
         software=identity == SOFTWARE,
@@ -112,16 +116,17 @@ def _read(name: str, answer: CommandResult) -> SbdStatus:
     )
 
 
-def _disk(device: str, listing: str) -> SbdDisk:
+def _parse_disk(device: str, output: str) -> SbdDisk:
+    """Parse an SBD disk's header and slots; the timeouts are 0 if the header is unreadable."""
     from ansible_collections.b2ct.cloud.plugins.module_utils.sbd import read_header, read_slots
 
-    header = read_header(listing)
+    header = read_header(output)
     if header is None:
         return SbdDisk(device, 0, 0, {})
-    return SbdDisk(device, header.watchdog, header.msgwait, read_slots(listing))
+    return SbdDisk(device, header.watchdog, header.msgwait, read_slots(output))
 
 
-def _section(site: Site) -> Sbd:
+def _sbd_section(site: Site) -> Sbd:
     assert site.sbd is not None, "status returns nothing without it"
     return site.sbd
 
@@ -136,26 +141,29 @@ def _check_daemon(_site: Site, member: SbdStatus) -> Iterator[str]:
 
 
 def _check_disks(site: Site, member: SbdStatus) -> Iterator[str]:
-    # Not at the top: if the collection is imported before Ansible's loader, Ansible misses it.
+    """Yield problems with SBD's disks: not in use, unreadable, or with other timeouts."""
+    # Imported late: if the collection is imported before Ansible's loader, Ansible does not find
+    # it.
     from ansible_collections.b2ct.cloud.plugins.module_utils.san import Lun, candidates
 
     devices = {disk.device.rpartition("/")[2] for disk in member.disks}
-    for name, lun in _section(site).disks.items():
-        links = {path.name for path in candidates(Lun(name, lun.wwid, lun.paths))}
-        if not member.error and devices.isdisjoint({name, *links}):
+    for name, lun in _sbd_section(site).disks.items():
+        device_links = {path.name for path in candidates(Lun(name, lun.wwid, lun.paths))}
+        if not member.error and devices.isdisjoint({name, *device_links}):
             yield f"SBD on {member.node} does not use the disk {name}"
-    times = site.sbd_times
+    timeouts = site.sbd_times
     for disk in member.disks:
         if not disk.is_read:
             yield f"{member.node} cannot read {disk.device}"
-        elif (disk.watchdog, disk.msgwait) != (times.watchdog, times.msgwait):
+        elif (disk.watchdog, disk.msgwait) != (timeouts.watchdog, timeouts.msgwait):
             yield (
                 f"{disk.device} says watchdog {disk.watchdog} s and msgwait {disk.msgwait} s, the"
-                f" site {times.watchdog} and {times.msgwait}"
+                f" site {timeouts.watchdog} and {timeouts.msgwait}"
             )
 
 
 def _check_slots(site: Site, member: SbdStatus) -> Iterator[str]:
+    """Yield a problem for each member whose slot on an SBD disk is missing or not clear."""
     for disk in member.disks:
         if not disk.is_read:
             continue
@@ -167,6 +175,7 @@ def _check_slots(site: Site, member: SbdStatus) -> Iterator[str]:
 
 
 def _check_watchdog(site: Site, member: SbdStatus) -> Iterator[str]:
+    """Yield a problem unless SBD uses an armed watchdog with the site's timeout."""
     expected = site.sbd_times.watchdog
     if not member.running:
         return
@@ -178,7 +187,7 @@ def _check_watchdog(site: Site, member: SbdStatus) -> Iterator[str]:
         yield f"the watchdog of {member.node} has a timeout of {member.timeout} s, not {expected}"
 
 
-#: The checks of SBD on a member by their titles; each returns the problems that it finds.
+#: The checks of SBD on a member by title; each yields the problems that it finds.
 CHECKS: Final[Mapping[str, Callable[[Site, SbdStatus], Iterator[str]]]] = {
     "its daemon runs": _check_daemon,
     "its disks are those of the site, with their times": _check_disks,

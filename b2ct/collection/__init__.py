@@ -1,1 +1,1 @@
-"""What the packaged roles and playbooks declare."""
+"""Read the declarations of the packaged Ansible roles and playbooks."""

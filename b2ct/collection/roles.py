@@ -1,4 +1,4 @@
-"""What each role declares about itself, in meta/argument_specs.yml and meta/b2ct.yml."""
+"""Read each role's declarations from meta/argument_specs.yml and meta/b2ct.yml."""
 
 from __future__ import annotations
 
@@ -18,14 +18,14 @@ from b2ct.model.types import Model
 from b2ct.text.suggest import did_you_mean
 
 #: The variables of the inventory that a role may read although no role declares them.
-OF_INVENTORY: Final = frozenset(
+INVENTORY_VARIABLES: Final = frozenset(
     {"ansible_connection", "ansible_host", "ansible_port", "ansible_user"}
     | {"b2ct_fqdn", "b2ct_site", "groups"}
 )
 
 
 class Store(Model):
-    """What a role has that cannot be rebuilt: a part of the backup, and how it comes back."""
+    """A role's data that cannot be rebuilt: one part of the backup, and how it is restored."""
 
     what: str
     group: str
@@ -44,14 +44,17 @@ class Store(Model):
 
 
 class Feature(Model):
-    """The switch of a role that only cleans up while it is off, and the files of a former use."""
+    """A role's on/off variables (``switch``), and the files that show an earlier use (``traces``).
+
+    While the feature is off, the role only cleans up.
+    """
 
     switch: str | tuple[str, ...]
     traces: tuple[str, ...]
 
     @property
     def switches(self) -> tuple[str, ...]:
-        """The variables of which any turns the feature on."""
+        """The variables that turn the feature on; any one of them is enough."""
         return (self.switch,) if isinstance(self.switch, str) else self.switch
 
 
@@ -68,12 +71,12 @@ class Declaration(Model):
 
 
 @cache
-def arguments() -> dict[str, frozenset[str]]:
-    """Return the variables in the argument specs of each role."""
+def arguments_by_role() -> dict[str, frozenset[str]]:
+    """Return the variables in each role's argument specs, by role name."""
     variables_by_role = {}
     for file in collection_folder("roles").glob("*/meta/argument_specs.yml"):
         role = file.parents[1].name
-        entry_points = _read(file)["argument_specs"].values()
+        entry_points = _read_yaml(file)["argument_specs"].values()
         variables_by_role[role] = frozenset(
             name for entry_point in entry_points for name in entry_point.get("options", ())
         )
@@ -81,61 +84,70 @@ def arguments() -> dict[str, frozenset[str]]:
 
 
 @cache
-def declaration(role: str) -> Declaration | None:
-    """Return the declaration of a role, if it has one.
+def role_declaration(role: str) -> Declaration | None:
+    """Return a role's validated meta/b2ct.yml, or None if it has none.
 
-    :raises B2ctError: it has a wrong key, value, role or variable.
+    :raises B2ctError: the file has a wrong key, value, role or variable.
     """
     file = collection_folder("roles") / role / "meta" / "b2ct.yml"
     if not file.is_file():
         return None
-    data = _read(file)
+    data = _read_yaml(file)
     _refuse_unknown(file, "key", data if isinstance(data, dict) else (), Declaration.model_fields)
     try:
         declared = Declaration.model_validate(data)
     except ValidationError as error:
-        first = error.errors()[0]
-        message = ": ".join(map(str, (file, *first["loc"][:1], first["msg"])))
+        first_error = error.errors()[0]
+        message = ": ".join(map(str, (file, *first_error["loc"][:1], first_error["msg"])))
         raise B2ctError(message, "see docs/developers/add-a-service.md") from None
-    _refuse_unknown(file, "role", declared.includes, arguments())
-    _refuse_unknown(file, "variable", declared.reads, OF_INVENTORY.union(*arguments().values()))
-    for tasks, names in declared.steps.items():
-        _refuse_unknown(file, "file", [tasks], [it.name for it in file.parents[1].glob("tasks/*")])
-        _refuse_unknown(file, "variable", names, arguments()[role])
+    _refuse_unknown(file, "role", declared.includes, arguments_by_role())
+    _refuse_unknown(
+        file, "variable", declared.reads, INVENTORY_VARIABLES.union(*arguments_by_role().values())
+    )
+    for tasks_file, names in declared.steps.items():
+        _refuse_unknown(
+            file,
+            "file",
+            [tasks_file],
+            [task_file.name for task_file in file.parents[1].glob("tasks/*")],
+        )
+        _refuse_unknown(file, "variable", names, arguments_by_role()[role])
     if declared.feature:
-        _refuse_unknown(file, "variable", declared.feature.switches, arguments()[role])
+        _refuse_unknown(file, "variable", declared.feature.switches, arguments_by_role()[role])
     return declared
 
 
-def inputs(role: str) -> frozenset[str]:
-    """Return what a role's own files read: its arguments, their old names, and its ``reads``."""
-    declared = declaration(role)
-    old = (row.old for row in old_names(Kind.VARIABLE, role))
-    return frozenset({*arguments().get(role, ()), *old, *(declared.reads if declared else ())})
+def role_inputs(role: str) -> frozenset[str]:
+    """Return the variables that a role reads: its arguments, their old names, and ``reads``."""
+    declared = role_declaration(role)
+    former_names = (row.old for row in old_names(Kind.VARIABLE, role))
+    return frozenset(
+        {*arguments_by_role().get(role, ()), *former_names, *(declared.reads if declared else ())}
+    )
 
 
 @cache
 def role_variables(role: str, file: str) -> dict[str, Any]:
     """Return the variables of a role in one of its files, such as ``defaults/main``."""
     path = collection_folder("roles") / role / f"{file}.yml"
-    return _read(path) or {} if path.is_file() else {}
+    return _read_yaml(path) or {} if path.is_file() else {}
 
 
-def packages(role: str, major: int) -> Iterator[tuple[list[str], str]]:
-    """Yield the lists of packages that a role declares for a Debian, each with its condition.
+def declared_packages(role: str, major: int) -> Iterator[tuple[list[str], str]]:
+    """Yield each package list that a role declares for a Debian release, with its condition.
 
     :raises B2ctError: the declaration names a variable that the role does not have.
     """
     file = collection_folder("roles") / role / "meta" / "b2ct.yml"
-    declared = declaration(role)
+    declared = role_declaration(role)
     if not declared:
         return
     for name, condition in declared.packages.items():
-        _refuse_unknown(file, "variable", re.findall(r"\w+_\w+", str(condition)), inputs(role))
+        _refuse_unknown(file, "variable", re.findall(r"\w+_\w+", str(condition)), role_inputs(role))
         value: Any = {}
-        for part in ("main", "Debian", f"Debian_{major}"):
-            value |= role_variables(role, f"vars/{part}")
-        if "_" not in name:  # as in all names of Debian's packages
+        for vars_file in ("main", "Debian", f"Debian_{major}"):
+            value |= role_variables(role, f"vars/{vars_file}")
+        if "_" not in name:  # no underscore: a Debian package name, not a variable
             value = [name]
         else:
             for key in name.split("."):
@@ -144,14 +156,17 @@ def packages(role: str, major: int) -> Iterator[tuple[list[str], str]]:
         yield value, str(condition)
 
 
-def _refuse_unknown(file: Path, kind: str, names: Iterable[str], known: Collection[str]) -> None:
+def _refuse_unknown(
+    file: Path, kind: str, names: Iterable[str], known_names: Collection[str]
+) -> None:
+    """Raise an error, with a suggestion, for the first name that is not in ``known_names``."""
     for name in names:
-        if name not in known:
-            hint = did_you_mean(str(name), sorted(known)) or "correct or remove it"
+        if name not in known_names:
+            hint = did_you_mean(str(name), sorted(known_names)) or "correct or remove it"
             raise B2ctError(f"{file}: unknown {kind} {name!r}", hint)
 
 
-def _read(file: Path) -> Any:  # noqa: ANN401 - raw YAML
+def _read_yaml(file: Path) -> Any:  # noqa: ANN401 - raw YAML
     try:
         return yaml.load(file.read_bytes(), getattr(yaml, "CSafeLoader", yaml.SafeLoader))  # noqa: S506 - a safe loader
     except yaml.YAMLError as error:

@@ -17,13 +17,13 @@ from b2ct.text.suggest import did_you_mean
 
 #: The stage that only checks the nodes.
 PRECHECK: Final = "precheck"
-#: The stages with the site's own playbooks, and the name under which those count as one role.
-BEFORE: Final = "before"
-AFTER: Final = "after"
+#: The stages that run the site's own playbooks, and the role name under which those are counted.
+BEFORE_STAGE: Final = "before"
+AFTER_STAGE: Final = "after"
 OWN_ROLE: Final = "site.playbooks"
 OWN_STAGES: Final = {
-    BEFORE: "Run site.playbooks.before, right after the precheck",
-    AFTER: "Run site.playbooks.after",
+    BEFORE_STAGE: "Run site.playbooks.before, right after the precheck",
+    AFTER_STAGE: "Run site.playbooks.after",
 }
 
 
@@ -32,34 +32,40 @@ def playbook(stage: str) -> Path:
     return collection_folder("playbooks") / f"{stage}.yml"
 
 
-def read(plays: Path | str) -> list[dict[str, Any]]:
-    """Return the plays in a file or a text."""
-    text = plays if isinstance(plays, str) else plays.read_text(encoding="utf-8")
-    found: list[dict[str, Any]] = yaml.load(text, getattr(yaml, "CSafeLoader", yaml.SafeLoader))  # noqa: S506 - a safe loader
-    return found
+def read_plays(source: Path | str) -> list[dict[str, Any]]:
+    """Parse a playbook, given as a file or as YAML text, into its plays."""
+    text = source if isinstance(source, str) else source.read_text(encoding="utf-8")
+    parsed_plays: list[dict[str, Any]] = yaml.load(
+        text, getattr(yaml, "CSafeLoader", yaml.SafeLoader)
+    )  # noqa: S506 - a safe loader
+    return parsed_plays
 
 
-#: Every stage with what it does.
+#: The description of each stage, by name.
 STAGES: Final[dict[str, str]] = {
     Path(play["ansible.builtin.import_playbook"]).stem: play["name"]
-    for play in read(playbook("site"))
+    for play in read_plays(playbook("site"))
 }
 
 
 def select_stages(names: Iterable[str], own: Collection[str] = ()) -> tuple[str, ...]:
-    """Return the named stages in the order in which they run; every stage without names.
+    """Return the named stages in the order in which they run; all stages if none is named.
 
-    :param own: the stages for which the site has playbooks.
+    :param own: the stages for which the site has its own playbooks.
     """
     selected = set(names)
-    first, *rest = STAGES
-    known = [one for one in (first, BEFORE, *rest, AFTER) if one in STAGES or one in own]
-    for name in sorted(selected - set(known)):
+    first_stage, *later_stages = STAGES
+    available = [
+        stage
+        for stage in (first_stage, BEFORE_STAGE, *later_stages, AFTER_STAGE)
+        if stage in STAGES or stage in own
+    ]
+    for name in sorted(selected - set(available)):
         if name in OWN_STAGES:
             hint = f"list them in site.yml under site.playbooks.{name}"
             raise B2ctError(f"the site has no playbooks for the stage {name!r}", hint)
-        raise B2ctError(f"unknown stage {name!r}", did_you_mean(name, known))
-    return tuple(stage for stage in known if stage in selected or not selected)
+        raise B2ctError(f"unknown stage {name!r}", did_you_mean(name, available))
+    return tuple(stage for stage in available if stage in selected or not selected)
 
 
 @dataclass(frozen=True)
@@ -83,20 +89,21 @@ def stage_roles(stage: str) -> tuple[StageRole, ...]:
 
 
 @cache
-def _roles_in(stage: str, plays: str) -> tuple[StageRole, ...]:
+def _roles_in(stage: str, playbook_text: str) -> tuple[StageRole, ...]:
+    """Return the roles that a stage's playbook text lists, in order."""
     return tuple(
-        StageRole(stage, _role_name(role), number, play["hosts"])
-        for number, play in enumerate(read(plays))
+        StageRole(stage, _role_name(role), play_index, play["hosts"])
+        for play_index, play in enumerate(read_plays(playbook_text))
         for role in play.get("roles", ())
     )
 
 
 def is_guard(play: Mapping[str, Any]) -> bool:
-    """Whether a play only refuses what a deployment has refused before its first stage."""
+    """Return whether a play only repeats refusals that a deployment makes before any stage."""
     return bool(play.get("vars", {}).get("b2ct_guard"))
 
 
-def plays_for(
+def restricted_playbook(
     stage: str,
     without: Collection[str],
     hosts: Mapping[str, Collection[str]] | None = None,
@@ -104,66 +111,75 @@ def plays_for(
     *,
     empty: Collection[int] = (),
 ) -> str:
-    """Return the playbook of a stage without some hosts.
+    """Return a stage's playbook as YAML, restricted to the hosts and roles that must run.
+
+    :param without: the hosts to exclude.
 
     :param hosts: the only roles to run, each with its hosts. A play without roles prepares the
-        others: it stays, or with the variable ``b2ct_only_with`` keeps the hosts of those roles.
-    :param steps: further hosts, by role and by the one file of its tasks that runs there.
-    :param empty: the numbers of plays that have no hosts.
+    others, so it is kept; with the variable ``b2ct_only_with``, only for the hosts of those roles.
+
+    :param steps: further hosts, by role and by the single tasks file that runs on them.
+
+    :param empty: the indexes of plays that have no hosts.
     """
     plays = []
-    for number, play in enumerate(read(playbook(stage))):
-        if is_guard(play) or number in empty:
+    for play_index, play in enumerate(read_plays(playbook(stage))):
+        if is_guard(play) or play_index in empty:
             continue
         if hosts is not None and (roles := play.get("vars", {}).get("b2ct_only_with")):
-            whole = {name for role in roles for name in hosts.get(role, ())}
+            play_hosts = {name for role in roles for name in hosts.get(role, ())}
             for (step_role, _), step_hosts in (steps or {}).items():
                 if step_role in roles:
-                    whole.update(step_hosts)
-            if whole:
-                plays.append({**play, "hosts": ",".join(sorted(whole))})
+                    play_hosts.update(step_hosts)
+            if play_hosts:
+                plays.append({**play, "hosts": ",".join(sorted(play_hosts))})
             continue
         if hosts is None or "roles" not in play:
             plays.append({**play, "hosts": [play["hosts"], *(f"!{name}" for name in without)]})
             continue
         # Roles for the same hosts stay in one play.
-        for selected, roles in groupby(
+        for role_hosts, roles in groupby(
             play["roles"], key=lambda role: sorted(hosts.get(_role_name(role), ()))
         ):
-            if selected:
-                plays.append({**play, "hosts": ",".join(selected), "roles": list(roles)})
-        for (role, file), names in (steps or {}).items():
+            if role_hosts:
+                plays.append({**play, "hosts": ",".join(role_hosts), "roles": list(roles)})
+        for (role, file), host_names in (steps or {}).items():
             for entry in play["roles"]:
                 if _role_name(entry) != role:
                     continue
                 step = {"name": _full_name(entry), "tasks_from": file}
                 tasks = [{"name": f"Run {file} of {role}", "ansible.builtin.import_role": step}]
-                plays.append({**play, "hosts": ",".join(names), "roles": [], "tasks": tasks})
+                plays.append({**play, "hosts": ",".join(host_names), "roles": [], "tasks": tasks})
     return yaml.safe_dump(plays, sort_keys=False)
 
 
-def with_mitogen(plays: Path | str) -> Path | str:
-    """Return a playbook in which the plays that name a strategy have Mitogen's kind of it."""
-    found = read(plays)
-    named = [play for play in found if "strategy" in play]
-    for play in named:
+def with_mitogen(source: Path | str) -> Path | str:
+    """Return a playbook with each explicit strategy replaced by its Mitogen variant."""
+    parsed_plays = read_plays(source)
+    with_strategy = [play for play in parsed_plays if "strategy" in play]
+    for play in with_strategy:
         play["strategy"] = f"mitogen_{play['strategy']}"
-    return yaml.safe_dump(found, sort_keys=False) if named else plays
+    return yaml.safe_dump(parsed_plays, sort_keys=False) if with_strategy else source
 
 
-def importing(files: Iterable[Path]) -> str:
-    """Return a playbook that runs some others."""
-    return yaml.safe_dump([{"ansible.builtin.import_playbook": str(f.absolute())} for f in files])
+def playbook_importing(files: Iterable[Path]) -> str:
+    """Return the YAML of a playbook that imports the given playbook files."""
+    return yaml.safe_dump(
+        [{"ansible.builtin.import_playbook": str(file.absolute())} for file in files]
+    )
 
 
-def ran_to_its_end(plays: Path | str, begun: int) -> bool:
-    """Whether the failure of a host has surely not ended a playbook for the other hosts.
+def ran_all_plays(source: Path | str, plays_started: int) -> bool:
+    """Return whether a host's failure has surely not aborted the playbook for other hosts.
 
-    :param plays: its file, or its text.
-    :param begun: how many of its plays began.
+    :param source: the playbook's file, or its text.
+
+    :param plays_started: how many of its plays were started.
     """
-    found = read(plays)
-    return begun == len(found) and not any(play.get("any_errors_fatal") for play in found)
+    parsed_plays = read_plays(source)
+    return plays_started == len(parsed_plays) and not any(
+        play.get("any_errors_fatal") for play in parsed_plays
+    )
 
 
 def role_names(play: Mapping[str, Any]) -> list[str]:
@@ -172,8 +188,10 @@ def role_names(play: Mapping[str, Any]) -> list[str]:
 
 
 def _full_name(role: str | Mapping[str, Any]) -> str:
+    """Return a role's name as a play lists it, with its collection prefix."""
     return role if isinstance(role, str) else str(role["role"])
 
 
 def _role_name(role: str | Mapping[str, Any]) -> str:
+    """Return the name of a play's role without its collection prefix."""
     return _full_name(role).rpartition(".")[2]

@@ -1,1 +1,1 @@
-"""One module a command: click options in, one call to a library, a report out."""
+"""One module per command: each takes click options, calls a library, and prints a report."""

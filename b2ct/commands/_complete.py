@@ -1,7 +1,7 @@
-"""Shell completion of nodes, stages, areas of checks, base media and USB sticks.
+"""Shell completion of nodes, stages, check areas, base media and USB keys.
 
-After an error nothing is suggested: a message would disturb the command line. Of an unfinished
-site.yml, the part that can be parsed is used.
+After an error nothing is suggested, because a message would disturb the command line. If site.yml
+is unfinished, the part that can be parsed is used.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ _Completion = Callable[[click.Context, click.Parameter, str], list[CompletionIte
 
 
 def _completion(values: _Values) -> _Completion:
-    """Turn a function that returns all values into one that completes what was typed."""
+    """Turn a function that returns all values into a click completion for a prefix."""
 
     @functools.wraps(values)
     def complete(
@@ -31,8 +31,8 @@ def _completion(values: _Values) -> _Completion:
             matches = [value for value in values(ctx) if value.startswith(incomplete)]
         except Exception:  # noqa: BLE001, RUF100 - a traceback would be written into the command line
             return []
-        used = ctx.params.get(param.name or "") or ()
-        return [CompletionItem(value) for value in matches if value not in used]
+        already_given = ctx.params.get(param.name or "") or ()
+        return [CompletionItem(value) for value in matches if value not in already_given]
 
     return complete
 
@@ -47,12 +47,12 @@ def _site_file(ctx: click.Context) -> Path:
 
     if ctx.params.get("site"):
         return site_file(ctx.params["site"])
-    words = split_arg_string(os.environ.get("COMP_WORDS", ""))
-    folders = (SitePath().convert(word, None, None) for word in words[1:])
+    argv = split_arg_string(os.environ.get("COMP_WORDS", ""))
+    folders = (SitePath().convert(argument, None, None) for argument in argv[1:])
     return next(folder / "site.yml" for folder in folders if (folder / "site.yml").exists())
 
 
-def _names(section: str, ctx: click.Context) -> Iterable[str]:
+def _section_names(section: str, ctx: click.Context) -> Iterable[str]:
     """Return the names in a section of site.yml."""
     from b2ct.load.document import parse
 
@@ -60,8 +60,8 @@ def _names(section: str, ctx: click.Context) -> Iterable[str]:
     return map(str, parse(file.read_text(encoding="utf-8"), str(file)).data[section])
 
 
-nodes = _completion(functools.partial(_names, "nodes"))
-workers = _completion(functools.partial(_names, "workers"))
+nodes = _completion(functools.partial(_section_names, "nodes"))
+workers = _completion(functools.partial(_section_names, "workers"))
 
 
 @_completion
@@ -89,7 +89,7 @@ def catalogue(_ctx: click.Context) -> Iterable[str]:
 
 
 @_completion
-def downloaded(_ctx: click.Context) -> Iterable[str]:
+def downloaded_media(_ctx: click.Context) -> Iterable[str]:
     """Return the IDs of the base media that are downloaded."""
     from b2ct.vendor.store import Store
 
@@ -97,20 +97,22 @@ def downloaded(_ctx: click.Context) -> Iterable[str]:
 
 
 @_completion
-def media(_ctx: click.Context) -> Iterable[str]:
+def installer_media(_ctx: click.Context) -> Iterable[str]:
     """Return the IDs of the downloaded base media from which install media can be made."""
     from b2ct.vendor.catalogue import BaseKind
     from b2ct.vendor.store import Store
 
-    found = (one for one in Store().present() if one.kind is not BaseKind.CLOUD_IMAGE)
-    return dict.fromkeys(record.id for record in found if record.id)
+    records = (record for record in Store().present() if record.kind is not BaseKind.CLOUD_IMAGE)
+    return dict.fromkeys(record.id for record in records if record.id)
 
 
 @_completion
-def sticks(ctx: click.Context) -> Iterable[str]:
-    """Return the USB sticks that can be written to."""
+def usb_keys(ctx: click.Context) -> Iterable[str]:
+    """Return the stable device names of the USB keys that can be written to."""
     from iso_builder.devices import Host, list_devices
     from iso_builder.writer import refusals
 
     devices = list_devices(ctx.find_object(Host) or Host())
-    return (str(one.stable_name) for one in devices if one.stable_name and not refusals(one))
+    return (
+        str(device.stable_name) for device in devices if device.stable_name and not refusals(device)
+    )

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 base_option = click.option(
     "--base",
     metavar="ID|ISO",
-    shell_complete=_complete.media,
+    shell_complete=_complete.installer_media,
     help="Base ISO: an ID from b2ct base list, or a verified file. Default: the release's.",
 )
 

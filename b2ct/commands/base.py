@@ -248,7 +248,7 @@ def add_command(
 
 
 @command.command("verify")
-@click.argument("refs", metavar="[REF]…", nargs=-1, shell_complete=_complete.downloaded)
+@click.argument("refs", metavar="[REF]…", nargs=-1, shell_complete=_complete.downloaded_media)
 @_json_option
 def verify_command(refs: tuple[str, ...], as_json: bool) -> None:
     """Verify downloaded base media again.
@@ -278,7 +278,7 @@ def verify_command(refs: tuple[str, ...], as_json: bool) -> None:
 
 @command.command("remove")
 @click.argument(
-    "refs", metavar="REF…", nargs=-1, required=True, shell_complete=_complete.downloaded
+    "refs", metavar="REF…", nargs=-1, required=True, shell_complete=_complete.downloaded_media
 )
 def remove_command(refs: tuple[str, ...]) -> None:
     """Remove base media and partial downloads.

@@ -48,7 +48,7 @@ def status(site: Path, *, as_json: bool, login: Login, vault: VaultOptions) -> N
         open_members(read_site(site), vault, login) as members,
         ProgressPrinter(as_json=as_json, unit="devices") as progress,
     ):
-        report = fencing.status(members, progress)
+        report = fencing.query_fence_status(members, progress)
     show_state(report, as_json=as_json, good=not report.problems)
 
 
@@ -97,7 +97,7 @@ def test(
         fencing.refuse_unless_ready(members, chosen, progress)
         for node in chosen:
             wait_for_transfers(members, fleet(loaded.path, [node], vault, login).targets)
-            done.append(fencing.test(members, node, progress))
+            done.append(fencing.run_fence_test(members, node, progress))
     if as_json:
         click.echo(json.dumps({"fenced": [one.as_json() for one in done]}, indent=2))
         return

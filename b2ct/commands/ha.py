@@ -46,7 +46,7 @@ def status(site: Path, *, as_json: bool, login: Login, vault: VaultOptions) -> N
     from b2ct.clusters.pair_nodes import open_pair
 
     with open_pair(read_site(site), vault, login) as nodes:
-        report = pair.status(nodes, fencing=True)
+        report = pair.query_pair_status(nodes, fencing=True)
     show_state(report, as_json=as_json, good=report.good)
 
 
@@ -75,7 +75,7 @@ def switch(
     from b2ct.clusters import pair
     from b2ct.clusters.pair_nodes import open_pair
     from b2ct.clusters.switch import refuse_unless_ready
-    from b2ct.clusters.switch import switch as move
+    from b2ct.clusters.switch import switch_over as move
     from b2ct.deploy.session import locked
     from b2ct.opennebula.transfers import wait_for_transfers
 
@@ -85,7 +85,7 @@ def switch(
         ProgressPrinter(as_json=as_json, unit="s") as progress,
         locked(loaded, vault, login, command="ha switch"),
     ):
-        active, _ = refuse_unless_ready(pair.status(nodes), target)
+        active, _ = refuse_unless_ready(pair.query_pair_status(nodes), target)
         wait_for_transfers(nodes, fleet(loaded.path, [active.name], vault, login).targets)
         done = move(nodes, target, progress)
     show(done, as_json=as_json)
@@ -152,15 +152,15 @@ def drill(
         disrupt = drills.disruption_of(drills.DrillKind(kind))
         targets = fleet(loaded.path, nodes.names, vault, login).targets
         for _ in range(count):
-            active, _standby = refuse_unless_ready(pair.status(nodes), None)
+            active, _standby = refuse_unless_ready(pair.query_pair_status(nodes), None)
             wait_for_transfers(nodes, [one for one in targets if one.name == active.name])
-            report = drills.drill(nodes, kind, disrupt, progress)
+            report = drills.run_drill(nodes, kind, disrupt, progress)
             reports.append(report)
             if not as_json:
                 click.echo(report.as_text(), nl=False)
     if as_json:
         click.echo(json.dumps({"drills": [report.as_json() for report in reports]}, indent=2))
     elif count > 1:
-        click.echo(drills.distribution(reports), nl=False)
+        click.echo(drills.summarize_outages(reports), nl=False)
     if not all(report.good for report in reports):
         click.get_current_context().exit(EXIT_PROBLEMS)

@@ -64,9 +64,9 @@ def command(
       b2ct install torino node1 node2
       b2ct install torino node2 --consent --json
     """
-    from b2ct.bmc.admit import Consents, admitted
-    from b2ct.bmc.isos import check_isos, made_isos
-    from b2ct.bmc.report import Outcome, Plan, ProgressView
+    from b2ct.bmc.admit import Consents, admitted_targets
+    from b2ct.bmc.isos import build_isos, check_isos
+    from b2ct.bmc.report import InstallOutcome, InstallPlan, ProgressView
     from b2ct.bmc.run import install
     from b2ct.deploy.session import locked, name_unfinished
     from b2ct.render import choose_nodes
@@ -80,14 +80,14 @@ def command(
     with locked(loaded, vault, login, connection_to, check=dry_run), contained():
         check_isos(loaded.site, chosen)
         name_unfinished(loaded, connection_to)
-        with admitted(loaded, chosen, secrets, connection_to, consents) as targets:
+        with admitted_targets(loaded, chosen, secrets, connection_to, consents) as targets:
             if dry_run:
-                show(Plan(targets), as_json=as_json)
+                show(InstallPlan(targets), as_json=as_json)
                 return
-            with made_isos(loaded.site, secrets, chosen, as_json=as_json) as isos:
+            with build_isos(loaded.site, secrets, chosen, as_json=as_json) as isos:
                 view = ProgressView(as_json=as_json)
                 runs = install(targets, isos, consents, port=port, limit_s=limit_s, show=view)
-            outcome = Outcome(runs)
+            outcome = InstallOutcome(runs)
             show(outcome, as_json=as_json, good=outcome.good or outcome.interrupted)
     if outcome.interrupted:
         raise Interrupted

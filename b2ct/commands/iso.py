@@ -145,7 +145,7 @@ def inspect_command(iso: Path, *, full: bool, as_json: bool) -> None:
     "--base",
     metavar="ID|ISO",
     required=True,
-    shell_complete=_complete.media,
+    shell_complete=_complete.installer_media,
     help="Base ISO: an ID from b2ct base list, or a verified file.",
 )
 @json_option()

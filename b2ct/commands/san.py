@@ -74,7 +74,7 @@ def status(site: Path, *, as_json: bool, login: Login, vault: VaultOptions) -> N
     from b2ct.clusters.cluster import open_members
 
     with open_members(_with_san(site), vault, login) as members:
-        report = san.status(members)
+        report = san.query_san_status(members)
     show_state(report, as_json=as_json, good=not report.problems)
 
 

@@ -198,7 +198,7 @@ def list_command(ctx: click.Context, *, everything: bool, as_json: bool) -> None
 
 @command.command("write")
 @click.argument("image", type=_FILE)
-@click.argument("device", type=_FILE, shell_complete=_complete.sticks)
+@click.argument("device", type=_FILE, shell_complete=_complete.usb_keys)
 @dry_run_option("Run all checks, but write nothing.")
 @consent_option(
     "Model and serial number of the USB key, to skip the prompt in scripts.",

@@ -21,8 +21,8 @@ from typing import Any, Final
 from uuid import uuid4
 
 from b2ct import __version__
-from b2ct.collection.roles import Feature, declaration, inputs, role_variables
-from b2ct.collection.stages import AFTER, OWN_ROLE, PRECHECK, STAGES, StageRole, stage_roles
+from b2ct.collection.roles import Feature, role_declaration, role_inputs, role_variables
+from b2ct.collection.stages import AFTER_STAGE, OWN_ROLE, PRECHECK, STAGES, StageRole, stage_roles
 from b2ct.data import collection_folder
 from b2ct.deploy import on_host
 from b2ct.deploy.playbook import FORKS
@@ -211,7 +211,7 @@ class Receipts:
             )
             if follows_repair:
                 due[role] = dict.fromkeys(members, FOLLOWS) | due[role]
-            if role.stage == AFTER and any([*due.values(), *own.values()]):
+            if role.stage == AFTER_STAGE and any([*due.values(), *own.values()]):
                 due[role] = dict.fromkeys(members, LAST) | due[role]
             if source.together and due[role].keys() - self.unreachable_hypervisors:
                 due[role] = dict.fromkeys(members, TOGETHER) | due[role]
@@ -513,12 +513,12 @@ def _source(role: str) -> _Source:
     roles = [role]
     hosts = set()
     for name in roles:  # it grows
-        declared = declaration(name)
+        declared = role_declaration(name)
         if declared is None or _is_overridden():
             return _Source()
         hosts.add(declared.hosts)
         roles += [other for other in declared.includes if other not in roles]
-    own = declaration(role)
+    own = role_declaration(role)
     assert own is not None
     parts = {file: frozenset(names) for file, names in own.steps.items()}
     # A role that deals with all hosts in a step does not need them otherwise.
@@ -532,7 +532,7 @@ def _source(role: str) -> _Source:
         required_hosts = ""
     return _Source(
         hash="".join(_digest(collection_folder("roles") / name) for name in roles),
-        inputs=frozenset[str]().union(*map(inputs, roles)).difference(*parts.values()),
+        inputs=frozenset[str]().union(*map(role_inputs, roles)).difference(*parts.values()),
         together="together" in hosts,
         others=required_hosts,
         steps=parts,
@@ -543,7 +543,9 @@ def _features() -> dict[StageRole, Feature]:
     """Return the roles that declare a feature; another collection's copy may do more."""
     if _is_overridden():
         return {}
-    declared = {role: declaration(role.name) for stage in STAGES for role in stage_roles(stage)}
+    declared = {
+        role: role_declaration(role.name) for stage in STAGES for role in stage_roles(stage)
+    }
     return {role: found.feature for role, found in declared.items() if found and found.feature}
 
 

@@ -175,7 +175,7 @@ class Runner:
     def prepare(self, hosts: Collection[str]) -> None:
         """Start Ansible for some hosts that have let b2ct in; :meth:`close` ends it."""
         # The site's own playbooks may install what Mitogen needs.
-        if self.call.mitogen and stages.BEFORE not in self.own:
+        if self.call.mitogen and stages.BEFORE_STAGE not in self.own:
             self._first = frozenset(hosts)
         if self._ansible:
             return
@@ -326,7 +326,11 @@ class Runner:
                 self.view.event(event)
 
         own = self.own.get(stage)
-        plays = stages.importing(own) if own else self.waves(self._reduced(stage, self._due(stage)))
+        plays = (
+            stages.playbook_importing(own)
+            if own
+            else self.waves(self._reduced(stage, self._due(stage)))
+        )
         if self.call.mitogen and not (own or self._untried()):
             plays = stages.with_mitogen(plays)
         if before or own:
@@ -344,7 +348,7 @@ class Runner:
             message = output or f"ansible-playbook ended with code {ended.code}"
             played.failed.append(Failure(stage, "", "", message))
         if not own:
-            played.whole = stage == PRECHECK or stages.ran_to_its_end(plays, played.plays)
+            played.whole = stage == PRECHECK or stages.ran_all_plays(plays, played.plays)
         return played
 
     def _own_call(self) -> playbook.Call:
@@ -363,12 +367,12 @@ class Runner:
         """Return the playbook of a stage, or one with the roles and hosts that are due."""
         members = {role: self.receipts.members(role) for role in due} if self.receipts else {}
         if all(is_whole(due[role], {*hosts} - self._left_out) for role, hosts in members.items()):
-            has_guard = any(map(stages.is_guard, stages.read(stages.playbook(stage))))
+            has_guard = any(map(stages.is_guard, stages.read_plays(stages.playbook(stage))))
             # Ansible would load their roles, and each fork would have to copy the memory for them.
             empty = {role.play for role, hosts in members.items() if not hosts}
             if not (self._left_out or has_guard or empty):
                 return stages.playbook(stage)
-            return stages.plays_for(stage, self._left_out, empty=empty)
+            return stages.restricted_playbook(stage, self._left_out, empty=empty)
         full_role_hosts = {
             role.name: [host for host, reason in reason_by_host.items() if not steps(reason)]
             for role, reason_by_host in due.items()
@@ -378,7 +382,7 @@ class Runner:
             for name, why in due[role].items():
                 for file in steps(why):
                     stepping.setdefault((role.name, file), []).append(name)
-        return stages.plays_for(stage, self._idle(due), full_role_hosts, stepping)
+        return stages.restricted_playbook(stage, self._idle(due), full_role_hosts, stepping)
 
 
 @dataclass

@@ -15,8 +15,8 @@ from functools import partial
 from pathlib import Path
 from typing import IO
 
-from b2ct.changes.compare import compare
-from b2ct.changes.report import ChangedSetting, place, refuse
+from b2ct.changes.compare import find_unsafe_changes
+from b2ct.changes.report import ChangedSetting, refuse_unsafe_changes, setting_location
 from b2ct.collection.stages import PRECHECK, STAGES, select_stages
 from b2ct.deploy import installed, lock, playbook, site_lock, state, unfinished
 from b2ct.deploy.checks import Checks
@@ -150,7 +150,7 @@ class Session:
         """
         unreachable = {name for name in self.selected.hosts if sockets and HEARD.get(name)}
         with contextlib.nullcontext(sockets) if sockets else socket_folder() as folder:
-            settings = compare(
+            settings = find_unsafe_changes(
                 self.loaded,
                 self.selected.hosts,
                 self.selected.target,
@@ -159,7 +159,7 @@ class Session:
                 restoring=self.restoring,
             )
         if not self.call.check:
-            refuse(settings, consent=consent)
+            refuse_unsafe_changes(settings, consent=consent)
         return settings
 
     def _read_receipts(
@@ -226,7 +226,7 @@ class Session:
         try:
             installed.refuse_other_line(hosts, names, site.opennebula.version, folder)
         except B2ctError as error:
-            where = place(self.loaded, "opennebula", "version")
+            where = setting_location(self.loaded, "opennebula", "version")
             raise B2ctError(f"{where}: {error.message}", error.hint) from None
 
     @contextlib.contextmanager

@@ -11,7 +11,7 @@ from typing import Any, Final
 import yaml
 
 from b2ct.collection import stages
-from b2ct.collection.roles import declaration
+from b2ct.collection.roles import role_declaration
 from b2ct.model import Role
 from b2ct.remote.fleet import Fleet
 from b2ct.remote.hosts import AT_ONCE
@@ -30,7 +30,7 @@ class Waves:
         """Return a playbook that does the same."""
         if len(self.fleet.targets) <= self.size:
             return plays
-        divided = [part for play in stages.read(plays) for part in self._parts(play)]
+        divided = [part for play in stages.read_plays(plays) for part in self._parts(play)]
         return yaml.safe_dump(divided, sort_keys=False)
 
     def _parts(self, play: dict[str, Any]) -> Iterator[dict[str, Any]]:
@@ -59,5 +59,5 @@ class Waves:
 
 
 def _together(roles: Collection[str]) -> bool:
-    declared = map(declaration, roles)
+    declared = map(role_declaration, roles)
     return any(one is None or one.hosts == "together" for one in declared)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from b2ct.check.networks.leases import held_addresses
-from b2ct.check.networks.networks import Address, Side, sides
+from b2ct.check.networks.networks import Address, IpConfig, ip_configs_of
 from b2ct.errors import B2ctError
 from b2ct.model import Site, as_addresses
 
@@ -23,7 +23,9 @@ class FreeAddresses:
         :raises B2ctError: the subnet is full.
         """
         side = next(
-            side for side in sides(network, self._site.networks[network]) if side.version == version
+            side
+            for side in ip_configs_of(network, self._site.networks[network])
+            if side.version == version
         )
         own = (self._site.nodes[node].addresses for node in nodes)
         fixed = [as_addresses(one[network]).fixed for one in own if network in one]
@@ -38,15 +40,15 @@ class FreeAddresses:
             "give it a larger subnet, or shorten a range of vm_ranges",
         )
 
-    def _free(self, side: Side, start: int) -> Address | None:
+    def _free(self, side: IpConfig, start: int) -> Address | None:
         number = start + 1
         end = int(side.subnet.broadcast_address)
         while number <= end:
             address = side.subnet[number - int(side.subnet.network_address)]
-            span = side.span_of(address)
+            span = side.vm_range_of(address)
             if span is not None:
                 number = span.last + 1
-            elif address in self._taken or address == side.gateway or side.unusable(address):
+            elif address in self._taken or address == side.gateway or side.why_unusable(address):
                 number += 1
             else:
                 return address

@@ -9,7 +9,7 @@ from ipaddress import ip_address
 from typing import Any, Final
 from urllib.parse import urlsplit
 
-from b2ct.check.nodes.fencing import plain_address
+from b2ct.check.nodes.fencing import normalize_address
 from b2ct.discover.bmc import addresses_in
 from b2ct.discover.record import ServerRecord
 from b2ct.errors import Note
@@ -40,7 +40,7 @@ def bmc_host(text: str) -> str:
 def fenced_at(node: ResolvedNode) -> list[str]:
     """Return the addresses or names of the BMCs among a node's fence devices."""
     bmcs = [device for device in node.fence if device.agent in BOARD_AGENTS]
-    return [plain_address(device.options["ip"]) for device in bmcs if "ip" in device.options]
+    return [normalize_address(device.options["ip"]) for device in bmcs if "ip" in device.options]
 
 
 def has_other_bmc(node: ResolvedNode, server: ServerRecord) -> bool:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Container, Iterator
 
 from b2ct.check.networks.leases import held_addresses
-from b2ct.check.networks.networks import Address, sides
+from b2ct.check.networks.networks import Address, ip_configs_of
 from b2ct.discover.columns import names_no_card, port_number
 from b2ct.discover.compare import Finding
 from b2ct.discover.record import ListedServer, ServerRecord
@@ -64,7 +64,7 @@ def listed_addresses(
         networks = [
             link.network_name
             for link in like.links
-            for side in sides(link.network_name, link.network)
+            for side in ip_configs_of(link.network_name, link.network)
             if address in side.subnet
         ]
         if len(networks) != 1:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from b2ct.collection.roles import packages, role_variables
+from b2ct.collection.roles import declared_packages, role_variables
 from b2ct.collection.stages import STAGES, stage_roles
 from b2ct.inventory import inventory
 from b2ct.model import Release, Role, Site
@@ -19,7 +19,7 @@ def service_packages(site: Site, release: Release) -> dict[Role, tuple[str, ...]
     for role in ansible_roles:
         common = {**role_variables(role.name, "defaults/main"), **known.site_variables}
         group = role.pattern.removeprefix("all:&")
-        for names, condition in packages(role.name, release.major):
+        for names, condition in declared_packages(role.name, release.major):
             for host in nodes.keys() & members[group]:
                 host_vars = {**common, **known.host_variables[host]}
                 if role_value(f"{{{{ {condition} }}}}", host_vars):

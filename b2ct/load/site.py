@@ -10,7 +10,7 @@ from typing import Final
 from pydantic import ValidationError
 
 from b2ct.check import Report, check
-from b2ct.check.report import each_once
+from b2ct.check.report import merge_notes
 from b2ct.errors import B2ctError, Fault, Note, Problem, ProblemsError
 from b2ct.load.document import Document
 from b2ct.load.explain import explain
@@ -95,7 +95,7 @@ def check_document(document: Document, file: Path) -> LoadedSite:
         report = Report(site, document.file, document, broken | document.reported)
         check(report)
         problems += report.problems
-        notes = each_once((*document.notes, *report.notes), site.nodes)
+        notes = merge_notes((*document.notes, *report.notes), site.nodes)
     if problems or site is None:
         raise ProblemsError(problems, (note for note in notes if isinstance(note, Fault)))
     site.override_requirements(read_overrides(file.parent, site))

@@ -13,7 +13,7 @@ from typing import Any, Final
 import yaml
 
 from b2ct.check.report import short_list
-from b2ct.collection.roles import arguments
+from b2ct.collection.roles import arguments_by_role
 from b2ct.compat.old_names import Kind, old_names, renamed
 from b2ct.errors import Note, ProblemsError
 from b2ct.inventory import Inventory, inventory
@@ -188,8 +188,8 @@ def _parsed(raw: bytes) -> list[tuple[int, str, Any]]:
 def _name_notes(settings: list[_Setting], words: Counter[str]) -> Iterator[Note]:
     """Note old names, and names like a role's that neither a role nor the admin's files use."""
     old = {row.old: row for row in old_names(Kind.VARIABLE)}
-    declared = sorted(frozenset[str]().union(*arguments().values()))
-    prefixes = tuple(f"{role}_" for role in (*arguments(), *renamed(Kind.ROLE)))
+    declared = sorted(frozenset[str]().union(*arguments_by_role().values()))
+    prefixes = tuple(f"{role}_" for role in (*arguments_by_role(), *renamed(Kind.ROLE)))
     uses = words - Counter(one.name for one in settings)
     for one in settings:
         if row := old.get(one.name):

@@ -219,9 +219,11 @@ class RunningSite:
 
     def compare_settings(self) -> list[str]:
         """Return the edits of site.yml that a later playbook would refuse."""
-        from b2ct.changes.compare import compare
+        from b2ct.changes.compare import find_unsafe_changes
 
-        changes = compare(self.loaded, self.targets, self.targets.__getitem__, self.hosts.sockets)
+        changes = find_unsafe_changes(
+            self.loaded, self.targets, self.targets.__getitem__, self.hosts.sockets
+        )
         return [str(change.problem) for change in changes]
 
     def play(self, name: str, nodes: Iterable[str], *extra: str) -> list[str]:

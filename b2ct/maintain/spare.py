@@ -62,7 +62,7 @@ def _galera(running: RunningSite, name: str) -> Iterator[str]:
 def _pair(running: RunningSite, name: str) -> Iterator[str]:
     if name not in running.site.ha_nodes:
         return
-    state = pair.status(running.seen_as(PairNodes))
+    state = pair.query_pair_status(running.seen_as(PairNodes))
     (own,) = (one for one in state.nodes if one.name == name)
     (other,) = (one for one in state.nodes if one.name != name)
     if own.holds_anything or not other.active:

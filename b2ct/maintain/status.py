@@ -399,7 +399,7 @@ def _host(host: Host) -> HostState:
 def _pair(running: RunningSite, report: Status) -> list[str]:
     if running.site.ha is None:
         return []
-    state = pair.status(running.seen_as(PairNodes))
+    state = pair.query_pair_status(running.seen_as(PairNodes))
     report.active = state.active.name if state.active else None
     return [f"failover pair: {problem}" for problem in state.problems]
 
@@ -407,7 +407,10 @@ def _pair(running: RunningSite, report: Status) -> list[str]:
 def _san(running: RunningSite, _report: Status) -> list[str]:
     if running.site.san is None:
         return []
-    return [f"SAN: {problem}" for problem in san.status(running.seen_as(ClusterMembers)).problems]
+    return [
+        f"SAN: {problem}"
+        for problem in san.query_san_status(running.seen_as(ClusterMembers)).problems
+    ]
 
 
 def _caches(running: RunningSite, report: Status) -> list[str]:

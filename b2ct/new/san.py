@@ -10,7 +10,7 @@ from ipaddress import IPv4Address, IPv4Network
 from itertools import count, islice
 from typing import Final
 
-from b2ct.check.clusters.san import MOST_MEMBERS
+from b2ct.check.clusters.san import MAX_GFS2_MEMBERS
 from b2ct.model import SanTransport
 from b2ct.model.clusters.san import Iqn, Wwid
 from b2ct.model.networks.addresses import Address4, Subnet4
@@ -108,10 +108,10 @@ def _check_transport(text: str) -> str:
 
 
 def _members_problem(answers: Mapping[str, str]) -> str:
-    if not HAS_SAN.holds(answers) or 2 <= int(answers["hypervisors"]) <= MOST_MEMBERS:
+    if not HAS_SAN.holds(answers) or 2 <= int(answers["hypervisors"]) <= MAX_GFS2_MEMBERS:
         return ""
-    if int(answers["hypervisors"]) > MOST_MEMBERS:
-        return f"GFS2 is shared by at most {MOST_MEMBERS} hypervisors; give a smaller number"
+    if int(answers["hypervisors"]) > MAX_GFS2_MEMBERS:
+        return f"GFS2 is shared by at most {MAX_GFS2_MEMBERS} hypervisors; give a smaller number"
     return "a SAN is shared by two hypervisors or more; give a larger number, or no SAN"
 
 

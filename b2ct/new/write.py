@@ -11,7 +11,7 @@ from urllib.parse import urlsplit
 
 import jinja2
 
-from b2ct.check.el import lacks
+from b2ct.check.el import lacks_package
 from b2ct.check.nodes.sources import ELREPO
 from b2ct.errors import B2ctError
 from b2ct.load import VAULT_FILE, check_text
@@ -58,7 +58,7 @@ def site_text(answers: Answers, file: Path, shown: str) -> str:
         cache_gib=CACHE_GIB,
         package_domain=_package_domain(release),
         cluster=_cluster_name(answers.name),
-        has_gfs2=not lacks(release, "gfs2-utils"),
+        has_gfs2=not lacks_package(release, "gfs2-utils"),
     )
 
 

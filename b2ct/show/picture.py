@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from ipaddress import IPv4Interface, IPv6Interface
 
-from b2ct.check.nodes.volumes import capacity, reserved
+from b2ct.check.nodes.volumes import capacity, reserved_bytes
 from b2ct.model import (
     Disk,
     DiskRule,
@@ -279,7 +279,7 @@ def _slices(node: ResolvedNode, group: VolumeGroup) -> tuple[Slice, ...]:
     each = (group.disk.size if group.disk else None) or 0
     room = capacity(group, each, node.release) if each else 0
     fixed = sum(volume.size for volume in group.volumes.values() if volume.size != "rest")
-    own = reserved(node.release)
+    own = reserved_bytes(node.release)
     slices = [] if group.key else [Slice("boot", "boot", own, format_size(own), "/boot, EFI")]
     free = room
     for name, volume in group.volumes.items():

@@ -84,8 +84,8 @@ def test_the_attributes_that_the_datastore_module_guards_are_fixed():
 
 def test_a_free_form_key_that_names_a_path_device_driver_or_id_is_safe_only_with_a_reason():
     sections = {"datastore": "datastores", "network": "virtual_networks", "image": "images"}
-    paths = [("opennebula", "settings", key) for key in frontend.attributes()]
-    for place, keys in readers.places().items():
+    paths = [("opennebula", "settings", key) for key in frontend.oned_attributes()]
+    for place, keys in readers.attribute_specs().items():
         if section := sections.get(place.partition(":")[0]):
             paths += [("opennebula", section, "name", "attributes", key) for key in keys]
     safe = {path[-1] for path in paths if on_change(path).change_class is ChangeClass.SAFE}

@@ -12,7 +12,7 @@ import pytest
 import yaml
 
 from b2ct.check.clusters import san
-from b2ct.check.el import MAJORS, facts, repository
+from b2ct.check.el import EL_MAJORS, el_facts, package_repository
 from b2ct.check.networks import vpn
 from b2ct.check.nodes import sources
 from b2ct.check.rules import RULES
@@ -50,14 +50,14 @@ OWN_REPOSITORIES = {
 IDS = {"highavailability": "HighAvailability", "resilientstorage": "ResilientStorage"}
 #: What a release lacks, and the rule of `b2ct check` that tells of it.
 TOLD = {
-    "dlm": san.driver,
-    "gfs2-utils": san.driver,
-    "wireguard-tools": vpn.ends,
-    "opennebula-sunstone": sources.published,
-    "/usr/bin/alertmanager": monitoring.packages,
-    "/usr/bin/amtool": monitoring.packages,
-    "/usr/bin/prometheus": monitoring.packages,
-    "/usr/bin/promtool": monitoring.packages,
+    "dlm": san.check_driver,
+    "gfs2-utils": san.check_driver,
+    "wireguard-tools": vpn.check_vpn_nodes,
+    "opennebula-sunstone": sources.check_packages_published,
+    "/usr/bin/alertmanager": monitoring.check_el_packages,
+    "/usr/bin/amtool": monitoring.check_el_packages,
+    "/usr/bin/prometheus": monitoring.check_el_packages,
+    "/usr/bin/promtool": monitoring.check_el_packages,
 }
 
 
@@ -130,7 +130,7 @@ def fence_packages(major: int) -> set[str]:
 ROLES = sorted(path.name for path in (ROOT / "roles").iterdir() if path.name not in DEBIAN_ROLES)
 
 
-@pytest.mark.parametrize("major", MAJORS)
+@pytest.mark.parametrize("major", EL_MAJORS)
 def test_packages_of_the_roles_are_known(major: int) -> None:
     wrong = []
     for role in ROLES:
@@ -140,10 +140,10 @@ def test_packages_of_the_roles_are_known(major: int) -> None:
         enabled |= {"ResilientStorage"} if role == "san" else set()
         enabled |= OWN_REPOSITORIES.get(role, set()) | {"BaseOS", "AppStream", "extras"}
         for package in sorted(installed(role, major)):
-            if package not in facts("package"):
+            if package not in el_facts("package"):
                 wrong.append(f"{role}: nobody knows whether EL {major} has {package}")
                 continue
-            found = repository(package, major)
+            found = package_repository(package, major)
             if found is None and package not in TOLD:
                 wrong.append(f"{role}: EL {major} lacks {package}, and `b2ct check` says nothing")
             elif found is not None and found not in enabled:
@@ -155,7 +155,7 @@ def test_what_a_release_lacks_is_told_by_a_rule_that_runs() -> None:
     assert set(TOLD.values()) <= set(RULES)
 
 
-@pytest.mark.parametrize("major", MAJORS)
+@pytest.mark.parametrize("major", EL_MAJORS)
 def test_names_of_the_kickstarts_are_known(major: int) -> None:
     texts = {kind: rendered(f"almalinux-{major}", kind).text for kind in (*Kind, None)}
     for file in ROOT.glob(f"tests/golden/kickstart-worker/*-{major}-*.ks"):
@@ -167,14 +167,14 @@ def test_names_of_the_kickstarts_are_known(major: int) -> None:
         wrong = [
             name
             for name in names - SITE_PACKAGES
-            if name not in facts("package")
-            or repository(name, major) not in {"BaseOS", "AppStream"}
+            if name not in el_facts("package")
+            or package_repository(name, major) not in {"BaseOS", "AppStream"}
         ]
         assert wrong == [], kind
         (units,) = re.findall(r"^services --enabled=(\S+)", text, re.M)
-        assert set(units.split(",")) <= set(facts("unit"))
+        assert set(units.split(",")) <= set(el_facts("unit"))
         services = re.findall(r"service=(\S+)", re.search(r"^firewall .*", text, re.M)[0])
-        assert set(services) <= set(facts("firewall"))
+        assert set(services) <= set(el_facts("firewall"))
 
 
 def test_units_of_the_checks_and_roles_are_known() -> None:
@@ -185,7 +185,7 @@ def test_units_of_the_checks_and_roles_are_known() -> None:
         found |= set(ast.literal_eval(units[1])) if units else set()
         found |= set(re.findall(r'\.service\("([^"{]+)"\)', text))
     for role in ROLES:
-        for major in MAJORS:
+        for major in EL_MAJORS:
             text = str(variables(role, major))
             found |= set(re.findall(r"[\w@-]+\.(?:service|socket|timer)\b", text))
         for task in tasks(role):
@@ -196,9 +196,9 @@ def test_units_of_the_checks_and_roles_are_known() -> None:
         for file in (ROOT / "roles").glob("*/templates/etc/systemd/system/*.j2")
     }
     plain = {re.sub(r"\.(service|socket|timer)$", "", name) for name in found} - own - DEBIAN_UNITS
-    units = facts("unit")
+    units = el_facts("unit")
     assert {name for name in plain if not name.startswith("b2ct-")} - set(units) == set()
-    assert {package for (package,) in units.values()} <= set(facts("package"))
+    assert {package for (package,) in units.values()} <= set(el_facts("package"))
 
 
 def test_roles_ask_selinux_for_what_they_need_and_by_known_names() -> None:
@@ -228,11 +228,11 @@ def test_roles_ask_selinux_for_what_they_need_and_by_known_names() -> None:
         re.sub(r"(?m)^;.*", "", f.read_text()) for f in (ROOT / "roles").glob("*/files/*.cil")
     ]
     types = {name for text in texts for name in re.findall(r"\b(?!b2ct_)\w+_t\b", text)}
-    assert (booleans, types) == (set(facts("boolean")), set(facts("type")))
+    assert (booleans, types) == (set(el_facts("boolean")), set(el_facts("type")))
 
 
 def test_each_fact_has_its_source() -> None:
-    rows = facts("package").values()
-    assert {len(row) for row in rows} == {2 * len(MAJORS)}
-    used = {source for row in rows for source in row[len(MAJORS) :]}
-    assert used | {"policy"} == set(facts("source"))
+    rows = el_facts("package").values()
+    assert {len(row) for row in rows} == {2 * len(EL_MAJORS)}
+    used = {source for row in rows for source in row[len(EL_MAJORS) :]}
+    assert used | {"policy"} == set(el_facts("source"))

@@ -8,14 +8,14 @@ from pathlib import Path
 import pytest
 from ansible.module_utils.common.arg_spec import ArgumentSpecValidator
 
-from b2ct.collection.roles import arguments
+from b2ct.collection.roles import arguments_by_role
 from b2ct.inventory import Secret, inventory
 from b2ct.load import VaultOptions, load_site
 from b2ct.remote.fleet import Login, plain_fleet
 from tests.support.ansible.plain import ROLES, ROOT, example, specification
 from tests.support.project.role_tasks import tasks
 
-DECLARED = frozenset().union(*arguments().values())
+DECLARED = frozenset().union(*arguments_by_role().values())
 
 
 def plain_variables(folder: Path, host: str) -> dict:

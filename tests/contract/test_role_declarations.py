@@ -47,11 +47,11 @@ OF_THE_RUN = (
 def settings() -> frozenset[str]:
     """Return the names that the inventory or an admin gives a value."""
     example = inventory(load_site(ROOT / "inventories" / "example"))
-    return roles.OF_INVENTORY.union(
+    return roles.INVENTORY_VARIABLES.union(
         {"group_names"},
         example.site_variables,
         *example.host_variables.values(),
-        *roles.arguments().values(),
+        *roles.arguments_by_role().values(),
         (row.old for row in old_names(Kind.VARIABLE)),
     )
 
@@ -71,7 +71,7 @@ def differences(folder: Path, settings: frozenset[str]) -> list[str]:
     """Return what must change in a role's declaration."""
     role = folder.name
     text = with_its_plays(folder)
-    declared = roles.declaration(role)
+    declared = roles.role_declaration(role)
     if declared is None:
         return ["write meta/b2ct.yml"]
     read = {
@@ -86,7 +86,7 @@ def differences(folder: Path, settings: frozenset[str]) -> list[str]:
     hosts = APART.get(role, hosts)
     too_few = ["alone", "control", "others", "together"].index
     return [
-        *(f"add {name} to reads" for name in sorted(read - roles.inputs(role))),
+        *(f"add {name} to reads" for name in sorted(read - roles.role_inputs(role))),
         *(f"remove {name} from reads" for name in declared.reads if name not in read),
         *(f"add {name} to includes" for name in sorted(text.includes - {role, *declared.includes})),
         *(f"remove {name} from includes" for name in set(declared.includes) - text.includes),
@@ -115,7 +115,9 @@ def test_only_its_step_reads_a_variable() -> None:
     for role in ROLES:
         own = roles.role_variables(role, "vars/main")
         files = [it for it in (ROOT / "roles" / role).glob("[ht]*/**/*") if it.is_file()]
-        for name in (name for names in roles.declaration(role).steps.values() for name in names):
+        for name in (
+            name for names in roles.role_declaration(role).steps.values() for name in names
+        ):
             names = [name, *(key for key, value in own.items() if name in str(value))]
             pattern = re.compile(rf"\b({'|'.join(names)})\b")
             found[name] = {file.name for file in files if pattern.search(file.read_text())}
@@ -125,11 +127,11 @@ def test_only_its_step_reads_a_variable() -> None:
 @pytest.fixture
 def wpad(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
     """Return a copy of a role, which b2ct reads in its place."""
-    roles.arguments()
+    roles.arguments_by_role()
     monkeypatch.setattr(roles, "collection_folder", lambda _: tmp_path)
-    roles.declaration.cache_clear()
+    roles.role_declaration.cache_clear()
     yield shutil.copytree(ROOT / "roles" / "wpad", tmp_path / "wpad")
-    roles.declaration.cache_clear()
+    roles.role_declaration.cache_clear()
     roles.role_variables.cache_clear()
 
 
@@ -172,7 +174,7 @@ def test_a_wrong_declaration_is_found(
 def test_a_misspelt_declaration_is_refused(text: str, message: str, hint: str, wpad: Path) -> None:
     (wpad / "meta" / "b2ct.yml").write_text(text)
     with pytest.raises(B2ctError) as caught:
-        roles.declaration("wpad")
+        roles.role_declaration("wpad")
     assert caught.value.message.startswith(str(wpad / "meta" / "b2ct.yml"))
     assert message in caught.value.message
     assert hint in caught.value.hint

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import yaml
 
-from b2ct.clusters.pair import PairStatus, status
+from b2ct.clusters.pair import PairStatus, query_pair_status
 from b2ct.clusters.pair_nodes import PairNodes, open_pair
 from b2ct.clusters.recorder import FOLDER
 from b2ct.lab.inventory import write_inventory
@@ -57,7 +57,7 @@ class LabPair:
 
     def active(self) -> str:
         """Give the name of the active node."""
-        found = status(self.nodes)
+        found = query_pair_status(self.nodes)
         assert found.active is not None, found.as_text()
         return found.active.name
 
@@ -70,7 +70,7 @@ class LabPair:
         last: list[PairStatus] = []
 
         def whole() -> bool:
-            last[:] = [status(self.nodes)]
+            last[:] = [query_pair_status(self.nodes)]
             return last[0].good
 
         try:

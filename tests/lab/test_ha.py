@@ -20,9 +20,9 @@ from pathlib import Path
 import pytest
 
 from b2ct.clusters import drill as drills
-from b2ct.clusters.pair import status
+from b2ct.clusters.pair import query_pair_status
 from b2ct.clusters.recorder import Recorder
-from b2ct.clusters.switch import switch
+from b2ct.clusters.switch import switch_over
 from b2ct.derived.pair import address_query
 from b2ct.errors import B2ctError
 from b2ct.model import HaEngine
@@ -91,7 +91,7 @@ def test_a_second_run_changes_nothing_in_check_mode_or_for_real(pair: LabPair) -
 
 def test_a_planned_switch_and_back_loses_nothing(pair: LabPair) -> None:
     for target in ("control2", "control1"):
-        report = drills.drill(
+        report = drills.run_drill(
             pair.nodes, "switch", drills.disruption_of(drills.DrillKind.SWITCH), _progress
         )
         print(report.as_text())
@@ -104,7 +104,7 @@ def test_the_active_node_s_plug_is_pulled_under_load(pair: LabPair) -> None:
     """The other node fences, takes over, and nothing acknowledged is lost; the node returns."""
     source = pair.active()
     starts = pair.starts(source)
-    report = drills.drill(pair.nodes, "kill -9", pair.killed, _progress, limit_s=PATIENCE_S)
+    report = drills.run_drill(pair.nodes, "kill -9", pair.killed, _progress, limit_s=PATIENCE_S)
     print(report.as_text())
     assert report.good, report
     assert report.target == pair.nodes.other(source)
@@ -169,12 +169,12 @@ def test_a_broken_replication_moves_nothing(pair: LabPair) -> None:
             pair.wait_volume(active, r"UpToDate/Outdated")
             assert recorder.wait(10, PATIENCE_S), "writes go on"
             assert pair.active() == active
-            found = status(pair.nodes)
+            found = query_pair_status(pair.nodes)
             # Heartbeat's copy is told so itself; Pacemaker is told who may be active.
             why = "Outdated" if heartbeat else f"{standby} cannot take over"
             assert any(why in problem for problem in found.problems), found.as_text()
             with pytest.raises(B2ctError, match="not ready for a switch"):
-                switch(pair.nodes, None, _progress)
+                switch_over(pair.nodes, None, _progress)
         pair.wait_whole()
     assert pair.starts(standby) == starts, "nobody was fenced"
     assert {number for number, _ in recorder.acknowledged} <= pair.kept("replication")
@@ -243,7 +243,7 @@ def test_a_disk_that_fails_is_left_and_the_active_node_goes_on(pair: LabPair) ->
         pair.wait_volume(active, r"Diskless/UpToDate")
         assert recorder.wait(20, PATIENCE_S), "writes go on"
     assert pair.active() == active
-    found = status(pair.nodes)
+    found = query_pair_status(pair.nodes)
     assert f"{active}: its copy of database is Diskless" in found.problems
     told = pair.nodes.run(active, "journalctl --no-pager -t b2ct-drbd -o cat").text
     assert "this machine's disk failed" in told
@@ -266,7 +266,7 @@ def test_a_full_volume_refuses_writes_and_moves_nothing(pair: LabPair) -> None:
     assert "No space left" in told.text
     with Recorder(pair.nodes, pair.nodes.other(active), "full") as recorder:
         assert not recorder.wait(1, 30), "nothing is acknowledged that has no room"
-        assert status(pair.nodes).good
+        assert query_pair_status(pair.nodes).good
         assert pair.nodes.run(active, f"rm {MOUNT}/full*").code == 0
         assert recorder.wait(10, PATIENCE_S), recorder.error
     assert pair.active() == active
@@ -378,7 +378,7 @@ def test_the_pair_is_shut_down_under_load_and_started(pair: LabPair, tmp_path: P
         before = f"journalctl --boot=-1 --since=@{since} --dmesg | grep -o 'role([^)]*)'"
         of_active, of_standby = life.said(before, [active, standby])
     assert "Primary -> Secondary" in of_active and "Primary" not in of_standby
-    assert status(pair.nodes).good
+    assert query_pair_status(pair.nodes).good
     assert {number for number, _ in recorder.acknowledged} <= pair.kept("shutdown")
 
 

@@ -93,7 +93,7 @@ def acknowledged(told: Path) -> set[int]:
 def drilled(pair: LabPair, kind: str, disrupt: drills.Disruption, first: int, folder: Path) -> None:
     """Do a drill while rows are committed: none that was told may be missing after it."""
     with commits(pair, first, folder) as told:
-        report = drills.drill(pair.nodes, kind, disrupt, lambda *_: None, limit_s=PATIENCE_S)
+        report = drills.run_drill(pair.nodes, kind, disrupt, lambda *_: None, limit_s=PATIENCE_S)
     print(report.as_text())
     assert report.good, report
     assert runs_on(pair) == [report.target] == [pair.active()]

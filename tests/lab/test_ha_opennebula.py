@@ -25,7 +25,7 @@ from xml.etree import ElementTree
 
 import pytest
 
-from b2ct.clusters.switch import GROUP
+from b2ct.clusters.switch import RESOURCE_GROUP
 from b2ct.lab.inventory import FOLDER
 from b2ct.lab.lab import Lab
 from tests.lab import real
@@ -45,8 +45,8 @@ ENGINE = os.environ.get("B2CT_TEST_ENGINE") or "heartbeat"
 #: Moves the services away from a node, without the lock that `b2ct ha switch` takes.
 MOVE = {
     "heartbeat": "/usr/share/heartbeat/hb_standby all",
-    "pacemaker": f"crm_resource -r {GROUP} --move && crm_resource --wait"
-    f" && crm_resource -r {GROUP} --clear",
+    "pacemaker": f"crm_resource -r {RESOURCE_GROUP} --move && crm_resource --wait"
+    f" && crm_resource -r {RESOURCE_GROUP} --clear",
 }
 NODES = ("control1", "control2")
 FRONT = "https://10.77.0.5"

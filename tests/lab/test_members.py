@@ -250,7 +250,7 @@ def test_heartbeat_rejects_no_packet_while_its_key_changes(members, monkeypatch)
     pair = HYPERVISORS[:2]
     start = "systemctl start heartbeat"
     state = SimpleNamespace(active=SimpleNamespace(name="node1"))
-    monkeypatch.setattr("b2ct.clusters.pair.status", lambda _: state)
+    monkeypatch.setattr("b2ct.clusters.pair.query_pair_status", lambda _: state)
 
     def log(*names):
         return "".join(members.run(name, "cat /var/log/ha.log", check=False) for name in names)

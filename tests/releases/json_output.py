@@ -173,9 +173,9 @@ def deployment_commands() -> dict[str, list[Any]]:
         **{name: [playbook_events()] for name in PLAYBOOK_COMMANDS},
         "deploy": [playbook_events(), {"leftovers": leftovers}],
         "install": [
-            literal_keys(install_report.Plan.as_json),
-            literal_keys(install_report.Outcome.as_json),
-            literal_keys(install_report._facts),
+            literal_keys(install_report.InstallPlan.as_json),
+            literal_keys(install_report.InstallOutcome.as_json),
+            literal_keys(install_report._target_fields),
             {"step": literal_keys(install_report.ProgressView.__call__)},
         ],
         "discover": [

@@ -1,1 +1,1 @@
-"""Rules about what several nodes share: storage, the failover pair and the database."""
+"""Rules about what several nodes share: storage, the HA pair and the database."""

@@ -1,4 +1,4 @@
-"""Rules about the cluster of the hypervisors."""
+"""Rules about the hypervisors' Pacemaker cluster."""
 
 from __future__ import annotations
 
@@ -7,11 +7,11 @@ from b2ct.check.report import Report, short_list
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import Role, Site
 
-_NODES: YamlPath = ("cluster", "nodes")
+_NODES_PATH: YamlPath = ("cluster", "nodes")
 
 
-def members(report: Report) -> None:
-    """The members are at least two different hypervisors of the site."""
+def check_members(report: Report) -> None:
+    """Check that the cluster's members are at least two distinct hypervisors of the site."""
     site = report.site
     if site.cluster is None:
         return
@@ -28,34 +28,34 @@ def members(report: Report) -> None:
         )
         return False
 
-    named = with_paths(_NODES, site.cluster.nodes)
-    check_names(report, "nodes", named, among=hypervisors, fits=is_hypervisor)
-    if len(_known(site)) < 2:
+    named_nodes = with_paths(_NODES_PATH, site.cluster.nodes)
+    check_names(report, "nodes", named_nodes, suggestions=hypervisors, is_suitable=is_hypervisor)
+    if len(_valid_members(site)) < 2:
         report.problem(
-            _NODES if site.cluster.nodes else ("cluster",),
-            f"a cluster needs at least two hypervisors, not {len(_known(site))}",
+            _NODES_PATH if site.cluster.nodes else ("cluster",),
+            f"a cluster needs at least two hypervisors, not {len(_valid_members(site))}",
             "name at least two hypervisors, or remove the section",
             depends_on=[("nodes",)],
         )
 
 
-def releases(report: Report) -> None:
-    """All members run Enterprise Linux, or all run Debian: Pacemaker and dlm differ."""
+def check_releases(report: Report) -> None:
+    """Check that all members run Enterprise Linux, or all Debian: Pacemaker and dlm differ."""
     site = report.site
     if site.cluster is None:
         return
-    kinds: dict[str, list[str]] = {}
-    for name in _known(site):
-        kinds.setdefault(site.resolved[name].release.group, []).append(name)
-    if len(kinds) < 2:
+    names_by_release: dict[str, list[str]] = {}
+    for name in _valid_members(site):
+        names_by_release.setdefault(site.resolved[name].release.group, []).append(name)
+    if len(names_by_release) < 2:
         return
-    families = {site.resolved[names[0]].release.family for names in kinds.values()}
+    families = {site.resolved[names[0]].release.family for names in names_by_release.values()}
     summary = ", ".join(
-        f"{short_list(names)} {'has' if len(names) == 1 else 'have'} {kind}"
-        for kind, names in kinds.items()
+        f"{short_list(names)} {'has' if len(names) == 1 else 'have'} {release_group}"
+        for release_group, names in names_by_release.items()
     )
     depends: list[YamlPath] = [("nodes",), ("install", "release")]
-    path = _NODES if site.cluster.nodes else ("cluster",)
+    path = _NODES_PATH if site.cluster.nodes else ("cluster",)
     if len(families) > 1:
         report.problem(
             path,
@@ -72,44 +72,48 @@ def releases(report: Report) -> None:
         )
 
 
-def links(report: Report) -> None:
-    """Each link is a network on which each member has a fixed address."""
+def check_links(report: Report) -> None:
+    """Check that each cluster link is a network on which every member has a fixed address."""
     site = report.site
     if site.cluster is None:
         return
-    named = with_paths(("cluster", "links"), site.cluster.links)
-    for path, network in check_names(report, "networks", named):
-        _fixed(report, path, network)
+    named_links = with_paths(("cluster", "links"), site.cluster.links)
+    for path, network in check_names(report, "networks", named_links):
+        _check_fixed_addresses(report, path, network)
     if not site.cluster.links:
         for network in site.cluster_links:
-            _fixed(report, ("cluster",), network)
+            _check_fixed_addresses(report, ("cluster",), network)
     if len(site.cluster_links) == 1:
-        _second_link(report)
+        _suggest_second_link(report)
 
 
-def _fixed(report: Report, path: YamlPath, network: str) -> None:
+def _check_fixed_addresses(report: Report, path: YamlPath, network: str) -> None:
+    """Report the members that have no fixed address on a network."""
     site = report.site
-    without = [name for name in _known(site) if not _has_fixed(site, name, network)]
-    has = "has" if len(without) == 1 else "have"
-    if without:
+    lacking_members = [
+        name for name in _valid_members(site) if not _has_fixed_address(site, name, network)
+    ]
+    verb = "has" if len(lacking_members) == 1 else "have"
+    if lacking_members:
         report.problem(
             path,
-            f"{short_list(without)} {has} no fixed address on {network!r}",
+            f"{short_list(lacking_members)} {verb} no fixed address on {network!r}",
             f"write one under addresses.{network} of each member, or name another network",
             depends_on=[
                 ("networks", network),
-                *(("nodes", name) for name in without),
+                *(("nodes", name) for name in lacking_members),
                 ("hardware",),
             ],
         )
 
 
-def _second_link(report: Report) -> None:
+def _suggest_second_link(report: Report) -> None:
+    """Suggest another network as a second link, if all members have a fixed address on it."""
     site = report.site
-    names = _known(site)
+    names = _valid_members(site)
     for network in site.networks:
         if network not in site.cluster_links and all(
-            _has_fixed(site, name, network) for name in names
+            _has_fixed_address(site, name, network) for name in names
         ):
             report.note(
                 ("cluster", "links") if site.cluster and site.cluster.links else ("cluster",),
@@ -121,27 +125,27 @@ def _second_link(report: Report) -> None:
             return
 
 
-def fenced(report: Report) -> None:
-    """Each member has fencing, without which storage must not be shared."""
+def check_fencing(report: Report) -> None:
+    """Check that each member has a fence device, without which storage must not be shared."""
     site = report.site
     if site.cluster is None and site.san is None:
         return
-    what = "cluster" if site.cluster is not None else "san"
-    for name in _known(site):
+    section = "cluster" if site.cluster is not None else "san"
+    for name in _valid_members(site):
         if not site.resolved[name].fence:
             report.problem(
                 ("nodes", name),
-                f"no fencing: the members of the {what} cannot switch {name} off, so its data "
+                f"no fencing: the members of the {section} cannot switch {name} off, so its data "
                 "would stay locked, or two nodes would write to it",
                 "add fence: with its BMC (docs/core/set-up-the-san.md), or"
                 " remove the section"
-                f" {what}",
-                depends_on=[(what,), ("hardware",)],
+                f" {section}",
+                depends_on=[(section,), ("hardware",)],
             )
 
 
-def use(report: Report) -> None:
-    """A cluster has storage to share."""
+def check_has_san(report: Report) -> None:
+    """Note a cluster that has no SAN to share."""
     if report.site.cluster is not None and report.site.san is None:
         report.note(
             ("cluster",),
@@ -150,7 +154,8 @@ def use(report: Report) -> None:
         )
 
 
-def _known(site: Site) -> list[str]:
+def _valid_members(site: Site) -> list[str]:
+    """Return the cluster's members that are hypervisors of the site, without duplicates."""
     return [
         name
         for name in dict.fromkeys(site.cluster_nodes)
@@ -158,6 +163,6 @@ def _known(site: Site) -> list[str]:
     ]
 
 
-def _has_fixed(site: Site, name: str, network: str) -> bool:
+def _has_fixed_address(site: Site, name: str, network: str) -> bool:
     link = site.resolved[name].link_on(network)
     return link is not None and bool(link.fixed)

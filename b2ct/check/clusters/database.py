@@ -8,8 +8,8 @@ from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import DatabaseMode, OpenNebulaDatabase, Role
 
 
-def nodes(report: Report) -> None:
-    """The servers and the arbitrator are nodes of the site, each once."""
+def check_nodes(report: Report) -> None:
+    """Check that the database servers and the Galera arbitrator are distinct site nodes."""
     site = report.site
     section = site.mariadb
     check_names(report, "nodes", with_paths(("mariadb", "nodes"), section.nodes))
@@ -34,8 +34,8 @@ def nodes(report: Report) -> None:
         )
 
 
-def votes(report: Report) -> None:
-    """A majority is left when one of the members of a cluster fails."""
+def check_quorum(report: Report) -> None:
+    """Check the number of servers: one in single mode; for Galera, an odd number of votes."""
     site = report.site
     section = site.mariadb
     servers = site.database_nodes
@@ -47,9 +47,9 @@ def votes(report: Report) -> None:
                 "name one, or write mode: galera",
             )
         return
-    members = len(servers)
+    vote_count = len(servers)
     if section.arbitrator is not None:
-        members += 1
+        vote_count += 1
     depends: list[YamlPath] = [("nodes",), ("mariadb", "nodes"), ("mariadb", "arbitrator")]
     path: YamlPath = ("mariadb", "mode")
     if len(servers) < 2:
@@ -60,17 +60,17 @@ def votes(report: Report) -> None:
             "name two servers and an arbitrator, or three servers, in nodes",
             depends_on=depends,
         )
-    elif members % 2 == 0:
+    elif vote_count % 2 == 0:
         report.problem(
             path,
-            f"{members} votes give no majority when the network splits the servers in halves",
+            f"{vote_count} votes give no majority when the network splits the servers in halves",
             "add an arbitrator, or make the number of servers odd",
             depends_on=depends,
         )
 
 
-def addresses(report: Report) -> None:
-    """The members of a cluster have IPv4 addresses: the role cannot set up Galera for others."""
+def check_galera_ipv4(report: Report) -> None:
+    """Check that Galera members have IPv4 addresses: the role supports no others."""
     site = report.site
     if site.mariadb.mode is not DatabaseMode.GALERA:
         return
@@ -85,16 +85,16 @@ def addresses(report: Report) -> None:
             )
 
 
-def local(report: Report) -> None:
-    """OpenNebula asks the database on its own machine only: nothing of it is in the network."""
+def check_on_control_nodes(report: Report) -> None:
+    """Check that each node that runs OpenNebula has the database: it connects only locally."""
     site = report.site
     servers = site.database_nodes
     if site.opennebula.database is not OpenNebulaDatabase.MARIADB or not site.mariadb.nodes:
         return
-    control = site.with_role(Role.CONTROL)
+    control_nodes = site.with_role(Role.CONTROL)
     if site.mariadb.mode is DatabaseMode.SINGLE:
-        control = control[:1]
-    for name in control:
+        control_nodes = control_nodes[:1]
+    for name in control_nodes:
         if name not in servers:
             report.problem(
                 ("mariadb", "nodes"),

@@ -1,4 +1,4 @@
-"""Rules about the failover pair: two alike nodes that can watch, copy to and fence each other."""
+"""Rules about the HA pair: two similar nodes that monitor, replicate to and fence each other."""
 
 from __future__ import annotations
 
@@ -29,24 +29,24 @@ from b2ct.model.opennebula.cloud import DatastoreType
 from b2ct.model.paths import MARIADB_DATA, ONEADMIN_HOME
 from b2ct.text.suggest import did_you_mean
 
-#: Missed heartbeats in a row before a node may count as dead: a busy node misses one at times.
-_LEAST_MISSED: Final = 5
-#: DRBD notices a broken link within 5 s, asks the other node for 5 s more, and fences.
-_LEAST_DEADTIME: Final = 15
+#: Consecutive missed heartbeats before a node may count as dead: a busy node sometimes misses one.
+_MIN_MISSED_HEARTBEATS: Final = 5
+#: DRBD notices a broken link within 5 s, probes the other node for 5 s more, and then fences.
+_MIN_DEADTIME_S: Final = 15
 
 
-def nodes(report: Report) -> None:
-    """The pair is two control nodes of one family."""
+def check_nodes(report: Report) -> None:
+    """Check that the HA pair is two control nodes of the same OS family."""
     site = report.site
     if site.ha is None:
         return
-    named = with_paths(("ha", "nodes"), site.ha.nodes)
+    named_nodes = with_paths(("ha", "nodes"), site.ha.nodes)
     check_names(
         report,
         "nodes",
-        named,
-        again="name the other node of the HA pair",
-        fits=lambda path, name: _controls(report, path, name),
+        named_nodes,
+        repeat_hint="name the other node of the HA pair",
+        is_suitable=lambda path, name: _check_is_control_node(report, path, name),
     )
     if len(site.ha_nodes) != 2:
         report.problem(
@@ -67,7 +67,8 @@ def nodes(report: Report) -> None:
         )
 
 
-def _controls(report: Report, path: YamlPath, name: str) -> bool:
+def _check_is_control_node(report: Report, path: YamlPath, name: str) -> bool:
+    """Return whether a node has the control role; report a problem if it does not."""
     if Role.CONTROL in report.site.nodes[name].roles:
         return True
     report.problem(
@@ -79,8 +80,8 @@ def _controls(report: Report, path: YamlPath, name: str) -> bool:
     return False
 
 
-def engine(report: Report) -> None:
-    """Heartbeat exists for Debian only."""
+def check_engine(report: Report) -> None:
+    """Check that Heartbeat is used only on Debian, the only family that packages it."""
     site = report.site
     if site.ha is None or site.ha.engine is not HaEngine.HEARTBEAT:
         return
@@ -96,8 +97,8 @@ def engine(report: Report) -> None:
             return
 
 
-def one_cluster(report: Report) -> None:
-    """A machine is a member of one cluster: the pair's own, or the hypervisors'."""
+def check_not_in_cluster(report: Report) -> None:
+    """Check that no node of the HA pair is also a member of the hypervisors' cluster."""
     site = report.site
     if site.ha is None or site.cluster is None:
         return
@@ -111,21 +112,21 @@ def one_cluster(report: Report) -> None:
             )
 
 
-def fencing(report: Report) -> None:
-    """Each node of the pair can be switched off by the other one, by nothing less than its power.
+def check_fencing(report: Report) -> None:
+    """Check that each node of the HA pair has fence devices, and that they cut its power.
 
-    A node that only lost its network or its shared disks writes on to its own copy of the volumes.
+    A node that loses only its network or SAN access keeps writing to its own copy of the volumes.
     """
     site = report.site
-    judged: set[YamlPath] = set()
+    reported_paths: set[YamlPath] = set()
     for name in site.ha_nodes:
         if name not in site.resolved:
             continue
         for position, device in enumerate(site.resolved[name].fence):
             path = fence_device_path(site, name, position)
             effect = AGENTS_WITHOUT_POWER_OFF.get(device.agent)
-            if effect is not None and path not in judged:
-                judged.add(path)
+            if effect is not None and path not in reported_paths:
+                reported_paths.add(path)
                 report.problem(
                     (*path, "agent"),
                     f"{device.agent} leaves {name} running (it {effect}):"
@@ -143,43 +144,45 @@ def fencing(report: Report) -> None:
             )
 
 
-def address(report: Report) -> None:
-    """The address that moves is one of the service network's."""
+def check_virtual_ip(report: Report) -> None:
+    """Check that the HA pair's virtual IP is an IPv4 address of the service network."""
     site = report.site
-    service = site.service_network_of(site.ha_nodes)
-    if site.ha is None or service is None:
+    service_network = site.service_network_of(site.ha_nodes)
+    if site.ha is None or service_network is None:
         return
-    moving = site.networks[service].service_addresses
-    if site.ha.address not in moving:
+    virtual_ips = site.networks[service_network].service_addresses
+    if site.ha.address not in virtual_ips:
         report.problem(
             ("ha", "address"),
-            f"the network {service!r} has no virtual IP {site.ha.address!r}",
-            did_you_mean(site.ha.address, moving)
-            if moving
-            else f"add it under networks.{service}.service_addresses",
-            depends_on=[("networks", service)],
+            f"the network {service_network!r} has no virtual IP {site.ha.address!r}",
+            did_you_mean(site.ha.address, virtual_ips)
+            if virtual_ips
+            else f"add it under networks.{service_network}.service_addresses",
+            depends_on=[("networks", service_network)],
         )
-    elif isinstance(moving[site.ha.address], IPv6Address):
+    elif isinstance(virtual_ips[site.ha.address], IPv6Address):
         report.problem(
             ("ha", "address"),
-            f"{moving[site.ha.address]} is an IPv6 address, but the HA pair moves IPv4 only",
+            f"{virtual_ips[site.ha.address]} is an IPv6 address, but the HA pair moves IPv4 only",
             "name an IPv4 address under service_addresses",
-            depends_on=[("networks", service)],
+            depends_on=[("networks", service_network)],
         )
 
 
-def links(report: Report) -> None:
-    """Both nodes have a fixed IPv4 address on every link."""
+def check_links(report: Report) -> None:
+    """Check that both nodes of the HA pair have a fixed IPv4 address on every link."""
     site = report.site
     if site.ha is None:
         return
-    service = site.service_network_of(site.ha_nodes)
-    links = site.ha.links or ((service,) if service else ())
+    service_network = site.service_network_of(site.ha_nodes)
+    links = site.ha.links or ((service_network,) if service_network else ())
     if site.ha.links:
-        named = with_paths(("ha", "links"), links)
+        named_links = with_paths(("ha", "links"), links)
     else:
-        named = [(("ha",), network) for network in links]
-    for path, network in check_names(report, "networks", named, again="name another network"):
+        named_links = [(("ha",), network) for network in links]
+    for path, network in check_names(
+        report, "networks", named_links, repeat_hint="name another network"
+    ):
         for name in site.ha_nodes:
             if name not in site.nodes:
                 continue
@@ -200,96 +203,103 @@ def links(report: Report) -> None:
         )
 
 
-def times(report: Report) -> None:
-    """A node is given up after several missed signs of life, not after one."""
+def check_deadtime(report: Report) -> None:
+    """Check that the deadtime spans several heartbeats, and is long enough for Heartbeat."""
     section = report.site.ha
-    if section is not None and section.deadtime < _LEAST_MISSED * section.keepalive:
+    if section is not None and section.deadtime < _MIN_MISSED_HEARTBEATS * section.keepalive:
         report.problem(
             ("ha", "deadtime"),
             f"a node would be fenced after {section.deadtime} s,"
             f" with a heartbeat every {section.keepalive} s",
-            f"write {_LEAST_MISSED * section.keepalive} or more; 20 is usual",
+            f"write {_MIN_MISSED_HEARTBEATS * section.keepalive} or more; 20 is usual",
             depends_on=[("ha", "keepalive")],
         )
-    failover = pair(report.site)
+    ha_pair = pair(report.site)
     if (
         section is not None
-        and failover is not None
-        and failover.engine is HaEngine.HEARTBEAT
-        and section.deadtime < _LEAST_DEADTIME
+        and ha_pair is not None
+        and ha_pair.engine is HaEngine.HEARTBEAT
+        and section.deadtime < _MIN_DEADTIME_S
     ):
         report.problem(
             ("ha", "deadtime"),
             f"with Heartbeat {section.deadtime} s is too short: when all links break, both nodes"
             " would switch each other off at once",
-            f"write {_LEAST_DEADTIME} or more; 20 is usual",
+            f"write {_MIN_DEADTIME_S} or more; 20 is usual",
             depends_on=[("ha", "engine")],
         )
 
 
-def volumes(report: Report) -> None:
-    """Each volume is on both nodes, for DRBD, of one size, and mounted in a place of its own."""
+def check_volumes(report: Report) -> None:
+    """Check that each HA volume is a DRBD volume of the same size on both nodes.
+
+    No other volume may have the same mount point.
+    """
     site = report.site
     if site.ha is None:
         return
-    mounted: dict[str, str] = {}
+    volume_by_mount: dict[str, str] = {}
     for volume, ha_volume in site.ha.volumes.items():
         path: YamlPath = ("ha", "volumes", volume)
         sizes: dict[str, int | str] = {}
         for name in site.ha_nodes:
             if name not in site.nodes:
                 continue
-            known = merged_hardware(site, site.nodes[name]).volumes
+            node_volumes = merged_hardware(site, site.nodes[name]).volumes
             depends: list[YamlPath] = [("nodes", name), ("hardware",)]
-            if volume not in known:
-                drbd = [other for other, one in known.items() if one.purpose is VolumePurpose.DRBD]
+            if volume not in node_volumes:
+                drbd_volumes = [
+                    other_name
+                    for other_name, other_volume in node_volumes.items()
+                    if other_volume.purpose is VolumePurpose.DRBD
+                ]
                 report.problem(
                     path,
                     f"{name} has no volume {volume!r}",
-                    did_you_mean(volume, drbd)
-                    if drbd
+                    did_you_mean(volume, drbd_volumes)
+                    if drbd_volumes
                     else "add it to the node's volumes with purpose: drbd",
                     depends_on=depends,
                 )
                 continue
-            if known[volume].purpose is not VolumePurpose.DRBD:
+            if node_volumes[volume].purpose is not VolumePurpose.DRBD:
                 report.problem(
                     path,
-                    f"on {name} this volume is of purpose {known[volume].purpose.value}",
+                    f"on {name} this volume is of purpose {node_volumes[volume].purpose.value}",
                     "write purpose: drbd there, and remove its mount",
                     depends_on=depends,
                 )
-            for other, one in known.items():
-                if one.mount == ha_volume.mount:
+            for other_name, other_volume in node_volumes.items():
+                if other_volume.mount == ha_volume.mount:
                     report.problem(
                         (*path, "mount"),
-                        f"on {name} the volume {other!r} is mounted at {ha_volume.mount}",
+                        f"on {name} the volume {other_name!r} is mounted at {ha_volume.mount}",
                         "mount one of them elsewhere",
                         depends_on=depends,
                     )
-            sizes[name] = known[volume].size
+            sizes[name] = node_volumes[volume].size
         if len(set(sizes.values())) > 1:
-            both = [
+            size_texts = [
                 f"{format_size(size) if isinstance(size, int) else size} on {name}"
                 for name, size in sizes.items()
             ]
             report.problem(
                 path,
-                f"the volume differs in size: {' and '.join(both)}",
+                f"the volume differs in size: {' and '.join(size_texts)}",
                 "give both the same size",
                 depends_on=[("nodes",), ("hardware",)],
             )
-        if ha_volume.mount in mounted:
+        if ha_volume.mount in volume_by_mount:
             report.problem(
                 (*path, "mount"),
-                f"{mounted[ha_volume.mount]!r} is already mounted at {ha_volume.mount}",
+                f"{volume_by_mount[ha_volume.mount]!r} is already mounted at {ha_volume.mount}",
                 "mount one of them elsewhere",
             )
-        mounted.setdefault(ha_volume.mount, volume)
+        volume_by_mount.setdefault(ha_volume.mount, volume)
 
 
-def services(report: Report) -> None:
-    """Every service that moves finds its data on a replicated volume."""
+def check_services(report: Report) -> None:
+    """Check that each HA service is listed once, and has its data on a replicated volume."""
     site = report.site
     if site.ha is None:
         return
@@ -298,10 +308,10 @@ def services(report: Report) -> None:
             report.problem(
                 ("ha", "services", position), f"{service.value} is named twice", "remove one"
             )
-    mariadb = site.opennebula.database is OpenNebulaDatabase.MARIADB
-    if HaService.OPENNEBULA in site.ha.services and mariadb:
-        _database_of_opennebula(report)
-    if HaService.MARIADB in site.ha.services and not mariadb:
+    uses_mariadb = site.opennebula.database is OpenNebulaDatabase.MARIADB
+    if HaService.OPENNEBULA in site.ha.services and uses_mariadb:
+        _check_database_failover(report)
+    if HaService.MARIADB in site.ha.services and not uses_mariadb:
         report.problem(
             ("ha", "services"),
             f"OpenNebula uses {site.opennebula.database.value}, so MariaDB is not installed",
@@ -309,38 +319,41 @@ def services(report: Report) -> None:
             depends_on=[("opennebula", "database")],
         )
     if HaService.MARIADB in site.ha.services:
-        _data(report, HaService.MARIADB, MARIADB_DATA)
-    if HaService.OPENNEBULA in site.ha.services and not mariadb:
-        _data(report, HaService.OPENNEBULA, ONEADMIN_HOME)
+        _check_data_replicated(report, HaService.MARIADB, MARIADB_DATA)
+    if HaService.OPENNEBULA in site.ha.services and not uses_mariadb:
+        _check_data_replicated(report, HaService.OPENNEBULA, ONEADMIN_HOME)
 
 
-def datastores(report: Report) -> None:
-    """The files that the front-end keeps for a datastore are on a replicated volume."""
+def check_datastores(report: Report) -> None:
+    """Check that the front-end's datastore directories are on a replicated volume."""
     site = report.site
-    failover = front_end_pair(site)
-    if failover is None:
+    ha_pair = front_end_pair(site)
+    if ha_pair is None:
         return
-    local = {
+    unreplicated = {
         name: placement
         for name, placement in placements(site).items()
-        if placement.on_front_end and not failover.mounts(placement.folder)
+        if placement.on_front_end and not ha_pair.mounts(placement.folder)
     }
-    if not local:
+    if not unreplicated:
         return
-    # A built-in datastore may be unused: that for files, or one with a replacement of its type.
-    optional = {DatastoreType.FILE}
-    optional |= {other.store.type for name, other in placements(site).items() if name not in local}
+    # A built-in datastore may be unused: the files datastore, or one whose type another datastore
+    # covers.
+    optional_types = {DatastoreType.FILE}
+    optional_types |= {
+        other.store.type for name, other in placements(site).items() if name not in unreplicated
+    }
     is_used = any(
-        name in site.opennebula.datastores or placement.store.type not in optional
-        for name, placement in local.items()
+        name in site.opennebula.datastores or placement.store.type not in optional_types
+        for name, placement in unreplicated.items()
     )
     mount = ONEADMIN_HOME if inside(location(site), ONEADMIN_HOME) else location(site)
     report_finding = report.fault if is_used else report.note
-    noun = "datastores" if len(local) > 1 else "datastore"
+    noun = "datastores" if len(unreplicated) > 1 else "datastore"
     report_finding(
         ("ha", "volumes"),
         f"the directories of the {noun}"
-        f" {short_list([repr(name) for name in local])} in {location(site)} on the front-end"
+        f" {short_list([repr(name) for name in unreplicated])} in {location(site)} on the front-end"
         " are not replicated: after a failover, those images and undeployed VMs are unavailable",
         f"add a volume of purpose drbd with mount: {mount}; on a deployed site, see"
         " docs/guides/repair-the-ha-pair.md, Replicate the datastores of a deployed site",
@@ -348,7 +361,8 @@ def datastores(report: Report) -> None:
     )
 
 
-def _database_of_opennebula(report: Report) -> None:
+def _check_database_failover(report: Report) -> None:
+    """Check that MariaDB is a single server that fails over with, and starts before, oned."""
     site = report.site
     assert site.ha is not None
     if site.mariadb.mode is DatabaseMode.GALERA:
@@ -382,7 +396,8 @@ def _database_of_opennebula(report: Report) -> None:
         )
 
 
-def _data(report: Report, service: HaService, folder: str) -> None:
+def _check_data_replicated(report: Report, service: HaService, folder: str) -> None:
+    """Report a service whose data directory is not on a replicated volume."""
     section = report.site.ha
     assert section is not None
     if not any(

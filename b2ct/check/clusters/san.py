@@ -1,4 +1,4 @@
-"""Rules about shared storage: what is refused before a disk is touched."""
+"""Rules about SAN storage: configurations that are refused before any disk is touched."""
 
 from __future__ import annotations
 
@@ -6,8 +6,8 @@ import re
 from collections.abc import Iterable, Mapping
 from ipaddress import ip_address
 
-from b2ct.check.el import lacks
-from b2ct.check.opennebula.shared_storage import ON_SAN
+from b2ct.check.el import lacks_package
+from b2ct.check.opennebula.shared_storage import TM_MADS_BY_SAN_DRIVER
 from b2ct.check.report import Report, short_list
 from b2ct.derived.datastores import datastores as all_datastores
 from b2ct.derived.equipment import endpoint
@@ -17,22 +17,22 @@ from b2ct.model.nodes.storage import group_name
 from b2ct.model.paths import VOLUME_GROUP
 from b2ct.text.suggest import did_you_mean
 
-_LVM_GROUP = re.compile(r"vg-one-[0-9]+")
-#: What gfs2_jadd(8) of gfs2-utils 3 takes; mkfs.gfs2 would take less.
-_LEAST_JOURNAL = 32 << 20
-_MOST_JOURNAL = 1 << 30
-#: Members of GFS2: what Red Hat supports (access.redhat.com/articles/3069031), and MAX_NODES of
-#: dlm_controld (dlm_daemon.h).
+_LVM_GROUP_NAME = re.compile(r"vg-one-[0-9]+")
+#: The journal sizes that gfs2_jadd(8) of gfs2-utils 3 accepts; mkfs.gfs2 would accept smaller ones.
+_MIN_JOURNAL_BYTES = 32 << 20
+_MAX_JOURNAL_BYTES = 1 << 30
+#: Limits on GFS2 members: what Red Hat supports (access.redhat.com/articles/3069031), and MAX_NODES
+#: of dlm_controld (dlm_daemon.h).
 _SUPPORTED_MEMBERS = 16
-MOST_MEMBERS = 128
+MAX_GFS2_MEMBERS = 128
 
 
-def disks(report: Report) -> None:
-    """Each disk is named once, and has as many paths as the transport can give."""
+def check_luns(report: Report) -> None:
+    """Check that each LUN is listed once, and note a LUN that has only one path."""
     san = report.site.san
     if san is None:
         return
-    named_disks(report, ("san", "luns"), san.luns, san.erase)
+    check_disk_entries(report, ("san", "luns"), san.luns, san.erase)
     for name, lun in san.luns.items():
         if lun.paths == 1 and san.transport is not SanTransport.ATTACHED:
             report.note(
@@ -42,8 +42,11 @@ def disks(report: Report) -> None:
             )
 
 
-def multipath(report: Report) -> None:
-    """A member that has lost a LUN does not keep its GFS2 locks for ever."""
+def check_multipath(report: Report) -> None:
+    """Check the multipath options ``no_path_retry`` and ``features``.
+
+    A member that has lost a LUN must not keep its GFS2 locks forever.
+    """
     san = report.site.san
     if san is None:
         return
@@ -63,20 +66,20 @@ def multipath(report: Report) -> None:
         )
 
 
-def named_disks(
+def check_disk_entries(
     report: Report, path: YamlPath, luns: Mapping[str, Lun], erase: Iterable[str]
 ) -> None:
-    """Each disk at ``path`` is named once, and ``erase`` beside it names only these."""
-    seen: dict[str, str] = {}
+    """Check that the disks at ``path`` have distinct WWIDs, and ``erase`` names only them."""
+    name_by_wwid: dict[str, str] = {}
     for name, lun in luns.items():
-        if lun.wwid in seen:
+        if lun.wwid in name_by_wwid:
             report.problem(
                 (*path, name, "wwid"),
-                f"is the same disk as {seen[lun.wwid]!r}",
+                f"is the same disk as {name_by_wwid[lun.wwid]!r}",
                 "write the WWID of another disk, or remove one",
-                depends_on=[(*path, seen[lun.wwid])],
+                depends_on=[(*path, name_by_wwid[lun.wwid])],
             )
-        seen.setdefault(lun.wwid, name)
+        name_by_wwid.setdefault(lun.wwid, name)
     for name in erase:
         if name not in luns:
             report.problem(
@@ -87,8 +90,8 @@ def named_disks(
             )
 
 
-def transport(report: Report) -> None:
-    """The key iscsi is there for the transport iscsi only, and is complete."""
+def check_transport(report: Report) -> None:
+    """Check that ``san.iscsi`` is set exactly when the transport is iSCSI, and is valid."""
     san = report.site.san
     if san is None:
         return
@@ -109,27 +112,29 @@ def transport(report: Report) -> None:
             depends_on=[("san", "iscsi")],
         )
         return
-    most = len(san.iscsi.portals) * len(san.iscsi.targets)
-    places: list[tuple[YamlPath, Lun]] = [
+    max_paths = len(san.iscsi.portals) * len(san.iscsi.targets)
+    luns_with_path: list[tuple[YamlPath, Lun]] = [
         (("san", "luns", name), lun) for name, lun in san.luns.items()
     ]
     if report.site.sbd is not None:
         disks = report.site.sbd.disks
-        places += [(("cluster", "sbd", "disks", name), disk) for name, disk in disks.items()]
-    for path, lun in places:
-        if lun.paths > most:
-            noun = "login" if most == 1 else "logins"
+        luns_with_path += [
+            (("cluster", "sbd", "disks", name), disk) for name, disk in disks.items()
+        ]
+    for path, lun in luns_with_path:
+        if lun.paths > max_paths:
+            noun = "login" if max_paths == 1 else "logins"
             report.problem(
                 (*path, "paths"),
-                f"{most} {noun} cannot provide {lun.paths} paths",
+                f"{max_paths} {noun} cannot provide {lun.paths} paths",
                 "name another portal in san.iscsi, or write fewer paths",
                 depends_on=[("san", "iscsi")],
             )
-    for kind, entries in (("portals", san.iscsi.portals), ("targets", san.iscsi.targets)):
+    for setting, entries in (("portals", san.iscsi.portals), ("targets", san.iscsi.targets)):
         for position, entry in enumerate(entries):
             if entry in entries[:position]:
                 report.problem(
-                    ("san", "iscsi", kind, position), f"{entry!r} is named twice", "remove one"
+                    ("san", "iscsi", setting, position), f"{entry!r} is named twice", "remove one"
                 )
     initiator = san.iscsi.initiator
     if initiator is not None and "{node}" not in initiator:
@@ -141,31 +146,31 @@ def transport(report: Report) -> None:
         )
 
 
-def portals(report: Report) -> None:
-    """Each member can reach each iSCSI portal: a deployment stops at one that does not answer."""
+def check_portals_reachable(report: Report) -> None:
+    """Check that each member can reach each iSCSI portal; a deployment fails otherwise."""
     site = report.site
     if site.san is None or site.san.iscsi is None or site.san.transport is not SanTransport.ISCSI:
         return
     for name in dict.fromkeys(site.cluster_nodes):
         if name not in site.resolved:
             continue
-        by_remedy: dict[str, list[str]] = {}
+        portals_by_hint: dict[str, list[str]] = {}
         for portal in site.san.iscsi.portals:
-            if remedy := _missing_way(site, site.resolved[name], portal):
-                by_remedy.setdefault(remedy, []).append(portal)
-        for remedy, unreachable in by_remedy.items():
+            if hint := _missing_route_hint(site, site.resolved[name], portal):
+                portals_by_hint.setdefault(hint, []).append(portal)
+        for hint, unreachable in portals_by_hint.items():
             noun = "portal" if len(unreachable) == 1 else "portals"
             report.fault(
                 ("nodes", name),
                 f"{name} has no address or route that leads to the iSCSI"
                 f" {noun} {short_list(unreachable)}",
-                remedy,
+                hint,
                 depends_on=[("networks",), ("hardware",), ("cluster",)],
             )
 
 
-def _missing_way(site: Site, node: ResolvedNode, portal: str) -> str | None:
-    """Return what a node needs to reach a portal; None if it may reach it, or that is unknown."""
+def _missing_route_hint(site: Site, node: ResolvedNode, portal: str) -> str | None:
+    """Return a hint on how a node could reach a portal; None if it can, or that is unknown."""
     try:
         address = ip_address(endpoint("", portal).host)
     except ValueError:
@@ -175,27 +180,27 @@ def _missing_way(site: Site, node: ResolvedNode, portal: str) -> str | None:
     if any(address in route.to for link in links for route in link.routes):
         return None
     for name, network in site.networks.items():
-        side = network.sides.get(version)
-        if side is None or address not in side.subnet:
+        ip_config = network.sides.get(version)
+        if ip_config is None or address not in ip_config.subnet:
             continue
         if any(link.network_name == name for link in links):
             return None
-        if side.gateway is None and not side.routes:
+        if ip_config.gateway is None and not ip_config.routes:
             return f"attach it to {name!r}, which has no gateway, and give it an address there"
-    # IPv6 without a gateway takes the router that advertises itself.
+    # Without a configured gateway, IPv6 uses router advertisements.
     if any(version == 6 or link.has_route for link in links):
         return None
     return "give it an address on the portal's network, or add a gateway or a route to its own"
 
 
-def driver(report: Report) -> None:
-    """The driver exists on the members' releases, and has what it needs."""
+def check_driver(report: Report) -> None:
+    """Check that the SAN driver exists on the members' releases, and that its needs are met."""
     site = report.site
     san = site.san
     if san is None:
         return
     if san.driver is SanDriver.LVM:
-        _lvm(report, san)
+        _check_lvm_driver(report, san)
         return
     if site.cluster is None:
         report.problem(
@@ -206,7 +211,7 @@ def driver(report: Report) -> None:
         )
     for name in site.cluster_nodes:
         node = site.resolved.get(name)
-        if node is not None and lacks(node.release, "gfs2-utils"):
+        if node is not None and lacks_package(node.release, "gfs2-utils"):
             report.problem(
                 ("san", "driver"),
                 f"{name} has {node.release.title}, which ships no GFS2",
@@ -214,8 +219,8 @@ def driver(report: Report) -> None:
                 depends_on=[("nodes", name), ("install", "release"), ("cluster",)],
             )
             break
-    further = (key for node in report.site.resolved.values() for key in node.disks)
-    if san.volume_group in {VOLUME_GROUP, *map(group_name, further)}:
+    extra_disk_keys = (key for node in report.site.resolved.values() for key in node.disks)
+    if san.volume_group in {VOLUME_GROUP, *map(group_name, extra_disk_keys)}:
         report.problem(
             ("san", "volume_group"),
             f"{san.volume_group!r} is the volume group of the installed systems",
@@ -223,8 +228,9 @@ def driver(report: Report) -> None:
         )
 
 
-def _lvm(report: Report, san: San) -> None:
-    if not _LVM_GROUP.fullmatch(san.volume_group):
+def _check_lvm_driver(report: Report, san: San) -> None:
+    """Check the volume group's name for the LVM driver, and that no file system is set."""
+    if not _LVM_GROUP_NAME.fullmatch(san.volume_group):
         report.problem(
             ("san", "volume_group"),
             "OpenNebula's LVM drivers look for vg-one-<number of the datastore>",
@@ -241,29 +247,29 @@ def _lvm(report: Report, san: San) -> None:
         )
 
 
-def size(report: Report) -> None:
-    """GFS2 has no more members than its lock manager takes."""
+def check_member_count(report: Report) -> None:
+    """Check the number of GFS2 members against dlm's limit and Red Hat's support limit."""
     site = report.site
     count = len(set(site.cluster_nodes))
     if site.san is None or site.san.driver is not SanDriver.GFS2 or count <= _SUPPORTED_MEMBERS:
         return
     path: YamlPath = ("cluster", "nodes") if site.cluster and site.cluster.nodes else ("cluster",)
     hint = "name fewer hypervisors in cluster.nodes, or write driver: lvm under san"
-    if count > MOST_MEMBERS:
-        message = f"{count} members share GFS2, but its lock manager, dlm, takes {MOST_MEMBERS}"
+    if count > MAX_GFS2_MEMBERS:
+        message = f"{count} members share GFS2, but its lock manager, dlm, takes {MAX_GFS2_MEMBERS}"
         report.fault(path, message, hint, depends_on=[("san", "driver")])
     else:
         message = f"{count} members share GFS2, but Red Hat supports only {_SUPPORTED_MEMBERS}"
         report.note(path, message, hint, depends_on=[("san", "driver")])
 
 
-def journals(report: Report) -> None:
-    """Each member has a journal."""
+def check_journals(report: Report) -> None:
+    """Check that the GFS2 journal size is valid, and that each member gets a journal."""
     site = report.site
     if site.san is None or site.san.driver is not SanDriver.GFS2:
         return
     size = site.san.filesystem.journal_size
-    if not _LEAST_JOURNAL <= size <= _MOST_JOURNAL:
+    if not _MIN_JOURNAL_BYTES <= size <= _MAX_JOURNAL_BYTES:
         report.problem(
             ("san", "filesystem", "journal_size"),
             f"gfs2_jadd, which adds journals for new members, cannot create one of"
@@ -281,40 +287,40 @@ def journals(report: Report) -> None:
         )
 
 
-def mount(report: Report) -> None:
-    """No node has another volume at the mount point of the shared file system."""
+def check_mount_point(report: Report) -> None:
+    """Check that no member has another volume at the mount point of the GFS2 file system."""
     site = report.site
     if site.san is None or site.san.driver is not SanDriver.GFS2:
         return
-    place = site.san.filesystem.mount
-    taken = [
+    mount_point = site.san.filesystem.mount
+    conflicting_nodes = [
         name
         for name in site.cluster_nodes
         if name in site.resolved
-        and any(volume.mount == place for volume in site.resolved[name].volumes.values())
+        and any(volume.mount == mount_point for volume in site.resolved[name].volumes.values())
     ]
-    if taken:
-        verb = "has" if len(taken) == 1 else "have"
+    if conflicting_nodes:
+        verb = "has" if len(conflicting_nodes) == 1 else "have"
         report.problem(
             ("san", "filesystem", "mount"),
-            f"{short_list(taken)} {verb} another volume at {place}",
+            f"{short_list(conflicting_nodes)} {verb} another volume at {mount_point}",
             "choose another place, or remove that volume",
             depends_on=[("nodes",), ("hardware",)],
         )
 
 
-def datastores(report: Report) -> None:
-    """OpenNebula has a datastore that uses the shared disks."""
+def check_used_by_datastore(report: Report) -> None:
+    """Note a SAN that no OpenNebula datastore uses."""
     site = report.site
     san = site.san
     if san is None:
         return
-    used = {one.tm_mad for one in all_datastores(site).values()}
-    drivers = ON_SAN[san.driver]
-    if not used & set(drivers):
+    used_drivers = {datastore.tm_mad for datastore in all_datastores(site).values()}
+    san_drivers = TM_MADS_BY_SAN_DRIVER[san.driver]
+    if not used_drivers & set(san_drivers):
         report.note(
             ("san", "driver"),
-            f"no OpenNebula datastore has the transfer driver {' or '.join(drivers)}, so its"
+            f"no OpenNebula datastore has the transfer driver {' or '.join(san_drivers)}, so its"
             " VMs do not use the SAN",
             "add one under opennebula.datastores (docs/core/set-up-the-san.md)",
             depends_on=[("opennebula",)],

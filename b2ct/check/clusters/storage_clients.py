@@ -19,16 +19,25 @@ from b2ct.model import Family, Role, Site
 from b2ct.model.paths import ONEADMIN_HOME
 from b2ct.text.suggest import did_you_mean
 
-#: What a node needs of its own, to start and to let admins and OpenNebula log in.
-_OWN: Final = ("/boot", "/etc", "/home", "/root", "/run", "/usr", "/var/log", ONEADMIN_HOME)
-_SETTINGS: Final = ("opennebula", "settings")
+#: Directories that must stay local, so that a node can boot and admins and OpenNebula can log in.
+_NODE_LOCAL_DIRS: Final = (
+    "/boot",
+    "/etc",
+    "/home",
+    "/root",
+    "/run",
+    "/usr",
+    "/var/log",
+    ONEADMIN_HOME,
+)
+_SETTINGS_PATH: Final = ("opennebula", "settings")
 
 
-def nfs_nodes(report: Report) -> None:
-    """The nodes of a mount exist."""
+def check_nfs_nodes(report: Report) -> None:
+    """Check that the nodes named by each NFS mount exist."""
     site = report.site
-    for name, one in site.nfs.items():
-        for position, node in enumerate(one.nodes or ()):
+    for name, export in site.nfs.items():
+        for position, node in enumerate(export.nodes or ()):
             if node not in site.nodes:
                 report.problem(
                     ("nfs", name, "nodes", position),
@@ -38,26 +47,26 @@ def nfs_nodes(report: Report) -> None:
                 )
 
 
-def nfs_places(report: Report) -> None:
-    """A mount hides nothing, and nothing hides it."""
+def check_nfs_mount_points(report: Report) -> None:
+    """Check that no NFS mount hides another directory or mount, or is hidden by one."""
     site = report.site
-    for name, one in site.nfs.items():
-        path = one.mount or location(site)
-        if conflict := next(_clashes(site, name, path), None):
+    for name, export in site.nfs.items():
+        path = export.mount or location(site)
+        if conflict := next(_mount_conflicts(site, name, path), None):
             message, hint = conflict
             report.problem(
                 ("nfs", name, "mount"),
                 message,
                 hint,
-                depends_on=[("nfs",), ("nodes",), ("hardware",), ("san",), ("ha",), _SETTINGS],
+                depends_on=[("nfs",), ("nodes",), ("hardware",), ("san",), ("ha",), _SETTINGS_PATH],
             )
 
 
-def _clashes(site: Site, name: str, path: str) -> Iterator[tuple[str, str]]:
-    """Yield message and hint for each thing that is in the way of a mount point."""
+def _mount_conflicts(site: Site, name: str, path: str) -> Iterator[tuple[str, str]]:
+    """Yield a message and a hint for each conflict of an NFS mount point."""
     if {".", ".."} & set(path.split("/")):
         yield f"{path} has . or .. in it", "write the folder's own path"
-    for folder in _OWN:
+    for folder in _NODE_LOCAL_DIRS:
         if inside(folder, path):
             yield (
                 f"{path} would hide {folder}, which each node needs for itself",
@@ -77,13 +86,13 @@ def _clashes(site: Site, name: str, path: str) -> Iterator[tuple[str, str]]:
                     f"{path} would hide the volume {key} of {node}",
                     "choose another place, or remove that volume",
                 )
-        earlier = list(mounts)[: list(mounts).index(name)]
-        others = {mounts[key]: f"nfs.{key}" for key in earlier}
-        others |= dict.fromkeys(gfs2_mounts(site, node), "the SAN's file system")
-        for mount, what in others.items():
+        earlier_exports = list(mounts)[: list(mounts).index(name)]
+        other_mounts = {mounts[key]: f"nfs.{key}" for key in earlier_exports}
+        other_mounts |= dict.fromkeys(gfs2_mounts(site, node), "the SAN's file system")
+        for mount, description in other_mounts.items():
             if nested(mount, path):
                 yield (
-                    f"{node} has {what} at {mount}, and one would be inside the other",
+                    f"{node} has {description} at {mount}, and one would be inside the other",
                     "mount them side by side",
                 )
         for mount in replicated_mounts(site, node):
@@ -96,13 +105,13 @@ def _clashes(site: Site, name: str, path: str) -> Iterator[tuple[str, str]]:
                 )
 
 
-def nfs_options(report: Report) -> None:
-    """Disks of virtual machines can be written, and no write is given up."""
+def check_nfs_options(report: Report) -> None:
+    """Check that NFS mounts for datastores are writable, and note soft mounts."""
     site = report.site
-    for name, one in site.nfs.items():
-        if not nested(one.mount or location(site), location(site)):
+    for name, export in site.nfs.items():
+        if not nested(export.mount or location(site), location(site)):
             continue
-        for position, option in enumerate(one.options):
+        for position, option in enumerate(export.options):
             path = ("nfs", name, "options", position)
             if option == "ro":
                 report.problem(path, "OpenNebula must write to its datastores", "remove it")
@@ -115,8 +124,8 @@ def nfs_options(report: Report) -> None:
                 )
 
 
-def ceph(report: Report) -> None:
-    """A datastore uses the cluster, and the hypervisors can install its client."""
+def check_ceph(report: Report) -> None:
+    """Check that a datastore uses the Ceph cluster, and hypervisors can install its client."""
     site = report.site
     if site.ceph is None:
         return
@@ -130,7 +139,7 @@ def ceph(report: Report) -> None:
             "add one with ds_mad: ceph (see docs/optional/use-nfs-or-ceph.md, Ceph RBD)",
             depends_on=[("opennebula",)],
         )
-    el = [
+    el_hypervisors = [
         name
         for name in site.with_role(Role.HYPERVISOR)
         if site.resolved[name].release.family is Family.EL
@@ -139,10 +148,10 @@ def ceph(report: Report) -> None:
         "ceph" in f"{repository.name} {repository.url}" and repository.family is not Family.DEBIAN
         for repository in site.install.repositories
     )
-    if el and not has_ceph_repository:
+    if el_hypervisors and not has_ceph_repository:
         report.note(
             ("ceph",),
-            f"Enterprise Linux has no package ceph-common for {short_list(el)}",
+            f"Enterprise Linux has no package ceph-common for {short_list(el_hypervisors)}",
             "add Ceph's repository to install.repositories (see"
             " docs/optional/use-nfs-or-ceph.md, Enterprise Linux)",
             depends_on=[("install",), ("nodes",)],

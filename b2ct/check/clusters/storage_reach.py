@@ -1,7 +1,7 @@
-"""Rules about storage that virtual machines can reach beside the nodes.
+"""Rules about storage servers that VMs can reach as well as the nodes.
 
-b2ct does not know whom a server lets in, so these are notes. ``neighbours`` has the rule for the
-homes of the batch queue, which b2ct exports itself.
+b2ct does not know which clients a server admits, so these are only notes. ``neighbours`` has the
+rule for the batch queue's home directories, which b2ct exports itself.
 """
 
 from __future__ import annotations
@@ -20,49 +20,55 @@ from b2ct.model import Site
 
 
 @dataclass(frozen=True)
-class _Kind:
+class _StorageRisk:
+    """The harm that VMs can do to a type of storage, and how to prevent it."""
+
     harm: str
     remedy: str
 
 
-_NFS: Final = _Kind(
+_NFS_RISK: Final = _StorageRisk(
     "if the export includes their addresses, root in any of them can read and change all its files",
     "export it to the addresses of the nodes only (see docs/optional/use-nfs-or-ceph.md, NFS)",
 )
-_ISCSI: Final = _Kind(
+_ISCSI_RISK: Final = _StorageRisk(
     "whoever gives the name of a node's initiator can read and change all disks",
     "let the target demand CHAP",
 )
-_CEPH: Final = _Kind(
+_CEPH_RISK: Final = _StorageRisk(
     "they can attack its daemons, and the traffic of all disks is not encrypted there",
     "let the firewalls of Ceph's servers admit the addresses of the nodes only",
 )
-_ATTRIBUTES: Final = {"NFS_AUTO_HOST": _NFS, "ISCSI_HOST": _ISCSI, "CEPH_HOST": _CEPH}
+_RISK_BY_ATTRIBUTE: Final = {
+    "NFS_AUTO_HOST": _NFS_RISK,
+    "ISCSI_HOST": _ISCSI_RISK,
+    "CEPH_HOST": _CEPH_RISK,
+}
 _SECTIONS: Final[tuple[YamlPath, ...]] = (("networks",), ("opennebula",), ("nodes",), ("hardware",))
 
 
-def guests(report: Report) -> None:
-    """No virtual machine is on the network over which the nodes reach their storage."""
+def check_vm_access(report: Report) -> None:
+    """Note VMs that are on the network over which the nodes reach their storage."""
     site = report.site
-    for path, servers, kind, has_secret in _storage(site):
+    for path, servers, risk, has_secret in _storage_servers(site):
         storage_networks: set[str] = set()
         for server in servers:
             storage_networks.update(_networks_towards(site, server))
-        adjacent = [
+        adjacent_wirings = [
             wiring
             for wiring in wirings(site).values()
             if storage_networks & set(site_networks(site, wiring))
         ]
-        unfiltered = [wiring for wiring in adjacent if not is_filtered(site, wiring)]
+        unfiltered = [wiring for wiring in adjacent_wirings if not is_filtered(site, wiring)]
         if unfiltered:
             harm = "they can take the address of a node or of the server"
             remedy = "give their virtual network the driver fw and ranges with addresses"
-        elif adjacent and not has_secret:
-            harm = kind.harm
-            remedy = kind.remedy
+        elif adjacent_wirings and not has_secret:
+            harm = risk.harm
+            remedy = risk.remedy
         else:
             continue
-        names = short_list([repr(wiring.name) for wiring in unfiltered or adjacent])
+        names = short_list([repr(wiring.name) for wiring in unfiltered or adjacent_wirings])
         report.note(
             path,
             f"the VMs of {names} are on the network over which the nodes reach it: {harm}",
@@ -71,22 +77,22 @@ def guests(report: Report) -> None:
         )
 
 
-def _storage(site: Site) -> Iterator[tuple[YamlPath, tuple[str, ...], _Kind, bool]]:
-    """Iterate over place, servers, kind, and whether a secret keeps others out."""
+def _storage_servers(site: Site) -> Iterator[tuple[YamlPath, tuple[str, ...], _StorageRisk, bool]]:
+    """Yield each storage's setting path, servers and risk, and whether it needs a secret."""
     for name, mount in site.nfs.items():
         kerberos = any(option.startswith("sec=krb5") for option in mount.options)
-        yield ("nfs", name, "source"), (mount.server,), _NFS, kerberos
+        yield ("nfs", name, "source"), (mount.server,), _NFS_RISK, kerberos
     if site.san and (iscsi := site.san.iscsi):
-        yield ("san", "iscsi", "portals"), iscsi.portals, _ISCSI, iscsi.chap_user is not None
+        yield ("san", "iscsi", "portals"), iscsi.portals, _ISCSI_RISK, iscsi.chap_user is not None
     if site.ceph:
-        yield ("ceph", "monitors"), site.ceph.monitors, _CEPH, False
+        yield ("ceph", "monitors"), site.ceph.monitors, _CEPH_RISK, False
     for name, store in site.opennebula.datastores.items():
         options = str(store.attributes.get("NFS_AUTO_OPTS", ""))
         has_secret = "sec=krb5" in options or "ISCSI_USAGE" in store.attributes
-        for key, kind in _ATTRIBUTES.items():
+        for key, risk in _RISK_BY_ATTRIBUTE.items():
             if servers := tuple(str(store.attributes.get(key, "")).split()):
                 path: YamlPath = ("opennebula", "datastores", name, "attributes", key)
-                yield path, servers, kind, has_secret
+                yield path, servers, risk, has_secret
 
 
 def _networks_towards(site: Site, server: str) -> list[str]:
@@ -95,17 +101,21 @@ def _networks_towards(site: Site, server: str) -> list[str]:
         address = ip_address(endpoint("", server).host)
     except ValueError:
         return list(site.service_networks)
-    sides = [
-        (name, side)
+    ip_configs = [
+        (name, ip_config)
         for name, network in site.networks.items()
-        for side in (network.ipv4, network.ipv6)
-        if side is not None
+        for ip_config in (network.ipv4, network.ipv6)
+        if ip_config is not None
     ]
-    attached = {link.network_name for node in site.resolved.values() for link in node.links}
-    own = [name for name, side in sides if address in side.subnet]
-    if attached.intersection(own):
-        return own
-    routed = [
-        name for name, ip_config in sides if any(address in route.to for route in ip_config.routes)
+    attached_networks = {
+        link.network_name for node in site.resolved.values() for link in node.links
+    }
+    server_networks = [name for name, ip_config in ip_configs if address in ip_config.subnet]
+    if attached_networks.intersection(server_networks):
+        return server_networks
+    routed_networks = [
+        name
+        for name, ip_config in ip_configs
+        if any(address in route.to for route in ip_config.routes)
     ]
-    return [*own, *(routed or site.service_networks)]
+    return [*server_networks, *(routed_networks or site.service_networks)]

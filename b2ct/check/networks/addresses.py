@@ -9,29 +9,31 @@ from typing import Final
 from urllib.parse import urlsplit
 
 from b2ct.check.named import report_missing
-from b2ct.check.networks.leases import FENCE_ADDRESSES
-from b2ct.check.networks.networks import Address, Side, all_sides
+from b2ct.check.networks.leases import FENCE_ADDRESS_OPTIONS
+from b2ct.check.networks.networks import Address, IpConfig, all_ip_configs
 from b2ct.check.report import Report, short_list
-from b2ct.check.setups import is_described
+from b2ct.check.setups import has_hardware_description
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import Addresses, Node, Purpose, Site, as_addresses, merged_hardware
 
 #: Fence agents that log in to the host of a virtual machine, which may be another node.
-_ON_A_HOST: Final = ("fence_virsh", "fence_vbox", "fence_pve")
+_HYPERVISOR_AGENTS: Final = ("fence_virsh", "fence_vbox", "fence_pve")
 
 
-def node_addresses(report: Report) -> None:
-    """A node's address is on a network that the node is attached to, is usable, and is unique."""
+def check_node_addresses(report: Report) -> None:
+    """Check that each node address is on an attached network, usable, and unique."""
     site = report.site
-    by_network = {(side.network, side.version): side for side in all_sides(report)}
-    taken: dict[Address, YamlPath] = {}
+    ip_configs = {
+        (ip_config.network, ip_config.version): ip_config for ip_config in all_ip_configs(report)
+    }
+    path_by_address: dict[Address, YamlPath] = {}
     vips: dict[Address, YamlPath] = {
         address: ("networks", name, "service_addresses", vip)
         for name, net in site.networks.items()
         for vip, address in net.service_addresses.items()
     }
     for name, node in site.nodes.items():
-        attached = _attached(site, node)
+        attached = _attached_networks(site, node)
         for network, value in node.addresses.items():
             path: YamlPath = ("nodes", name, "addresses", network)
             if network not in site.networks:
@@ -45,8 +47,8 @@ def node_addresses(report: Report) -> None:
                     depends_on=_attach_paths(name, node),
                 )
             for version, address in as_addresses(value).fixed.items():
-                side = by_network.get((network, version))
-                if side is None:
+                ip_config = ip_configs.get((network, version))
+                if ip_config is None:
                     report.problem(
                         path,
                         f"network {network!r} has no IPv{version} subnet for {address}",
@@ -54,57 +56,62 @@ def node_addresses(report: Report) -> None:
                         depends_on=[("networks", network, f"ipv{version}")],
                     )
                     continue
-                if not _usable(report, path, address, side, vips):
+                if not _check_usable(report, path, address, ip_config, vips):
                     continue
-                if address in taken:
-                    _, owner, *_ = taken[address]
+                if address in path_by_address:
+                    _, owner, *_ = path_by_address[address]
                     report.problem(
                         path,
-                        f"{address} is taken by {owner} on line {report.line(taken[address])}",
+                        f"{address} is taken by {owner} on line"
+                        f" {report.line(path_by_address[address])}",
                         "give each node an address of its own",
                     )
-                taken.setdefault(address, path)
-            _router_advertisements(report, path, as_addresses(value), network)
+                path_by_address.setdefault(address, path)
+            _check_slaac_prefix(report, path, as_addresses(value), network)
 
 
-def other_machines(report: Report) -> None:
-    """No node has the address of a management board, or of a server that it is not meant to be."""
+def check_foreign_addresses(report: Report) -> None:
+    """Check that no node or VIP has the address of a BMC, or of a DNS, NTP or iSCSI server."""
     site = report.site
-    own: list[tuple[Address, YamlPath]] = [
+    site_addresses: list[tuple[Address, YamlPath]] = [
         (address, ("nodes", name, "addresses", network))
         for name, node in site.nodes.items()
         for network, value in node.addresses.items()
         for address in as_addresses(value).fixed.values()
     ]
-    own += [
+    site_addresses += [
         (address, ("networks", name, "service_addresses", vip))
         for name, network in site.networks.items()
         for vip, address in network.service_addresses.items()
     ]
-    places: dict[Address | None, list[YamlPath]] = {}
-    for address, path in own:
-        places.setdefault(address, []).append(path)
-    for text, title, where, cannot_be in _others(site):
-        other = _address(text)
-        for path in places.get(other, ()):
-            message = f"{other} is {title} on line {report.line(where)}"
-            if cannot_be is None or (path[0] == "nodes" and path[1] in cannot_be):
-                report.fault(path, message, "choose a free address", depends_on=[where])
+    paths_by_address: dict[Address | None, list[YamlPath]] = {}
+    for address, path in site_addresses:
+        paths_by_address.setdefault(address, []).append(path)
+    for address_text, title, foreign_path, excluded_nodes in _foreign_addresses(site):
+        foreign_address = _parse_address(address_text)
+        for path in paths_by_address.get(foreign_address, ()):
+            message = f"{foreign_address} is {title} on line {report.line(foreign_path)}"
+            if excluded_nodes is None or (path[0] == "nodes" and path[1] in excluded_nodes):
+                report.fault(path, message, "choose a free address", depends_on=[foreign_path])
             else:
                 hint = "choose a free address, unless you set that server up there: b2ct does not"
-                report.note(path, message, hint, depends_on=[where])
+                report.note(path, message, hint, depends_on=[foreign_path])
 
 
-def _others(site: Site) -> Iterator[tuple[str, str, YamlPath, tuple[str, ...] | None]]:
-    """Iterate over address, title, place, and the nodes that it cannot be; None for all."""
+def _foreign_addresses(site: Site) -> Iterator[tuple[str, str, YamlPath, tuple[str, ...] | None]]:
+    """Yield the addresses of fence devices, iSCSI portals, DNS servers and time servers.
+
+    Each item is (address, description, setting path, the nodes that must not have the address). The
+    last is None if no node or VIP may have it.
+    """
     for name, node in site.nodes.items():
-        where: YamlPath = (
+        fence_path: YamlPath = (
             ("nodes", name, "fence") if node.fence else ("hardware", node.hardware or "", "fence")
         )
         for device in site.resolved[name].fence:
-            for key in FENCE_ADDRESSES:
-                if key in device.options and device.agent not in _ON_A_HOST:
-                    yield device.options[key], f"the fence device of {name}", where, None
+            for key in FENCE_ADDRESS_OPTIONS:
+                if key in device.options and device.agent not in _HYPERVISOR_AGENTS:
+                    yield device.options[key], f"the fence device of {name}", fence_path, None
     if site.san and site.san.iscsi:
         for portal in site.san.iscsi.portals:
             yield portal, "an iSCSI portal", ("san", "iscsi", "portals"), tuple(site.cluster_nodes)
@@ -114,8 +121,8 @@ def _others(site: Site) -> Iterator[tuple[str, str, YamlPath, tuple[str, ...] | 
         yield host, "a time server", ("site", "time_servers"), ()
 
 
-def _address(text: str) -> Address | None:
-    """Return the address in a text that may have a port; None for a name."""
+def _parse_address(text: str) -> Address | None:
+    """Parse an IP address that may have a port; return None for a host name."""
     with contextlib.suppress(ValueError):
         return ip_address(text)
     with contextlib.suppress(ValueError):
@@ -123,38 +130,45 @@ def _address(text: str) -> Address | None:
     return None
 
 
-def _attached(site: Site, node: Node) -> set[str] | None:
-    if not is_described(site, node):
+def _attached_networks(site: Site, node: Node) -> set[str] | None:
+    """Return the networks that a node is attached to; None if its hardware is undescribed."""
+    if not has_hardware_description(site, node):
         return None
     return set(merged_hardware(site, node).attach)
 
 
 def _attach_paths(name: str, node: Node) -> list[YamlPath]:
+    """Return the paths of the settings that decide which networks a node is attached to."""
     paths: list[YamlPath] = [("nodes", name, "attach"), ("nodes", name, "hardware")]
     if node.hardware:
         paths.append(("hardware", node.hardware, "attach"))
     return paths
 
 
-def _usable(
-    report: Report, path: YamlPath, address: Address, side: Side, vips: dict[Address, YamlPath]
+def _check_usable(
+    report: Report,
+    path: YamlPath,
+    address: Address,
+    ip_config: IpConfig,
+    vips: dict[Address, YamlPath],
 ) -> bool:
-    reason = side.unusable(address)
-    span = side.span_of(address)
-    subnet = (*side.path, "subnet")
+    """Return whether a node may have an address; report a problem if it may not."""
+    reason = ip_config.why_unusable(address)
+    vm_range = ip_config.vm_range_of(address)
+    subnet_path = (*ip_config.path, "subnet")
     if reason:
         hint = "choose a free address inside"
-        if address not in side.subnet and side.network in report.site.service_networks:
+        if address not in ip_config.subnet and ip_config.network in report.site.service_networks:
             hint += ", or see docs/guides/configure-networks.md, Add a routed subnet"
-        report.problem(path, reason, hint, depends_on=[subnet])
-    elif address == side.gateway:
-        line = report.line((*side.path, "gateway"))
+        report.problem(path, reason, hint, depends_on=[subnet_path])
+    elif address == ip_config.gateway:
+        line = report.line((*ip_config.path, "gateway"))
         hint = "choose a free address"
-        network = report.site.networks[side.network]
-        if network.purpose is Purpose.PRIVATE and side.spans and side.version == 4:
+        network = report.site.networks[ip_config.network]
+        if network.purpose is Purpose.PRIVATE and ip_config.vm_ranges and ip_config.version == 4:
             hint += (
-                f"; for a router with NAT, write nat: true in {side.network!r} instead, without"
-                " vlan or attached nodes: a control node then has this address"
+                f"; for a router with NAT, write nat: true in {ip_config.network!r} instead,"
+                " without vlan or attached nodes: a control node then has this address"
             )
         report.problem(path, f"{address} is the gateway of line {line}", hint)
     elif address in vips:
@@ -164,79 +178,83 @@ def _usable(
             f" of line {report.line(vips[address])}",
             "virtual IPs move between nodes: choose a free one for the node",
         )
-    elif span:
+    elif vm_range:
         report.problem(
             path,
-            f"{address} is in the VM range {span.text} of line {report.line(span.path)}",
+            f"{address} is in the VM range {vm_range.text} of line {report.line(vm_range.path)}",
             "choose an address outside, or shorten the range",
-            depends_on=[span.path],
+            depends_on=[vm_range.path],
         )
     else:
         return True
     return False
 
 
-def _router_advertisements(
-    report: Report, path: YamlPath, addresses: Addresses, network: str
-) -> None:
+def _check_slaac_prefix(report: Report, path: YamlPath, addresses: Addresses, network: str) -> None:
+    """Check that a node with ``ipv6: auto`` is on a /64 subnet."""
     if addresses.ipv6 != "auto":
         return
-    side = report.site.networks[network].ipv6
-    if side is not None and side.subnet.prefixlen != 64:
+    ip_config = report.site.networks[network].ipv6
+    if ip_config is not None and ip_config.subnet.prefixlen != 64:
         report.problem(
             path,
-            f"auto needs a /64, the network has {side.subnet}",
+            f"auto needs a /64, the network has {ip_config.subnet}",
             "write the node's address, or correct the subnet",
             depends_on=[("networks", network, "ipv6")],
         )
 
 
-def service_address(report: Report) -> None:
-    """Every node has an address on the service network that is known before its installation.
+def check_service_address(report: Report) -> None:
+    """Check that every node's address on the service network is known before installation.
 
-    DHCP counts when the card that asks is known by its MAC address: only then can the
-    DHCP server keep an address for it. So do router advertisements.
+    DHCP counts if the NIC's MAC address is known, because only then can the DHCP server reserve an
+    address. The same holds for router advertisements.
     """
     site = report.site
     if site.service_network is None:
         return
     for name, node in site.nodes.items():
-        attached = _attached(site, node)
+        attached = _attached_networks(site, node)
         if attached is None:
             continue
-        own = [one for one in site.service_networks if one in attached]
-        named = [one for one in site.service_networks if one in node.addresses]
-        if len(own) > 1:
+        attached_services = [network for network in site.service_networks if network in attached]
+        addressed_services = [
+            network for network in site.service_networks if network in node.addresses
+        ]
+        if len(attached_services) > 1:
             report.problem(
                 ("nodes", name),
-                f"is attached to the service networks {own[0]!r} and {own[1]!r}",
+                f"is attached to the service networks {attached_services[0]!r} and"
+                f" {attached_services[1]!r}",
                 "a node has one: detach it from the other, or make that network private",
                 depends_on=[("networks",), *_attach_paths(name, node)],
             )
             continue
-        service = next(iter([*named, *own]), site.service_network)
-        path: YamlPath = ("nodes", name, "addresses", service)
+        service_network = next(
+            iter([*addressed_services, *attached_services]), site.service_network
+        )
+        path: YamlPath = ("nodes", name, "addresses", service_network)
         depends: list[YamlPath] = [("networks",), *_attach_paths(name, node), path]
-        if service not in attached and service in node.addresses:
+        if service_network not in attached and service_network in node.addresses:
             continue  # reported as an address without attachment
-        if service not in attached:
+        if service_network not in attached:
             report.problem(
                 ("nodes", name),
-                f"is not attached to the service network {service!r}",
-                f"add attach: {{{service}: {{device: …}}}}",
+                f"is not attached to the service network {service_network!r}",
+                f"add attach: {{{service_network}: {{device: …}}}}",
                 depends_on=depends,
             )
             continue
-        value = node.addresses.get(service)
+        value = node.addresses.get(service_network)
         addresses = as_addresses(value) if value is not None else Addresses(ipv4=None, ipv6=None)
         if addresses.ipv4 is None and addresses.ipv6 is None:
             report.problem(
                 ("nodes", name),
-                f"has no address on the service network {service!r}",
-                f"add addresses: {{{service}: …}}",
+                f"has no address on the service network {service_network!r}",
+                f"add addresses: {{{service_network}: …}}",
                 depends_on=[*depends, ("nodes", name, "addresses")],
             )
-        elif not addresses.fixed and not _asker_is_known(site, node, service):
+        elif not addresses.fixed and not _has_known_mac(site, node, service_network):
             report.problem(
                 path,
                 "a DHCP server cannot reserve an address for a NIC whose MAC address is unknown",
@@ -245,32 +263,34 @@ def service_address(report: Report) -> None:
             )
 
 
-def _asker_is_known(site: Site, node: Node, network: str) -> bool:
+def _has_known_mac(site: Site, node: Node, network: str) -> bool:
+    """Return whether site.yml has the MAC of a node's NIC, or a bond member, on a network."""
     hardware = merged_hardware(site, node)
     device = hardware.attach[network].device
     bond = hardware.bonds.get(device)
-    return any(card in node.macs for card in (bond.members if bond else (device,)))
+    return any(nic in node.macs for nic in (bond.members if bond else (device,)))
 
 
-def routes(report: Report) -> None:
-    """Every node can reach its name servers."""
+def check_dns_reachable(report: Report) -> None:
+    """Check that every node can reach its name servers."""
     site = report.site
-    stranded: dict[frozenset[str], list[str]] = {}
+    unrouted_by_networks: dict[frozenset[str], list[str]] = {}
     for name, node in site.nodes.items():
-        attached = _attached(site, node)
+        attached = _attached_networks(site, node)
         if attached is None or any(network not in site.networks for network in attached):
             continue
         if (attached & set(node.addresses)).isdisjoint(site.service_networks):
-            continue  # reported by the rule above
-        if any(_has_route(site, node, network) for network in attached):
+            continue  # reported by check_service_address
+        if any(_has_default_route(site, node, network) for network in attached):
             continue
-        static = [route.to for link in site.resolved[name].links for route in link.routes]
+        static_routes = [route.to for link in site.resolved[name].links for route in link.routes]
         if not all(
-            _on_link(site, attached, server) or any(server in to for to in static)
+            _is_on_link(site, attached, server)
+            or any(server in destination for destination in static_routes)
             for server in site.site.dns.servers
         ):
-            stranded.setdefault(frozenset(attached), []).append(name)
-    for networks, names in stranded.items():
+            unrouted_by_networks.setdefault(frozenset(attached), []).append(name)
+    for networks, names in unrouted_by_networks.items():
         report.problem(
             ("nodes", names[0]),
             f"{short_list(names)} cannot reach the name servers: none of the networks"
@@ -280,31 +300,34 @@ def routes(report: Report) -> None:
         )
 
 
-def name_servers(report: Report) -> None:
-    """Every node has an address of a name server's IP version while it is installed."""
+def check_dns_ip_version(report: Report) -> None:
+    """Check that each node, while it installs, has an address of a name server's IP version."""
     site = report.site
-    versions = {server.version for server in site.site.dns.servers}
-    mute = [
+    dns_versions = {server.version for server in site.site.dns.servers}
+    nodes_without_dns = [
         name
         for name, node in site.resolved.items()
         if node.install_links
-        and not any(link.ip_versions & versions for link in node.install_links)
+        and not any(link.ip_versions & dns_versions for link in node.install_links)
     ]
-    if not mute:
+    if not nodes_without_dns:
         return
-    (theirs,) = versions
-    other = 4 if theirs == 6 else 6
+    (dns_version,) = dns_versions
+    install_version = 4 if dns_version == 6 else 6
     report.problem(
-        ("nodes", mute[0]),
-        f"{short_list(mute)} cannot ask a name server during the installation: site.dns.servers has"
-        f" IPv{theirs} addresses only, and the installation runs over IPv{other}",
-        f"add the IPv{other} address of a name server to site.dns.servers, or give each node an"
-        f" IPv{theirs} address on network {site.service_network_of(mute[:1])!r}",
-        depends_on=[("networks",), ("site", "dns"), ("hardware",), ("nodes", mute[0])],
+        ("nodes", nodes_without_dns[0]),
+        f"{short_list(nodes_without_dns)} cannot ask a name server during the installation:"
+        f" site.dns.servers has IPv{dns_version} addresses only, and the installation runs over"
+        f" IPv{install_version}",
+        f"add the IPv{install_version} address of a name server to site.dns.servers, or give each"
+        f" node an IPv{dns_version} address on network"
+        f" {site.service_network_of(nodes_without_dns[:1])!r}",
+        depends_on=[("networks",), ("site", "dns"), ("hardware",), ("nodes", nodes_without_dns[0])],
     )
 
 
-def _has_route(site: Site, node: Node, network: str) -> bool:
+def _has_default_route(site: Site, node: Node, network: str) -> bool:
+    """Return whether a node gets a default route on a network: dynamic, or by a gateway."""
     net = site.networks[network]
     value = node.addresses.get(network)
     if value is None:
@@ -313,15 +336,16 @@ def _has_route(site: Site, node: Node, network: str) -> bool:
     if addresses.ipv4 == "dhcp" or addresses.ipv6 == "auto":
         return True
     routed4 = addresses.ipv4 is not None and net.ipv4 is not None and net.ipv4.gateway is not None
-    # Without an IPv6 gateway of its own a network believes router advertisements.
+    # A network without a configured IPv6 gateway relies on router advertisements.
     routed6 = addresses.ipv6 is not None and net.ipv6 is not None and net.ipv6.gateway is not None
     return routed4 or routed6
 
 
-def _on_link(site: Site, networks: set[str], server: Address) -> bool:
+def _is_on_link(site: Site, networks: set[str], server: Address) -> bool:
+    """Return whether a server's address is in the subnet of one of the networks."""
     for name in networks:
         net = site.networks[name]
-        for side in (net.ipv4, net.ipv6):
-            if side is not None and server in side.subnet:
+        for ip_config in (net.ipv4, net.ipv6):
+            if ip_config is not None and server in ip_config.subnet:
                 return True
     return False

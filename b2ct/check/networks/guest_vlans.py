@@ -1,8 +1,8 @@
-"""Rules about the two ways around a bridge's filters: VLAN trunks and SR-IOV NICs."""
+"""Rules about the two ways to bypass a bridge's filters: VLAN trunks and SR-IOV NICs."""
 
 from __future__ import annotations
 
-from b2ct.check.networks.virtual_networks import path_of
+from b2ct.check.networks.virtual_networks import virtual_network_path
 from b2ct.check.report import Report, short_list
 from b2ct.derived.vlans import TRUNK_ATTRIBUTES, guest_vlans, pci_nics
 from b2ct.derived.wiring import wirings
@@ -10,14 +10,14 @@ from b2ct.model.opennebula.cloud import FILTERING, VXLAN
 from b2ct.node.network_drivers import NAT_BRIDGE
 
 
-def trunks(report: Report) -> None:
-    """A trunk lists its VLANs, and opens them to no other network."""
+def check_trunks(report: Report) -> None:
+    """Check that a trunk lists valid VLAN IDs, and does not open them to other networks."""
     networks = wirings(report.site).values()
     for wiring in networks:
         key = next(filter(wiring.section.text, TRUNK_ATTRIBUTES), None)
         if key is None or wiring.driver.startswith("ovswitch"):
             continue
-        path = path_of(report.site, wiring, "attributes", key)
+        path = virtual_network_path(report.site, wiring, "attributes", key)
         neighbours = [
             other.name
             for other in networks
@@ -34,8 +34,8 @@ def trunks(report: Report) -> None:
             report.note(path, message, "give the trunk a bridge of its own")
 
 
-def sriov(report: Report) -> None:
-    """The network of an SR-IOV NIC exists on the physical port."""
+def check_sriov_networks(report: Report) -> None:
+    """Check that an SR-IOV NIC's network is no overlay; note filters that the NIC bypasses."""
     site = report.site
     for template, name in dict.fromkeys(pci_nics(site)):
         wiring = wirings(site).get(name)

@@ -5,38 +5,39 @@ from __future__ import annotations
 import re
 from typing import Final
 
-from b2ct.check.networks.virtual_networks import path_of
+from b2ct.check.networks.virtual_networks import virtual_network_path
 from b2ct.check.report import Report
-from b2ct.check.setups import Setup, setups
+from b2ct.check.setups import HardwareSetup, hardware_setups
 from b2ct.derived.wiring import wirings
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import Family, Network, Purpose, Role
 from b2ct.model.networks.network import InfinibandMode
 from b2ct.model.opennebula.cloud import VXLAN
 
-_ETHERNET_MTU: Final = 9216
+_MAX_ETHERNET_MTU: Final = 9216
 #: InfiniBand's largest packet, less the 4 bytes of IPoIB's header (the kernel's ipoib.rst).
-_DATAGRAM_MTU: Final = 4092
-#: The kernel's names of such cards, and udev's (systemd.net-naming-scheme(7)).
-_CARD: Final = re.compile(r"ib[opsP]?\d")
+_MAX_DATAGRAM_MTU: Final = 4092
+#: The names that the kernel and udev give InfiniBand NICs (systemd.net-naming-scheme(7)).
+_INFINIBAND_NIC_NAME: Final = re.compile(r"ib[opsP]?\d")
 
 
-def networks(report: Report) -> None:
-    """A network's MTU fits its kind, and one of InfiniBand has nothing that needs Ethernet."""
+def check_networks(report: Report) -> None:
+    """Check each network's MTU, and that InfiniBand networks use no Ethernet-only feature."""
     for name, network in report.site.networks.items():
         path: YamlPath = ("networks", name)
         if network.infiniband is not None:
-            _infiniband(report, path, network)
-        elif network.mtu > _ETHERNET_MTU:
+            _check_ipoib_settings(report, path, network)
+        elif network.mtu > _MAX_ETHERNET_MTU:
             report.problem(
                 (*path, "mtu"),
-                f"{network.mtu} is more than Ethernet's {_ETHERNET_MTU}",
+                f"{network.mtu} is more than Ethernet's {_MAX_ETHERNET_MTU}",
                 "lower it",
                 depends_on=[(*path, "infiniband")],
             )
 
 
-def _infiniband(report: Report, path: YamlPath, network: Network) -> None:
+def _check_ipoib_settings(report: Report, path: YamlPath, network: Network) -> None:
+    """Check an InfiniBand network's purpose and MTU, and report unsupported settings."""
     assert network.infiniband is not None
     if network.purpose is Purpose.SERVICE:
         report.problem(
@@ -44,47 +45,48 @@ def _infiniband(report: Report, path: YamlPath, network: Network) -> None:
             "b2ct does not install over InfiniBand",
             "write purpose: private, and use Ethernet for the service network",
         )
-    used: list[YamlPath] = [
+    unsupported_paths: list[YamlPath] = [
         (key,) for key in ("vlan", "nat", "service_addresses") if getattr(network, key)
     ]
-    used += [
+    unsupported_paths += [
         (key, "vm_ranges")
-        for key, side in (("ipv4", network.ipv4), ("ipv6", network.ipv6))
-        if side is not None and side.vm_ranges
+        for key, ip_config in (("ipv4", network.ipv4), ("ipv6", network.ipv6))
+        if ip_config is not None and ip_config.vm_ranges
     ]
-    for keys in used:
-        report.problem((*path, *keys), "is not supported on InfiniBand", "remove it")
-    if network.infiniband.mode is InfinibandMode.DATAGRAM and network.mtu > _DATAGRAM_MTU:
+    for subpath in unsupported_paths:
+        report.problem((*path, *subpath), "is not supported on InfiniBand", "remove it")
+    if network.infiniband.mode is InfinibandMode.DATAGRAM and network.mtu > _MAX_DATAGRAM_MTU:
         report.problem(
             (*path, "mtu"),
-            f"{network.mtu} is more than the {_DATAGRAM_MTU} of the mode datagram",
+            f"{network.mtu} is more than the {_MAX_DATAGRAM_MTU} of the mode datagram",
             "lower it, or write infiniband: {mode: connected}",
         )
 
 
-def cards(report: Report) -> None:
-    """A network of InfiniBand has a card for itself, and such a card has no other network."""
+def check_nics(report: Report) -> None:
+    """Check that InfiniBand networks have dedicated NICs, and no Ethernet network has one."""
     site = report.site
-    for setup in setups(site):
+    for setup in hardware_setups(site):
         for name, attachment in setup.hardware.attach.items():
             if name not in site.networks:
                 continue
             if site.networks[name].infiniband is not None:
-                _card(report, setup, name)
+                _check_ipoib_attachment(report, setup, name)
                 continue
             bond = setup.hardware.bonds.get(attachment.device)
             nics = bond.members if bond else (attachment.device,)
-            for card in filter(_CARD.match, nics):
+            for nic in filter(_INFINIBAND_NIC_NAME.match, nics):
                 report.fault(
                     (*setup.path("attach", name), "device"),
-                    f"{card!r} is the name of an InfiniBand NIC, and {name!r} would be set up as"
+                    f"{nic!r} is the name of an InfiniBand NIC, and {name!r} would be set up as"
                     " Ethernet",
                     f"add infiniband: {{mode: datagram}} to networks.{name}",
                     depends_on=[("networks", name)],
                 )
 
 
-def _card(report: Report, setup: Setup, network: str) -> None:
+def _check_ipoib_attachment(report: Report, setup: HardwareSetup, network: str) -> None:
+    """Check that an InfiniBand network is attached by one plain NIC, on a suitable release."""
     attach = setup.hardware.attach
     infiniband = report.site.networks[network].infiniband
     assert infiniband is not None
@@ -134,17 +136,19 @@ def _card(report: Report, setup: Setup, network: str) -> None:
             )
 
 
-def virtual_networks(report: Report) -> None:
-    """No virtual network puts an InfiniBand card into a bridge; VXLAN needs only IP."""
+def check_virtual_networks(report: Report) -> None:
+    """Check that no virtual network bridges an InfiniBand NIC; VXLAN needs only IP."""
     site = report.site
     links = [link for name in site.with_role(Role.HYPERVISOR) for link in site.resolved[name].links]
-    devices = {link.device for link in links if link.network.infiniband}
+    infiniband_devices = {link.device for link in links if link.network.infiniband}
     for name in site.opennebula.virtual_networks:
-        one = wirings(site)[name]
-        below = site.networks.get(one.below or "")
-        if (below and below.infiniband) or (one.phydev in devices and one.driver != VXLAN):
+        wiring = wirings(site)[name]
+        site_network = site.networks.get(wiring.below or "")
+        if (site_network and site_network.infiniband) or (
+            wiring.phydev in infiniband_devices and wiring.driver != VXLAN
+        ):
             report.problem(
-                path_of(site, one),
+                virtual_network_path(site, wiring),
                 "VMs need Ethernet, and this network is on InfiniBand",
                 "use another network, or give them the NIC by PCI passthrough",
             )

@@ -1,6 +1,7 @@
-"""Rules about the addresses that OpenNebula hands out: nothing else has one of them.
+"""Rules that ensure that nothing else has an address that OpenNebula leases to VMs.
 
-``networks.vm_ranges`` and its neighbours judge the ranges of section ``networks`` by their subnet.
+``networks.check_vm_ranges`` and the rules next to it validate the ranges in the ``networks``
+section against their subnets.
 """
 
 from __future__ import annotations
@@ -13,8 +14,8 @@ from ipaddress import IPv4Address, IPv6Address, ip_address, ip_network
 from typing import Final, Literal
 from urllib.parse import urlsplit
 
-from b2ct.check.networks.networks import Side, sides
-from b2ct.check.networks.virtual_networks import path_of
+from b2ct.check.networks.networks import IpConfig, ip_configs_of
+from b2ct.check.networks.virtual_networks import virtual_network_path
 from b2ct.check.report import Report
 from b2ct.derived.cloud_resolved import address_ranges
 from b2ct.derived.wiring import Wiring, wirings
@@ -22,11 +23,11 @@ from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import Site, as_addresses
 from b2ct.model.opennebula.cloud import CloudRange
 
-Kind = Literal["ip", "ip6", "mac"]
-_BITS: Final = {"ip": 32, "ip6": 128, "mac": 48}
-_TITLES: Final = {"ip": "an IPv4 address", "ip6": "an IPv6 address", "mac": "a MAC address"}
-#: The keys that each type of range needs; oned drops the others, but for ``mac``.
-_NEEDED: Final = {
+AddressKind = Literal["ip", "ip6", "mac"]
+_ADDRESS_BITS: Final = {"ip": 32, "ip6": 128, "mac": 48}
+_KIND_TITLES: Final = {"ip": "an IPv4 address", "ip6": "an IPv6 address", "mac": "a MAC address"}
+#: The keys that each type of range needs; oned drops all others except ``mac``.
+_KEYS_BY_RANGE_TYPE: Final = {
     "IP4": ("ip",),
     "IP4_6": ("ip",),
     "IP6_STATIC": ("ip6", "prefix_length"),
@@ -37,46 +38,48 @@ _NEEDED: Final = {
 _MAC: Final = re.compile(r"[0-9a-f]{2}(:[0-9a-f]{2}){5}", re.IGNORECASE)
 #: Without ``mac``, a MAC address is ``MAC_PREFIX`` of oned.conf and the IPv4 address.
 _MAC_PREFIX: Final = "02:00"
-#: Options of fence agents with the address of the device.
-FENCE_ADDRESSES: Final = ("ip", "ipaddr")
+#: The fence agent options that hold the device's address.
+FENCE_ADDRESS_OPTIONS: Final = ("ip", "ipaddr")
 
 
 @dataclass(frozen=True)
-class _Pool:
-    """Addresses of one kind that a virtual network hands out."""
+class _LeasePool:
+    """A contiguous block of IPv4, IPv6 or MAC addresses that a virtual network leases."""
 
     network: Wiring
     path: YamlPath
-    kind: Kind
+    kind: AddressKind
     first: int
     last: int
 
     @property
-    def is_written(self) -> bool:
-        """Whether they are in ``ranges``, and not taken from ``vm_ranges``."""
+    def is_explicit(self) -> bool:
+        """Whether the block is written in ``ranges``, rather than inherited from ``vm_ranges``."""
         return self.network.section.ranges is not None
 
     def __str__(self) -> str:
-        first = _text(self.kind, self.first)
-        last = _text(self.kind, self.last)
+        first = _int_to_address(self.kind, self.first)
+        last = _int_to_address(self.kind, self.last)
         return f"the range {first} to {last}"
 
 
 @dataclass(frozen=True)
-class _Holder:
-    """Something that has an address. ``judged``: other rules keep it out of ``vm_ranges``.
+class _AddressHolder:
+    """A node, router or server that has an address.
 
-    ``network`` is the virtual network whose attributes name it.
+    ``checked_elsewhere`` means that other rules already keep the address out of ``vm_ranges``.
+    ``network`` is the virtual network whose attributes name the address.
     """
 
     address: str
     title: str
     path: YamlPath
-    judged: bool = False
+    checked_elsewhere: bool = False
     network: Wiring | None = None
 
 
-def _number(kind: Kind, text: str) -> int | None:
+def _address_to_int(kind: AddressKind, text: str) -> int | None:
+    """Return an IP or MAC address as an integer, or None if it is not of that kind."""
     if kind == "mac":
         return int(text.replace(":", ""), 16) if _MAC.fullmatch(text) else None
     try:
@@ -85,83 +88,95 @@ def _number(kind: Kind, text: str) -> int | None:
         return None
 
 
-def _text(kind: Kind, number: int) -> str:
+def _int_to_address(kind: AddressKind, value: int) -> str:
     if kind == "mac":
-        return number.to_bytes(6).hex(":")
-    return str(IPv4Address(number) if kind == "ip" else IPv6Address(number))
+        return value.to_bytes(6).hex(":")
+    return str(IPv4Address(value) if kind == "ip" else IPv6Address(value))
 
 
-def ranges(report: Report) -> None:
-    """Each range is well-formed, inside its subnet, and apart from all that has an address."""
+def check_ranges(report: Report) -> None:
+    """Check that each range is valid, inside its subnet, and free of addresses in use."""
     site = report.site
     networks = wirings(site).values()
-    holders = [*_nodes(site), *_services(site)]
-    for one in networks:
-        holders.extend(_routers(site, one))
-    earlier: list[_Pool] = []
-    for one in networks:
-        for position, part in enumerate(address_ranges(site, one.name, one.section)):
-            keys = ("ranges", position) if one.section.ranges is not None else ()
-            pools = _pools(report, one, path_of(site, one, *keys), part)
-            # The MAC addresses follow from the others, so one fault of a range is enough.
+    holders = [*_node_holders(site), *_service_holders(site)]
+    for wiring in networks:
+        holders.extend(_attribute_holders(site, wiring))
+    earlier_pools: list[_LeasePool] = []
+    for wiring in networks:
+        for position, address_range in enumerate(address_ranges(site, wiring.name, wiring.section)):
+            keys = ("ranges", position) if wiring.section.ranges is not None else ()
+            pools = _lease_pools(
+                report, wiring, virtual_network_path(site, wiring, *keys), address_range
+            )
+            # MAC addresses are derived from IP addresses, so report only a range's first problem.
             if not any(
-                _outside(report, pool)
-                or _taken(report, pool, holders)
-                or _twice(report, pool, earlier)
+                _report_unusable(report, pool)
+                or _report_held_address(report, pool, holders)
+                or _report_overlap(report, pool, earlier_pools)
                 for pool in pools
             ):
-                earlier += pools
+                earlier_pools += pools
 
 
-def _pools(report: Report, one: Wiring, path: YamlPath, part: CloudRange) -> list[_Pool]:
-    """Return the addresses of a range; none if it is malformed."""
-    needed = _NEEDED[part.type]
+def _lease_pools(
+    report: Report, wiring: Wiring, path: YamlPath, address_range: CloudRange
+) -> list[_LeasePool]:
+    """Return a range's IPv4, IPv6 and MAC pools; if it is malformed, report it and return []."""
+    required_keys = _KEYS_BY_RANGE_TYPE[address_range.type]
     for key in ("ip", "ip6", "prefix_length"):
-        if key in needed and getattr(part, key) is None:
-            report.problem(path, f"{key} is missing", f"a range of type {part.type} needs it")
+        if key in required_keys and getattr(address_range, key) is None:
+            report.problem(
+                path, f"{key} is missing", f"a range of type {address_range.type} needs it"
+            )
             return []
-        if key not in needed and getattr(part, key) is not None:
+        if key not in required_keys and getattr(address_range, key) is not None:
             hint = "remove it, or choose the type that has it"
-            report.fault((*path, key), f"a range of type {part.type} does not use it", hint)
-    found = []
-    kinds: tuple[Kind, ...] = ("ip", "ip6", "mac")
+            report.fault(
+                (*path, key), f"a range of type {address_range.type} does not use it", hint
+            )
+    pools = []
+    kinds: tuple[AddressKind, ...] = ("ip", "ip6", "mac")
     for kind in kinds:
-        text = getattr(part, kind) if kind in (*needed, "mac") else None
+        text = getattr(address_range, kind) if kind in (*required_keys, "mac") else None
         if text is None:
             continue
-        first = _number(kind, text)
+        first = _address_to_int(kind, text)
         if first is None:
             hint = "write the first address alone"
-            report.problem((*path, kind), f"{text!r} is not {_TITLES[kind]}", hint)
+            report.problem((*path, kind), f"{text!r} is not {_KIND_TITLES[kind]}", hint)
             return []
-        last = first + part.size - 1
-        if last >> _BITS[kind]:  # it has more bits than an address
+        last = first + address_range.size - 1
+        if last >> _ADDRESS_BITS[kind]:  # the last address needs more bits than an address has
             report.problem((*path, "size"), "the range runs past the last address", "shorten it")
             return []
-        found.append(_Pool(one, path, kind, first, last))
-    if part.mac is None and "ip" in needed:
+        pools.append(_LeasePool(wiring, path, kind, first, last))
+    if address_range.mac is None and "ip" in required_keys:
         prefix = report.site.opennebula.settings.get("MAC_PREFIX", _MAC_PREFIX)
-        if (high := _number("mac", f"{prefix}:00:00:00:00")) is not None:
-            ipv4_pool = found[0]
-            found.append(_Pool(one, path, "mac", high + ipv4_pool.first, high + ipv4_pool.last))
-    return found
+        if (mac_base := _address_to_int("mac", f"{prefix}:00:00:00:00")) is not None:
+            ipv4_pool = pools[0]
+            pools.append(
+                _LeasePool(
+                    wiring, path, "mac", mac_base + ipv4_pool.first, mac_base + ipv4_pool.last
+                )
+            )
+    return pools
 
 
-def _outside(report: Report, pool: _Pool) -> bool:
-    """Report addresses that no machine can have."""
-    if not pool.is_written:
+def _report_unusable(report: Report, pool: _LeasePool) -> bool:
+    """Report a pool with addresses that no VM can have; return whether it has any."""
+    if not pool.is_explicit:
         return False
     reason = None
     if pool.kind == "mac":
         first_octet = pool.first >> 40
         reason = "is for multicast" if first_octet & 1 else None
     else:
-        ends = [ip_address(_text(pool.kind, number)) for number in (pool.first, pool.last)]
+        ends = [ip_address(_int_to_address(pool.kind, bound)) for bound in (pool.first, pool.last)]
         if any(end.is_multicast or end.is_unspecified for end in ends):
             reason = "is not for hosts"
-        elif ip_config := _side(report.site, pool):
+        elif ip_config := _pool_ip_config(report.site, pool):
             for end in ends:
-                if subnet_problem := ip_config.unusable(end):
+                if subnet_problem := ip_config.why_unusable(end):
                     reason = f"does not fit: {subnet_problem}"
                     break
     if reason:
@@ -170,34 +185,51 @@ def _outside(report: Report, pool: _Pool) -> bool:
     return reason is not None
 
 
-def _side(site: Site, pool: _Pool) -> Side | None:
-    """Return the subnet that the machines of a range are told, or else the site's that has it."""
-    one = pool.network
+def _pool_ip_config(site: Site, pool: _LeasePool) -> IpConfig | None:
+    """Return the subnet that a pool's VMs are configured with, or else one that contains it.
+
+    NETWORK_ADDRESS and NETWORK_MASK take precedence over the underlying site network.
+    """
+    wiring = pool.network
     version = 4 if pool.kind == "ip" else 6
-    first = ip_address(_text(pool.kind, pool.first))
-    every = [side for name, net in site.networks.items() for side in sides(name, net)]
-    own = next(
-        (side for side in every if (side.network, side.version) == (one.below, version)), None
+    first = ip_address(_int_to_address(pool.kind, pool.first))
+    ip_configs = [
+        ip_config for name, net in site.networks.items() for ip_config in ip_configs_of(name, net)
+    ]
+    underlying = next(
+        (
+            ip_config
+            for ip_config in ip_configs
+            if (ip_config.network, ip_config.version) == (wiring.below, version)
+        ),
+        None,
     )
-    address = one.section.text("NETWORK_ADDRESS")
-    mask = one.section.text("NETWORK_MASK")
-    if version == 4 and (address or mask) and (mask or own):
+    address = wiring.section.text("NETWORK_ADDRESS")
+    mask = wiring.section.text("NETWORK_MASK")
+    if version == 4 and (address or mask) and (mask or underlying):
         with contextlib.suppress(ValueError):
-            length = mask or (own.subnet.prefixlen if own else 0)
-            return Side(
-                one.name, 4, ip_network(f"{address or first}/{length}", strict=False), None, ()
+            mask_or_prefix = mask or (underlying.subnet.prefixlen if underlying else 0)
+            return IpConfig(
+                wiring.name,
+                4,
+                ip_network(f"{address or first}/{mask_or_prefix}", strict=False),
+                None,
+                (),
             )
-    return own or next((side for side in every if first in side.subnet), None)
+    return underlying or next(
+        (ip_config for ip_config in ip_configs if first in ip_config.subnet), None
+    )
 
 
-def _taken(report: Report, pool: _Pool, holders: list[_Holder]) -> bool:
+def _report_held_address(report: Report, pool: _LeasePool, holders: list[_AddressHolder]) -> bool:
+    """Report a pool that contains an address in use; return whether it contains one."""
     for holder in holders:
-        number = _number(pool.kind, holder.address)
-        if number is None or not pool.first <= number <= pool.last:
+        address_value = _address_to_int(pool.kind, holder.address)
+        if address_value is None or not pool.first <= address_value <= pool.last:
             continue
-        if holder.network is not None and _are_apart(pool.network, holder.network):
+        if holder.network is not None and _are_isolated(pool.network, holder.network):
             continue
-        if pool.is_written or not holder.judged:
+        if pool.is_explicit or not holder.checked_elsewhere:
             report.problem(
                 pool.path,
                 f"{pool} holds {holder.address}, {holder.title} on line {report.line(holder.path)}",
@@ -208,101 +240,140 @@ def _taken(report: Report, pool: _Pool, holders: list[_Holder]) -> bool:
     return False
 
 
-def _twice(report: Report, pool: _Pool, earlier: list[_Pool]) -> bool:
-    for other in earlier:
-        if other.kind != pool.kind or other.last < pool.first or pool.last < other.first:
+def _report_overlap(report: Report, pool: _LeasePool, earlier_pools: list[_LeasePool]) -> bool:
+    """Report a pool that overlaps an earlier one; return whether it does."""
+    for other_pool in earlier_pools:
+        if (
+            other_pool.kind != pool.kind
+            or other_pool.last < pool.first
+            or pool.last < other_pool.first
+        ):
             continue
-        one = pool.network
-        two = other.network
-        inherited = not (pool.is_written or other.is_written)
-        if inherited and (one is two or one.below != two.below):
-            return True  # reported with the vm_ranges, or with their subnets
-        message = f"{pool} overlaps {other} of {two.name!r} on line {report.line(other.path)}"
-        if _are_apart(one, two):
+        wiring = pool.network
+        other_wiring = other_pool.network
+        both_inherited = not (pool.is_explicit or other_pool.is_explicit)
+        if both_inherited and (wiring is other_wiring or wiring.below != other_wiring.below):
+            return True  # reported by the rules for vm_ranges or for their subnets
+        message = (
+            f"{pool} overlaps {other_pool} of {other_wiring.name!r} on line"
+            f" {report.line(other_pool.path)}"
+        )
+        if _are_isolated(wiring, other_wiring):
             hint = "that works only as long as no router or VM is on both networks"
             report.note(pool.path, message, hint)
         else:
             hint = "OpenNebula would hand addresses out twice: give each its own ranges"
-            report.problem(pool.path, message, hint, depends_on=[other.path])
+            report.problem(pool.path, message, hint, depends_on=[other_pool.path])
         return True
     return False
 
 
-def _are_apart(one: Wiring, two: Wiring) -> bool:
-    """Whether two virtual networks are VLANs or tunnels of their own, as tenants have them."""
-    if one is two or one.below or two.below or not (one.is_tagged and two.is_tagged):
+def _are_isolated(wiring: Wiring, other_wiring: Wiring) -> bool:
+    """Return whether two virtual networks are on separate VLANs or VXLANs, as for tenants."""
+    if (
+        wiring is other_wiring
+        or wiring.below
+        or other_wiring.below
+        or not (wiring.is_tagged and other_wiring.is_tagged)
+    ):
         return False
-    shared = one.real_bridge is not None and one.real_bridge == two.real_bridge
-    return not shared and (one.vlan_id is None or one.vlan_id != two.vlan_id)
+    share_bridge = wiring.real_bridge is not None and wiring.real_bridge == other_wiring.real_bridge
+    return not share_bridge and (wiring.vlan_id is None or wiring.vlan_id != other_wiring.vlan_id)
 
 
 def held_addresses(site: Site) -> set[IPv4Address | IPv6Address]:
-    """Return the IP addresses of all nodes, boards and other servers that the site file names."""
-    found = set()
-    for holder in (*_nodes(site), *_services(site)):
+    """Return the IP addresses of all nodes, BMCs and other servers that the site file names."""
+    addresses = set()
+    for holder in (*_node_holders(site), *_service_holders(site)):
         with contextlib.suppress(ValueError):  # a name, or a MAC address
-            found.add(ip_address(holder.address))
-    return found
+            addresses.add(ip_address(holder.address))
+    return addresses
 
 
-def _nodes(site: Site) -> Iterator[_Holder]:
+def _node_holders(site: Site) -> Iterator[_AddressHolder]:
+    """Yield each node's fixed IP addresses, MAC addresses and fence device addresses."""
     for name, node in site.nodes.items():
         path: YamlPath = ("nodes", name)
         for network, value in node.addresses.items():
             for address in as_addresses(value).fixed.values():
-                where = (*path, "addresses", network)
-                yield _Holder(str(address), f"the address of {name}", where, judged=True)
-        for card, mac in node.macs.items():
-            yield _Holder(mac, f"the address of {card} of {name}", (*path, "macs", card))
-        where = (*path, "fence") if node.fence else ("hardware", node.hardware or "", "fence")
-        for device in site.resolved[name].fence:
-            for key in FENCE_ADDRESSES:
-                if key in device.options:
-                    yield _Holder(device.options[key], f"the fence device of {name}", where)
-
-
-def _services(site: Site) -> Iterator[_Holder]:
-    for name, network in site.networks.items():
-        for side in sides(name, network):
-            if side.gateway is not None:
-                yield _Holder(
-                    str(side.gateway), "the gateway", (*side.path, "gateway"), judged=True
+                holder_path = (*path, "addresses", network)
+                yield _AddressHolder(
+                    str(address), f"the address of {name}", holder_path, checked_elsewhere=True
                 )
-            for position, route in enumerate(side.routes):
-                yield _Holder(
-                    str(route.via), "a router", (*side.path, "routes", position), judged=True
+        for nic, mac in node.macs.items():
+            yield _AddressHolder(mac, f"the address of {nic} of {name}", (*path, "macs", nic))
+        holder_path = (*path, "fence") if node.fence else ("hardware", node.hardware or "", "fence")
+        for device in site.resolved[name].fence:
+            for key in FENCE_ADDRESS_OPTIONS:
+                if key in device.options:
+                    yield _AddressHolder(
+                        device.options[key], f"the fence device of {name}", holder_path
+                    )
+
+
+def _service_holders(site: Site) -> Iterator[_AddressHolder]:
+    """Yield the addresses of gateways, VIPs and the external servers that site.yml names."""
+    for name, network in site.networks.items():
+        for ip_config in ip_configs_of(name, network):
+            if ip_config.gateway is not None:
+                yield _AddressHolder(
+                    str(ip_config.gateway),
+                    "the gateway",
+                    (*ip_config.path, "gateway"),
+                    checked_elsewhere=True,
+                )
+            for position, route in enumerate(ip_config.routes):
+                yield _AddressHolder(
+                    str(route.via),
+                    "a router",
+                    (*ip_config.path, "routes", position),
+                    checked_elsewhere=True,
                 )
         for vip, address in network.service_addresses.items():
-            where = ("networks", name, "service_addresses", vip)
-            yield _Holder(str(address), f"the virtual IP {vip!r}", where, judged=True)
+            holder_path = ("networks", name, "service_addresses", vip)
+            yield _AddressHolder(
+                str(address), f"the virtual IP {vip!r}", holder_path, checked_elsewhere=True
+            )
     for server in site.site.dns.servers:
-        yield _Holder(str(server), "a name server", ("site", "dns", "servers"), judged=True)
+        yield _AddressHolder(
+            str(server), "a name server", ("site", "dns", "servers"), checked_elsewhere=True
+        )
     for host in site.site.time_servers:
-        yield _Holder(host, "a time server", ("site", "time_servers"), judged=True)
+        yield _AddressHolder(
+            host, "a time server", ("site", "time_servers"), checked_elsewhere=True
+        )
     if site.site.proxy:
-        yield _Holder(_host(site.site.proxy.url), "the proxy", ("site", "proxy"))
-    for watcher in site.monitoring.nagios:
-        yield _Holder(str(watcher), "a Nagios server", ("monitoring", "nagios"))
+        yield _AddressHolder(_url_host(site.site.proxy.url), "the proxy", ("site", "proxy"))
+    for nagios_server in site.monitoring.nagios:
+        yield _AddressHolder(str(nagios_server), "a Nagios server", ("monitoring", "nagios"))
     if site.san and site.san.iscsi:
         for portal in site.san.iscsi.portals:
-            portal_host = _host(f"//{portal}") or portal
-            yield _Holder(portal_host, "an iSCSI portal", ("san", "iscsi", "portals"))
+            portal_host = _url_host(f"//{portal}") or portal
+            yield _AddressHolder(portal_host, "an iSCSI portal", ("san", "iscsi", "portals"))
     for name, node in site.resolved.items():
-        yield _Holder(_host(node.mirror), f"the mirror of {name}", ("install", "mirrors"))
-    repository = _host(site.opennebula.repository)
-    yield _Holder(repository, "OpenNebula's repository", ("opennebula", "repository"))
+        yield _AddressHolder(
+            _url_host(node.mirror), f"the mirror of {name}", ("install", "mirrors")
+        )
+    repository = _url_host(site.opennebula.repository)
+    yield _AddressHolder(repository, "OpenNebula's repository", ("opennebula", "repository"))
 
 
-def _host(url: str) -> str:
+def _url_host(url: str) -> str:
+    """Return a URL's host, or an empty string if the URL is invalid or has none."""
     try:
         return urlsplit(url).hostname or ""
     except ValueError:
         return ""
 
 
-def _routers(site: Site, one: Wiring) -> Iterator[_Holder]:
-    """Iterate over the routers and name servers in a virtual network's attributes."""
+def _attribute_holders(site: Site, wiring: Wiring) -> Iterator[_AddressHolder]:
+    """Yield the gateways and name servers in a virtual network's attributes."""
     titles = {"GATEWAY": "the gateway", "GATEWAY6": "the gateway", "DNS": "a name server"}
     for key, title in titles.items():
-        for address in (one.section.text(key) or "").split():
-            yield _Holder(address, title, path_of(site, one, "attributes", key), network=one)
+        for address in (wiring.section.text(key) or "").split():
+            yield _AddressHolder(
+                address,
+                title,
+                virtual_network_path(site, wiring, "attributes", key),
+                network=wiring,
+            )

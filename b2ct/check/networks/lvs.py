@@ -18,41 +18,46 @@ from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import Lvs, LvsKind, LvsService, Role
 from b2ct.text.suggest import did_you_mean
 
-#: Why a node cannot be a server of a kind, and what to do.
-_ABLE: Final = {
+#: For each kind of service: the message and the hint for a server that does not run it.
+_NOT_RUNNING_TEXTS: Final = {
     LvsKind.SQUID: ("runs no squid", "name cache nodes"),
     LvsKind.FIREEDGE: ("runs no FireEdge", "name control nodes"),
     LvsKind.ROCCI: ("runs no rOCCI-server", "remove servers, to use those that run it"),
 }
-_NONE: Final = {
+_NO_SERVER_HINTS: Final = {
     LvsKind.SQUID: "give nodes roles: [cache]",
     LvsKind.FIREEDGE: "give nodes roles: [control]",
     LvsKind.ROCCI: "switch it on: rocci: {enabled: true, …}",
 }
 
 
-def directors(report: Report) -> None:
-    """There are two directors: one has the addresses, the other one takes over."""
+def check_directors(report: Report) -> None:
+    """Check that there are exactly two directors: one holds the VIPs, one is the standby."""
     site = report.site
     if site.lvs is None:
         return
-    named = site.lvs.directors
-    check_names(report, "nodes", with_paths(("lvs", "directors"), named), again="name another node")
-    if len(named) != 2:
+    director_names = site.lvs.directors
+    check_names(
+        report,
+        "nodes",
+        with_paths(("lvs", "directors"), director_names),
+        repeat_hint="name another node",
+    )
+    if len(director_names) != 2:
         report.problem(
             ("lvs", "directors"),
-            f"there must be two directors, one active and one standby, not {len(named)}",
+            f"there must be two directors, one active and one standby, not {len(director_names)}",
             "name two nodes, the preferred one first",
         )
 
 
-def addresses(report: Report) -> None:
-    """Each service has an address and port of its own, not the address of the failover pair."""
+def check_virtual_ips(report: Report) -> None:
+    """Check that each service has its own IPv4 VIP and port, and not the HA pair's VIP."""
     site = report.site
     if site.lvs is None:
         return
-    known = [name for net in site.networks.values() for name in net.service_addresses]
-    used: dict[tuple[str, int], str] = {}
+    vip_names = [name for net in site.networks.values() for name in net.service_addresses]
+    service_by_endpoint: dict[tuple[str, int], str] = {}
     for name, service in site.lvs.services.items():
         path: YamlPath = ("lvs", "services", name, "address")
         network = network_of(site, service.address)
@@ -60,8 +65,8 @@ def addresses(report: Report) -> None:
             report.problem(
                 path,
                 f"no network has a virtual IP {service.address!r}",
-                did_you_mean(service.address, known)
-                if known
+                did_you_mean(service.address, vip_names)
+                if vip_names
                 else "add it under service_addresses of a network",
                 depends_on=[("networks",)],
             )
@@ -89,72 +94,76 @@ def addresses(report: Report) -> None:
         port = service.port or default_port(site, service.kind)
         if port is None:
             continue
-        other = used.setdefault((service.address, port), name)
-        if other != name:
+        first_service = service_by_endpoint.setdefault((service.address, port), name)
+        if first_service != name:
             report.problem(
                 path,
-                f"port {port} of {service.address!r} is already used by {other!r}",
+                f"port {port} of {service.address!r} is already used by {first_service!r}",
                 "give it another address, or another port",
-                depends_on=[("lvs", "services", other)],
+                depends_on=[("lvs", "services", first_service)],
             )
 
 
-def ports(report: Report) -> None:
-    """Direct routing leaves the port as it is: it is the one on which the servers listen."""
+def check_ports(report: Report) -> None:
+    """Check that each service uses its servers' port, since direct routing cannot change it."""
     site = report.site
-    for name, service in _services(report):
-        own = default_port(site, service.kind)
+    for name, service in _lvs_services(report):
+        server_port = default_port(site, service.kind)
         path: YamlPath = ("lvs", "services", name)
-        if own is None and service.port is None:
+        if server_port is None and service.port is None:
             report.problem(
                 path,
                 f"b2ct does not know the port of a service of kind {service.kind.value}",
                 "add port: with the one on which the servers listen",
             )
-        elif own is not None and service.port not in (None, own):
+        elif server_port is not None and service.port not in (None, server_port):
             report.problem(
                 (*path, "port"),
-                f"{service.kind.value} listens on {own}, and direct routing leaves the port as"
-                " it is",
+                f"{service.kind.value} listens on {server_port}, and direct routing leaves the"
+                " port as it is",
                 "remove this setting",
                 depends_on=[("rocci",)] if service.kind is LvsKind.ROCCI else (),
             )
 
 
-def servers(report: Report) -> None:
-    """Every server exists and runs the service, and there are two of them or more."""
+def check_servers(report: Report) -> None:
+    """Check that every server exists and runs the service; note a single server."""
     site = report.site
-    for name, service in _services(report):
+    for name, service in _lvs_services(report):
         path: YamlPath = ("lvs", "services", name)
-        unknown = False
+        has_unknown_server = False
         for position, server in enumerate(service.servers):
-            here: YamlPath = (*path, "servers", position)
+            server_path: YamlPath = (*path, "servers", position)
             if server in service.servers[:position]:
-                report.problem(here, f"{server!r} is named twice", "remove one")
+                report.problem(server_path, f"{server!r} is named twice", "remove one")
             elif server not in site.nodes and server not in list(Role):
-                unknown = True
+                has_unknown_server = True
                 hint = did_you_mean(server, [*site.nodes, *(role.value for role in Role)])
                 report.problem(
-                    here,
+                    server_path,
                     f"{server!r} is neither a node nor a role",
                     hint,
                     depends_on=[("nodes", server)],
                 )
         names = server_names(site, service)
         if not names:
-            _no_servers(report, path, service)
+            _report_no_servers(report, path, service)
             continue
-        able = default_servers(site, service.kind)
+        capable_nodes = default_servers(site, service.kind)
         for server in names:
-            if service.kind in _ABLE and server in site.nodes and server not in able:
-                what, hint = _ABLE[service.kind]
+            if (
+                service.kind in _NOT_RUNNING_TEXTS
+                and server in site.nodes
+                and server not in capable_nodes
+            ):
+                reason, hint = _NOT_RUNNING_TEXTS[service.kind]
                 report.problem(
                     (*path, "servers"),
-                    f"{server} {what}",
+                    f"{server} {reason}",
                     hint,
                     depends_on=[("nodes", server), ("rocci",)],
                 )
-        if len(names) == 1 and not unknown:
+        if len(names) == 1 and not has_unknown_server:
             report.note(
                 path,
                 f"{names[0]} is the only server: when it fails, the service is gone",
@@ -163,7 +172,7 @@ def servers(report: Report) -> None:
             )
 
 
-def _no_servers(report: Report, path: YamlPath, service: LvsService) -> None:
+def _report_no_servers(report: Report, path: YamlPath, service: LvsService) -> None:
     if service.servers:
         report.problem(
             (*path, "servers"),
@@ -175,49 +184,49 @@ def _no_servers(report: Report, path: YamlPath, service: LvsService) -> None:
         report.problem(
             path,
             f"no node provides a service of kind {service.kind.value}",
-            _NONE.get(service.kind, "add servers: with the names of the nodes"),
+            _NO_SERVER_HINTS.get(service.kind, "add servers: with the names of the nodes"),
             depends_on=[("nodes",), ("rocci",)],
         )
 
 
-def routing(report: Report) -> None:
-    """Directors and servers stand on the address's own network: frames go between them."""
+def check_direct_routing(report: Report) -> None:
+    """Check that directors and servers are on the VIP's network, as direct routing requires."""
     site = report.site
-    for name, service in _services(report):
+    for name, service in _lvs_services(report):
         network = network_of(site, service.address)
         if network is None:
             continue
         assert site.lvs is not None
         without_address = [
-            one
-            for one in dict.fromkeys((*site.lvs.directors, *server_names(site, service)))
-            if one in site.resolved and not address_on(site.resolved[one], network)
+            node_name
+            for node_name in dict.fromkeys((*site.lvs.directors, *server_names(site, service)))
+            if node_name in site.resolved and not address_on(site.resolved[node_name], network)
         ]
-        for one in without_address:
+        for node_name in without_address:
             report.problem(
                 ("lvs", "services", name),
-                f"{one} has no fixed IPv4 address on {network!r}, the network of"
+                f"{node_name} has no fixed IPv4 address on {network!r}, the network of"
                 f" {service.address!r}: direct routing works within one network only",
                 f"add addresses: {{{network}: …}} to the node, or name another node",
-                depends_on=[("nodes", one), ("networks", network), ("hardware",)],
+                depends_on=[("nodes", node_name), ("networks", network), ("hardware",)],
             )
 
 
-def weights(report: Report) -> None:
-    """Weights belong to servers, and at least one server has a weight above 0."""
+def check_weights(report: Report) -> None:
+    """Check that weights name only servers, and that some server has a weight above 0."""
     site = report.site
-    for name, service in _services(report):
+    for name, service in _lvs_services(report):
         path: YamlPath = ("lvs", "services", name, "weights")
         names = server_names(site, service)
-        for one in service.weights:
-            if one not in names:
+        for server in service.weights:
+            if server not in names:
                 report.problem(
-                    (*path, one),
-                    f"{one!r} is not a server of {name}",
-                    did_you_mean(one, names),
+                    (*path, server),
+                    f"{server!r} is not a server of {name}",
+                    did_you_mean(server, names),
                     depends_on=[("nodes",)],
                 )
-        if names and all(service.weights.get(one) == 0 for one in names):
+        if names and all(service.weights.get(server) == 0 for server in names):
             report.problem(
                 path,
                 "every server has weight 0: no server would answer",
@@ -226,9 +235,9 @@ def weights(report: Report) -> None:
             )
 
 
-def questions(report: Report) -> None:
-    """The key check needs HTTP, and the key clients a service of kind tcp, http or https."""
-    for name, service in _services(report):
+def check_kind_settings(report: Report) -> None:
+    """Check that ``check`` is not set for kind tcp, and ``clients`` only for tcp, http, https."""
+    for name, service in _lvs_services(report):
         path: YamlPath = ("lvs", "services", name)
         if service.kind is LvsKind.TCP and service.check.model_fields_set:
             report.problem(
@@ -236,20 +245,20 @@ def questions(report: Report) -> None:
                 "the check of a service of kind tcp only opens a connection",
                 "write kind: http or kind: https, or remove this setting",
             )
-        if service.clients and service.kind in _ABLE:
-            section = {
+        if service.clients and service.kind in _NOT_RUNNING_TEXTS:
+            hint_by_kind = {
                 LvsKind.SQUID: "write them under squid: clients",
                 LvsKind.ROCCI: "write them under rocci: clients",
             }
             report.problem(
                 (*path, "clients"),
                 f"who may use {service.kind.value} is set in its own section",
-                section.get(
+                hint_by_kind.get(
                     service.kind, "remove this setting: the web interface is open to everybody"
                 ),
             )
 
 
-def _services(report: Report) -> list[tuple[str, LvsService]]:
+def _lvs_services(report: Report) -> list[tuple[str, LvsService]]:
     section: Lvs | None = report.site.lvs
     return list(section.services.items()) if section is not None else []

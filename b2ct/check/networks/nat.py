@@ -11,20 +11,20 @@ from b2ct.model import Network, Purpose, Role, merged_hardware
 from b2ct.model.networks.network import Allowed
 
 
-def networks(report: Report) -> None:
-    """At most one network has NAT; it has a gateway and addresses, and nothing that needs nodes."""
-    named = {name: net for name, net in report.site.networks.items() if net.nat}
-    for name, network in named.items():
+def check_networks(report: Report) -> None:
+    """Check that at most one network has NAT, that it is valid, and only it has ``allow``."""
+    nat_networks = {name: net for name, net in report.site.networks.items() if net.nat}
+    for name, network in nat_networks.items():
         path: YamlPath = ("networks", name)
-        first = next(iter(named))
-        if name != first:
-            line = report.line(("networks", first, "nat"))
+        first_name = next(iter(nat_networks))
+        if name != first_name:
+            line = report.line(("networks", first_name, "nat"))
             report.problem(
                 (*path, "nat"),
-                f"a second network with NAT, beside {first!r} on line {line}",
+                f"a second network with NAT, beside {first_name!r} on line {line}",
                 "keep one; it has enough addresses for all VMs",
             )
-        _settings(report, path, network)
+        _check_nat_settings(report, path, network)
     for name, network in report.site.networks.items():
         if network.allow and not network.nat:
             report.problem(
@@ -34,10 +34,11 @@ def networks(report: Report) -> None:
             )
         if network.nat:
             for position, allowed in enumerate(network.allow):
-                _allowed(report, ("networks", name, "allow", position), allowed)
+                _check_allow_entry(report, ("networks", name, "allow", position), allowed)
 
 
-def _allowed(report: Report, path: YamlPath, allowed: Allowed) -> None:
+def _check_allow_entry(report: Report, path: YamlPath, allowed: Allowed) -> None:
+    """Check an ``allow`` entry; note one that opens all ports of the site's equipment."""
     if allowed.to.version == 6:
         report.problem((*path, "to"), "a network with NAT has no IPv6", "write an IPv4 address")
     elif allowed.ports is None and "protocol" in allowed.model_fields_set:
@@ -47,10 +48,12 @@ def _allowed(report: Report, path: YamlPath, allowed: Allowed) -> None:
             "add ports, such as [1-65535], or remove it",
         )
     elif allowed.ports is None:
-        inside = (
-            one for one in equipment(report.site) if (ip := ipv4(one.host)) and ip in allowed.to
+        exposed_devices = (
+            device
+            for device in equipment(report.site)
+            if (ip := ipv4(device.host)) and ip in allowed.to
         )
-        if titles := list(dict.fromkeys(one.title for one in inside)):
+        if titles := list(dict.fromkeys(device.title for device in exposed_devices)):
             report.note(
                 path,
                 f"every VM reaches all ports of {short_list(titles)}, with the control"
@@ -59,7 +62,8 @@ def _allowed(report: Report, path: YamlPath, allowed: Allowed) -> None:
             )
 
 
-def _settings(report: Report, path: YamlPath, network: Network) -> None:
+def _check_nat_settings(report: Report, path: YamlPath, network: Network) -> None:
+    """Check that a NAT network is private, has a gateway and ranges, and no VLAN, IPv6 or VIP."""
     if network.purpose is not Purpose.PRIVATE:
         report.problem(
             (*path, "purpose"), "a network with NAT is private", "write purpose: private"
@@ -78,21 +82,21 @@ def _settings(report: Report, path: YamlPath, network: Network) -> None:
         )
 
 
-def nodes(report: Report) -> None:
-    """No node uses a network with NAT, and the nodes that connect it have fixed addresses."""
+def check_nodes(report: Report) -> None:
+    """Check that no node is on the NAT network, and the nodes that carry it have fixed IPv4."""
     site = report.site
-    nat = [name for name, network in site.networks.items() if network.nat]
-    if not nat:
+    nat_networks = [name for name, network in site.networks.items() if network.nat]
+    if not nat_networks:
         return
     if not site.with_role(Role.CONTROL):
         report.problem(
-            ("networks", nat[0], "nat"),
+            ("networks", nat_networks[0], "nat"),
             "no control node is there to be the gateway",
             "give a node the role control, or remove nat",
             depends_on=[("nodes",)],
         )
     for name, node in site.nodes.items():
-        for network in nat:
+        for network in nat_networks:
             if network in merged_hardware(site, node).attach or network in node.addresses:
                 report.problem(
                     ("nodes", name),
@@ -101,11 +105,12 @@ def nodes(report: Report) -> None:
                     depends_on=[("hardware",)],
                 )
         link = site.resolved[name].service_link
-        fixed = link is not None and isinstance(link.ipv4, IPv4Interface)
-        if not fixed and {Role.CONTROL, Role.HYPERVISOR} & set(node.roles):
+        has_fixed_ipv4 = link is not None and isinstance(link.ipv4, IPv4Interface)
+        if not has_fixed_ipv4 and {Role.CONTROL, Role.HYPERVISOR} & set(node.roles):
             report.problem(
                 ("nodes", name),
-                f"{name} has no fixed IPv4 address on the service network: {nat[0]!r} needs it",
+                f"{name} has no fixed IPv4 address on the service network:"
+                f" {nat_networks[0]!r} needs it",
                 "write it under addresses",
                 depends_on=[("hardware",), ("networks",)],
             )

@@ -1,6 +1,6 @@
-"""Rules about who shares a network with workers.
+"""Rules about which VMs and nodes share a network with workers.
 
-The firewalls of the nodes, and the NFS server of the batch queue, trust source addresses.
+The nodes' firewalls and the batch queue's NFS server trust source addresses.
 """
 
 from __future__ import annotations
@@ -22,120 +22,134 @@ from b2ct.inventory.virtual_networks import against_spoofing
 from b2ct.model import Site
 from b2ct.model.services.workers import StartedBy
 
-_SECTION: Final = "workers"
-_CLOUD: Final = "opennebula"
-_NETWORKS: Final[tuple[YamlPath, ...]] = (("networks",), (_CLOUD, "virtual_networks"))
-_FILTERS: Final = ("FILTER_IP_SPOOFING", "FILTER_MAC_SPOOFING")
-_HARM: Final = "and then change the files of every user of the queue"
+_WORKERS_SECTION: Final = "workers"
+_OPENNEBULA_SECTION: Final = "opennebula"
+_NETWORK_PATHS: Final[tuple[YamlPath, ...]] = (
+    ("networks",),
+    (_OPENNEBULA_SECTION, "virtual_networks"),
+)
+_SPOOFING_FILTERS: Final = ("FILTER_IP_SPOOFING", "FILTER_MAC_SPOOFING")
+_HARM_TEXT: Final = "and then change the files of every user of the queue"
 
 
-def organisations(report: Report) -> None:
-    """The machines of an outside organisation are not beside the nodes."""
+def check_outside_workers(report: Report) -> None:
+    """Check that an outside organisation's workers share no network with the nodes."""
     site = report.site
-    virtual = wirings(site)
-    for name, one in site.workers.items():
-        if one.started_by is StartedBy.SLURM or one.network not in virtual:
+    wirings_by_name = wirings(site)
+    for name, workers in site.workers.items():
+        if workers.started_by is StartedBy.SLURM or workers.network not in wirings_by_name:
             continue
-        path: YamlPath = (_SECTION, name, "network")
-        what = f"{one.organisation} is root on its workers, and {one.network!r} puts them"
-        hint = f"give them a network without nodes, such as: {_behind_nat(site, name)}"
-        for below in site_networks(site, virtual[one.network]):
-            nodes = [node for node, entry in site.nodes.items() if below in entry.addresses]
-            if below in site.service_networks:
-                message = f"{what} on the service network, to which the nodes open more ports"
-                report.fault(path, message, hint, depends_on=_NETWORKS)
+        path: YamlPath = (_WORKERS_SECTION, name, "network")
+        message_start = (
+            f"{workers.organisation} is root on its workers, and {workers.network!r} puts them"
+        )
+        hint = f"give them a network without nodes, such as: {_nat_suggestion(site, name)}"
+        for site_network in site_networks(site, wirings_by_name[workers.network]):
+            nodes = [node for node, entry in site.nodes.items() if site_network in entry.addresses]
+            if site_network in site.service_networks:
+                message = (
+                    f"{message_start} on the service network, to which the nodes open more ports"
+                )
+                report.fault(path, message, hint, depends_on=_NETWORK_PATHS)
             elif nodes:
-                message = f"{what} beside {short_list(nodes)} on network {below!r}"
-                report.note(path, message, hint, depends_on=_NETWORKS)
+                message = f"{message_start} beside {short_list(nodes)} on network {site_network!r}"
+                report.note(path, message, hint, depends_on=_NETWORK_PATHS)
 
 
-def site_networks(site: Site, one: Wiring) -> list[str]:
+def site_networks(site: Site, wiring: Wiring) -> list[str]:
     """Return the site's networks that a virtual network is on, by name, bridge or addresses."""
-    if one.below:
-        return [one.below]
+    if wiring.below:
+        return [wiring.below]
     names = []
     for node in site.resolved.values():
         for link in node.links:
-            same_bridge = link.bridge is not None and link.bridge == one.real_bridge
-            if same_bridge or link.interface == one.port:
+            same_bridge = link.bridge is not None and link.bridge == wiring.real_bridge
+            if same_bridge or link.interface == wiring.port:
                 names.append(link.network_name)
-    if not one.is_tagged:
+    if not wiring.is_tagged:
         for name, network in site.networks.items():
             for ip_config in (network.ipv4, network.ipv6):
-                for block in leased(site, one.name) or ():
+                for block in leased(site, wiring.name) or ():
                     if ip_config is not None and block.network_address in ip_config.subnet:
                         names.append(name)
     return list(dict.fromkeys(names))
 
 
-def _behind_nat(site: Site, name: str) -> str:
-    """Return the YAML that moves workers to a network with NAT."""
+def _nat_suggestion(site: Site, name: str) -> str:
+    """Return a YAML snippet that moves the named workers to a network with NAT."""
     if (existing := nat_network(site)) is not None:
-        return _flow({_SECTION: {name: {"network": existing}}})
-    used = [ip_network(one) for one in site.subnets]
-    choices = [IPv4Network(f"10.{second}.0.0/22") for second in range(213, 256)]
-    unused = (candidate for candidate in choices if not any(map(candidate.overlaps, used)))
-    subnet = next(unused, choices[0])
+        return _flow_yaml({_WORKERS_SECTION: {name: {"network": existing}}})
+    used_subnets = [ip_network(site_subnet) for site_subnet in site.subnets]
+    candidates = [IPv4Network(f"10.{octet}.0.0/22") for octet in range(213, 256)]
+    free_subnets = (
+        candidate for candidate in candidates if not any(map(candidate.overlaps, used_subnets))
+    )
+    subnet = next(free_subnets, candidates[0])
     ipv4 = {
         "subnet": str(subnet),
         "gateway": str(subnet[1]),
         "vm_ranges": [{"first": str(subnet[10]), "last": str(subnet[-2])}],
     }
-    new = _new_name(site, "machines")
+    new_name = _unused_network_name(site, "machines")
     network = {"purpose": "private", "nat": True, "ipv4": ipv4}
-    return _flow({"networks": {new: network}, _SECTION: {name: {"network": new}}})
+    return _flow_yaml(
+        {"networks": {new_name: network}, _WORKERS_SECTION: {name: {"network": new_name}}}
+    )
 
 
-def own_network(report: Report) -> None:
-    """The site file gives nobody else a network that workers have for themselves."""
+def check_own_network(report: Report) -> None:
+    """Check that nothing else in the site file uses a network that has ``own_network``."""
     site = report.site
     for network, name in own_networks(site).items():
-        for who, where in _other_users(site, name):
+        for other_user, other_path in _other_users(site, name):
             report.problem(
-                (_SECTION, name, "own_network"),
-                f"{network!r} is also for {who} on line {report.line(where)}",
+                (_WORKERS_SECTION, name, "own_network"),
+                f"{network!r} is also for {other_user} on line {report.line(other_path)}",
                 "give one of the two another virtual network",
             )
 
 
 def _other_users(site: Site, name: str) -> Iterator[tuple[str, YamlPath]]:
-    one = site.workers[name]
-    queue = batch_workers(site)
-    for other, workers in site.workers.items():
-        # All partitions of the queue have the same users and homes.
-        alike = workers.started_by is one.started_by and (
-            other in queue or workers.organisation == one.organisation
+    """Yield (description, path) for everything else that uses the named workers' network."""
+    own_workers = site.workers[name]
+    queue_workers = batch_workers(site)
+    for other_name, workers in site.workers.items():
+        # All partitions of the queue have the same users and home directories.
+        same_owner = workers.started_by is own_workers.started_by and (
+            other_name in queue_workers or workers.organisation == own_workers.organisation
         )
-        if workers.network == one.network and not alike:
-            yield f"the workers {other!r}", (_SECTION, other, "network")
-    for other, template in site.opennebula.templates.items():
-        cards = template.attributes.get("NIC")
-        for card in cards if isinstance(cards, list) else [cards]:
-            if isinstance(card, dict) and card.get("NETWORK") == one.network:
-                yield f"the template {other!r}", (_CLOUD, "templates", other)
-    for other, user in site.opennebula.users.items():
-        limits = user.quota.networks.get(one.network, {}) if user.quota else {}
+        if workers.network == own_workers.network and not same_owner:
+            yield f"the workers {other_name!r}", (_WORKERS_SECTION, other_name, "network")
+    for other_name, template in site.opennebula.templates.items():
+        nics = template.attributes.get("NIC")
+        for nic in nics if isinstance(nics, list) else [nics]:
+            if isinstance(nic, dict) and nic.get("NETWORK") == own_workers.network:
+                yield f"the template {other_name!r}", (_OPENNEBULA_SECTION, "templates", other_name)
+    for other_name, user in site.opennebula.users.items():
+        limits = user.quota.networks.get(own_workers.network, {}) if user.quota else {}
         if limits.get("LEASES", 0) not in (0, "default"):
-            yield f"the user {other!r}", (_CLOUD, "users", other, "quota")
+            yield f"the user {other_name!r}", (_OPENNEBULA_SECTION, "users", other_name, "quota")
 
 
-def queue(report: Report) -> None:
-    """Only the workers of the batch queue can have the addresses that may mount its homes."""
+def check_queue_isolation(report: Report) -> None:
+    """Check that only batch workers can get addresses that may mount the home directories."""
     site = report.site
-    virtual = wirings(site)
-    first = {one.network: name for name, one in reversed(batch_workers(site).items())}
-    for network, name in first.items():
-        if network not in virtual:
+    wirings_by_name = wirings(site)
+    workers_by_network = {
+        workers.network: name for name, workers in reversed(batch_workers(site).items())
+    }
+    for network, name in workers_by_network.items():
+        if network not in wirings_by_name:
             continue
-        one = virtual[network]
-        path: YamlPath = (_SECTION, name, "network")
+        wiring = wirings_by_name[network]
+        path: YamlPath = (_WORKERS_SECTION, name, "network")
         if network not in own_networks(site):
             report.fault(
                 path,
-                f"every OpenNebula user can start a VM in {network!r}, {_HARM}",
+                f"every OpenNebula user can start a VM in {network!r}, {_HARM_TEXT}",
                 f"write own_network: true if nothing else needs {network!r}; or else give the"
-                f" queue addresses that nothing else has{_own_range(site, one)}",
-                depends_on=[*_NETWORKS, (_SECTION,)],
+                f" queue addresses that nothing else has{_queue_network_hint(site, wiring)}",
+                depends_on=[*_NETWORK_PATHS, (_WORKERS_SECTION,)],
             )
         elif leased(site, network) is None:
             report.fault(
@@ -144,59 +158,76 @@ def queue(report: Report) -> None:
                 "home directories"
                 " are open to whole subnets",
                 "give it ranges of type IP4, IP6_STATIC or IP4_6_STATIC",
-                depends_on=_NETWORKS,
+                depends_on=_NETWORK_PATHS,
             )
         else:
-            for other in virtual.values():
-                if _share_a_wire(site, one, other) and not is_filtered(site, other):
+            for other_wiring in wirings_by_name.values():
+                if _share_l2_segment(site, wiring, other_wiring) and not is_filtered(
+                    site, other_wiring
+                ):
                     report.fault(
                         path,
-                        f"a VM in {other.name!r} can take the address of a worker, {_HARM}",
-                        f"give {other.name!r} the driver fw and ranges with addresses, and leave"
-                        f" {' and '.join(_FILTERS)} on; or move the queue to a VLAN of its own",
-                        depends_on=_NETWORKS,
+                        f"a VM in {other_wiring.name!r} can take the address of a worker,"
+                        f" {_HARM_TEXT}",
+                        f"give {other_wiring.name!r} the driver fw and ranges with addresses, and"
+                        f" leave {' and '.join(_SPOOFING_FILTERS)} on; or move the queue to a"
+                        " VLAN of its own",
+                        depends_on=_NETWORK_PATHS,
                     )
 
 
-def _share_a_wire(site: Site, one: Wiring, other: Wiring) -> bool:
+def _share_l2_segment(site: Site, wiring: Wiring, other: Wiring) -> bool:
+    """Return whether two virtual networks share a bridge, a port or a site network."""
     return (
-        one is other
-        or (one.real_bridge is not None and one.real_bridge == other.real_bridge)
-        or (one.port is not None and one.port == other.port)
-        or not set(site_networks(site, one)).isdisjoint(site_networks(site, other))
+        wiring is other
+        or (wiring.real_bridge is not None and wiring.real_bridge == other.real_bridge)
+        or (wiring.port is not None and wiring.port == other.port)
+        or not set(site_networks(site, wiring)).isdisjoint(site_networks(site, other))
     )
 
 
-def is_filtered(site: Site, one: Wiring) -> bool:
-    """Whether the machines of a virtual network can send only from their own addresses."""
-    usual = against_spoofing(one.section, address_ranges(site, one.name, one.section))
-    attributes = usual | one.section.attributes
-    section = one.section.model_copy(update={"attributes": attributes})
-    return bool(usual) and all(map(section.says_yes, _FILTERS))
+def is_filtered(site: Site, wiring: Wiring) -> bool:
+    """Return whether a virtual network's VMs can send only from their own addresses."""
+    default_filters = against_spoofing(
+        wiring.section, address_ranges(site, wiring.name, wiring.section)
+    )
+    attributes = default_filters | wiring.section.attributes
+    section = wiring.section.model_copy(update={"attributes": attributes})
+    return bool(default_filters) and all(map(section.says_yes, _SPOOFING_FILTERS))
 
 
-def _own_range(site: Site, one: Wiring) -> str:
-    """Return the YAML of a virtual network for the queue beside its present one, if it can."""
-    side = site.networks[one.below].ipv4 if one.below else None
-    names = [name for name, entry in batch_workers(site).items() if entry.network == one.name]
-    size = sum(site.workers[name].number for name in names)
-    first = _free(site, side.subnet, size) if side else None
-    if first is None:
+def _queue_network_hint(site: Site, wiring: Wiring) -> str:
+    """Return the end of a hint that suggests a separate virtual network for the batch queue.
+
+    It includes a YAML example if the present subnet has enough free addresses.
+    """
+    ip_config = site.networks[wiring.below].ipv4 if wiring.below else None
+    worker_names = [
+        name for name, entry in batch_workers(site).items() if entry.network == wiring.name
+    ]
+    size = sum(site.workers[name].number for name in worker_names)
+    first_address = _highest_free_block(site, ip_config.subnet, size) if ip_config else None
+    if first_address is None:
         return ", in a virtual network with own_network: true"
-    new = _new_name(site, "batch")
-    section = one.section.model_dump(mode="json", exclude_unset=True) | {
-        "network": one.below,
-        "ranges": [{"type": "IP4", "ip": str(first), "size": size}],
+    new_name = _unused_network_name(site, "batch")
+    section = wiring.section.model_dump(mode="json", exclude_unset=True) | {
+        "network": wiring.below,
+        "ranges": [{"type": "IP4", "ip": str(first_address), "size": size}],
     }
-    # A network's own virtual network must be named as soon as it has another one.
-    kept: dict[str, Any] = {} if one.name in site.opennebula.virtual_networks else {one.name: {}}
-    moved = {name: {"network": new, "own_network": True} for name in names}
-    remedy = {_CLOUD: {"virtual_networks": kept | {new: section}}, _SECTION: moved}
-    return f", such as: {_flow(remedy)}"
+    # A network's implicit virtual network must be listed once the network has a second one.
+    kept_networks: dict[str, Any] = (
+        {} if wiring.name in site.opennebula.virtual_networks else {wiring.name: {}}
+    )
+    moved_workers = {name: {"network": new_name, "own_network": True} for name in worker_names}
+    remedy = {
+        _OPENNEBULA_SECTION: {"virtual_networks": kept_networks | {new_name: section}},
+        _WORKERS_SECTION: moved_workers,
+    }
+    return f", such as: {_flow_yaml(remedy)}"
 
 
-def _free(site: Site, subnet: IPv4Network, size: int) -> IPv4Address | None:
-    """Return the first of the highest addresses of a subnet that the site file does not use."""
+def _highest_free_block(site: Site, subnet: IPv4Network, size: int) -> IPv4Address | None:
+    """Return the first address of a subnet's highest unused block of ``size``, or None."""
     used_blocks: list[IPv4Network | IPv6Network] = list(map(ip_network, held_addresses(site)))
     for name in wirings(site):
         used_blocks += leased(site, name) or ()
@@ -211,13 +242,14 @@ def _free(site: Site, subnet: IPv4Network, size: int) -> IPv4Address | None:
     return IPv4Address(start) if start > int(subnet[0]) else None
 
 
-def _new_name(site: Site, name: str) -> str:
+def _unused_network_name(site: Site, name: str) -> str:
+    """Return ``name``, with 2s appended until no network or virtual network has it."""
     while name in site.networks or name in site.opennebula.virtual_networks:
         name += "2"
     return name
 
 
-def _flow(data: dict[str, Any]) -> str:
+def _flow_yaml(data: dict[str, Any]) -> str:
     """Return YAML on one line: JSON, without quotes around the keys that need none."""
     return re.sub(
         r'(?<=[{ ])"(?!true"|false"|null")([a-z]\w{3,}|ip|nat)":', r"\1:", json.dumps(data)

@@ -1,4 +1,4 @@
-"""Rules about the networks: subnets, gateways, virtual addresses, ranges, tags."""
+"""Rules about the networks: subnets, gateways, virtual IPs, VM ranges and VLAN tags."""
 
 from __future__ import annotations
 
@@ -17,8 +17,8 @@ Subnet = IPv4Network | IPv6Network
 
 
 @dataclass(frozen=True)
-class Span:
-    """A range of addresses that virtual machines get, and where it is written."""
+class VmAddressRange:
+    """A range of addresses that VMs get, with its path in the site file."""
 
     path: YamlPath
     first: int
@@ -27,26 +27,26 @@ class Span:
 
 
 @dataclass(frozen=True)
-class Side:
-    """The IPv4 or the IPv6 side of a network, alike for the rules."""
+class IpConfig:
+    """The IPv4 or IPv6 configuration of a network, in one form for both versions."""
 
     network: str
     version: int
     subnet: Subnet
     gateway: Address | None
-    spans: tuple[Span, ...]
+    vm_ranges: tuple[VmAddressRange, ...]
     routes: tuple[Route, ...] = ()
 
     @property
     def path(self) -> YamlPath:
-        """Where it is written."""
+        """The path of this configuration in the site file."""
         return ("networks", self.network, f"ipv{self.version}")
 
-    def unusable(self, address: Address) -> str | None:
-        """Return why no machine can have an address; None if one can."""
+    def why_unusable(self, address: Address) -> str | None:
+        """Return why no host in this subnet can have an address, or None if one can."""
         if address not in self.subnet:
             return f"{address} is outside of the subnet {self.subnet}"
-        # RFC 3021: both addresses of a /31 are hosts'.
+        # RFC 3021: both addresses of a /31 are host addresses.
         if self.subnet.prefixlen >= self.subnet.max_prefixlen - 1:
             return None
         if address == self.subnet.network_address:
@@ -55,35 +55,48 @@ class Side:
             return f"{address} is the broadcast address of {self.subnet}"
         return None
 
-    def span_of(self, address: Address) -> Span | None:
-        """Return the range for virtual machines that an address is in, or None."""
-        number = int(address)
-        return next((span for span in self.spans if span.first <= number <= span.last), None)
-
-
-def sides(name: str, network: Network) -> Iterator[Side]:
-    """Iterate over the IPv4 and IPv6 sides of a network."""
-    for version, side in network.sides.items():
-        ranges: tuple[Range4 | Range6, ...] = side.vm_ranges
-        spans = tuple(
-            Span(
-                ("networks", name, f"ipv{version}", "vm_ranges", position),
-                int(one.first),
-                int(one.last),
-                f"{one.first} to {one.last}",
-            )
-            for position, one in enumerate(ranges)
+    def vm_range_of(self, address: Address) -> VmAddressRange | None:
+        """Return the VM range that contains an address, or None."""
+        address_value = int(address)
+        return next(
+            (
+                vm_range
+                for vm_range in self.vm_ranges
+                if vm_range.first <= address_value <= vm_range.last
+            ),
+            None,
         )
-        yield Side(name, version, side.subnet, side.gateway, spans, side.routes)
 
 
-def all_sides(report: Report) -> list[Side]:
-    """Return every side of every network."""
-    return [side for name, net in report.site.networks.items() for side in sides(name, net)]
+def ip_configs_of(name: str, network: Network) -> Iterator[IpConfig]:
+    """Yield the IPv4 and IPv6 configurations of a network."""
+    for version, ip_config in network.sides.items():
+        ranges: tuple[Range4 | Range6, ...] = ip_config.vm_ranges
+        parsed_ranges = tuple(
+            VmAddressRange(
+                ("networks", name, f"ipv{version}", "vm_ranges", position),
+                int(entry.first),
+                int(entry.last),
+                f"{entry.first} to {entry.last}",
+            )
+            for position, entry in enumerate(ranges)
+        )
+        yield IpConfig(
+            name, version, ip_config.subnet, ip_config.gateway, parsed_ranges, ip_config.routes
+        )
 
 
-def service(report: Report) -> None:
-    """There is a service network, and each has a subnet."""
+def all_ip_configs(report: Report) -> list[IpConfig]:
+    """Return the IPv4 and IPv6 configurations of all networks."""
+    return [
+        ip_config
+        for name, net in report.site.networks.items()
+        for ip_config in ip_configs_of(name, net)
+    ]
+
+
+def check_service_network(report: Report) -> None:
+    """Check that the site has a service network, and that each one has a subnet."""
     names = report.site.service_networks
     if not names:
         report.problem(
@@ -101,21 +114,28 @@ def service(report: Report) -> None:
             )
 
 
-def subnets(report: Report) -> None:
-    """Subnets are for hosts, have room, and do not overlap."""
+def check_subnets(report: Report) -> None:
+    """Check that subnets are usable for hosts, and do not overlap."""
     for version in (4, 6):
-        same_version = [side for side in all_sides(report) if side.version == version]
-        for side in same_version:
-            _subnet_itself(report, side)
+        same_version = [
+            ip_config for ip_config in all_ip_configs(report) if ip_config.version == version
+        ]
+        for ip_config in same_version:
+            _check_subnet_for_hosts(report, ip_config)
         same_version.sort(
-            key=lambda side: (int(side.subnet.network_address), side.subnet.prefixlen)
+            key=lambda ip_config: (
+                int(ip_config.subnet.network_address),
+                ip_config.subnet.prefixlen,
+            )
         )
-        for position, below in enumerate(same_version):
-            for above in same_version[position + 1 :]:
-                if int(above.subnet.network_address) > int(below.subnet.broadcast_address):
+        for position, lower in enumerate(same_version):
+            for higher in same_version[position + 1 :]:
+                if int(higher.subnet.network_address) > int(lower.subnet.broadcast_address):
                     break
-                # Report it at the later one in the file.
-                earlier, later = sorted((below, above), key=lambda side: report.line(side.path))
+                # Report the overlap at the subnet that comes later in the file.
+                earlier, later = sorted(
+                    (lower, higher), key=lambda ip_config: report.line(ip_config.path)
+                )
                 report.problem(
                     (*later.path, "subnet"),
                     f"{later.subnet} overlaps {earlier.subnet} of network {earlier.network!r}"
@@ -125,56 +145,59 @@ def subnets(report: Report) -> None:
                 )
 
 
-def _subnet_itself(report: Report, side: Side) -> None:
-    subnet = side.subnet
-    for what, wrong in (
+def _check_subnet_for_hosts(report: Report, ip_config: IpConfig) -> None:
+    """Report a subnet that is multicast, loopback or link-local, or has only one address."""
+    subnet = ip_config.subnet
+    for description, applies in (
         ("for multicast", subnet.is_multicast),
         ("of the loopback device", subnet.is_loopback),
         ("link-local", subnet.is_link_local),
     ):
-        if wrong:
+        if applies:
             report.problem(
-                (*side.path, "subnet"),
-                f"{subnet} is {what}, not for hosts",
+                (*ip_config.path, "subnet"),
+                f"{subnet} is {description}, not for hosts",
                 "write the subnet that your network really has",
             )
     if subnet.num_addresses < 2:
         report.problem(
-            (*side.path, "subnet"), f"{subnet} has one address", "correct the prefix length"
+            (*ip_config.path, "subnet"), f"{subnet} has one address", "correct the prefix length"
         )
 
 
-def gateways(report: Report) -> None:
-    """A gateway is a usable address of its subnet, or link-local with IPv6."""
-    for side in all_sides(report):
-        if side.gateway is None or (side.version == 6 and side.gateway.is_link_local):
+def check_gateways(report: Report) -> None:
+    """Check that each gateway is a usable address of its subnet, or IPv6 link-local."""
+    for ip_config in all_ip_configs(report):
+        if ip_config.gateway is None or (
+            ip_config.version == 6 and ip_config.gateway.is_link_local
+        ):
             continue
-        reason = side.unusable(side.gateway)
+        reason = ip_config.why_unusable(ip_config.gateway)
         if reason:
             report.problem(
-                (*side.path, "gateway"),
+                (*ip_config.path, "gateway"),
                 reason,
                 "write the router's own address in this subnet",
-                depends_on=[(*side.path, "subnet")],
+                depends_on=[(*ip_config.path, "subnet")],
             )
 
 
-def service_addresses(report: Report) -> None:
-    """A virtual address is usable, used once, and neither the gateway nor a VM's."""
-    seen: dict[Address, YamlPath] = {}
+def check_virtual_ips(report: Report) -> None:
+    """Check that each virtual IP is usable, unique, and neither a gateway nor in a VM range."""
+    path_by_address: dict[Address, YamlPath] = {}
     for name, net in report.site.networks.items():
-        by_version = {side.version: side for side in sides(name, net)}
+        by_version = {ip_config.version: ip_config for ip_config in ip_configs_of(name, net)}
         for vip, address in net.service_addresses.items():
             path = ("networks", name, "service_addresses", vip)
-            if address in seen:
+            if address in path_by_address:
                 report.problem(
                     path,
-                    f"{address} is already used, on line {report.line(seen[address])}",
+                    f"{address} is already used, on line {report.line(path_by_address[address])}",
                     "give each service an address of its own",
                 )
-            seen.setdefault(address, path)
-            side = by_version.get(address.version)
-            if side is None:
+            path_by_address.setdefault(address, path)
+            ip_config = by_version.get(address.version)
+            if ip_config is None:
                 report.problem(
                     path,
                     f"this network has no IPv{address.version} subnet for {address}",
@@ -182,121 +205,138 @@ def service_addresses(report: Report) -> None:
                     depends_on=[("networks", name, f"ipv{address.version}")],
                 )
                 continue
-            _service_address(report, path, address, side)
+            _check_vip_usable(report, path, address, ip_config)
 
 
-def _service_address(report: Report, path: YamlPath, address: Address, side: Side) -> None:
-    reason = side.unusable(address)
-    span = side.span_of(address)
+def _check_vip_usable(
+    report: Report, path: YamlPath, address: Address, ip_config: IpConfig
+) -> None:
+    """Report a virtual IP that is unusable in its subnet, the gateway, or in a VM range."""
+    reason = ip_config.why_unusable(address)
+    vm_range = ip_config.vm_range_of(address)
     if reason:
         report.problem(
-            path, reason, "choose a free one inside", depends_on=[(*side.path, "subnet")]
+            path, reason, "choose a free one inside", depends_on=[(*ip_config.path, "subnet")]
         )
-    elif address == side.gateway:
+    elif address == ip_config.gateway:
         report.problem(path, f"{address} is the gateway's address", "choose a free one")
-    elif span:
+    elif vm_range:
         report.problem(
             path,
-            f"{address} is in the VM range {span.text} on line {report.line(span.path)}",
+            f"{address} is in the VM range {vm_range.text} on line {report.line(vm_range.path)}",
             "choose one outside, or shorten the range",
-            depends_on=[span.path],
+            depends_on=[vm_range.path],
         )
 
 
-def vm_ranges(report: Report) -> None:
-    """A VM range is in order, inside its subnet, apart from the others and the gateway."""
-    for side in all_sides(report):
-        for position, span in enumerate(side.spans):
-            depends = [(*side.path, "subnet")]
-            if span.first > span.last:
+def check_vm_ranges(report: Report) -> None:
+    """Check that each VM range is ordered, in its subnet, and overlaps no range or gateway."""
+    for ip_config in all_ip_configs(report):
+        for position, vm_range in enumerate(ip_config.vm_ranges):
+            depends = [(*ip_config.path, "subnet")]
+            if vm_range.first > vm_range.last:
                 report.problem(
-                    span.path, f"the range {span.text} ends before it starts", "swap first and last"
+                    vm_range.path,
+                    f"the range {vm_range.text} ends before it starts",
+                    "swap first and last",
                 )
                 continue
-            low = int(side.subnet.network_address)
-            high = int(side.subnet.broadcast_address)
-            if span.first < low or span.last > high:
+            low = int(ip_config.subnet.network_address)
+            high = int(ip_config.subnet.broadcast_address)
+            if vm_range.first < low or vm_range.last > high:
                 report.problem(
-                    span.path,
-                    f"the range {span.text} is outside of the subnet {side.subnet}",
+                    vm_range.path,
+                    f"the range {vm_range.text} is outside of the subnet {ip_config.subnet}",
                     "keep both ends inside",
                     depends_on=depends,
                 )
                 continue
-            edge = span.first == low or (side.version == 4 and span.last == high)
-            if edge and side.subnet.prefixlen < side.subnet.max_prefixlen - 1:
+            has_reserved_address = vm_range.first == low or (
+                ip_config.version == 4 and vm_range.last == high
+            )
+            if (
+                has_reserved_address
+                and ip_config.subnet.prefixlen < ip_config.subnet.max_prefixlen - 1
+            ):
                 report.problem(
-                    span.path,
-                    f"the range {span.text} holds the subnet's own or its broadcast address",
+                    vm_range.path,
+                    f"the range {vm_range.text} holds the subnet's own or its broadcast address",
                     "shorten it by one address",
                     depends_on=depends,
                 )
-            if side.gateway is not None and span.first <= int(side.gateway) <= span.last:
+            if (
+                ip_config.gateway is not None
+                and vm_range.first <= int(ip_config.gateway) <= vm_range.last
+            ):
                 report.problem(
-                    span.path,
-                    f"the range {span.text} holds the gateway {side.gateway}",
+                    vm_range.path,
+                    f"the range {vm_range.text} holds the gateway {ip_config.gateway}",
                     "shorten the range",
-                    depends_on=[(*side.path, "gateway")],
+                    depends_on=[(*ip_config.path, "gateway")],
                 )
-            for other in side.spans[:position]:
-                if span.first <= other.last and other.first <= span.last:
+            for other_range in ip_config.vm_ranges[:position]:
+                if vm_range.first <= other_range.last and other_range.first <= vm_range.last:
                     report.problem(
-                        span.path,
-                        f"the range {span.text} overlaps {other.text}"
-                        f" on line {report.line(other.path)}",
+                        vm_range.path,
+                        f"the range {vm_range.text} overlaps {other_range.text}"
+                        f" on line {report.line(other_range.path)}",
                         "make them one range, or keep them apart",
-                        depends_on=[other.path],
+                        depends_on=[other_range.path],
                     )
 
 
-def vlans(report: Report) -> None:
-    """A VLAN tag belongs to one network, or to service networks, which share no wire."""
-    seen: dict[int, str] = {}
+def check_vlans(report: Report) -> None:
+    """Check that VLAN tags are unique, except among service networks, which share no wire."""
+    network_by_vlan: dict[int, str] = {}
     for name, net in report.site.networks.items():
         if net.vlan is None:
             continue
-        if net.vlan in seen and not {name, seen[net.vlan]} <= set(report.site.service_networks):
-            line = report.line(("networks", seen[net.vlan], "vlan"))
+        if net.vlan in network_by_vlan and not {name, network_by_vlan[net.vlan]} <= set(
+            report.site.service_networks
+        ):
+            line = report.line(("networks", network_by_vlan[net.vlan], "vlan"))
             report.problem(
                 ("networks", name, "vlan"),
-                f"VLAN {net.vlan} already belongs to network {seen[net.vlan]!r}, on line {line}",
+                f"VLAN {net.vlan} already belongs to network {network_by_vlan[net.vlan]!r}, on"
+                f" line {line}",
                 "correct one of the two tags",
             )
-        seen.setdefault(net.vlan, name)
+        network_by_vlan.setdefault(net.vlan, name)
 
 
-def servers(report: Report) -> None:
-    """Name and time servers have addresses that a server can have."""
-    general = report.site.site
+def check_dns_ntp_servers(report: Report) -> None:
+    """Check that DNS and time servers have usable, distinct addresses outside the VM ranges."""
+    site_section = report.site.site
     servers: list[tuple[YamlPath, Address]] = [
         (("site", "dns", "servers", position), address)
-        for position, address in enumerate(general.dns.servers)
+        for position, address in enumerate(site_section.dns.servers)
     ]
-    for position, server in enumerate(general.time_servers):
-        with contextlib.suppress(ValueError):  # a name is no address
+    for position, server in enumerate(site_section.time_servers):
+        with contextlib.suppress(ValueError):  # a host name, not an address
             servers.append((("site", "time_servers", position), ip_address(server)))
-    by_address: dict[tuple[str | int, Address], YamlPath] = {}
-    every = all_sides(report)
+    path_by_address: dict[tuple[str | int, Address], YamlPath] = {}
+    ip_configs = all_ip_configs(report)
     for path, address in servers:
         setting = path[1]  # dns or time_servers
-        if (setting, address) in by_address:
+        if (setting, address) in path_by_address:
             report.problem(path, f"{address} is named twice", "remove one")
-        by_address.setdefault((setting, address), path)
+        path_by_address.setdefault((setting, address), path)
         if address.is_multicast or address.is_unspecified or address.is_loopback:
             report.problem(
                 path, f"{address} cannot be the address of a server", "write the server's own"
             )
             continue
-        for side in every:
-            if address.version != side.version or address not in side.subnet:
+        for ip_config in ip_configs:
+            if address.version != ip_config.version or address not in ip_config.subnet:
                 continue
-            span = side.span_of(address)
-            reason = side.unusable(address)
+            vm_range = ip_config.vm_range_of(address)
+            reason = ip_config.why_unusable(address)
             if reason:
                 report.problem(path, reason, "write the server's own address")
-            elif span:
+            elif vm_range:
                 report.problem(
                     path,
-                    f"{address} is in the VM range {span.text} on line {report.line(span.path)}",
+                    f"{address} is in the VM range {vm_range.text} on line"
+                    f" {report.line(vm_range.path)}",
                     "shorten the range, or a VM will take the address",
                 )

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from itertools import permutations
 
-from b2ct.check.networks.networks import Side, all_sides, sides
-from b2ct.check.networks.virtual_networks import is_offered, path_of
+from b2ct.check.networks.networks import IpConfig, all_ip_configs, ip_configs_of
+from b2ct.check.networks.virtual_networks import is_offered, virtual_network_path
 from b2ct.check.report import Report, short_list
 from b2ct.derived.wiring import Wiring, tunnel_links, wirings
 from b2ct.documents.yaml_path import YamlPath
@@ -13,66 +13,69 @@ from b2ct.model import Role, Site
 from b2ct.model.networks.network import Route
 from b2ct.model.opennebula.cloud import VXLAN
 
-_PLACES: tuple[YamlPath, ...] = (("networks",), ("hardware",), ("nodes",))
+_DEPENDS_ON: tuple[YamlPath, ...] = (("networks",), ("hardware",), ("nodes",))
 
 
-def routes(report: Report) -> None:
-    """A route leads out of its network, over a router that is in it."""
-    for side in all_sides(report):
-        if side.routes and report.site.networks[side.network].nat:
+def check_routes(report: Report) -> None:
+    """Check that each static route leads out of its network, via a router inside it."""
+    for ip_config in all_ip_configs(report):
+        if ip_config.routes and report.site.networks[ip_config.network].nat:
             report.problem(
-                (*side.path, "routes"),
+                (*ip_config.path, "routes"),
                 "routes are for nodes, and a network with NAT has none",
                 "write them at a network of the control node",
             )
-        for position, route in enumerate(side.routes):
-            _route(report, side, position, route)
+        for position, route in enumerate(ip_config.routes):
+            _check_route(report, ip_config, position, route)
 
 
-def _route(report: Report, side: Side, position: int, route: Route) -> None:
-    path = (*side.path, "routes", position)
-    subnet = [(*side.path, "subnet")]
-    if route.to.version != side.version or route.via.version != side.version:
+def _check_route(report: Report, ip_config: IpConfig, position: int, route: Route) -> None:
+    """Check a static route's IP version, destination and router."""
+    path = (*ip_config.path, "routes", position)
+    subnet_paths = [(*ip_config.path, "subnet")]
+    if route.to.version != ip_config.version or route.via.version != ip_config.version:
         report.problem(
             path,
-            f"a route under ipv{side.version} has IPv{side.version} addresses only",
+            f"a route under ipv{ip_config.version} has IPv{ip_config.version} addresses only",
             "correct them, or move the route",
         )
         return
     if route.to.prefixlen == 0:
         report.problem((*path, "to"), "this is the default route", "write its router as gateway:")
-    elif route.is_inside(side.subnet):
+    elif route.is_inside(ip_config.subnet):
         report.problem(
             (*path, "to"),
             f"{route.to} is in this network, which needs no router",
             "remove the route, or correct it",
-            depends_on=subnet,
+            depends_on=subnet_paths,
         )
-    elif route.to in [other.to for other in side.routes[:position]]:
+    elif route.to in [other.to for other in ip_config.routes[:position]]:
         report.problem((*path, "to"), f"{route.to} has a route already", "remove one")
-    if side.version == 6 and route.via.is_link_local:
+    if ip_config.version == 6 and route.via.is_link_local:
         return
-    if reason := side.unusable(route.via):
+    if reason := ip_config.why_unusable(route.via):
         hint = "write the router's own address in this subnet"
-        report.problem((*path, "via"), reason, hint, depends_on=subnet)
-    elif span := side.span_of(route.via):
+        report.problem((*path, "via"), reason, hint, depends_on=subnet_paths)
+    elif vm_range := ip_config.vm_range_of(route.via):
         report.problem(
             (*path, "via"),
-            f"{route.via} is in the VM range {span.text} on line {report.line(span.path)}",
+            f"{route.via} is in the VM range {vm_range.text} on line {report.line(vm_range.path)}",
             "shorten the range, or a VM will take the router's address",
         )
 
 
-def nodes(report: Report) -> None:
-    """A node has one route to a destination, and its installer can set it."""
-    twice: dict[tuple[str, str, str], list[str]] = {}
+def check_node_routes(report: Report) -> None:
+    """Check that no node has two routes to a destination, and its installer supports routes."""
+    nodes_by_conflict: dict[tuple[str, str, str], list[str]] = {}
     for name, node in report.site.resolved.items():
-        first: dict[object, str] = {}
+        network_by_destination: dict[object, str] = {}
         for link in node.links:
             for route in link.routes:
-                one = first.setdefault(route.to, link.network_name)
-                if one != link.network_name:
-                    twice.setdefault((str(route.to), one, link.network_name), []).append(name)
+                first_network = network_by_destination.setdefault(route.to, link.network_name)
+                if first_network != link.network_name:
+                    nodes_by_conflict.setdefault(
+                        (str(route.to), first_network, link.network_name), []
+                    ).append(name)
         if node.release.legacy and node.release.major == 6:
             for link in node.install_links:
                 if link.routes:
@@ -81,42 +84,49 @@ def nodes(report: Report) -> None:
                         f"the installer of {node.release.title} does not support the routes of"
                         f" {link.network_name!r}",
                         "use a later release",
-                        depends_on=_PLACES,
+                        depends_on=_DEPENDS_ON,
                     )
-    for (to, one, other), names in twice.items():
+    for (destination, first_network, second_network), names in nodes_by_conflict.items():
         report.problem(
-            ("networks", other),
-            f"{short_list(names)} would have two routes to {to}, here and on {one!r}",
+            ("networks", second_network),
+            f"{short_list(names)} would have two routes to {destination}, here and on"
+            f" {first_network!r}",
             "remove one of them",
-            depends_on=_PLACES,
+            depends_on=_DEPENDS_ON,
         )
 
 
-def between_service_networks(report: Report) -> None:
-    """Each service network has a way to the others."""
+def check_service_routing(report: Report) -> None:
+    """Check that each service network has a gateway or a route to each of the others."""
     site = report.site
-    for name, other in permutations(site.service_networks, 2):
-        own = {side.version: side for side in sides(name, site.networks[name])}
-        if not own:
+    for name, other_name in permutations(site.service_networks, 2):
+        configs_by_version = {
+            ip_config.version: ip_config for ip_config in ip_configs_of(name, site.networks[name])
+        }
+        if not configs_by_version:
             continue
-        for far in sides(other, site.networks[other]):
-            side = own.get(far.version)
-            if side is None:
+        for remote_config in ip_configs_of(other_name, site.networks[other_name]):
+            ip_config = configs_by_version.get(remote_config.version)
+            if ip_config is None:
                 report.problem(
                     ("networks", name),
-                    f"has no IPv{far.version} subnet, but the service network {other!r} has one",
+                    f"has no IPv{remote_config.version} subnet, but the service network"
+                    f" {other_name!r} has one",
                     "give all service networks the same IP versions",
                 )
-            elif side.gateway is None and not any(one.leads_to(far.subnet) for one in side.routes):
+            elif ip_config.gateway is None and not any(
+                route.leads_to(remote_config.subnet) for route in ip_config.routes
+            ):
                 report.problem(
-                    side.path,
-                    f"has no router to {far.subnet} of the service network {other!r}",
-                    f"add gateway:, or routes: [{{to: {far.subnet}, via: …}}]",
+                    ip_config.path,
+                    f"has no router to {remote_config.subnet} of the service network"
+                    f" {other_name!r}",
+                    f"add gateway:, or routes: [{{to: {remote_config.subnet}, via: …}}]",
                 )
 
 
-def one_service_network(report: Report) -> None:
-    """The failover pair, and the members of the cluster, share a service network."""
+def check_same_service_network(report: Report) -> None:
+    """Check that the HA pair, and likewise the cluster, is within one service network."""
     site = report.site
     groups = (
         ("ha", site.ha_nodes, "a virtual IP cannot move across a router", "ha.nodes"),
@@ -128,54 +138,66 @@ def one_service_network(report: Report) -> None:
         ),
     )
     for section, names, reason, key in groups:
-        found = site.by_service_network(names)
-        if len(found) > 1:
+        nodes_by_network = site.by_service_network(names)
+        if len(nodes_by_network) > 1:
             report.problem(
                 (section,),
-                f"{_split(found)}: {reason}",
+                f"{_describe_split(nodes_by_network)}: {reason}",
                 f"in {key} name nodes of one service network",
-                depends_on=_PLACES,
+                depends_on=_DEPENDS_ON,
             )
 
 
-def _split(found: dict[str, list[str]]) -> str:
-    return " and ".join(f"{network!r} has {short_list(names)}" for network, names in found.items())
+def _describe_split(nodes_by_network: dict[str, list[str]]) -> str:
+    """Return a text that says which nodes each service network has."""
+    return " and ".join(
+        f"{network!r} has {short_list(names)}" for network, names in nodes_by_network.items()
+    )
 
 
-def virtual_networks(report: Report) -> None:
-    """No virtual network takes two service networks for one layer 2."""
+def check_virtual_networks(report: Report) -> None:
+    """Check that no virtual network treats two routed service networks as one layer 2."""
     site = report.site
     if len(site.service_networks) < 2:
         return
-    for one in wirings(site).values():
-        offered = [name for name in site.with_role(Role.HYPERVISOR) if is_offered(site, one, name)]
-        found = site.by_service_network(
-            name for name in offered if _is_on_service_link(site, one, name)
+    for wiring in wirings(site).values():
+        hypervisors = [
+            name for name in site.with_role(Role.HYPERVISOR) if is_offered(site, wiring, name)
+        ]
+        nodes_by_network = site.by_service_network(
+            name for name in hypervisors if _is_on_service_link(site, wiring, name)
         )
-        own = {one.below} & {*site.service_networks} if one.driver != VXLAN else set()
-        if len({*found, *own}) < 2:
+        underlying_networks = (
+            {wiring.below} & {*site.service_networks} if wiring.driver != VXLAN else set()
+        )
+        if len({*nodes_by_network, *underlying_networks}) < 2:
             continue
-        if one.driver == VXLAN:
-            message = f"{_split(found)}: the multicast of VXLAN does not pass a router"
+        if wiring.driver == VXLAN:
+            message = (
+                f"{_describe_split(nodes_by_network)}: the multicast of VXLAN does not"
+                " pass a router"
+            )
         else:
             message = (
-                f"the bridge {one.bridge!r} is not one network ({_split(found)}), so VMs"
-                " would get addresses that do not work there"
+                f"the bridge {wiring.bridge!r} is not one network"
+                f" ({_describe_split(nodes_by_network)}), so VMs would get addresses that do not"
+                " work there"
             )
         report.problem(
-            path_of(site, one),
+            virtual_network_path(site, wiring),
             message,
             "keep it to the hypervisors of one service network with clusters:, or use a network"
             " with nat: true",
-            depends_on=[*_PLACES, ("opennebula",)],
+            depends_on=[*_DEPENDS_ON, ("opennebula",)],
         )
 
 
-def _is_on_service_link(site: Site, one: Wiring, hypervisor: str) -> bool:
+def _is_on_service_link(site: Site, wiring: Wiring, hypervisor: str) -> bool:
+    """Return whether a virtual network needs layer 2 on a hypervisor's service network."""
     link = site.resolved[hypervisor].service_link
     if link is None:
         return False
-    if one.driver == VXLAN:
-        multicast = (one.section.text("VXLAN_MODE") or "").lower() != "evpn"
-        return multicast and tunnel_links(site, one.phydev).get(hypervisor) is link
-    return link.bridge is not None and link.bridge == one.real_bridge
+    if wiring.driver == VXLAN:
+        multicast = (wiring.section.text("VXLAN_MODE") or "").lower() != "evpn"
+        return multicast and tunnel_links(site, wiring.phydev).get(hypervisor) is link
+    return link.bridge is not None and link.bridge == wiring.real_bridge

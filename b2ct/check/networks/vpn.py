@@ -1,4 +1,4 @@
-"""Rules about the tunnels: each address has one meaning, and only virtual machines are reached."""
+"""Rules about the VPNs: their subnets are unambiguous, and remote sites reach only VMs."""
 
 from __future__ import annotations
 
@@ -16,115 +16,126 @@ from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import Role, Site
 from b2ct.model.networks.vpn import Vpn
 
-_VPN: Final = "vpn"
-_NETWORKS: Final[list[YamlPath]] = [("networks",)]
-#: No subnet behind a tunnel may overlap these. An endpoint may be in some, such as link-local ones.
-_RESERVED: Final = ("0.0.0.0/8", "127.0.0.0/8", "169.254.0.0/16", "224.0.0.0/3")
+_VPN_SECTION: Final = "vpn"
+_NETWORK_PATHS: Final[list[YamlPath]] = [("networks",)]
+#: No subnet behind a VPN may overlap these. An endpoint may be in some, such as the link-local one.
+_RESERVED_SUBNETS: Final = ("0.0.0.0/8", "127.0.0.0/8", "169.254.0.0/16", "224.0.0.0/3")
 
 
 def _endpoints(vpn: Vpn) -> dict[YamlPath, str | None]:
-    """Return the endpoints of this site and its peers, by their place in the section."""
-    own: dict[YamlPath, str | None] = {(): vpn.endpoint, ("workers",): vpn.workers.endpoint}
-    return own | {("sites", name): peer.endpoint for name, peer in vpn.sites.items()}
+    """Return the endpoints of this site and its peers, by their path below ``vpn``."""
+    local_endpoints: dict[YamlPath, str | None] = {
+        (): vpn.endpoint,
+        ("workers",): vpn.workers.endpoint,
+    }
+    return local_endpoints | {("sites", name): peer.endpoint for name, peer in vpn.sites.items()}
 
 
-def _in_use(site: Site) -> Iterator[tuple[IPv4Network, str]]:
-    """Iterate over the addresses that a node must not send into a tunnel."""
-    for name, one in site.networks.items():
-        if one.ipv4:
-            yield one.ipv4.subnet, f"the network {name!r}"
-            routes = (ip_network(route.to) for route in one.ipv4.routes)
-            for to in routes:
-                if isinstance(to, IPv4Network) and to.prefixlen > 8:
-                    yield to, f"a route of the network {name!r}"
-    yield from ((one, "a virtual network") for one in leased_subnets(site))
+def _subnets_in_use(site: Site) -> Iterator[tuple[IPv4Network, str]]:
+    """Yield (subnet, description) for all addresses that must not be routed into a VPN."""
+    for name, network in site.networks.items():
+        if network.ipv4:
+            yield network.ipv4.subnet, f"the network {name!r}"
+            destinations = (ip_network(route.to) for route in network.ipv4.routes)
+            for destination in destinations:
+                if isinstance(destination, IPv4Network) and destination.prefixlen > 8:
+                    yield destination, f"a route of the network {name!r}"
+    yield from ((subnet, "a virtual network") for subnet in leased_subnets(site))
     hosts = [*map(str, site.site.dns.servers), *site.site.time_servers]
-    hosts += [one.host for one in equipment(site)]
+    hosts += [device.host for device in equipment(site)]
     yield from ((IPv4Network(host), "a server of the site") for host in hosts if ipv4(host))
     if vpn := site.vpn:
         urls = (cloud.endpoint_parts for cloud in site.clouds.values())
-        ends = [*_endpoints(vpn).values(), *(url.hostname for url in urls if url)]
-        yield from ((IPv4Network(one), "an endpoint") for one in ends if one and ipv4(one))
-    yield from ((IPv4Network(subnet), "reserved addresses") for subnet in _RESERVED)
+        endpoint_hosts = [*_endpoints(vpn).values(), *(url.hostname for url in urls if url)]
+        yield from (
+            (IPv4Network(endpoint), "an endpoint")
+            for endpoint in endpoint_hosts
+            if endpoint and ipv4(endpoint)
+        )
+    yield from ((IPv4Network(subnet), "reserved addresses") for subnet in _RESERVED_SUBNETS)
 
 
-def subnets(report: Report) -> None:
-    """No subnet behind a tunnel overlaps another one, or anything of the site."""
+def check_subnets(report: Report) -> None:
+    """Check that no subnet behind a VPN overlaps another one, or any address of the site."""
     site = report.site
     vpn = report.site.vpn
     if vpn is None:
         return
-    taken = list(_in_use(site))
-    wanted: list[tuple[YamlPath, IPv4Network, str, str]] = [
+    used_subnets = list(_subnets_in_use(site))
+    remote_subnets: list[tuple[YamlPath, IPv4Network, str, str]] = [
         (
-            (_VPN, "sites", name, "subnets", number),
+            (_VPN_SECTION, "sites", name, "subnets", index),
             subnet,
             f"the site {name!r}",
             "one of the two sites must give its network other addresses",
         )
-        for name, one in vpn.sites.items()
-        for number, subnet in enumerate(one.subnets)
+        for name, peer in vpn.sites.items()
+        for index, subnet in enumerate(peer.subnets)
     ]
     if site.clouds:
         hint = "choose other addresses: workers: {subnet: …}"
-        wanted.append(((_VPN, "workers", "subnet"), vpn.workers.subnet, "the workers", hint))
-    for path, subnet, whose, hint in wanted:
-        for other, what in taken:
-            if subnet.overlaps(other):
-                message = f"{subnet} overlaps {what}, {str(other).removesuffix('/32')}"
-                report.problem(path, message, hint, depends_on=_NETWORKS)
+        remote_subnets.append(
+            ((_VPN_SECTION, "workers", "subnet"), vpn.workers.subnet, "the workers", hint)
+        )
+    for path, subnet, owner, hint in remote_subnets:
+        for used_subnet, description in used_subnets:
+            if subnet.overlaps(used_subnet):
+                message = f"{subnet} overlaps {description}, {str(used_subnet).removesuffix('/32')}"
+                report.problem(path, message, hint, depends_on=_NETWORK_PATHS)
                 break
-        taken.append((subnet, whose))
+        used_subnets.append((subnet, owner))
 
 
-def clients(report: Report) -> None:
-    """No answer to a client of the site's services is routed into a VPN."""
+def check_clients(report: Report) -> None:
+    """Check that replies to the clients of the site's services are not routed into a VPN."""
     site = report.site
-    _clients(report, ("monitoring", "readers"), site.monitoring.readers, site.nodes)
-    _clients(report, ("squid", "clients"), site.squid.clients, site.with_role(Role.CACHE))
+    _check_client_list(report, ("monitoring", "readers"), site.monitoring.readers, site.nodes)
+    _check_client_list(report, ("squid", "clients"), site.squid.clients, site.with_role(Role.CACHE))
     if site.rocci:
         nodes = [site.rocci.node] if site.rocci.node else site.with_role(Role.CONTROL)
-        _clients(report, ("rocci", "clients"), site.rocci.clients, nodes)
+        _check_client_list(report, ("rocci", "clients"), site.rocci.clients, nodes)
     if site.lvs:
         for name, service in site.lvs.services.items():
             path = ("lvs", "services", name, "clients")
-            _clients(report, path, service.clients, site.lvs.directors)
+            _check_client_list(report, path, service.clients, site.lvs.directors)
 
 
-def _clients(
+def _check_client_list(
     report: Report,
     path: YamlPath,
-    listed: Sequence[IPv4Network | IPv6Network],
+    client_subnets: Sequence[IPv4Network | IPv6Network],
     nodes: Iterable[str],
 ) -> None:
-    routed = {subnet for node in nodes for subnet in tunnel_subnets(report.site, node)}
-    for (position, client), subnet in product(enumerate(listed), sorted(routed)):
-        # As for routes, a whole /8 only says "private addresses".
+    """Report client subnets that overlap a subnet that ``nodes`` route into a VPN."""
+    vpn_subnets = {subnet for node in nodes for subnet in tunnel_subnets(report.site, node)}
+    for (position, client), subnet in product(enumerate(client_subnets), sorted(vpn_subnets)):
+        # As with routes, a whole /8 only means "private addresses".
         if client.version == 4 and client.prefixlen > 8 and client.overlaps(subnet):
-            say = report.fault if client.prefixlen >= subnet.prefixlen else report.note
-            say(
+            report_finding = report.fault if client.prefixlen >= subnet.prefixlen else report.note
+            report_finding(
                 (*path, position),
                 f"{subnet} is routed into a VPN, so its clients get no answer",
                 "correct it, or change vpn.workers.subnet or the peer's subnets",
-                depends_on=[(_VPN,)],
+                depends_on=[(_VPN_SECTION,)],
             )
 
 
-def endpoints(report: Report) -> None:
-    """Each endpoint is one that another host can connect to."""
+def check_endpoints(report: Report) -> None:
+    """Check that each VPN endpoint is an address that a remote host can connect to."""
     vpn = report.site.vpn
     if vpn is None:
         return
     for path, host in _endpoints(vpn).items():
-        if host is not None and _is_local(host):
+        if host is not None and _is_unconnectable(host):
             report.fault(
-                (_VPN, *path, "endpoint"),
+                (_VPN_SECTION, *path, "endpoint"),
                 f"the other end of the VPN cannot connect to {host}",
                 "write the public name or address, not one to listen on",
             )
 
 
-def _is_local(host: str) -> bool:
+def _is_unconnectable(host: str) -> bool:
+    """Return whether a host is localhost, or a loopback, wildcard or multicast address."""
     try:
         address = ip_address(host)
     except ValueError:
@@ -132,65 +143,71 @@ def _is_local(host: str) -> bool:
     return address.is_unspecified or address.is_loopback or address.is_multicast
 
 
-def sites(report: Report) -> None:
-    """The site has a network that can be joined, and each other site is told apart by its key."""
+def check_peer_sites(report: Report) -> None:
+    """Check that a NAT network exists for peers, and each peer's key, gateway and ``allow``."""
     site = report.site
     network = joined_network(report.site)
-    others = site.vpn.sites if site.vpn else {}
-    if others and network is None:
+    peers = site.vpn.sites if site.vpn else {}
+    if peers and network is None:
         report.problem(
-            (_VPN, "sites"),
+            (_VPN_SECTION, "sites"),
             "the VPN connects a network with nat: true, and the site has none",
             "add one;"
             " see docs/optional/connect-to-other-clouds.md, Connect two sites with a WireGuard VPN",
-            depends_on=_NETWORKS,
+            depends_on=_NETWORK_PATHS,
         )
         return
-    keys: dict[str, str] = {}
-    for name, one in others.items():
-        path: YamlPath = (_VPN, "sites", name)
-        if (first := keys.setdefault(one.public_key, name)) != name:
-            report.problem((*path, "public_key"), f"{first!r} has the same", "list a site once")
-        if one.gateway and not any(one.gateway in subnet for subnet in one.subnets):
+    peer_by_key: dict[str, str] = {}
+    for name, peer in peers.items():
+        path: YamlPath = (_VPN_SECTION, "sites", name)
+        if (first_peer := peer_by_key.setdefault(peer.public_key, name)) != name:
+            report.problem(
+                (*path, "public_key"), f"{first_peer!r} has the same", "list a site once"
+            )
+        if peer.gateway and not any(peer.gateway in subnet for subnet in peer.subnets):
             report.problem(
                 (*path, "gateway"), "it is in none of the subnets", "correct one of them"
             )
-        for number, it in enumerate(one.allow):
-            if network and not (it.to[0] in network.subnet and it.to[-1] in network.subnet):
+        for index, allowed in enumerate(peer.allow):
+            if network and not (
+                allowed.to[0] in network.subnet and allowed.to[-1] in network.subnet
+            ):
                 report.problem(
-                    (*path, "allow", number, "to"),
+                    (*path, "allow", index, "to"),
                     f"another site can reach only VMs in {network.subnet}",
                     "name one of them: service, storage and BMC networks are never routed "
                     "over the VPN",
-                    depends_on=_NETWORKS,
+                    depends_on=_NETWORK_PATHS,
                 )
 
 
-def ends(report: Report) -> None:
-    """Each tunnel has a node with WireGuard, a port, and an address that leads to it."""
+def check_vpn_nodes(report: Report) -> None:
+    """Check that each VPN has a node with WireGuard, an endpoint, a port and enough addresses."""
     site = report.site
     vpn = report.site.vpn
     if vpn is None:
         return
     for name in sites_nodes(site):
-        if el.lacks(release := site.release_of(site.nodes[name]), "wireguard-tools"):
+        if el.lacks_package(release := site.release_of(site.nodes[name]), "wireguard-tools"):
             message = f"the gateway {name} has {release.title}, which lacks WireGuard"
-            report.problem((_VPN, "sites"), message, "install a newer release there")
+            report.problem((_VPN_SECTION, "sites"), message, "install a newer release there")
     node = workers_node(site)
     if node is None:
         return
     if vpn.workers.endpoint is None and gateways(site) != (node,):
         report.problem(
-            (_VPN, "endpoint"),
+            (_VPN_SECTION, "endpoint"),
             f"it leads to the gateway, but the workers' VPN always ends on {node}",
             f"add the name or address of {node}: workers: {{endpoint: …}}",
         )
     if vpn.port == vpn.workers.port and node in sites_nodes(site):
         report.problem(
-            (_VPN, "workers", "port"), "the site-to-site VPN already uses it", "choose another port"
+            (_VPN_SECTION, "workers", "port"),
+            "the site-to-site VPN already uses it",
+            "choose another port",
         )
-    number = sum(cloud.number for cloud in site.clouds.values())
-    room = max(vpn.workers.subnet.num_addresses - 3, 0)
-    if number > room:
-        message = f"{vpn.workers.subnet} has {room} addresses for {number} workers"
-        report.problem((_VPN, "workers", "subnet"), message, "write a larger subnet")
+    worker_count = sum(cloud.number for cloud in site.clouds.values())
+    address_count = max(vpn.workers.subnet.num_addresses - 3, 0)
+    if worker_count > address_count:
+        message = f"{vpn.workers.subnet} has {address_count} addresses for {worker_count} workers"
+        report.problem((_VPN_SECTION, "workers", "subnet"), message, "write a larger subnet")

@@ -1,1 +1,1 @@
-"""Rules about the servers: their hardware, disks and systems."""
+"""Rules about the nodes: their hardware, disks and operating systems."""

@@ -1,4 +1,4 @@
-"""Rules about the management boards that `b2ct install` uses."""
+"""Rules about the BMCs that `b2ct install` uses."""
 
 from __future__ import annotations
 
@@ -6,12 +6,12 @@ from b2ct.check.report import Report
 from b2ct.documents.yaml_path import YamlPath
 
 
-def settings(report: Report) -> None:
-    """A board that site.yml describes has an address, a user, and one way to be verified."""
+def check_bmc_settings(report: Report) -> None:
+    """Check that each BMC has a URL and a user, and not both a fingerprint and a CA."""
     site = report.site
-    for section, machines in (("hardware", site.hardware), ("nodes", site.nodes)):
-        for name, machine in machines.items():
-            if machine.board and machine.board.fingerprint and machine.board.authority:
+    for section, entries in (("hardware", site.hardware), ("nodes", site.nodes)):
+        for name, entry in entries.items():
+            if entry.board and entry.board.fingerprint and entry.board.authority:
                 report.problem(
                     (section, name, "board"), "has both fingerprint and authority", "keep one"
                 )
@@ -22,10 +22,10 @@ def settings(report: Report) -> None:
             if hardware is None or hardware.board is None:
                 continue
             path = ("hardware", node.hardware or "", "board")
-        board = site.resolved[name].board
-        assert board is not None
-        if not board.url or not board.user:
-            key, example = ("user", "NAME") if board.url else ("url", "https://HOST")
+        bmc = site.resolved[name].board
+        assert bmc is not None
+        if not bmc.url or not bmc.user:
+            key, example = ("user", "NAME") if bmc.url else ("url", "https://HOST")
             report.problem(
                 path,
                 f"the BMC of {name} has no {key}, and its fence devices do not name exactly one",

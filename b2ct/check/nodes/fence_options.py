@@ -1,7 +1,7 @@
 """Rules about the options of fence agents, whose metadata are in ``data/fence_agents.txt``.
 
-An agent ignores an option that it does not know, and a newer release may know more. So such an
-option gets only a note, unless it stands in the place of the address or the user name.
+An agent ignores unknown options, and a newer release may know more. So an unknown option gets only
+a note, unless it is a misspelling of the missing address or user name.
 """
 
 from __future__ import annotations
@@ -19,85 +19,94 @@ from b2ct.model import FENCE_AGENTS, FenceDevice
 from b2ct.text.suggest import nearest
 
 #: The options without which an agent cannot log in to its device.
-_LOGIN: Final = {"ip": "the address of the device", "username": "a user name"}
-#: What other programs, and board: in site.yml, call an option.
-_USUAL_WORDS: Final = {
+_LOGIN_OPTIONS: Final = {"ip": "the address of the device", "username": "a user name"}
+#: Names that other programs, and ``board`` in site.yml, use for an agent's options.
+_OPTION_SYNONYMS: Final = {
     **dict.fromkeys(("user", "userid", "user_id", "account"), "username"),
     **dict.fromkeys(("address", "host", "hostname", "ip_address", "url"), "ip"),
     "outlet": "plug",
 }
-#: A slash, or a port after the only colon: an IPv6 address has several.
+#: Matches a slash, or a port after the only colon (an IPv6 address has several colons).
 _MORE_THAN_HOST: Final = re.compile(r"/|^[^:]*:\d+$")
-#: Pacemaker reads these itself, like those that begin with pcmk_.
-_OF_PACEMAKER: Final = ("priority", "provides")
-#: The agent that `b2ct lab` puts in the place of a site's own.
+#: Pacemaker reads these options itself, like those that begin with pcmk_.
+_PACEMAKER_OPTIONS: Final = ("priority", "provides")
+#: The agent that `b2ct lab` substitutes for a site's own agents.
 _LAB_AGENT: Final = "fence_b2ctlab"
 
 
 @dataclass(frozen=True)
-class Agent:
-    """The options of an agent: today's name for each of their names, and the required ones."""
+class AgentMetadata:
+    """A fence agent's options (each alias maps to the current name), and the required ones."""
 
     options: Mapping[str, str]
     required: frozenset[str]
 
 
 @functools.cache
-def agents() -> dict[str, Agent]:
-    """Return the agents of the project fence-agents, by name."""
+def known_agents() -> dict[str, AgentMetadata]:
+    """Return the metadata of the agents in the fence-agents project, by agent name."""
     text = resources.files("b2ct.check").joinpath("data", "fence_agents.txt").read_text("utf-8")
     lines = (line.split() for line in text.replace("\n ", " ").splitlines() if line[0] != "#")
-    entries = {name: words for name, *words in lines}
-    common = entries.pop("all")
-    return {name: _agent([*common, *words]) for name, words in entries.items()}
+    entries = {name: option_specs for name, *option_specs in lines}
+    common_specs = entries.pop("all")
+    return {
+        name: _parse_agent([*common_specs, *option_specs]) for name, option_specs in entries.items()
+    }
 
 
-def _agent(words: list[str]) -> Agent:
-    names = [word.rstrip("!").split("=") for word in words]
-    required = frozenset(word.rstrip("!") for word in words if word.endswith("!"))
-    return Agent({spellings[0]: spellings[-1] for spellings in names}, required)
+def _parse_agent(option_specs: list[str]) -> AgentMetadata:
+    """Parse option specs: ``name``, ``alias=name``, or ``name!`` for a required option."""
+    names = [spec.rstrip("!").split("=") for spec in option_specs]
+    required = frozenset(spec.rstrip("!") for spec in option_specs if spec.endswith("!"))
+    return AgentMetadata({spellings[0]: spellings[-1] for spellings in names}, required)
 
 
 def check_options(report: Report, path: YamlPath, device: FenceDevice) -> None:
-    """The agent of the device at ``path`` knows its options, and has those that it needs."""
-    agent = agents().get(device.agent)
+    """Check that a fence device's agent knows its options, and has the required ones."""
+    agent = known_agents().get(device.agent)
     if agent is None:
-        _unknown_agent(report, (*path, "agent"), device.agent)
+        _note_unknown_agent(report, (*path, "agent"), device.agent)
         return
     path = (*path, "options")
-    given = {agent.options.get(name) for name in device.options}
-    absent = [name for name in _LOGIN if name in agent.options and name not in given]
+    set_options = {agent.options.get(name) for name in device.options}
+    missing_login = [
+        name for name in _LOGIN_OPTIONS if name in agent.options and name not in set_options
+    ]
     for name, value in device.options.items():
         if agent.options.get(name) == "ip" and _MORE_THAN_HOST.search(str(value)):
             message = f"{device.agent} takes a host name or an address, not a URL, port or prefix"
             report.fault((*path, name), message, "write only the host; a port belongs in ipport")
-        if name in agent.options or name in _OF_PACEMAKER or name.startswith("pcmk_"):
+        if name in agent.options or name in _PACEMAKER_OPTIONS or name.startswith("pcmk_"):
             continue
         message = f"{device.agent} has no such option"
-        meant = _meant(name, agent)
-        hint = f"did you mean {meant!r}?" if meant else f"see {device.agent} -o metadata"
-        if meant in absent:
-            absent.remove(meant)
+        intended = _intended_option(name, agent)
+        hint = f"did you mean {intended!r}?" if intended else f"see {device.agent} -o metadata"
+        if intended in missing_login:
+            missing_login.remove(intended)
             report.fault((*path, name), message, hint)
         else:
             report.note((*path, name), f"{message}, unless it is newer than b2ct", hint)
-    for name in absent:
+    for name in missing_login:
         if name in agent.required:
-            report.fault(path, f"{device.agent} needs {_LOGIN[name]}", f"add the option {name}")
+            report.fault(
+                path, f"{device.agent} needs {_LOGIN_OPTIONS[name]}", f"add the option {name}"
+            )
 
 
-def _meant(name: str, agent: Agent) -> str | None:
-    """Return today's name of the option that ``name`` probably stands for."""
-    near = _USUAL_WORDS.get(name) or nearest(name, agent.options, likeness=0.75)
-    return agent.options.get(near or "")
+def _intended_option(name: str, agent: AgentMetadata) -> str | None:
+    """Return the current name of the option that ``name`` probably stands for."""
+    suggestion = _OPTION_SYNONYMS.get(name) or nearest(name, agent.options, likeness=0.75)
+    return agent.options.get(suggestion or "")
 
 
-def _unknown_agent(report: Report, path: YamlPath, name: str) -> None:
+def _note_unknown_agent(report: Report, path: YamlPath, name: str) -> None:
     if name in FENCE_AGENTS or name == _LAB_AGENT:
         return
-    near = nearest(name, agents(), likeness=0.85)
+    suggestion = nearest(name, known_agents(), likeness=0.85)
     report.note(
         path,
         f"b2ct does not know {name}, and cannot check its options",
-        f"did you mean {near!r}?" if near else "make sure that the nodes have this agent",
+        f"did you mean {suggestion!r}?"
+        if suggestion
+        else "make sure that the nodes have this agent",
     )

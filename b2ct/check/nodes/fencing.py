@@ -5,43 +5,46 @@ from __future__ import annotations
 import re
 from ipaddress import ip_address
 
-from b2ct.check.nodes.fence_options import agents, check_options
+from b2ct.check.nodes.fence_options import check_options, known_agents
 from b2ct.check.report import Report
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import BOARD_AGENTS, FENCE_AGENTS, FenceDevice, Site
 from b2ct.text.suggest import nearest
 
-_SECRET = re.compile(r"pass(?:w(?:or)?d)?(?:_script)?|passphrase|token|.*_password|secret")
+_SECRET_OPTION = re.compile(r"pass(?:w(?:or)?d)?(?:_script)?|passphrase|token|.*_password|secret")
 #: Options that b2ct sets for the agent and for Pacemaker.
-_OWN = frozenset({"action", "pcmk_host_list", "pcmk_host_map", "pcmk_host_check", "nodename"})
+_RESERVED_OPTIONS = frozenset(
+    {"action", "pcmk_host_list", "pcmk_host_map", "pcmk_host_check", "nodename"}
+)
 
 
-def devices(report: Report) -> None:
-    """A device's agent is spelt right, and its options hold no secret and nothing of b2ct's."""
-    for path, fence in _places(report.site):
+def check_devices(report: Report) -> None:
+    """Check each fence device's agent name, and that it sets no secret or reserved option."""
+    for path, fence in _fence_lists(report.site):
         for position, device in enumerate(fence):
-            _device(report, (*path, position), device)
+            _check_device(report, (*path, position), device)
             check_options(report, (*path, position), device)
 
 
-def _device(report: Report, path: YamlPath, device: FenceDevice) -> None:
+def _check_device(report: Report, path: YamlPath, device: FenceDevice) -> None:
+    """Check one fence device: agent name, forbidden options, BMC address, ``with_previous``."""
     agent = device.agent
-    is_known = agent in FENCE_AGENTS or agent in agents()
-    near = None if is_known else nearest(agent, FENCE_AGENTS, likeness=0.88)
-    if near is not None:
+    is_known = agent in FENCE_AGENTS or agent in known_agents()
+    suggestion = None if is_known else nearest(agent, FENCE_AGENTS, likeness=0.88)
+    if suggestion is not None:
         report.problem(
-            (*path, "agent"), f"unknown fence agent {agent!r}", f"did you mean {near!r}?"
+            (*path, "agent"), f"unknown fence agent {agent!r}", f"did you mean {suggestion!r}?"
         )
     for name in device.options:
-        place = (*path, "options", name)
-        if _SECRET.fullmatch(name):
+        option_path = (*path, "options", name)
+        if _SECRET_OPTION.fullmatch(name):
             report.problem(
-                place,
+                option_path,
                 "a secret does not belong in site.yml",
                 "put it into vault.yml as vault_fence_passwords: {NODE: …} and remove it here",
             )
-        elif name in _OWN:
-            report.problem(place, f"b2ct itself sets {name}", "remove it")
+        elif name in _RESERVED_OPTIONS:
+            report.problem(option_path, f"b2ct itself sets {name}", "remove it")
     if agent in BOARD_AGENTS and "ip" not in device.options:
         report.problem(
             (*path, "options"), f"{agent} needs the address of the BMC", "add ip: ADDRESS"
@@ -54,10 +57,10 @@ def _device(report: Report, path: YamlPath, device: FenceDevice) -> None:
         )
 
 
-def targets(report: Report) -> None:
-    """No BMC has a node's own address."""
+def check_bmc_addresses(report: Report) -> None:
+    """Check that no fence device has a node's own address as its BMC address."""
     site = report.site
-    own = {
+    node_by_address = {
         address: node.name
         for node in site.resolved.values()
         for link in node.links
@@ -65,21 +68,21 @@ def targets(report: Report) -> None:
     }
     for name, node in site.resolved.items():
         for position, device in enumerate(node.fence):
-            address = plain_address(device.options.get("ip", ""))
+            address = normalize_address(device.options.get("ip", ""))
             if device.agent not in BOARD_AGENTS or not address:
                 continue
             path = (*fence_device_path(site, name, position), "options")
-            if address in own:
+            if address in node_by_address:
                 report.problem(
                     path,
-                    f"{address} is an address of {own[address]} itself, which does not answer when"
-                    " it must be switched off",
+                    f"{address} is an address of {node_by_address[address]} itself, which does"
+                    " not answer when it must be switched off",
                     "write the address of its BMC",
-                    depends_on=[("nodes", own[address])],
+                    depends_on=[("nodes", node_by_address[address])],
                 )
 
 
-def plain_address(address: str) -> str:
+def normalize_address(address: str) -> str:
     """Return the standard spelling of an address or host name."""
     try:
         return str(ip_address(address))
@@ -87,10 +90,12 @@ def plain_address(address: str) -> str:
         return address.lower()
 
 
-def _places(site: Site) -> list[tuple[YamlPath, tuple[FenceDevice, ...]]]:
+def _fence_lists(site: Site) -> list[tuple[YamlPath, tuple[FenceDevice, ...]]]:
     """Return every list of fence devices with its path."""
     sections: list[tuple[YamlPath, tuple[FenceDevice, ...]]] = []
-    sections += [(("hardware", name, "fence"), kind.fence) for name, kind in site.hardware.items()]
+    sections += [
+        (("hardware", name, "fence"), hardware.fence) for name, hardware in site.hardware.items()
+    ]
     sections += [(("nodes", name, "fence"), node.fence) for name, node in site.nodes.items()]
     return sections
 

@@ -1,4 +1,4 @@
-"""Rules about where the site is: time zone, keyboard, language; and about its admins."""
+"""Rules about the site's time zone, keyboard, language and admins."""
 
 from __future__ import annotations
 
@@ -11,20 +11,20 @@ from b2ct.check.report import Report
 from b2ct.model.nodes.public_keys import public_key
 from b2ct.text.suggest import did_you_mean, nearest
 
-#: Names of console keymaps that people know, and the layout that X calls otherwise.
-_CONSOLE_NAMES: Final = {"uk": "gb", "sv": "se", "jp106": "jp", "dk-latin1": "dk", "en": "us"}
+#: Well-known console keymap names, and the X layouts that correspond to them.
+_LAYOUT_BY_KEYMAP: Final = {"uk": "gb", "sv": "se", "jp106": "jp", "dk-latin1": "dk", "en": "us"}
 
 
-def _lines(name: str) -> list[str]:
+def _data_file_lines(name: str) -> list[str]:
     text = resources.files("b2ct.check").joinpath("data", name).read_text("utf-8")
     return [line for line in text.splitlines() if not line.startswith("#")]
 
 
 @functools.cache
 def keyboards() -> frozenset[str]:
-    """Return every keyboard: ``layout`` or ``layout-variant`` of xkeyboard-config."""
+    """Return all keyboard names of xkeyboard-config: ``layout`` or ``layout-variant``."""
     names = set()
-    for line in _lines("keyboards.txt"):
+    for line in _data_file_lines("keyboards.txt"):
         layout, *variants = line.split()
         names.add(layout)
         names.update(f"{layout}-{variant}" for variant in variants)
@@ -34,32 +34,36 @@ def keyboards() -> frozenset[str]:
 @functools.cache
 def locales() -> frozenset[str]:
     """Return every UTF-8 locale of the C library, without its ending ``.UTF-8``."""
-    return frozenset(_lines("locales.txt"))
+    return frozenset(_data_file_lines("locales.txt"))
 
 
-def timezone(report: Report) -> None:
-    """The time zone is in the IANA database."""
+def check_timezone(report: Report) -> None:
+    """Check that the time zone is in the IANA database."""
     zone = report.site.site.timezone
     try:
         zoneinfo.ZoneInfo(zone)
     except (zoneinfo.ZoneInfoNotFoundError, ValueError, OSError):
-        known = zoneinfo.available_timezones()
-        cities = {name.rpartition("/")[2]: name for name in sorted(known)}
-        near = nearest(zone, known, likeness=0.75)
-        near = near or cities.get(nearest(zone, cities, likeness=0.75) or "")
+        all_zones = zoneinfo.available_timezones()
+        zone_by_city = {name.rpartition("/")[2]: name for name in sorted(all_zones)}
+        suggestion = nearest(zone, all_zones, likeness=0.75)
+        suggestion = suggestion or zone_by_city.get(
+            nearest(zone, zone_by_city, likeness=0.75) or ""
+        )
         report.problem(
             ("site", "timezone"),
             f"{zone!r} is not a time zone",
-            f"did you mean {near!r}?" if near else "write one like Europe/Rome or Etc/UTC",
+            f"did you mean {suggestion!r}?"
+            if suggestion
+            else "write one like Europe/Rome or Etc/UTC",
         )
 
 
-def keyboard(report: Report) -> None:
-    """The keyboard is one that the installers know."""
+def check_keyboard(report: Report) -> None:
+    """Check that the installers know the keyboard layout."""
     name = report.site.site.keyboard
     if name not in keyboards():
-        other = _CONSOLE_NAMES.get(name)
-        hint = f"did you mean {other!r}?" if other else did_you_mean(name, keyboards())
+        x_layout = _LAYOUT_BY_KEYMAP.get(name)
+        hint = f"did you mean {x_layout!r}?" if x_layout else did_you_mean(name, keyboards())
         report.problem(
             ("site", "keyboard"),
             f"{name!r} is not a known keyboard",
@@ -67,49 +71,56 @@ def keyboard(report: Report) -> None:
         )
 
 
-def language(report: Report) -> None:
-    """The locale is one that the C library has."""
+def check_language(report: Report) -> None:
+    """Check that the C library has the locale."""
     name = report.site.site.language
-    plain = name.replace(".UTF-8", "")
-    if plain not in locales():
-        near = nearest(plain, locales())
-        written = near.replace("@", ".UTF-8@") if near and "@" in near else f"{near}.UTF-8"
+    base_name = name.replace(".UTF-8", "")
+    if base_name not in locales():
+        suggestion = nearest(base_name, locales())
+        suggested_locale = (
+            suggestion.replace("@", ".UTF-8@")
+            if suggestion and "@" in suggestion
+            else f"{suggestion}.UTF-8"
+        )
         report.problem(
             ("site", "language"),
             f"{name!r} is not a known locale",
-            f"did you mean {written!r}?" if near else "write one like en_US.UTF-8",
+            f"did you mean {suggested_locale!r}?" if suggestion else "write one like en_US.UTF-8",
         )
 
 
-def admins(report: Report) -> None:
-    """Admins are different people, and none takes an account of the system."""
-    taken = set(_lines("accounts.txt"))
-    seen: dict[str, int] = {}
+def check_admins(report: Report) -> None:
+    """Check that admins have distinct names that are not system accounts, and valid keys."""
+    system_accounts = set(_data_file_lines("accounts.txt"))
+    position_by_name: dict[str, int] = {}
     for position, admin in enumerate(report.site.site.admins):
         path = ("site", "admins", position, "name")
-        if admin.name in seen:
-            line = report.line(("site", "admins", seen[admin.name], "name"))
+        if admin.name in position_by_name:
+            line = report.line(("site", "admins", position_by_name[admin.name], "name"))
             report.problem(
                 path,
                 f"{admin.name!r} is already an admin, on line {line}",
                 "put all ssh keys of one person in one entry",
             )
-        elif admin.name in taken:
+        elif admin.name in system_accounts:
             report.problem(path, f"{admin.name!r} is a system account", "choose another login name")
-        seen.setdefault(admin.name, position)
-        _keys(report, position)
+        position_by_name.setdefault(admin.name, position)
+        _check_ssh_keys(report, position)
 
 
-def _keys(report: Report, position: int) -> None:
-    seen: dict[str, int] = {}
-    for number, key in enumerate(report.site.site.admins[position].ssh_keys):
-        path = ("site", "admins", position, "ssh_keys", number)
+def _check_ssh_keys(report: Report, admin_index: int) -> None:
+    """Check an admin's SSH keys for duplicates, short RSA keys and legacy support."""
+    index_by_blob: dict[str, int] = {}
+    for key_index, key in enumerate(report.site.site.admins[admin_index].ssh_keys):
+        path = ("site", "admins", admin_index, "ssh_keys", key_index)
         blob = public_key(key).body
-        if blob in seen:
+        if blob in index_by_blob:
             report.problem(
-                path, f"the same key as number {seen[blob] + 1} of this admin", "remove one"
+                path,
+                f"the same key as number {index_by_blob[blob] + 1} of this admin",
+                "remove one",
             )
-        seen.setdefault(blob, number)
+        index_by_blob.setdefault(blob, key_index)
         bits = _rsa_bits(key)
         if bits is not None and bits < 2048:
             report.problem(
@@ -117,21 +128,22 @@ def _keys(report: Report, position: int) -> None:
                 f"an RSA key of {bits} bits, which sshd of EL 9 and later refuses",
                 "create a new one with: ssh-keygen -t ed25519",
             )
-    _legacy_keys(report, position)
+    _check_legacy_key_types(report, admin_index)
 
 
-def _legacy_keys(report: Report, position: int) -> None:
+def _check_legacy_key_types(report: Report, admin_index: int) -> None:
+    """Check that each legacy release supports at least one of an admin's SSH key types."""
     # OpenSSH learnt ed25519 in 6.5 and security keys in 8.2; CentOS 6 has 5.3, CentOS 7 has 7.4.
-    types = {public_key(key).type for key in report.site.site.admins[position].ssh_keys}
+    key_types = {public_key(key).type for key in report.site.site.admins[admin_index].ssh_keys}
     for release in report.site.releases:
         if not release.legacy:
             continue
-        unknown = {name for name in types if name.startswith("sk-")}
+        unsupported = {key_type for key_type in key_types if key_type.startswith("sk-")}
         if release.major == 6:
-            unknown |= types & {"ssh-ed25519"}
-        if unknown == types:
+            unsupported |= key_types & {"ssh-ed25519"}
+        if unsupported == key_types:
             report.problem(
-                ("site", "admins", position, "ssh_keys"),
+                ("site", "admins", admin_index, "ssh_keys"),
                 f"{release.title} understands none of these keys",
                 "add an RSA key of 3072 bits for it",
                 depends_on=[("nodes",), ("install", "release")],
@@ -139,6 +151,7 @@ def _legacy_keys(report: Report, position: int) -> None:
 
 
 def _rsa_bits(key: str) -> int | None:
+    """Return the size of an RSA public key in bits, or None for another key type."""
     parsed = public_key(key)
     if parsed.type != "ssh-rsa":
         return None

@@ -1,55 +1,58 @@
-"""Notes about what a site expects of its hypervisors, and b2ct does not set up there."""
+"""Notes about features that a site expects of its hypervisors, but b2ct does not set up."""
 
 from __future__ import annotations
 
 from typing import Final
 
 from b2ct.check.report import Report, short_list
-from b2ct.check.setups import setups
+from b2ct.check.setups import hardware_setups
 from b2ct.derived.datastore_folders import linked_volume, location, volumes_elsewhere
 from b2ct.model import Family, Role
 from b2ct.model.opennebula.cloud import DatastoreType
 
-_CLOUD: Final = "opennebula"
-_PAGE: Final = "docs/reference/opennebula.md"
+_OPENNEBULA_SECTION: Final = "opennebula"
+_DOCS_PAGE: Final = "docs/reference/opennebula.md"
 
 
-def datastore_volumes(report: Report) -> None:
-    """A volume for datastores is mounted where OpenNebula writes them, or can be linked there."""
+def check_datastore_volumes(report: Report) -> None:
+    """Note datastore volumes that are neither at the datastore location nor linked there."""
     site = report.site
-    place = location(site)
-    cloud = set(site.with_role(Role.CONTROL, Role.HYPERVISOR))
-    for setup in setups(site):
-        unlinked = (name for name in setup.nodes if name in cloud and not linked_volume(site, name))
-        node = next(unlinked, None)
+    datastore_dir = location(site)
+    cloud_nodes = set(site.with_role(Role.CONTROL, Role.HYPERVISOR))
+    for setup in hardware_setups(site):
+        unlinked_nodes = (
+            name for name in setup.nodes if name in cloud_nodes and not linked_volume(site, name)
+        )
+        node = next(unlinked_nodes, None)
         if not node:
             continue
         for name, mount in volumes_elsewhere(site, node).items():
             report.note(
                 setup.path("volumes", name, "mount"),
-                f"OpenNebula has other storage for {place}, so it does not use the volume at"
-                f" {mount}",
-                f"mount it at {place}/ID, with the ID of a datastore; on an installed node, link"
-                f" to it (see {_PAGE}, A volume that is mounted elsewhere)",
-                depends_on=[*setup.depends_on("volumes"), (_CLOUD, "settings")],
+                f"OpenNebula has other storage for {datastore_dir}, so it does not use the volume"
+                f" at {mount}",
+                f"mount it at {datastore_dir}/ID, with the ID of a datastore; on an installed"
+                f" node, link to it (see {_DOCS_PAGE}, A volume that is mounted elsewhere)",
+                depends_on=[*setup.depends_on("volumes"), (_OPENNEBULA_SECTION, "settings")],
             )
 
 
-def backups(report: Report) -> None:
-    """AppArmor does not stand in the way of backups."""
+def check_backup_apparmor(report: Report) -> None:
+    """Note that AppArmor on Debian hypervisors can make incremental backups fail."""
     site = report.site
     stores = site.opennebula.datastores
-    kept = [name for name, store in stores.items() if store.type is DatastoreType.BACKUP]
-    debian = [
+    backup_stores = [name for name, store in stores.items() if store.type is DatastoreType.BACKUP]
+    debian_hosts = [
         name
         for name, node in site.resolved.items()
         if Role.HYPERVISOR in node.roles and node.release.family is Family.DEBIAN
     ]
-    if kept and debian:
+    if backup_stores and debian_hosts:
         report.note(
-            (_CLOUD, "datastores", kept[0]),
-            f"incremental backups of running VMs can fail on {short_list(debian)}: the"
+            (_OPENNEBULA_SECTION, "datastores", backup_stores[0]),
+            f"incremental backups of running VMs can fail on {short_list(debian_hosts)}: the"
             " AppArmor profiles of Debian's libvirt forbid merging snapshots",
-            f"make full backups, or set opennebula_node_apparmor: false (see {_PAGE}, AppArmor)",
+            "make full backups, or set opennebula_node_apparmor: false (see"
+            f" {_DOCS_PAGE}, AppArmor)",
             depends_on=[("nodes",), ("install",)],
         )

@@ -1,4 +1,4 @@
-"""Rules about names and about how a machine is recognised."""
+"""Rules about node names, and about how the installer recognises a server."""
 
 from __future__ import annotations
 
@@ -8,8 +8,8 @@ from b2ct.check.report import Report
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.inventory.groups import OPTIONAL_GROUPS, is_group
 
-#: Placeholders that vendors leave in the DMI serial number; many machines have the same.
-_FILLERS: Final = frozenset(
+#: Placeholders that manufacturers leave in the DMI serial number; many servers share them.
+_PLACEHOLDER_SERIALS: Final = frozenset(
     {
         "0",
         "00000000",
@@ -33,8 +33,8 @@ _FILLERS: Final = frozenset(
 )
 
 
-def names(report: Report) -> None:
-    """A node's name is neither a group of the inventory nor localhost."""
+def check_node_names(report: Report) -> None:
+    """Check that no node has the name of an inventory group, or of localhost."""
     for name in report.site.nodes:
         if is_group(name, report.site):
             report.problem(
@@ -56,53 +56,54 @@ def names(report: Report) -> None:
             )
 
 
-def macs(report: Report) -> None:
-    """A MAC address belongs to one card of one node."""
-    seen: dict[str, YamlPath] = {}
+def check_macs(report: Report) -> None:
+    """Check that each MAC address is real, and belongs to only one NIC of one node."""
+    path_by_mac: dict[str, YamlPath] = {}
     for name, node in report.site.nodes.items():
-        for card, mac in node.macs.items():
-            path: YamlPath = ("nodes", name, "macs", card)
+        for nic, mac in node.macs.items():
+            path: YamlPath = ("nodes", name, "macs", nic)
             if mac == "00:00:00:00:00:00":
                 report.problem(
                     path, f"{mac} is not the MAC address of a NIC", "read it with: ip link"
                 )
-            elif mac in seen:
-                _, other, _, other_card = seen[mac]
+            elif mac in path_by_mac:
+                _, other_node, _, other_nic = path_by_mac[mac]
                 report.problem(
                     path,
-                    f"{mac} is already the address of {other}'s NIC {other_card},"
-                    f" on line {report.line(seen[mac])}",
+                    f"{mac} is already the address of {other_node}'s NIC {other_nic},"
+                    f" on line {report.line(path_by_mac[mac])}",
                     "read each NIC's MAC address with: ip link",
                 )
-            seen.setdefault(mac, path)
+            path_by_mac.setdefault(mac, path)
 
 
-def serials(report: Report) -> None:
-    """A serial number belongs to one machine, and names one."""
-    seen: dict[str, str] = {}
+def check_serials(report: Report) -> None:
+    """Check that each serial number is no placeholder, and belongs to only one node."""
+    node_by_serial: dict[str, str] = {}
     for name, node in report.site.nodes.items():
         if node.serial is None:
             continue
         path: YamlPath = ("nodes", name, "serial")
-        plain = node.serial.lower()
-        if plain.strip("._-") in _FILLERS or len(set(plain)) == 1:
+        serial = node.serial.lower()
+        if serial.strip("._-") in _PLACEHOLDER_SERIALS or len(set(serial)) == 1:
             report.problem(
                 path,
                 f"{node.serial!r} is a placeholder that many servers have",
                 "remove it, and write the MAC addresses under macs:",
             )
-        elif plain in seen:
-            line = report.line(("nodes", seen[plain], "serial"))
+        elif serial in node_by_serial:
+            line = report.line(("nodes", node_by_serial[serial], "serial"))
             report.problem(
                 path,
-                f"{node.serial!r} is already the serial number of {seen[plain]}, on line {line}",
+                f"{node.serial!r} is already the serial number of {node_by_serial[serial]}, on"
+                f" line {line}",
                 "read each server's serial number with: dmidecode -s system-serial-number",
             )
-        seen.setdefault(plain, name)
+        node_by_serial.setdefault(serial, name)
 
 
-def recognition(report: Report) -> None:
-    """The installer can recognise each machine, or is allowed to ask."""
+def check_recognisable(report: Report) -> None:
+    """Check that the installer can recognise each server, or is allowed to ask."""
     for name, node in report.site.nodes.items():
         if node.serial is not None or node.macs:
             continue

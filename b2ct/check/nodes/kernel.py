@@ -10,84 +10,89 @@ from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import Role
 from b2ct.model.nodes.kernel import argument_name
 
-_PAGE: Final = "docs/reference/opennebula.md, PCI and GPU passthrough"
+_DOCS_PAGE: Final = "docs/reference/opennebula.md, PCI and GPU passthrough"
 _NO_IOMMU: Final = re.compile(r"(intel_|amd_)?iommu=(.*,)?off(,.*)?")
-#: With it the kernel opens no IPv6 socket (Documentation/networking/ipv6.rst of Linux).
+#: With this argument the kernel opens no IPv6 socket (Documentation/networking/ipv6.rst of Linux).
 _NO_IPV6: Final = re.compile(r"ipv6\.disable=0*[1-9][0-9]*")
-#: Of dracut.cmdline(7), and iscsi_* of Debian's open-iscsi.
+#: Arguments for a network system disk: from dracut.cmdline(7), and iscsi_* of Debian's open-iscsi.
 _NETWORK_DISK: Final = re.compile(
     r"rd\.(iscsi|nvmf)\.|iscsi_[a-z_]+(=|$)|fcoe=|netroot=iscsi|ip=ibft"
 )
 
 
-def _path(report: Report, name: str, key: str) -> YamlPath:
-    """Return where a node gets a key from."""
+def _setting_path(report: Report, name: str, key: str) -> YamlPath:
+    """Return the path of a node's setting: in the node's entry, or in its ``hardware``."""
     node = report.site.nodes[name]
-    own = key in node.model_fields_set or node.hardware is None
-    return ("nodes", name, key) if own else ("hardware", str(node.hardware), key)
+    is_on_node = key in node.model_fields_set or node.hardware is None
+    return ("nodes", name, key) if is_on_node else ("hardware", str(node.hardware), key)
 
 
-def passthrough(report: Report) -> None:
-    """A node that passes devices through is a hypervisor with an IOMMU."""
-    found: dict[YamlPath, tuple[str, str]] = {}
+def check_passthrough(report: Report) -> None:
+    """Check that a node with PCI passthrough is a hypervisor with its IOMMU enabled."""
+    problems_by_path: dict[YamlPath, tuple[str, str]] = {}
     for name, node in report.site.resolved.items():
         kernel = node.kernel
         if report.site.nodes[name].passthrough and Role.HYPERVISOR not in node.roles:
-            found["nodes", name, "passthrough"] = (
+            problems_by_path["nodes", name, "passthrough"] = (
                 f"{name} runs no VMs",
                 "remove this setting, or give the node the role hypervisor",
             )
         if not kernel.passthrough:
             continue
         if node.release.legacy:
-            found[_path(report, name, "passthrough")] = (
+            problems_by_path[_setting_path(report, name, "passthrough")] = (
                 f"b2ct cannot pass devices through on {node.release.title}",
                 "choose a current release, or give such nodes passthrough: []",
             )
-        for off in filter(_NO_IOMMU.fullmatch, kernel.own_arguments):
-            found[_path(report, name, "kernel_arguments")] = (
-                f"{off} switches off the IOMMU, which passthrough needs",
+        for argument in filter(_NO_IOMMU.fullmatch, kernel.own_arguments):
+            problems_by_path[_setting_path(report, name, "kernel_arguments")] = (
+                f"{argument} switches off the IOMMU, which passthrough needs",
                 "remove one of the two",
             )
-    for path, (message, hint) in found.items():
+    for path, (message, hint) in problems_by_path.items():
         report.problem(path, message, hint)
 
 
-def bound_by_arguments(report: Report) -> None:
-    """Devices are not taken from their drivers before b2ct can see who needs them."""
+def check_vfio_arguments(report: Report) -> None:
+    """Note kernel arguments that claim PCI devices, even those that the node itself needs."""
     paths = []
     for name, node in report.site.resolved.items():
         for argument in node.kernel.own_arguments:
             if argument_name(argument).replace("_", "-") in {"vfio-pci.ids", "pci-stub.ids"}:
-                paths.append(_path(report, name, "kernel_arguments"))
+                paths.append(_setting_path(report, name, "kernel_arguments"))
     for path in dict.fromkeys(paths):
         report.note(
             path,
             "the kernel takes every device with these IDs, also one that the node needs",
-            f"list the IDs under passthrough instead, which checks that (see {_PAGE})",
+            f"list the IDs under passthrough instead, which checks that (see {_DOCS_PAGE})",
         )
 
 
-def ipv6(report: Report) -> None:
-    """IPv6 stays in the kernel of a node with nginx, or with an IPv6 address."""
-    found: dict[YamlPath, tuple[str, str]] = {}
+def check_ipv6_enabled(report: Report) -> None:
+    """Check that IPv6 is not disabled on a node that runs nginx or has an IPv6 address."""
+    problems_by_path: dict[YamlPath, tuple[str, str]] = {}
     for name, node in report.site.resolved.items():
-        for off in filter(_NO_IPV6.fullmatch, node.kernel.own_arguments):
-            path = _path(report, name, "kernel_arguments")
+        for argument in filter(_NO_IPV6.fullmatch, node.kernel.own_arguments):
+            path = _setting_path(report, name, "kernel_arguments")
             if any(link.ipv6 for link in node.links):
-                found[path] = (f"with {off}, {name} cannot have its IPv6 address", "remove it")
+                problems_by_path[path] = (
+                    f"with {argument}, {name} cannot have its IPv6 address",
+                    "remove it",
+                )
             elif Role.CONTROL in node.roles:
-                message = f"with {off}, nginx on {name} cannot listen on [::] and does not start"
+                message = (
+                    f"with {argument}, nginx on {name} cannot listen on [::] and does not start"
+                )
                 hint = "remove it, or write ipv6.disable_ipv6=1, which only keeps addresses away"
-                found.setdefault(path, (message, hint))
-    for path, (message, hint) in found.items():
+                problems_by_path.setdefault(path, (message, hint))
+    for path, (message, hint) in problems_by_path.items():
         report.fault(path, message, hint)
 
 
-def network_disks(report: Report) -> None:
-    """Nobody takes arguments of the installed kernel for a way to a system disk in the network."""
+def check_network_boot_disk(report: Report) -> None:
+    """Note kernel arguments for a system disk on the network, which is not supported."""
     paths = [
-        _path(report, name, "kernel_arguments")
+        _setting_path(report, name, "kernel_arguments")
         for name, node in report.site.resolved.items()
         if any(map(_NETWORK_DISK.match, node.kernel.own_arguments))
     ]
@@ -100,8 +105,8 @@ def network_disks(report: Report) -> None:
         )
 
 
-def templates(report: Report) -> None:
-    """Some hypervisor passes through the PCI devices that a template asks for."""
+def check_template_pci(report: Report) -> None:
+    """Note VM templates that request a PCI device that no hypervisor passes through."""
     site = report.site
     available_ids: list[list[str]] = []
     for node in site.resolved.values():
@@ -122,7 +127,7 @@ def templates(report: Report) -> None:
                 ("opennebula", "templates", name, "attributes", "PCI"),
                 "no hypervisor passes such a device through, so none has the IOMMU and the driver"
                 " vfio-pci set up for it",
-                f'add passthrough: ["{example}"] to their hardware (see {_PAGE})',
+                f'add passthrough: ["{example}"] to their hardware (see {_DOCS_PAGE})',
                 depends_on=[("hardware",), ("nodes",)],
             )
             break
@@ -134,22 +139,22 @@ def _requested_pci_id(request: object, key: str) -> str:
     return text.removeprefix("0x").zfill(4) if text else ""
 
 
-def filters(report: Report) -> None:
-    """A filter of the admin's own has an effect, and hides no device of ``passthrough``."""
+def check_pci_filters(report: Report) -> None:
+    """Note a custom PCI_FILTER: it is ignored, or replaces or only narrows the default one."""
     site = report.site
-    passing = [name for name, node in site.resolved.items() if node.kernel.passthrough]
+    passthrough_nodes = [name for name, node in site.resolved.items() if node.kernel.passthrough]
     for name, host in site.opennebula.hosts.items():
         if "PCI_FILTER" not in host.attributes:
             continue
         if not site.opennebula.line.host_pci_filter:
             message = f"OpenNebula {site.opennebula.version} ignores this attribute"
-        elif passing:
+        elif passthrough_nodes:
             message = f"this replaces the filter that b2ct generates for {name}"
         else:
             message = "this only narrows what OpenNebula's probe reports, by default no device"
         report.note(
             ("opennebula", "hosts", name, "attributes", "PCI_FILTER"),
             message,
-            f"remove it, and list the devices under passthrough of the hardware (see {_PAGE})",
+            f"remove it, and list the devices under passthrough of the hardware (see {_DOCS_PAGE})",
             depends_on=[("hardware",), ("nodes",), ("opennebula", "version")],
         )

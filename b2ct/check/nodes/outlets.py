@@ -1,4 +1,4 @@
-"""The rules that fencing switches off all outlets of one node, and none of another."""
+"""Rules that ensure that fencing switches off all of a node's outlets, and no other node's."""
 
 from __future__ import annotations
 
@@ -7,14 +7,14 @@ from collections import defaultdict
 from dataclasses import dataclass
 from typing import Final
 
-from b2ct.check.nodes.fencing import fence_device_path, plain_address
+from b2ct.check.nodes.fencing import fence_device_path, normalize_address
 from b2ct.check.report import Report
 from b2ct.derived.pair import pair
 from b2ct.model import BOARD_AGENTS, HaEngine
 from b2ct.model.nodes.fencing import ResolvedDevice
 
 #: Agents that ignore ``plug``, because the address alone names the server (fence-agents 4.12).
-_WITHOUT_OUTLETS: Final = (BOARD_AGENTS - {"fence_drac5"}) | {
+_AGENTS_WITHOUT_PLUG: Final = (BOARD_AGENTS - {"fence_drac5"}) | {
     *("fence_alom", "fence_amt", "fence_amt_ws", "fence_drac", "fence_ipmilanplus"),
     *("fence_ilo_mp", "fence_ilo_ssh", "fence_ilo3_ssh", "fence_ilo4_ssh", "fence_ilo5_ssh"),
     *("fence_rsa", "fence_rsb"),
@@ -33,7 +33,7 @@ _HOST_MAP_SEPARATOR: Final = re.compile(r"(?<!\\)[\s;:=]")
 
 @dataclass(frozen=True)
 class _Outlet:
-    """What a fence device switches. ``name`` is empty for a BMC."""
+    """An outlet or BMC that a fence device switches. ``name`` is empty for a BMC."""
 
     address: str
     port: str
@@ -44,59 +44,67 @@ class _Outlet:
 
 
 @dataclass(frozen=True)
-class _Use:
+class _OutletUse:
+    """A node's use of an outlet. ``parts`` are the options that select a part of the device."""
+
     node: str
     device: ResolvedDevice
     parts: dict[str, str]
 
-    def collides_with(self, other: _Use) -> bool:
-        """A part that only one of the two names may be the default of the other."""
+    def collides_with(self, other: _OutletUse) -> bool:
+        """Return whether two uses of one outlet would switch off different nodes together.
+
+        A part that only one use names counts as equal, because it may be the other's default.
+        """
         same_part = all(other.parts.get(name, part) == part for name, part in self.parts.items())
         return same_part and self.node != other.node
 
 
-def outlets(report: Report) -> None:
-    """No two nodes have the same BMC, or the same outlet of a PDU, chassis or hypervisor."""
+def check_outlets_not_shared(report: Report) -> None:
+    """Check that no two nodes share a BMC, or an outlet of a PDU, chassis or hypervisor."""
     site = report.site
-    uses: dict[_Outlet, list[_Use]] = defaultdict(list)
+    uses: dict[_Outlet, list[_OutletUse]] = defaultdict(list)
     for name, node in site.resolved.items():
         for position, device in enumerate(node.fence):
-            for outlet, use in _outlets(name, device, site.site.domain):
-                owner = next(filter(use.collides_with, uses[outlet]), None)
+            for outlet, use in _switched_outlets(name, device, site.site.domain):
+                conflicting_use = next(filter(use.collides_with, uses[outlet]), None)
                 uses[outlet].append(use)
-                if owner is None:
+                if conflicting_use is None:
                     continue
-                # Earlier releases accepted all but this, and such a site must stay manageable.
-                tell = report.problem if _same_bmc(owner.device, device) else report.fault
-                tell(
+                # Earlier releases refused only an identical BMC, and sites that they accepted must
+                # stay manageable.
+                report_finding = (
+                    report.problem if _same_bmc(conflicting_use.device, device) else report.fault
+                )
+                report_finding(
                     (*fence_device_path(site, name, position), "options"),
-                    f"{outlet} would switch off {owner.node} as well as {name}",
+                    f"{outlet} would switch off {conflicting_use.node} as well as {name}",
                     "give each node its own outlet in the option plug"
                     if outlet.name
                     else "write each node's own BMC, or {node} in its name",
-                    depends_on=[("nodes", owner.node), ("hardware",)],
+                    depends_on=[("nodes", conflicting_use.node), ("hardware",)],
                 )
 
 
-def repeated_outlets(report: Report) -> None:
-    """A fencing level names no outlet twice, which would leave a second power supply on."""
+def check_repeated_outlets(report: Report) -> None:
+    """Check that no fencing level repeats an outlet, which would leave a power supply on."""
     site = report.site
     for name, node in site.resolved.items():
-        seen = []
+        earlier_outlets = []
         for position, device in enumerate(node.fence):
-            for outlet, use in _outlets(name, device, site.site.domain):
-                switched = (device.level, outlet, use.parts)
-                if switched in seen and outlet.address != device.agent:
+            for outlet, use in _switched_outlets(name, device, site.site.domain):
+                outlet_key = (device.level, outlet, use.parts)
+                if outlet_key in earlier_outlets and outlet.address != device.agent:
                     report.fault(
                         (*fence_device_path(site, name, position), "options"),
                         f"{outlet} is named twice, so another power supply of {name} would stay on",
                         "write the outlet of each power supply once",
                     )
-                seen.append(switched)
+                earlier_outlets.append(outlet_key)
 
 
-def pacemaker_plugs(report: Report) -> None:
-    """Pacemaker passes the whole plug on to the agent."""
+def check_pacemaker_plugs(report: Report) -> None:
+    """Check that no ``plug`` has a character at which Pacemaker would split it."""
     site = report.site
     members = set(site.cluster_nodes if site.cluster else ())
     ha_pair = pair(site)
@@ -114,42 +122,47 @@ def pacemaker_plugs(report: Report) -> None:
                 )
 
 
-def _outlets(node: str, device: ResolvedDevice, domain: str) -> list[tuple[_Outlet, _Use]]:
+def _switched_outlets(
+    node: str, device: ResolvedDevice, domain: str
+) -> list[tuple[_Outlet, _OutletUse]]:
+    """Return the outlets that a node's fence device switches, normalized for comparison."""
     options = device.options
     address = next((options[name] for name in _ADDRESS_OPTIONS if name in options), "")
     plug = device.plug or options.get("uuid")
-    if device.agent in _WITHOUT_OUTLETS or (device.agent in BOARD_AGENTS and not plug):
+    if device.agent in _AGENTS_WITHOUT_PLUG or (device.agent in BOARD_AGENTS and not plug):
         if options.get("port_as_ip", "").lower() in {"1", "yes", "on", "true"}:
             address = plug or node
-        names = [""] if address else []
+        plug_names = [""] if address else []
     else:
-        names = (plug or node).split(options.get("plug_separator") or ",")
-        names = [name for name in names if name.strip()]
-    address = plain_address(address.strip("[]").rstrip("./"))
+        plug_names = (plug or node).split(options.get("plug_separator") or ",")
+        plug_names = [name for name in plug_names if name.strip()]
+    address = normalize_address(address.strip("[]").rstrip("./"))
     if re.fullmatch(r"[\w-]+", address):
         address += f".{domain.lower()}"
     port = options.get("ipport", "")
     if port in _STANDARD_PORTS:
         port = ""
-    found = []
-    for name in names:
+    outlet_uses = []
+    for name in plug_names:
         parts = {option: options[option] for option in _PART_OPTIONS if option in options}
-        number = name
+        outlet_name = name
         if device.agent.startswith("fence_apc") and ":" in name:
-            parts["switch"], _, number = name.partition(":")
-        outlet = _Outlet(address or device.agent, port, _plain(number))
-        plain_parts = {option: _plain(part) for option, part in parts.items()}
-        found.append((outlet, _Use(node, device, plain_parts)))
-    return found
+            parts["switch"], _, outlet_name = name.partition(":")
+        outlet = _Outlet(address or device.agent, port, _normalize_name(outlet_name))
+        normalized_parts = {option: _normalize_name(part) for option, part in parts.items()}
+        outlet_uses.append((outlet, _OutletUse(node, device, normalized_parts)))
+    return outlet_uses
 
 
-def _plain(name: str) -> str:
+def _normalize_name(name: str) -> str:
+    """Return a name in lower case, without surrounding spaces or a number's leading zeros."""
     return re.sub(r"^0+(?=\d+$)", "", name.strip().lower())
 
 
 def _same_bmc(first: ResolvedDevice, second: ResolvedDevice) -> bool:
-    spellings = {
-        (plain_address(device.options.get("ip", "")), device.options.get("ipport"), device.plug)
+    """Return whether two fence devices are BMCs with the same ``ip``, ``ipport`` and plug."""
+    endpoints = {
+        (normalize_address(device.options.get("ip", "")), device.options.get("ipport"), device.plug)
         for device in (first, second)
     }
-    return {first.agent, second.agent} <= BOARD_AGENTS and len(spellings) == 1
+    return {first.agent, second.agent} <= BOARD_AGENTS and len(endpoints) == 1

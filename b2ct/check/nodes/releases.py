@@ -1,21 +1,21 @@
-"""Rules about releases, roles and what the installation takes from where."""
+"""Rules about OS releases, roles, hardware entries and the installation's package sources."""
 
 from __future__ import annotations
 
 from importlib.metadata import version
 
 from b2ct.check.report import RELEASE_PATHS, Report
-from b2ct.check.setups import is_described
+from b2ct.check.setups import has_hardware_description
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import RELEASES, Family, Release, Role
 from b2ct.model.nodes.install import SelinuxMode
 from b2ct.text.suggest import did_you_mean
 
 
-def legacy(report: Report) -> None:
-    """A release without security updates needs consent."""
+def check_legacy_consent(report: Report) -> None:
+    """Check that a release without security updates has the ``allow_legacy`` consent."""
     install = report.site.install
-    for path, release in _chosen(report).items():
+    for path, release in _releases_by_path(report).items():
         if not release.legacy:
             continue
         message = f"{release.title} has had no security updates for years"
@@ -30,9 +30,9 @@ def legacy(report: Report) -> None:
             )
 
 
-def errata(report: Report) -> None:
-    """The nightly updates can tell which updates are for security."""
-    for path, release in _chosen(report).items():
+def check_security_errata(report: Report) -> None:
+    """Note releases without security errata, on which the nightly update installs nothing."""
+    for path, release in _releases_by_path(report).items():
         if release.vendor == "centos-stream":
             report.note(
                 path,
@@ -42,22 +42,24 @@ def errata(report: Report) -> None:
             )
 
 
-def selinux(report: Report) -> None:
-    """SELinux protects the nodes that have it."""
+def check_selinux(report: Report) -> None:
+    """Note an SELinux mode that is permissive, or that no node can use."""
     mode = report.site.install.selinux
-    where = ("install", "selinux")
-    if mode and all(release.family is not Family.EL for release in _chosen(report).values()):
-        report.note(where, "no node has Enterprise Linux", "remove it", depends_on=RELEASE_PATHS)
+    path = ("install", "selinux")
+    if mode and all(
+        release.family is not Family.EL for release in _releases_by_path(report).values()
+    ):
+        report.note(path, "no node has Enterprise Linux", "remove it", depends_on=RELEASE_PATHS)
     elif mode is SelinuxMode.PERMISSIVE:
         report.note(
-            where,
+            path,
             "a permissive SELinux confines neither services nor VMs",
             "write enforcing once b2ct verify shows no denials",
         )
 
 
-def _chosen(report: Report) -> dict[YamlPath, Release]:
-    """Return the releases of the nodes, by each path that chooses one."""
+def _releases_by_path(report: Report) -> dict[YamlPath, Release]:
+    """Return the nodes' releases, keyed by the path of the setting that selects each."""
     releases: dict[YamlPath, Release] = {}
     for name, node in report.site.nodes.items():
         path = ("nodes", name, "release") if node.release else ("install", "release")
@@ -65,47 +67,49 @@ def _chosen(report: Report) -> dict[YamlPath, Release]:
     return releases
 
 
-def ansible(report: Report) -> None:
-    """Ansible of this machine can manage the packages of every release."""
-    ours = version("ansible-core")
-    for path, release in _chosen(report).items():
-        before = release.ansible_before
-        if before and _parts(ours) >= _parts(before):
-            major, minor = _parts(before)
+def check_ansible_version(report: Report) -> None:
+    """Note releases whose packages the workstation's ansible-core is too new to manage."""
+    installed_version = version("ansible-core")
+    for path, release in _releases_by_path(report).items():
+        first_unsupported = release.ansible_before
+        if first_unsupported and _major_minor(installed_version) >= _major_minor(first_unsupported):
+            major, minor = _major_minor(first_unsupported)
             report.note(
                 path,
-                f"install media can be built, but ansible-core {ours} on this workstation "
-                "cannot manage the"
+                f"install media can be built, but ansible-core {installed_version} on this "
+                "workstation cannot manage the"
                 f" packages of {release.title}: its dnf has Python 3.6",
                 f"before you deploy: pip install 'ansible-core~={major}.{minor - 1}.0' (no longer"
                 " maintained); or choose EL 9",
             )
 
 
-def _parts(text: str) -> tuple[int, int]:
-    major, minor, *_ = text.split(".")
+def _major_minor(version_text: str) -> tuple[int, int]:
+    major, minor, *_ = version_text.split(".")
     return int(major), int(minor)
 
 
-def roles(report: Report) -> None:
-    """Each node's release supports its roles; each role is named once."""
+def check_roles(report: Report) -> None:
+    """Check that each node's release supports its roles, and that no role is repeated."""
     for name, node in report.site.nodes.items():
         release = report.site.release_of(node)
-        seen: set[Role] = set()
+        seen_roles: set[Role] = set()
         for position, role in enumerate(node.roles):
             path: YamlPath = ("nodes", name, "roles", position)
-            if role in seen:
+            if role in seen_roles:
                 report.problem(path, f"{role.value!r} is named twice", "remove one")
-            seen.add(role)
+            seen_roles.add(role)
             if role in release.roles:
                 continue
-            able = [other.id.value for other in RELEASES.values() if role in other.roles]
+            supporting_releases = [
+                other.id.value for other in RELEASES.values() if role in other.roles
+            ]
             depends: list[YamlPath] = [("nodes", name, "release"), ("install", "release")]
-            if able:
+            if supporting_releases:
                 report.problem(
                     path,
                     f"{release.title} does not support the role {role.value!r}",
-                    f"choose another release, such as {', '.join(able[:3])}",
+                    f"choose another release, such as {', '.join(supporting_releases[:3])}",
                     depends_on=depends,
                 )
             else:
@@ -117,8 +121,8 @@ def roles(report: Report) -> None:
                 )
 
 
-def control(report: Report) -> None:
-    """A cloud has a node that controls it."""
+def check_has_control_node(report: Report) -> None:
+    """Note a site that has no control node."""
     if not report.site.with_role(Role.CONTROL):
         report.note(
             ("nodes",),
@@ -127,14 +131,16 @@ def control(report: Report) -> None:
         )
 
 
-def hardware(report: Report) -> None:
-    """Nodes name hardware that is described, and what is described is used."""
+def check_hardware_names(report: Report) -> None:
+    """Check that each node has a hardware description, and note unused ``hardware`` entries."""
     site = report.site
-    default = site.node_defaults.hardware
-    named: dict[YamlPath, str] = {("node_defaults", "hardware"): default} if default else {}
+    default_hardware = site.node_defaults.hardware
+    references: dict[YamlPath, str] = (
+        {("node_defaults", "hardware"): default_hardware} if default_hardware else {}
+    )
     for name, node in site.nodes.items():
         if node.hardware is None:
-            if not is_described(site, node):
+            if not has_hardware_description(site, node):
                 report.problem(
                     ("nodes", name),
                     "its hardware is not described: it has no disk, volumes or networks",
@@ -144,9 +150,9 @@ def hardware(report: Report) -> None:
                         *(("nodes", name, part) for part in ("hardware", "attach", "disk")),
                     ],
                 )
-        elif node.hardware != default:
-            named["nodes", name, "hardware"] = node.hardware
-    for path, name in named.items():
+        elif node.hardware != default_hardware:
+            references["nodes", name, "hardware"] = node.hardware
+    for path, name in references.items():
         if name not in site.hardware:
             report.problem(
                 path,
@@ -154,47 +160,48 @@ def hardware(report: Report) -> None:
                 did_you_mean(name, site.hardware),
                 depends_on=[("hardware", name)],
             )
-    used = set(named.values())
+    used_names = set(references.values())
     for name in site.hardware:
-        if name not in used:
+        if name not in used_names:
             report.note(("hardware", name), "no node uses this hardware", "remove it, or use it")
 
 
-def sources(report: Report) -> None:
-    """Mirrors are for releases in use, and repositories have names of their own."""
+def check_sources(report: Report) -> None:
+    """Check that mirrors are for releases in use, and that repository names are unique."""
     install = report.site.install
-    used = {release.id for release in report.site.releases}
-    for ident in install.mirrors:
-        if ident not in used:
+    used_release_ids = {release.id for release in report.site.releases}
+    for release_id in install.mirrors:
+        if release_id not in used_release_ids:
             report.note(
-                ("install", "mirrors", ident.value),
-                f"no node installs {RELEASES[ident].title}",
+                ("install", "mirrors", release_id.value),
+                f"no node installs {RELEASES[release_id].title}",
                 "remove this mirror",
                 depends_on=[("install", "release"), ("nodes",)],
             )
-        if install.mirrors[ident].security and RELEASES[ident].family is Family.EL:
+        if install.mirrors[release_id].security and RELEASES[release_id].family is Family.EL:
             report.problem(
-                ("install", "mirrors", ident.value, "security"),
-                f"{RELEASES[ident].title} gets security updates from the same address as packages",
+                ("install", "mirrors", release_id.value, "security"),
+                f"{RELEASES[release_id].title} gets security updates from the same address"
+                " as packages",
                 "remove it",
             )
-    seen: dict[str, int] = {}
+    position_by_name: dict[str, int] = {}
     for position, repository in enumerate(install.repositories):
-        if repository.name in seen:
-            first = ("install", "repositories", seen[repository.name], "name")
+        if repository.name in position_by_name:
+            first_path = ("install", "repositories", position_by_name[repository.name], "name")
             report.problem(
                 ("install", "repositories", position, "name"),
-                f"{repository.name!r} is already a repository, on line {report.line(first)}",
+                f"{repository.name!r} is already a repository, on line {report.line(first_path)}",
                 "choose another name",
             )
-        seen.setdefault(repository.name, position)
+        position_by_name.setdefault(repository.name, position)
 
 
-def transport(report: Report) -> None:
-    """The address that a release is installed from is one that its installer can trust.
+def check_mirror_scheme(report: Report) -> None:
+    """Check that each EL release is installed from a URL scheme that suits its installer.
 
-    Anaconda checks no package signatures, so a mirror must be encrypted; apt checks them.
-    The installer of CentOS 6 opens the network by itself for http:// only.
+    Anaconda checks no package signatures (apt does), so its mirror must use HTTPS. The installer of
+    CentOS 6 starts the network by itself only for http://.
     """
     mirrors = report.site.install.mirrors
     for release in report.site.releases:

@@ -1,4 +1,4 @@
-"""Rules that apt, dnf and the installers can use what ``install`` says about packages."""
+"""Rules to ensure that apt, dnf and the installers can use the package settings in ``install``."""
 
 from __future__ import annotations
 
@@ -14,53 +14,66 @@ from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import Family, Site
 from b2ct.model.nodes.install import Repository, UrlType
 
-#: The keys of a repository that the other family's program does not have.
-_ONLY_FOR: Final = {"suite": Family.DEBIAN, "components": Family.DEBIAN, "url_type": Family.EL}
-#: Sections in the vendors' files of /etc/yum.repos.d, most of them disabled.
-_OF_EL: Final = (
+#: Repository settings that only one family's package manager supports.
+_FAMILY_BY_SETTING: Final = {
+    "suite": Family.DEBIAN,
+    "components": Family.DEBIAN,
+    "url_type": Family.EL,
+}
+#: Section names in the distributions' files in /etc/yum.repos.d, most of them disabled.
+_EL_REPO_NAMES: Final = (
     *("baseos", "appstream", "crb", "powertools", "extras", "ha", "highavailability"),
     *("resilientstorage", "rt", "nfv"),
 )
-#: el.txt names these where a role must enable them. BaseOS or AppStream may have the package too.
-_ADD_ONS: Final = ("HighAvailability", "ResilientStorage")
-_NOT_A_FOLDER: Final = re.compile(r"(/repodata(/repomd\.xml)?|\.repo|\.rpm|\.deb)$")
+#: el.txt lists these repositories where a role must enable them. BaseOS or AppStream may have the
+#: package too.
+_ADD_ON_REPOS: Final = ("HighAvailability", "ResilientStorage")
+_INSIDE_REPO_SUFFIX: Final = re.compile(r"(/repodata(/repomd\.xml)?|\.repo|\.rpm|\.deb)$")
 
 
-def _families(site: Site, family: Family | None) -> set[Family]:
-    """Return the families of the nodes that get an entry with this ``family``."""
+def _target_families(site: Site, family: Family | None) -> set[Family]:
+    """Return the site's OS families to which an entry with this ``family`` applies."""
     return {release.family for release in site.releases if family in (None, release.family)}
 
 
 def _repositories(site: Site) -> Iterator[tuple[YamlPath, Repository, set[Family]]]:
-    for position, one in enumerate(site.install.repositories):
-        yield ("install", "repositories", position), one, _families(site, one.family)
+    """Yield each configured repository with its setting path and the families that use it."""
+    for position, repository in enumerate(site.install.repositories):
+        yield (
+            ("install", "repositories", position),
+            repository,
+            _target_families(site, repository.family),
+        )
 
 
-def _is_below_top(one: Repository, *, debian: bool) -> bool:
-    """Return whether the address is a part of a repository. Any folder above may be named dists."""
-    path = urlsplit(one.url).path
-    in_dists = path.endswith("/dists") or f"/dists/{one.suite}/" in f"{path}/"
-    return bool(_NOT_A_FOLDER.search(path)) or (debian and in_dists)
+def _points_inside_repo(repository: Repository, *, debian: bool) -> bool:
+    """Return whether the URL points inside a repository instead of at its top directory.
+
+    A directory above the repository may itself be named dists.
+    """
+    path = urlsplit(repository.url).path
+    in_dists = path.endswith("/dists") or f"/dists/{repository.suite}/" in f"{path}/"
+    return bool(_INSIDE_REPO_SUFFIX.search(path)) or (debian and in_dists)
 
 
-def addresses(report: Report) -> None:
-    """The address of a repository is of a form that its readers know."""
-    for path, one, families in _repositories(report.site):
-        debian = Family.DEBIAN in families
-        listed = one.dnf_option is not UrlType.BASEURL
-        if debian and (listed or "?" in one.url):
+def check_urls(report: Report) -> None:
+    """Check that each repository's URL has a form that its package managers understand."""
+    for path, repository, families in _repositories(report.site):
+        for_debian = Family.DEBIAN in families
+        is_mirror_list = repository.dnf_option is not UrlType.BASEURL
+        if for_debian and (is_mirror_list or "?" in repository.url):
             message = "apt reads neither dnf's lists of mirrors nor an address with a ?"
             hint = "give the folder that holds dists, or add family: el"
-        elif debian and re.search(r"\$[a-z]", f"{one.url} {one.gpg_key}"):
+        elif for_debian and re.search(r"\$[a-z]", f"{repository.url} {repository.gpg_key}"):
             message = "apt does not replace dnf's variables in url and gpg_key"
             hint = "write {major} and {arch}, or add family: el"
-        elif listed and (one.login or split_login(one.url)[1]):
+        elif is_mirror_list and (repository.login or split_login(repository.url)[1]):
             message = "dnf would send the credentials to every mirror of this list"
             hint = "give the folder that holds repodata on one server"
-        elif not listed and _is_below_top(one, debian=debian):
+        elif not is_mirror_list and _points_inside_repo(repository, debian=for_debian):
             message = "this is not the top folder of a repository"
             hint = "give the folder that holds repodata, for apt the one that holds dists"
-        elif not listed and one.url_type is None and "?" in one.url:
+        elif not is_mirror_list and repository.url_type is None and "?" in repository.url:
             message = "this may be a list of mirrors, or a folder"
             hint = "add url_type: metalink, mirrorlist or baseurl"
         else:
@@ -68,24 +81,29 @@ def addresses(report: Report) -> None:
         report.fault((*path, "url"), message, hint, depends_on=[path, *RELEASE_PATHS])
 
 
-def mirrors(report: Report) -> None:
-    """A mirror is a folder, to which b2ct can add the paths of the release."""
-    for ident, mirror in report.site.install.mirrors.items():
+def check_mirror_urls(report: Report) -> None:
+    """Check that each mirror URL is a directory, to which b2ct can append a release's paths."""
+    for release_id, mirror in report.site.install.mirrors.items():
         for key, url in (("url", mirror.url), ("security", mirror.security)):
             if url and ("?" in url or UrlType.of(url) is not UrlType.BASEURL):
                 report.fault(
-                    ("install", "mirrors", ident.value, key),
+                    ("install", "mirrors", release_id.value, key),
                     "a mirror cannot be a list of mirrors, or have a ?",
                     "give the folder of one server that holds BaseOS, for Debian dists",
                 )
 
 
-def suites(report: Report) -> None:
-    """A flat repository has no components, any other has some; else apt reads no source at all."""
-    for path, one, families in _repositories(report.site):
-        if Family.DEBIAN in families and one.suite.endswith("/") == bool(one.components):
+def check_suites(report: Report) -> None:
+    """Check that a flat apt repository has no components, and any other has some.
+
+    Otherwise apt reads none of its sources.
+    """
+    for path, repository, families in _repositories(report.site):
+        if Family.DEBIAN in families and repository.suite.endswith("/") == bool(
+            repository.components
+        ):
             report.fault(
-                (*path, "suite" if one.components else "components"),
+                (*path, "suite" if repository.components else "components"),
                 "apt takes a suite that ends in a slash only without components, and any other"
                 " only with them",
                 "for a flat repository write both the slash and components: [], else neither",
@@ -93,53 +111,63 @@ def suites(report: Report) -> None:
             )
 
 
-def unread(report: Report) -> None:
-    """Each repository and each of its keys reaches a program that reads it."""
-    for path, one, families in _repositories(report.site):
-        found: dict[str, tuple[str, str]] = {}
-        for key, family in _ONLY_FOR.items():
-            if key in one.model_fields_set and families and family not in families:
-                found[key] = f"only nodes of the family {family.value} read this", "remove it"
+def check_ignored_settings(report: Report) -> None:
+    """Note repositories and settings that would be ignored, or clash with built-in ones."""
+    for path, repository, families in _repositories(report.site):
+        notes_by_setting: dict[str, tuple[str, str]] = {}
+        for key, family in _FAMILY_BY_SETTING.items():
+            if key in repository.model_fields_set and families and family not in families:
+                notes_by_setting[key] = (
+                    f"only nodes of the family {family.value} read this",
+                    "remove it",
+                )
         if not families:
-            found["family"] = "no node is of this family", "correct it, or remove the repository"
-        if one.name in PINNED:
-            found["name"] = (
+            notes_by_setting["family"] = (
+                "no node is of this family",
+                "correct it, or remove the repository",
+            )
+        if repository.name in PINNED:
+            notes_by_setting["name"] = (
                 "b2ct writes the repository of this name itself, and ignores this entry",
                 "set opennebula.repository or cvmfs.package_repository, or choose another name",
             )
-        elif Family.EL in families and one.name in _OF_EL:
-            found["name"] = (
+        elif Family.EL in families and repository.name in _EL_REPO_NAMES:
+            notes_by_setting["name"] = (
                 "the distribution may have a repository of this name, and dnf reads only one of"
                 " the two, even if that is disabled",
-                f"choose another name, such as site_{one.name}",
+                f"choose another name, such as site_{repository.name}",
             )
-        elif Family.DEBIAN in families and one.name == "debian":
-            found["name"] = (
+        elif Family.DEBIAN in families and repository.name == "debian":
+            notes_by_setting["name"] = (
                 "its file replaces that of Debian's own sources, with the security updates",
                 "choose another name; a mirror of Debian belongs under install.mirrors",
             )
-        for key, (message, hint) in found.items():
+        for key, (message, hint) in notes_by_setting.items():
             report.note((*path, key), message, hint, depends_on=[path, *RELEASE_PATHS])
 
 
-def packages(report: Report) -> None:
-    """Some node gets each package, and Anaconda, which stops at a missing one, can find it."""
+def check_packages_available(report: Report) -> None:
+    """Check that some node gets each package, and that Anaconda can find it, or it stops."""
     site = report.site
     for position, package in enumerate(site.install.packages):
         path = ("install", "packages", position)
         name = package.name
-        if not _families(site, package.family):
+        if not _target_families(site, package.family):
             hint = "correct it, or remove the package"
             report.note(
                 (*path, "family"), "no node is of this family", hint, depends_on=RELEASE_PATHS
             )
-        if package.repository or package.family is Family.DEBIAN or name not in el.facts("package"):
+        if (
+            package.repository
+            or package.family is Family.DEBIAN
+            or name not in el.el_facts("package")
+        ):
             continue
         for release in site.releases:
-            if release.family is not Family.EL or release.major not in el.MAJORS:
+            if release.family is not Family.EL or release.major not in el.EL_MAJORS:
                 continue
-            place = el.repository(name, release.major)
-            if place is None:
+            repo_name = el.package_repository(name, release.major)
+            if repo_name is None:
                 report.note(
                     path,
                     f"{release.title} has no package {name}: its installer stops, unless another"
@@ -147,14 +175,14 @@ def packages(report: Report) -> None:
                     "remove it, or name the repository of install.repositories that has it",
                     depends_on=RELEASE_PATHS,
                 )
-            elif place not in ("BaseOS", "AppStream"):
-                sure = place not in _ADD_ONS
-                report_finding = report.fault if sure else report.note
+            elif repo_name not in ("BaseOS", "AppStream"):
+                is_certain = repo_name not in _ADD_ON_REPOS
+                report_finding = report.fault if is_certain else report.note
                 report_finding(
                     path,
-                    f"the installer of {release.title} {'would' if sure else 'may'} stop: it has"
-                    f" only BaseOS and AppStream, and {name} {'is' if sure else 'may be only'}"
-                    f" in {place}",
+                    f"the installer of {release.title} {'would' if is_certain else 'may'} stop:"
+                    f" it has only BaseOS and AppStream, and {name}"
+                    f" {'is' if is_certain else 'may be only'} in {repo_name}",
                     f"list a repository that has it under install.repositories, and write"
                     f" {{name: {name}, repository: ITS_NAME}}",
                     depends_on=RELEASE_PATHS,

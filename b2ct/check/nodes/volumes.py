@@ -1,4 +1,4 @@
-"""Rules about the logical volumes: they fit, mount in sane places and carry legal names."""
+"""Rules about logical volumes: they fit on their disks, and have valid mount points and names."""
 
 from __future__ import annotations
 
@@ -6,9 +6,9 @@ import re
 from pathlib import PurePosixPath
 from typing import Final
 
-from b2ct.check.nodes.disks import section
+from b2ct.check.nodes.disks import disk_section
 from b2ct.check.report import Report, short_list
-from b2ct.check.setups import Setup, setups
+from b2ct.check.setups import HardwareSetup, hardware_setups
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import (
     Disk,
@@ -27,74 +27,100 @@ from b2ct.text.suggest import did_you_mean
 
 MIB: Final = 1 << 20
 GIB: Final = 1 << 30
-#: What the partition table and LVM's own data take, generously.
-_TABLES: Final = 64 * MIB
-#: What an array takes of each member, generously.
-_ARRAY: Final = 256 * MIB
-#: What a volume that takes the rest must at least get.
-LEAST_REST: Final = 1 * GIB
-#: A minimal system with libvirt takes 3 GiB; updates need room for one more kernel and its cache.
-_LEAST_ROOT: Final = 4 * GIB
-_GOOD_ROOT: Final = 10 * GIB
-#: mkfs.xfs refuses smaller ones since xfsprogs 5.19.
-_LEAST_XFS: Final = 300 * MIB
-#: Mount points that the system itself makes, or needs before volumes are mounted.
-_NOT_APART: Final = ("/bin", "/dev", "/etc", "/lib", "/lib64", "/proc", "/run", "/sbin", "/sys")
+#: A generous estimate of the space for the partition table and LVM's metadata.
+_METADATA_BYTES: Final = 64 * MIB
+#: A generous estimate of the space that a RAID array takes on each member.
+_RAID_OVERHEAD_BYTES: Final = 256 * MIB
+#: The minimum size of a volume with ``size: rest``.
+MIN_REST_BYTES: Final = 1 * GIB
+#: A minimal system with libvirt takes 3 GiB; updates need space for one more kernel and its cache.
+_MIN_ROOT_BYTES: Final = 4 * GIB
+_ADVISED_ROOT_BYTES: Final = 10 * GIB
+#: mkfs.xfs refuses smaller file systems since xfsprogs 5.19.
+_MIN_XFS_BYTES: Final = 300 * MIB
+#: Directories that the system itself mounts, or needs before volumes are mounted.
+_MUST_BE_ON_ROOT: Final = (
+    "/bin",
+    "/dev",
+    "/etc",
+    "/lib",
+    "/lib64",
+    "/proc",
+    "/run",
+    "/sbin",
+    "/sys",
+)
 #: Folders that Anaconda also requires on the root volume (must_be_on_root in its anaconda.conf).
-_NOT_APART_ON_EL: Final = ("/mnt", "/root")
-#: Folders that every installation fills with the files of the new system.
-_INSTALLED: Final = ("/", "/home", "/root", "/usr", "/var", "/var/cache", "/var/lib", "/var/log")
-#: lvm(8): names that LVM keeps for itself, and what its hidden volumes have in theirs.
-_LVM_OWN: Final = re.compile(
+_MUST_BE_ON_ROOT_EL: Final = ("/mnt", "/root")
+#: Mount points that every installation fills with the files of the new system.
+_SYSTEM_MOUNTS: Final = (
+    "/",
+    "/home",
+    "/root",
+    "/usr",
+    "/var",
+    "/var/cache",
+    "/var/lib",
+    "/var/log",
+)
+#: From lvm(8): names that LVM reserves, and the substrings that mark its hidden volumes.
+_LVM_RESERVED_NAME: Final = re.compile(
     r"(?:snapshot|pvmove).*|.*_(?:cdata|cmeta|corig|imeta|iorig|mimage|mlog|pmspare|rimage|rmeta"
     r"|tdata|tmeta|vdata|vorigin)\d*.*"
 )
-#: Mount options with which the system or OpenNebula fails, and the folders that cannot have them.
-_HARMFUL: Final = {
+#: Mount options that break the system or OpenNebula, and the directories that must not have them.
+_HARMFUL_OPTIONS: Final = {
     "noexec": ("/usr", "/var/lib/one", "/var/tmp"),  # noqa: S108 - OpenNebula runs its drivers there
     "nosuid": ("/usr",),
 }
-_MOUNTED: Final = frozenset({VolumePurpose.SYSTEM, VolumePurpose.DATASTORE, VolumePurpose.DATA})
+_MOUNTED_PURPOSES: Final = frozenset(
+    {VolumePurpose.SYSTEM, VolumePurpose.DATASTORE, VolumePurpose.DATA}
+)
 
 
-def reserved(release: Release) -> int:
+def reserved_bytes(release: Release) -> int:
     """Return the bytes that /boot, the EFI partition, the partition table and LVM take.
 
     /boot: 2 GiB from EL 10 on, as Anaconda proposes there, 1 GiB elsewhere; EFI: 600 MiB.
     """
     boot = 2 * GIB if release.family is Family.EL and release.major >= 10 else GIB
-    return boot + 600 * MIB + _TABLES
+    return boot + 600 * MIB + _METADATA_BYTES
 
 
-def capacity(group: VolumeGroup, each: int, release: Release) -> int:
-    """Return the bytes that are left for the volumes of a group if each disk has ``each``."""
+def capacity(group: VolumeGroup, disk_size: int, release: Release) -> int:
+    """Return the bytes available to a group's volumes if each disk has ``disk_size`` bytes."""
     if group.raid is not None:
-        each -= _ARRAY
-    room = group.disk.usable(each) if group.disk else each
-    return room - (_TABLES if group.key else reserved(release))
+        disk_size -= _RAID_OVERHEAD_BYTES
+    usable_bytes = group.disk.usable(disk_size) if group.disk else disk_size
+    return usable_bytes - (_METADATA_BYTES if group.key else reserved_bytes(release))
 
 
-def left_out(report: Report) -> None:
-    """A volume or a disk that a node leaves out is one of its hardware."""
+def check_omitted_entries(report: Report) -> None:
+    """Check that a volume or disk that a node sets to none exists in its ``hardware``."""
     site = report.site
     for node_name, node in site.nodes.items():
-        shared = site.hardware.get(node.hardware) if node.hardware else None
+        hardware = site.hardware.get(node.hardware) if node.hardware else None
         for key in ("volumes", "disks"):
-            known = getattr(shared, key, {})
+            inherited = getattr(hardware, key, {})
             for name, value in getattr(node, key).items():
-                if value is None and name not in known:
-                    where = f"hardware {node.hardware!r}" if shared else "the node's hardware"
+                if value is None and name not in inherited:
+                    owner_text = (
+                        f"hardware {node.hardware!r}" if hardware else "the node's hardware"
+                    )
                     report.problem(
                         ("nodes", node_name, key, name),
-                        f"{where} has no {key[:-1]} {name!r} to leave out",
-                        did_you_mean(name, known) if known else "remove this line",
+                        f"{owner_text} has no {key[:-1]} {name!r} to leave out",
+                        did_you_mean(name, inherited) if inherited else "remove this line",
                         depends_on=[("hardware",), ("nodes", node_name, "hardware")],
                     )
 
 
-def places(report: Report) -> None:
-    """A volume lies on a disk of its node, the system on its own, and no further disk is empty."""
-    for setup in setups(report.site):
+def check_disk_assignment(report: Report) -> None:
+    """Check that each volume is on a disk of its node, and each extra disk has a volume.
+
+    The volumes for / and /usr must be on the system disk.
+    """
+    for setup in hardware_setups(report.site):
         if not setup.nodes:
             continue
         disks = setup.hardware.disks
@@ -121,21 +147,21 @@ def places(report: Report) -> None:
         for group in setup.hardware.groups[1:]:
             if not group.volumes:
                 report.problem(
-                    setup.path(*section(group)),
+                    setup.path(*disk_section(group)),
                     "no volume lies on this disk, so it would be erased for nothing",
                     f"write disk: {group.key} at a volume, or remove the entry",
                     depends_on=depends,
                 )
 
 
-def options(report: Report) -> None:
-    """Mount options belong to volumes that are mounted, and let the system run."""
-    for setup in setups(report.site):
+def check_mount_options(report: Report) -> None:
+    """Check that mount options are set only on mounted volumes, and do not break the system."""
+    for setup in hardware_setups(report.site):
         volumes = setup.hardware.volumes
         mounts = [volume.mount for volume in volumes.values() if volume.mount]
         for name, volume in volumes.items():
             path = (*setup.path("volumes", name), "options")
-            if volume.options and volume.purpose not in _MOUNTED:
+            if volume.options and volume.purpose not in _MOUNTED_PURPOSES:
                 report.problem(
                     path, f"a {volume.purpose.value} volume is not mounted", "remove this setting"
                 )
@@ -144,64 +170,74 @@ def options(report: Report) -> None:
                 if option in {"ro", "noauto"}:
                     message = f"with {option} the installer and the services cannot write here"
                     report.problem(path, message, "remove this option")
-                for folder in _HARMFUL.get(option, ()):
-                    above = (
+                for folder in _HARMFUL_OPTIONS.get(option, ()):
+                    parent_mounts = (
                         mount for mount in mounts if PurePosixPath(folder).is_relative_to(mount)
                     )
-                    containing_mount = max(above, key=len, default="")
+                    containing_mount = max(parent_mounts, key=len, default="")
                     if containing_mount == volume.mount:
                         message = f"with {option} the programs in {folder} do not work"
                         report.problem(path, message, "remove this option")
                         break
 
 
-def layout(report: Report) -> None:
-    """There is a root, one volume a disk takes the rest, and none is mounted where another is."""
-    for setup in setups(report.site):
+def check_layout(report: Report) -> None:
+    """Check for a root volume, at most one ``rest`` per disk, and distinct mount points."""
+    for setup in hardware_setups(report.site):
         if not setup.nodes:
             continue
         volumes = setup.hardware.volumes
-        where: YamlPath = ("nodes", setup.node) if setup.node else ("hardware", setup.name or "")
+        setup_path: YamlPath = (
+            ("nodes", setup.node) if setup.node else ("hardware", setup.name or "")
+        )
         if not any(volume.mount == "/" for volume in volumes.values()):
             report.problem(
-                where,
+                setup_path,
                 "no volume is mounted at /",
                 "add volumes: with root: {size: 20GiB, mount: /}",
                 depends_on=setup.depends_on("volumes"),
             )
-        mounted: dict[str, str] = {}
-        rests: dict[str | None, str] = {}
+        volume_by_mount: dict[str, str] = {}
+        rest_by_disk: dict[str | None, str] = {}
         for name, volume in volumes.items():
             path = setup.path("volumes", name)
-            if volume.size == "rest" and (rest := rests.setdefault(volume.disk, name)) != name:
+            if (
+                volume.size == "rest"
+                and (rest_volume := rest_by_disk.setdefault(volume.disk, name)) != name
+            ):
                 report.problem(
                     (*path, "size"),
-                    f"{rest!r} already takes the rest",
-                    _about_rest(setup, rest),
-                    depends_on=[(*setup.path("volumes", one), "disk") for one in (name, rest)],
+                    f"{rest_volume!r} already takes the rest",
+                    _second_rest_hint(setup, rest_volume),
+                    depends_on=[
+                        (*setup.path("volumes", volume_name), "disk")
+                        for volume_name in (name, rest_volume)
+                    ],
                 )
-            if volume.mount is not None and volume.mount in mounted:
+            if volume.mount is not None and volume.mount in volume_by_mount:
                 report.problem(
                     (*path, "mount"),
-                    f"{mounted[volume.mount]!r} is already mounted at {volume.mount}",
+                    f"{volume_by_mount[volume.mount]!r} is already mounted at {volume.mount}",
                     "mount one of them elsewhere",
                 )
             elif volume.mount is not None:
-                mounted[volume.mount] = name
-            _one(report, path, name, volume)
-            if volume.mount in _NOT_APART_ON_EL and any(
+                volume_by_mount[volume.mount] = name
+            _check_volume(report, path, name, volume)
+            if volume.mount in _MUST_BE_ON_ROOT_EL and any(
                 release.family is Family.EL for release in setup.releases
             ):
-                _on_root(report, path, volume.mount)
+                _report_must_be_on_root(report, path, volume.mount)
 
 
-def _about_rest(setup: Setup, rest: str) -> str:
-    inherited = setup.own is not None and rest not in setup.own.volumes
-    leave_out = f", or leave out the hardware's: {rest}: none" if inherited else ""
-    return f"give one of the two a size{leave_out}"
+def _second_rest_hint(setup: HardwareSetup, rest_volume: str) -> str:
+    """Return the hint for a disk on which two volumes have ``size: rest``."""
+    is_inherited = setup.node_entry is not None and rest_volume not in setup.node_entry.volumes
+    omit_hint = f", or leave out the hardware's: {rest_volume}: none" if is_inherited else ""
+    return f"give one of the two a size{omit_hint}"
 
 
 def _mount_hint(site: Site, name: str) -> str:
+    """Return a hint for a volume without a mount point, guessed from its name."""
     if name.startswith("swap"):
         return "for swap space, add purpose: swap"
     if site.ha is not None and name in site.ha.volumes:
@@ -211,9 +247,10 @@ def _mount_hint(site: Site, name: str) -> str:
     return "add mount:, such as /var/lib/one"
 
 
-def _one(report: Report, path: YamlPath, name: str, volume: Volume) -> None:
+def _check_volume(report: Report, path: YamlPath, name: str, volume: Volume) -> None:
+    """Check a volume's name, and that its mount point and file system suit its purpose."""
     purpose = volume.purpose.value
-    if volume.purpose in _MOUNTED:
+    if volume.purpose in _MOUNTED_PURPOSES:
         if volume.mount is None:
             report.problem(
                 path, f"a {purpose} volume needs a mount point", _mount_hint(report.site, name)
@@ -229,21 +266,21 @@ def _one(report: Report, path: YamlPath, name: str, volume: Volume) -> None:
                 f"a {purpose} volume has no file system",
                 "remove this setting",
             )
-    if _LVM_OWN.fullmatch(name):
+    if _LVM_RESERVED_NAME.fullmatch(name):
         report.problem(path, f"names such as {name!r} are reserved by LVM", "choose another name")
     if volume.mount is not None:
-        top = "/" + volume.mount.split("/")[1]
-        if top == "/boot":
+        top_dir = "/" + volume.mount.split("/")[1]
+        if top_dir == "/boot":
             report.problem(
                 (*path, "mount"),
                 f"b2ct creates {volume.mount} itself, outside of LVM, where firmware can read it",
                 "remove this volume",
             )
-        elif top in _NOT_APART:
-            _on_root(report, path, volume.mount)
+        elif top_dir in _MUST_BE_ON_ROOT:
+            _report_must_be_on_root(report, path, volume.mount)
 
 
-def _on_root(report: Report, path: YamlPath, mount: str) -> None:
+def _report_must_be_on_root(report: Report, path: YamlPath, mount: str) -> None:
     report.problem(
         (*path, "mount"),
         f"{mount} must be on the root volume",
@@ -251,21 +288,24 @@ def _on_root(report: Report, path: YamlPath, mount: str) -> None:
     )
 
 
-def sizes(report: Report) -> None:
-    """The volumes fit on the disk, and each is large enough for what it holds."""
-    for setup in setups(report.site):
+def check_sizes(report: Report) -> None:
+    """Check that the volumes fit on their disks, and that each is large enough for its use."""
+    for setup in hardware_setups(report.site):
         for name, volume in setup.hardware.volumes.items():
             if volume.size != "rest":
-                _one_size(report, setup, name, volume, volume.size)
+                _check_volume_size(report, setup, name, volume, volume.size)
         for group in setup.hardware.groups:
             if group.disk is not None and setup.releases:
-                _sum(report, setup, group, group.disk)
+                _check_volumes_fit(report, setup, group, group.disk)
 
 
-def _sum(report: Report, setup: Setup, group: VolumeGroup, disk: Disk) -> None:
-    keys = section(group)
-    each = disk.size or min((drive.rule and drive.rule.min_size) or 0 for drive in disk.drives)
-    if not each:
+def _check_volumes_fit(
+    report: Report, setup: HardwareSetup, group: VolumeGroup, disk: Disk
+) -> None:
+    """Check that a group's volumes fit on its disk, with enough left for a ``rest`` volume."""
+    keys = disk_section(group)
+    disk_size = disk.size or min((drive.rule and drive.rule.min_size) or 0 for drive in disk.drives)
+    if not disk_size:
         report.note(
             setup.path(*keys),
             "b2ct cannot check whether the volumes fit without the disk's size",
@@ -274,54 +314,60 @@ def _sum(report: Report, setup: Setup, group: VolumeGroup, disk: Disk) -> None:
         )
         return
     if disk.raid is not None and len(disk.drives) < LEAST_MEMBERS[disk.raid]:
-        return  # the rule about arrays says so
-    what = "disk" if disk.size else "smallest disk that the rule takes"
+        return  # disks.check_raid reports this
+    disk_text = "disk" if disk.size else "smallest disk that the rule takes"
     if disk.raid is not None:
-        what = f"RAID {disk.raid} of {len(disk.drives)} disks of {format_size(each)}"
+        disk_text = f"RAID {disk.raid} of {len(disk.drives)} disks of {format_size(disk_size)}"
     volumes = group.volumes
-    room = disk.usable(each)
-    overhead = room - min(capacity(group, each, release) for release in setup.releases)
-    needed = sum(volume.size for volume in volumes.values() if volume.size != "rest")
-    rest = next((name for name, volume in volumes.items() if volume.size == "rest"), None)
-    free = room - overhead - needed
+    usable_bytes = disk.usable(disk_size)
+    overhead = usable_bytes - min(capacity(group, disk_size, release) for release in setup.releases)
+    fixed_bytes = sum(volume.size for volume in volumes.values() if volume.size != "rest")
+    rest_volume = next((name for name, volume in volumes.items() if volume.size == "rest"), None)
+    free_bytes = usable_bytes - overhead - fixed_bytes
     depends = [*setup.depends_on("volumes"), *setup.depends_on(keys[0])]
-    own = f"{'its own data' if group.key else '/boot, EFI and LVM'} take {format_size(overhead)}"
-    if free < 0:
+    overhead_text = (
+        f"{'its own data' if group.key else '/boot, EFI and LVM'} take {format_size(overhead)}"
+    )
+    if free_bytes < 0:
         report.problem(
             setup.path("volumes", next(iter(volumes))) if volumes else setup.path("volumes"),
-            f"the volumes need {format_size(needed)}, the {what} has {format_size(room)}"
-            f" ({own}): {format_size(-free)} too much",
+            f"the volumes need {format_size(fixed_bytes)}, the {disk_text} has"
+            f" {format_size(usable_bytes)} ({overhead_text}): {format_size(-free_bytes)} too much",
             "make volumes smaller",
             depends_on=depends,
         )
-    elif rest is not None and free < LEAST_REST:
+    elif rest_volume is not None and free_bytes < MIN_REST_BYTES:
         report.problem(
-            (*setup.path("volumes", rest), "size"),
-            f"the rest is only {format_size(free)} of {format_size(room)} ({own})",
+            (*setup.path("volumes", rest_volume), "size"),
+            f"the rest is only {format_size(free_bytes)} of {format_size(usable_bytes)}"
+            f" ({overhead_text})",
             "make other volumes smaller",
             depends_on=depends,
         )
 
 
-def _one_size(report: Report, setup: Setup, name: str, volume: Volume, size: int) -> None:
+def _check_volume_size(
+    report: Report, setup: HardwareSetup, name: str, volume: Volume, size: int
+) -> None:
+    """Check that a volume of a fixed size is large enough for the root system and for XFS."""
     path = (*setup.path("volumes", name), "size")
-    if volume.mount == "/" and size < _LEAST_ROOT:
+    if volume.mount == "/" and size < _MIN_ROOT_BYTES:
         report.problem(
             path,
             f"{format_size(size)} is too small for a system",
-            f"give / {format_size(_GOOD_ROOT)} or more",
+            f"give / {format_size(_ADVISED_ROOT_BYTES)} or more",
         )
-    elif volume.mount == "/" and size < _GOOD_ROOT:
+    elif volume.mount == "/" and size < _ADVISED_ROOT_BYTES:
         report.note(
             path,
             f"{format_size(size)} is little for /, because updates and logs need space",
-            f"{format_size(_GOOD_ROOT)} or more is usual",
+            f"{format_size(_ADVISED_ROOT_BYTES)} or more is usual",
         )
-    if volume.purpose not in _MOUNTED or size >= _LEAST_XFS:
+    if volume.purpose not in _MOUNTED_PURPOSES or size >= _MIN_XFS_BYTES:
         return
     default_xfs = any(release.family is Family.EL for release in setup.releases)
-    xfs = volume.filesystem is FileSystem.XFS or (volume.filesystem is None and default_xfs)
-    if xfs:
+    is_xfs = volume.filesystem is FileSystem.XFS or (volume.filesystem is None and default_xfs)
+    if is_xfs:
         report.problem(
             path,
             f"{format_size(size)} is too small for an xfs file system",
@@ -329,40 +375,42 @@ def _one_size(report: Report, setup: Setup, name: str, volume: Volume, size: int
         )
 
 
-def kept(report: Report) -> None:
-    """Volumes that keep their data have some of their own, and can be kept."""
-    for setup in setups(report.site):
+def check_kept_volumes(report: Report) -> None:
+    """Check that each volume with ``keep: true`` can survive a reinstallation."""
+    for setup in hardware_setups(report.site):
         if not setup.nodes:
             continue
         for group in setup.hardware.groups:
             for name in group.kept:
-                _keep(report, setup, group, name)
+                _check_kept_volume(report, setup, group, name)
 
 
-def _keep(report: Report, setup: Setup, group: VolumeGroup, name: str) -> None:
+def _check_kept_volume(report: Report, setup: HardwareSetup, group: VolumeGroup, name: str) -> None:
+    """Report a ``keep: true`` volume that a reinstallation would erase, or that blocks one."""
     volume = group.volumes[name]
     path = (*setup.path("volumes", name), "keep")
     mount = volume.mount or ""
     on_el = any(release.family is Family.EL for release in setup.releases)
-    if volume.purpose not in _MOUNTED:
-        drbd = volume.purpose is VolumePurpose.DRBD
+    if volume.purpose not in _MOUNTED_PURPOSES:
+        is_drbd = volume.purpose is VolumePurpose.DRBD
         report.problem(
             path,
             f"a {volume.purpose.value} volume is always created again",
-            "remove this setting" + (": DRBD copies the data from the other node" if drbd else ""),
+            "remove this setting"
+            + (": DRBD copies the data from the other node" if is_drbd else ""),
         )
-    elif mount in _INSTALLED or mount.startswith("/usr/"):
+    elif mount in _SYSTEM_MOUNTS or mount.startswith("/usr/"):
         report.problem(
             path,
             f"{mount} gets the files of the new system, so it cannot keep the old ones",
             "remove this setting, and give the data a volume of their own, such as /srv",
         )
     elif on_el and group.key:
-        if others := [other for other in group.volumes if other not in group.kept]:
+        if unkept_volumes := [other for other in group.volumes if other not in group.kept]:
             report.problem(
                 path,
                 "the installer of Enterprise Linux keeps all volumes of a further disk or none,"
-                f" and disk {group.key} also has {short_list(others)}",
+                f" and disk {group.key} also has {short_list(unkept_volumes)}",
                 "write keep: true there too, or move that to another disk",
                 depends_on=[("install", "release"), *setup.depends_on("volumes")],
             )
@@ -392,9 +440,9 @@ def _keep(report: Report, setup: Setup, group: VolumeGroup, name: str) -> None:
         )
 
 
-def file_systems(report: Report) -> None:
-    """The release's installer makes the file system."""
-    for setup in setups(report.site):
+def check_file_systems(report: Report) -> None:
+    """Check that the release's installer can create each volume's file system."""
+    for setup in hardware_setups(report.site):
         if not any(release.major == 6 for release in setup.releases):
             continue
         for name, volume in setup.hardware.volumes.items():
@@ -407,26 +455,28 @@ def file_systems(report: Report) -> None:
                 )
 
 
-def replicas(report: Report) -> None:
-    """DRBD backing volumes of the same name are of the same size, in the same volume group."""
-    disks: dict[str, str | None] = {}
-    seen: dict[str, tuple[int | str, str, YamlPath]] = {}
-    for setup in setups(report.site):
+def check_drbd_volumes(report: Report) -> None:
+    """Check that DRBD volumes of the same name have the same size and disk on all nodes."""
+    disk_by_volume: dict[str, str | None] = {}
+    first_by_volume: dict[str, tuple[int | str, str, YamlPath]] = {}
+    for setup in hardware_setups(report.site):
         for name, volume in setup.hardware.volumes.items():
             if volume.purpose is not VolumePurpose.DRBD or not setup.nodes:
                 continue
             path = (*setup.path("volumes", name), "size")
-            size, other, place = seen.setdefault(name, (volume.size, setup.nodes[0], path))
-            if disks.setdefault(name, volume.disk) != volume.disk:
+            first_size, first_node, first_path = first_by_volume.setdefault(
+                name, (volume.size, setup.nodes[0], path)
+            )
+            if disk_by_volume.setdefault(name, volume.disk) != volume.disk:
                 report.problem(
                     (*path[:-1], "disk"),
-                    f"{name!r} is on another disk on {other}, line {report.line(place)}",
+                    f"{name!r} is on another disk on {first_node}, line {report.line(first_path)}",
                     "write the same disk: at both; the entry may select different drives",
                 )
-            if size != volume.size:
+            if first_size != volume.size:
                 report.note(
                     path,
-                    f"{name!r} has a different size on {other}, line {report.line(place)}:"
-                    " DRBD uses the smaller one",
+                    f"{name!r} has a different size on {first_node}, line"
+                    f" {report.line(first_path)}: DRBD uses the smaller one",
                     "give both the same size",
                 )

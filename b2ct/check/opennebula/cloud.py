@@ -1,11 +1,11 @@
-"""Rules about the objects inside OpenNebula: each name that one uses exists."""
+"""Rules about OpenNebula's objects: every name that an object refers to must exist."""
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator
 
 from b2ct.check.named import report_missing
-from b2ct.check.opennebula.readers import places
+from b2ct.check.opennebula.readers import attribute_specs
 from b2ct.check.report import Report
 from b2ct.derived import host_failure
 from b2ct.derived.cloud_resolved import virtual_networks
@@ -28,40 +28,48 @@ from b2ct.model.opennebula.cloud import (
 from b2ct.model.opennebula.lines import is_newer_than_table
 from b2ct.text.suggest import did_you_mean
 
-#: What a fresh OpenNebula holds.
-_CLUSTERS = (DEFAULT_CLUSTER,)
-_CLOUD = "opennebula"
+#: The clusters of a fresh OpenNebula.
+_BUILT_IN_CLUSTERS = (DEFAULT_CLUSTER,)
+_OPENNEBULA_SECTION = "opennebula"
 
 
-def _known(report: Report, path: YamlPath, what: str, name: str, known: Collection[str]) -> None:
-    if name not in known:
+def _check_name_exists(
+    report: Report, path: YamlPath, kind: str, name: str, known_names: Collection[str]
+) -> None:
+    """Report ``name`` as an unknown object of this ``kind`` unless it is in ``known_names``."""
+    if name not in known_names:
         report.problem(
             path,
-            f"unknown {what} {name!r}",
-            did_you_mean(name, known),
+            f"unknown {kind} {name!r}",
+            did_you_mean(name, known_names),
             depends_on=[path[:1]],
         )
 
 
-def _all_known(
-    report: Report, path: YamlPath, what: str, names: Iterable[str] | None, known: Collection[str]
+def _check_names_exist(
+    report: Report,
+    path: YamlPath,
+    kind: str,
+    names: Iterable[str] | None,
+    known_names: Collection[str],
 ) -> None:
+    """Report each name in the list at ``path`` that is not in ``known_names``."""
     for position, name in enumerate(names or ()):
-        _known(report, (*path, position), what, name, known)
+        _check_name_exists(report, (*path, position), kind, name, known_names)
 
 
-def _people(report: Report) -> tuple[tuple[str, ...], tuple[str, ...]]:
-    """Return the names of all users and groups, also those of workers."""
+def _user_and_group_names(report: Report) -> tuple[tuple[str, ...], tuple[str, ...]]:
+    """Return the names of all users and of all groups, including those of workers."""
     cloud = with_workers(report.site)
     return (*OWN_USERS, *cloud.users), (*OWN_GROUPS, *cloud.groups)
 
 
-def hosts(report: Report) -> None:
-    """A host of OpenNebula is a hypervisor of the site."""
+def check_hosts(report: Report) -> None:
+    """Check that each entry of ``opennebula.hosts`` is a hypervisor of the site."""
     site = report.site
     hypervisors = site.with_role(Role.HYPERVISOR)
     for name in site.opennebula.hosts:
-        path: YamlPath = (_CLOUD, "hosts", name)
+        path: YamlPath = (_OPENNEBULA_SECTION, "hosts", name)
         if name in site.nodes and name not in hypervisors:
             report.problem(
                 path,
@@ -73,23 +81,29 @@ def hosts(report: Report) -> None:
             report_missing(report, "nodes", path, name, hypervisors)
 
 
-def clusters(report: Report) -> None:
-    """Each cluster that is named exists."""
+def check_cluster_names(report: Report) -> None:
+    """Check that the clusters of hosts, datastores and virtual networks exist."""
     cloud = report.site.opennebula
-    known = (*_CLUSTERS, *cloud.clusters)
+    known_names = (*_BUILT_IN_CLUSTERS, *cloud.clusters)
     for name, host in cloud.hosts.items():
         if host.cluster is not None:
-            _known(report, (_CLOUD, "hosts", name, "cluster"), "cluster", host.cluster, known)
+            _check_name_exists(
+                report,
+                (_OPENNEBULA_SECTION, "hosts", name, "cluster"),
+                "cluster",
+                host.cluster,
+                known_names,
+            )
     for section in ("datastores", "virtual_networks"):
-        for name, one in getattr(cloud, section).items():
-            path: YamlPath = (_CLOUD, section, name, "clusters")
-            _all_known(report, path, "cluster", one.clusters, known)
+        for name, entry in getattr(cloud, section).items():
+            path: YamlPath = (_OPENNEBULA_SECTION, section, name, "clusters")
+            _check_names_exist(report, path, "cluster", entry.clusters, known_names)
 
 
-def images(report: Report) -> None:
-    """An image has one source of its data, and a cloud image is in the catalogue."""
+def check_image_sources(report: Report) -> None:
+    """Check that each image has exactly one data source, and that cloud images are known."""
     for name, image in report.site.opennebula.images.items():
-        path: YamlPath = (_CLOUD, "images", name)
+        path: YamlPath = (_OPENNEBULA_SECTION, "images", name)
         sources = [
             key for key in ("cloud_image", "path", "size") if getattr(image, key) is not None
         ]
@@ -106,22 +120,25 @@ def images(report: Report) -> None:
                 "write for example cloud_image: debian-13-cloud, size: 20GiB for an empty one,"
                 " or existing: true for one that OpenNebula has already",
             )
-        for other in sources[1:]:
+        for extra_source in sources[1:]:
             report.problem(
-                (*path, other), f"the image has its data from {sources[0]}", "remove one of the two"
+                (*path, extra_source),
+                f"the image has its data from {sources[0]}",
+                "remove one of the two",
             )
         if image.cloud_image not in (None, WORKER_IMAGE):
-            _cloud_image(report, (*path, "cloud_image"), image.cloud_image)
+            _check_cloud_image(report, (*path, "cloud_image"), image.cloud_image)
 
 
-def _cloud_image(report: Report, path: YamlPath, ident: str) -> None:
-    if is_published(ident):
+def _check_cloud_image(report: Report, path: YamlPath, image_id: str) -> None:
+    """Check that a cloud image is in the catalogue, or that a published one has a publisher."""
+    if is_published(image_id):
         if not report.site.opennebula.publishers:
             report.problem(
                 path,
-                f"{ident!r} is a published image, and the site trusts no publisher",
+                f"{image_id!r} is a published image, and the site trusts no publisher",
                 "add opennebula.publishers: {NAME: {address: https://…, key: RW…}}",
-                depends_on=[(_CLOUD, "publishers")],
+                depends_on=[(_OPENNEBULA_SECTION, "publishers")],
             )
         return
     # Only sites with cloud images need the catalogue.
@@ -131,34 +148,40 @@ def _cloud_image(report: Report, path: YamlPath, ident: str) -> None:
         catalogue = load_catalogue()
     except B2ctError:
         return  # `b2ct base` and `b2ct deploy` report what is wrong in the admin's own catalogue
-    known = [entry.id for entry in catalogue.entries if entry.kind is BaseKind.CLOUD_IMAGE]
-    if catalogue.find(ident) is None:
-        # No problem: the admin who added it to a catalogue of his own may use another machine.
+    cloud_image_ids = [
+        entry.id for entry in catalogue.entries if entry.kind is BaseKind.CLOUD_IMAGE
+    ]
+    if catalogue.find(image_id) is None:
+        # Only a note: the admin may have added it to a private catalogue on another workstation.
         report.note(
-            path, f"{ident!r} is not in this workstation's catalogue", did_you_mean(ident, known)
+            path,
+            f"{image_id!r} is not in this workstation's catalogue",
+            did_you_mean(image_id, cloud_image_ids),
         )
-    elif ident not in known:
+    elif image_id not in cloud_image_ids:
         report.problem(
-            path, f"{ident!r} is an installer, not a cloud image", did_you_mean(ident, known)
+            path,
+            f"{image_id!r} is an installer, not a cloud image",
+            did_you_mean(image_id, cloud_image_ids),
         )
 
 
-def test_template(report: Report) -> None:
-    """The template of the test machine is one of the site's."""
+def check_test_template(report: Report) -> None:
+    """Check that ``opennebula.test_template`` names one of the site's VM templates."""
     cloud = report.site.opennebula
     if cloud.test_template is not None:
-        path: YamlPath = (_CLOUD, "test_template")
-        known = with_workers(report.site).templates
-        _known(report, path, "template", cloud.test_template, known)
+        path: YamlPath = (_OPENNEBULA_SECTION, "test_template")
+        known_names = with_workers(report.site).templates
+        _check_name_exists(report, path, "template", cloud.test_template, known_names)
 
 
-def people(report: Report) -> None:
-    """Users, groups and owners that are named exist."""
+def check_users_and_groups(report: Report) -> None:
+    """Check that the users, groups and owners that objects refer to exist."""
     cloud = report.site.opennebula
-    users, groups = _people(report)
+    users, groups = _user_and_group_names(report)
     for name, user in cloud.users.items():
-        path: YamlPath = (_CLOUD, "users", name)
-        _all_known(report, (*path, "groups"), "group", user.groups, groups)
+        path: YamlPath = (_OPENNEBULA_SECTION, "users", name)
+        _check_names_exist(report, (*path, "groups"), "group", user.groups, groups)
         if user.auth_driver in DIRECTORY_DRIVERS and "groups" in user.model_fields_set:
             report.note(
                 (*path, "groups"),
@@ -168,8 +191,8 @@ def people(report: Report) -> None:
             )
     for name, group in cloud.groups.items():
         for position, admin in enumerate(group.admins or ()):
-            path = (_CLOUD, "groups", name, "admins", position)
-            _known(report, path, "user", admin, users)
+            path = (_OPENNEBULA_SECTION, "groups", name, "admins", position)
+            _check_name_exists(report, path, "user", admin, users)
             if admin in cloud.users and name not in cloud.users[admin].groups:
                 report.problem(
                     path,
@@ -184,36 +207,37 @@ def people(report: Report) -> None:
         "security_groups",
         "backup_jobs",
     ):
-        for name, one in getattr(cloud, section).items():
-            path = (_CLOUD, section, name)
-            if one.owner is not None:
-                _known(report, (*path, "owner"), "user", one.owner, users)
-            if one.group is not None:
-                _known(report, (*path, "group"), "group", one.group, groups)
+        for name, entry in getattr(cloud, section).items():
+            path = (_OPENNEBULA_SECTION, section, name)
+            if entry.owner is not None:
+                _check_name_exists(report, (*path, "owner"), "user", entry.owner, users)
+            if entry.group is not None:
+                _check_name_exists(report, (*path, "group"), "group", entry.group, groups)
 
 
 def _quotas(report: Report) -> Iterator[tuple[YamlPath, Quota]]:
+    """Yield the path and the quota of each group and user that has one."""
     for section in ("groups", "users"):
-        for name, one in getattr(report.site.opennebula, section).items():
-            if one.quota is not None:
-                yield (_CLOUD, section, name, "quota"), one.quota
+        for name, entry in getattr(report.site.opennebula, section).items():
+            if entry.quota is not None:
+                yield (_OPENNEBULA_SECTION, section, name, "quota"), entry.quota
 
 
-def quotas(report: Report) -> None:
-    """Each object that a quota limits exists, and oned counts its use."""
+def check_quotas(report: Report) -> None:
+    """Check that each object that a quota limits exists, and that oned enforces the quota."""
     cloud = report.site.opennebula
     stores = all_datastores(report.site)
-    known = {
-        "clusters": (*_CLUSTERS, *cloud.clusters),
+    names_by_kind = {
+        "clusters": (*_BUILT_IN_CLUSTERS, *cloud.clusters),
         "datastores": (*BUILT_IN, *cloud.datastores),
         "networks": tuple(virtual_networks(report.site)),
         "images": tuple(cloud.images),
     }
     for path, quota in _quotas(report):
-        for what, names in known.items():
-            for limited in getattr(quota, what):
-                noun = "virtual network" if what == "networks" else what[:-1]
-                _known(report, (*path, what, limited), noun, limited, names)
+        for kind, names in names_by_kind.items():
+            for object_name in getattr(quota, kind):
+                noun = "virtual network" if kind == "networks" else kind[:-1]
+                _check_name_exists(report, (*path, kind, object_name), noun, object_name, names)
         if path[2] == "oneadmin" and quota != Quota():
             report.fault(path, "OpenNebula has no limits for oneadmin", "remove it")
         if quota.clusters and cloud.line.name == "6.10":
@@ -221,7 +245,7 @@ def quotas(report: Report) -> None:
                 (*path, "clusters"),
                 f"OpenNebula {cloud.version} has no quotas for a cluster",
                 "remove it, or upgrade to 7.0 or newer",
-                depends_on=[(_CLOUD, "version")],
+                depends_on=[(_OPENNEBULA_SECTION, "version")],
             )
         for name in quota.datastores:
             if name in stores and stores[name].type is DatastoreType.SYSTEM:
@@ -229,131 +253,151 @@ def quotas(report: Report) -> None:
                     (*path, "datastores", name),
                     "limits nothing: OpenNebula counts only images, and this datastore has none",
                     "write vm: {SYSTEM_DISK_SIZE: …} instead",
-                    depends_on=[(_CLOUD, "datastores")],
+                    depends_on=[(_OPENNEBULA_SECTION, "datastores")],
                 )
 
 
-def metrics(report: Report) -> None:
-    """Each limit has a name that oned keeps: it drops the others without an error."""
+def check_quota_metrics(report: Report) -> None:
+    """Check that oned knows each quota metric: it silently drops unknown ones."""
     cloud = report.site.opennebula
-    added = cloud.settings.get("QUOTA_VM_ATTRIBUTE", ())
-    own: list[str] = []
-    for attribute in added if isinstance(added, tuple) else (added,):
-        own += [f"{attribute}".upper(), f"RUNNING_{attribute}".upper()]
+    custom_attributes = cloud.settings.get("QUOTA_VM_ATTRIBUTE", ())
+    custom_metrics: list[str] = []
+    for attribute in (
+        custom_attributes if isinstance(custom_attributes, tuple) else (custom_attributes,)
+    ):
+        custom_metrics += [f"{attribute}".upper(), f"RUNNING_{attribute}".upper()]
     for path, quota in _quotas(report):
         for option in Quota.model_fields:
-            table = places()[f"quota/{option}"]
-            known = [name for name, read in table.items() if cloud.line.name in read.lines]
-            hint = f"choose from: {', '.join(known)}"
+            metric_table = attribute_specs()[f"quota/{option}"]
+            known_metrics = [
+                name
+                for name, metric_info in metric_table.items()
+                if cloud.line.name in metric_info.lines
+            ]
+            hint = f"choose from: {', '.join(known_metrics)}"
             if option in ("vm", "clusters"):
-                known += own
-                hint = f"choose from: {', '.join(known)}; settings.QUOTA_VM_ATTRIBUTE adds others"
-            written = getattr(quota, option)
-            limits_by_object = {"": written} if option == "vm" else written
+                known_metrics += custom_metrics
+                hint = (
+                    f"choose from: {', '.join(known_metrics)}; settings.QUOTA_VM_ATTRIBUTE"
+                    " adds others"
+                )
+            configured = getattr(quota, option)
+            limits_by_object = {"": configured} if option == "vm" else configured
             for name, limits in limits_by_object.items():
                 for metric in limits:
-                    if metric in known:
+                    if metric in known_metrics:
                         continue
-                    where = (*path, option, name, metric) if name else (*path, option, metric)
+                    metric_path = (*path, option, name, metric) if name else (*path, option, metric)
                     if metric == "CLUSTER_IDS":
-                        report.fault(where, *NO_CLUSTER_IDS)
+                        report.fault(metric_path, *NO_CLUSTER_IDS)
                     elif not is_newer_than_table(cloud.version):
                         report.fault(
-                            where,
+                            metric_path,
                             f"limits nothing: OpenNebula {cloud.version} has no such quota",
                             hint,
-                            depends_on=[(_CLOUD, "version"), (_CLOUD, "settings")],
+                            depends_on=[
+                                (_OPENNEBULA_SECTION, "version"),
+                                (_OPENNEBULA_SECTION, "settings"),
+                            ],
                         )
 
 
-def acls(report: Report) -> None:
-    """The users, groups and clusters of an ACL rule exist, and no rule is written twice."""
+def check_acls(report: Report) -> None:
+    """Check that each ACL rule's users, groups and clusters exist, and no rule is repeated."""
     cloud = report.site.opennebula
-    seen: dict[tuple[object, ...], int] = {}
-    users, groups = _people(report)
-    known = {
+    position_by_scope: dict[tuple[object, ...], int] = {}
+    users, groups = _user_and_group_names(report)
+    names_by_sign = {
         "@": ("group", groups),
         "#": ("user", users),
-        "%": ("cluster", (*_CLUSTERS, *cloud.clusters)),
+        "%": ("cluster", (*_BUILT_IN_CLUSTERS, *cloud.clusters)),
     }
     for position, rule in enumerate(cloud.acls):
-        path: YamlPath = (_CLOUD, "acls", position)
+        path: YamlPath = (_OPENNEBULA_SECTION, "acls", position)
         for key, signs in (("users", "@#"), ("which", "@%")):
-            text = getattr(rule, key)
-            sign = text[:1]
-            name = text[1:]
-            if sign in signs and sign in known and not name.isdigit():
-                kind, known_names = known[sign]
-                _known(report, (*path, key), kind, name, known_names)
-        unfit = [resource for resource in rule.resources if not _selects(rule.which[0], resource)]
-        if unfit:
-            kind, _ = known[rule.which[0]]
+            selector = getattr(rule, key)
+            sign = selector[:1]
+            name = selector[1:]
+            if sign in signs and sign in names_by_sign and not name.isdigit():
+                kind, known_names = names_by_sign[sign]
+                _check_name_exists(report, (*path, key), kind, name, known_names)
+        unsupported = [
+            resource
+            for resource in rule.resources
+            if not _is_valid_selector(rule.which[0], resource)
+        ]
+        if unsupported:
+            kind, _ = names_by_sign[rule.which[0]]
             report.fault(
                 (*path, "which"),
-                f"oned refuses to choose {unfit[0]} by {kind}",
+                f"oned refuses to choose {unsupported[0]} by {kind}",
                 "write '*' or '#name', in a rule of its own",
             )
-        same = rule.scope
-        if same in seen:
-            line = report.line((_CLOUD, "acls", seen[same]))
-            # A site that writes one of them with IDs must still load.
-            first = report.site.opennebula.acls[seen[same]]
-            is_literal = (first.users, first.which) == (rule.users, rule.which)
+        scope = rule.scope
+        if scope in position_by_scope:
+            line = report.line((_OPENNEBULA_SECTION, "acls", position_by_scope[scope]))
+            # A duplicate that is spelled differently, with IDs, must not stop the site file from
+            # loading.
+            first_rule = report.site.opennebula.acls[position_by_scope[scope]]
+            is_literal = (first_rule.users, first_rule.which) == (rule.users, rule.which)
             add_finding = report.problem if is_literal else report.fault
             add_finding(
                 path,
                 f"has the same users and resources as the rule on line {line}",
                 "write one rule with all rights",
             )
-        seen.setdefault(same, position)
+        position_by_scope.setdefault(scope, position)
 
 
-def _selects(sign: str, resource: str) -> bool:
-    """Whether oned takes a selector for a kind of resource (its AclRule.cc)."""
+def _is_valid_selector(sign: str, resource: str) -> bool:
+    """Return whether oned accepts a selector sign for a resource type (its AclRule.cc)."""
     if sign == "%":
         return resource in ("HOST", "NET", "DATASTORE", "BACKUPJOB")
     return sign != "@" or resource not in ("HOST", "GROUP", "CLUSTER", "ZONE", "VDC")
 
 
-def backup_jobs(report: Report) -> None:
-    """Each job has a datastore for backups, and no machine is in two jobs."""
+def check_backup_jobs(report: Report) -> None:
+    """Check that each backup job has a backup datastore, and that no VM is in two jobs."""
     stores = all_datastores(report.site)
-    known = [name for name, store in stores.items() if store.type is DatastoreType.BACKUP]
-    jobs: dict[int, str] = {}
+    backup_stores = [name for name, store in stores.items() if store.type is DatastoreType.BACKUP]
+    job_by_vm: dict[int, str] = {}
     for name, job in report.site.opennebula.backup_jobs.items():
-        path: YamlPath = (_CLOUD, "backup_jobs", name)
-        _known(report, (*path, "datastore"), "datastore for backups", job.datastore, known)
-        for position, number in enumerate(job.machines or ()):
-            if jobs.setdefault(number, name) != name:
+        path: YamlPath = (_OPENNEBULA_SECTION, "backup_jobs", name)
+        _check_name_exists(
+            report, (*path, "datastore"), "datastore for backups", job.datastore, backup_stores
+        )
+        for position, vm_id in enumerate(job.machines or ()):
+            if job_by_vm.setdefault(vm_id, name) != name:
                 report.problem(
                     (*path, "machines", position),
-                    f"VM {number} is in {jobs[number]!r} already",
+                    f"VM {vm_id} is in {job_by_vm[vm_id]!r} already",
                     "OpenNebula allows one job for each VM; remove it from one",
                 )
 
 
-def host_fencing(report: Report) -> None:
-    """``fence_failed_hosts`` can take effect, and a SAN that gets no hook is told why."""
+def check_host_fencing(report: Report) -> None:
+    """Check that ``fence_failed_hosts`` can take effect; note why a SAN site gets no hook."""
     site = report.site
-    path: YamlPath = (_CLOUD, "fence_failed_hosts")
+    path: YamlPath = (_OPENNEBULA_SECTION, "fence_failed_hosts")
     setting = site.opennebula.fence_failed_hosts
     if host_failure.has_explicit_hook(site):
         if setting is False:
             message = "this has no effect beside the hook for failed hosts under hooks"
             report.problem(path, message, "remove one of the two")
         return
-    running_on = [
+    hosts_left_running = [
         name for name in site.with_role(Role.HYPERVISOR)
         if name in site.resolved and not host_failure.cuts_power(site, name)
     ]  # fmt: skip
     depends_on: list[YamlPath] = [("nodes",), ("hardware",), ("cluster",)]
     if setting is False or host_failure.derived_hook(site) is not None:
         return
-    if running_on and (setting or site.san):
+    if hosts_left_running and (setting or site.san):
         add_finding = report.problem if setting else report.note
         add_finding(
             path if setting else ("san",),
-            f"VMs are not relaunched after a host failure: fencing leaves {running_on[0]} running",
+            "VMs are not relaunched after a host failure: fencing leaves"
+            f" {hosts_left_running[0]} running",
             "use a fence agent that cuts the power, such as fence_ipmilan",
             depends_on=depends_on,
         )
@@ -362,10 +406,10 @@ def host_fencing(report: Report) -> None:
         report.problem(path, "no hypervisor can be fenced", hint, depends_on=depends_on)
 
 
-def hooks(report: Report) -> None:
-    """Each hook has the keys of its trigger."""
+def check_hook_triggers(report: Report) -> None:
+    """Check that each hook has the settings that its trigger needs."""
     for name, hook in report.site.opennebula.hooks.items():
-        path: YamlPath = (_CLOUD, "hooks", name)
+        path: YamlPath = (_OPENNEBULA_SECTION, "hooks", name)
         if hook.type == "api":
             if hook.call is None:
                 report.problem(path, "call is missing", "write for example call: one.vm.allocate")

@@ -1,4 +1,4 @@
-"""Rules about OpenNebula's datastores: their types and drivers, and what they hold."""
+"""Rules about OpenNebula's datastores: their types, their drivers and their images."""
 
 from __future__ import annotations
 
@@ -24,11 +24,11 @@ from b2ct.model.opennebula.cloud import DatastoreType
 from b2ct.node.storage_drivers import stays_compressed
 from b2ct.text.suggest import did_you_mean
 
-_CLOUD: Final = "opennebula"
-_VERSION: Final = [(_CLOUD, "version")]
-_FILES: Final = ("kernel", "ramdisk", "context")
-#: What the hypervisors need for a driver, by the vendor's page about it.
-_BY_HAND: Final = {
+_OPENNEBULA_SECTION: Final = "opennebula"
+_VERSION_PATHS: Final = [(_OPENNEBULA_SECTION, "version")]
+_FILE_IMAGE_TYPES: Final = ("kernel", "ramdisk", "context")
+#: What the hypervisors need for each driver, according to OpenNebula's documentation.
+_MANUAL_SETUP_BY_DRIVER: Final = {
     "ceph": "Ceph's client, its key and libvirt's secret",
     "dev": "the devices",
     "iscsi_libvirt": "libvirt's access to the iSCSI target",
@@ -40,16 +40,16 @@ _BY_HAND: Final = {
 }
 
 
-def listed(site: Site) -> Iterator[tuple[YamlPath, str, Datastore]]:
-    """Yield the path, name and description of each datastore that site.yml lists."""
+def listed_datastores(site: Site) -> Iterator[tuple[YamlPath, str, Datastore]]:
+    """Yield the path, name and ``Datastore`` of each datastore that site.yml lists."""
     for name, store in datastores(site).items():
         if name in site.opennebula.datastores:
-            yield (_CLOUD, "datastores", name), name, store
+            yield (_OPENNEBULA_SECTION, "datastores", name), name, store
 
 
-def types(report: Report) -> None:
-    """A datastore has the drivers of its type, and a built-in one keeps its type."""
-    for path, name, store in listed(report.site):
+def check_types(report: Report) -> None:
+    """Check that each datastore has the drivers of its type; a built-in one keeps its type."""
+    for path, name, store in listed_datastores(report.site):
         section = store.section
         if name in BUILT_IN and section.type not in (None, BUILT_IN[name]):
             effect = "keeps that type" if name == "system" else "would lose that type"
@@ -59,18 +59,19 @@ def types(report: Report) -> None:
                 "remove type, or choose another name",
             )
         if store.type is DatastoreType.SYSTEM and section.ds_mad is not None:
-            say = report.problem if section.type is DatastoreType.SYSTEM else report.note
-            say((*path, "ds_mad"), "a system datastore has no such driver", "remove it")
+            report_finding = report.problem if section.type is DatastoreType.SYSTEM else report.note
+            report_finding((*path, "ds_mad"), "a system datastore has no such driver", "remove it")
         elif store.type is not DatastoreType.SYSTEM and store.ds_mad is None:
             example = "restic" if store.type is DatastoreType.BACKUP else "fs"
             report.problem(path, "ds_mad is missing", f"write for example ds_mad: {example}")
         elif store.type is DatastoreType.BACKUP and section.tm_mad not in (None, NO_DRIVER):
             report.note((*path, "tm_mad"), "a backup datastore has no such driver", "remove it")
         elif store.ds_mad is not None:
-            _pair(report, path, store)
+            _check_driver_pair(report, path, store)
 
 
-def _pair(report: Report, path: YamlPath, store: Datastore) -> None:
+def _check_driver_pair(report: Report, path: YamlPath, store: Datastore) -> None:
+    """Check that a datastore's ``ds_mad`` suits both its type and its ``tm_mad``."""
     if store.ds_mad == "dummy" or store.ds_mad not in report.site.opennebula.line.ds_mads:
         return
     if (store.type is DatastoreType.BACKUP) != (store.ds_mad in BACKUP_DRIVERS):
@@ -89,122 +90,141 @@ def _pair(report: Report, path: YamlPath, store: Datastore) -> None:
         )
 
 
-def drivers(report: Report) -> None:
-    """The site's release has a datastore's drivers, and they get the attributes that they need."""
+def check_drivers(report: Report) -> None:
+    """Check that the OpenNebula release has each driver, and required attributes are set."""
     cloud = report.site.opennebula
-    line = cloud.line
-    for path, name, store in listed(report.site):
-        if store.tm_mad == "local" and "local" not in line.tm_mads:
+    release_line = cloud.line
+    for path, name, store in listed_datastores(report.site):
+        if store.tm_mad == "local" and "local" not in release_line.tm_mads:
             report.problem(
                 (*path, "tm_mad"),
-                f"OpenNebula {cloud.version} calls it {line.default_tm_mad!r}",
-                f"write tm_mad: {line.default_tm_mad}, or remove the line",
-                depends_on=_VERSION,
+                f"OpenNebula {cloud.version} calls it {release_line.default_tm_mad!r}",
+                f"write tm_mad: {release_line.default_tm_mad}, or remove the line",
+                depends_on=_VERSION_PATHS,
             )
             continue
-        for key, known in (("ds_mad", line.ds_mads), ("tm_mad", line.tm_mads)):
+        for key, known_drivers in (
+            ("ds_mad", release_line.ds_mads),
+            ("tm_mad", release_line.tm_mads),
+        ):
             driver = getattr(store, key)
-            written = getattr(store.section, key) == driver
-            if written and driver not in (None, NO_DRIVER, *known):
+            is_explicit = getattr(store.section, key) == driver
+            if is_explicit and driver not in (None, NO_DRIVER, *known_drivers):
                 report.note(
                     (*path, key),
                     f"OpenNebula {cloud.version} has no driver {driver!r}, unless you added it",
-                    did_you_mean(driver, known, at_most=20),
-                    depends_on=_VERSION,
+                    did_you_mean(driver, known_drivers, at_most=20),
+                    depends_on=_VERSION_PATHS,
                 )
-        if store.tm_mad in line.subscription_drivers:
-            _subscription_driver(report, path, store)
-        needed = line.ds_mads.get(store.ds_mad or "", "").split()
-        if missing := [key for key in needed if key not in store.section.attributes]:
+        if store.tm_mad in release_line.subscription_drivers:
+            _report_subscription_driver(report, path, store)
+        required_attributes = release_line.ds_mads.get(store.ds_mad or "", "").split()
+        if missing := [key for key in required_attributes if key not in store.section.attributes]:
             report.note(
                 path,
                 f"oned refuses {name!r} without {', '.join(missing)}",
                 "add that to attributes, unless the datastore exists and has it",
-                depends_on=[*_VERSION, (*path, "attributes")],
+                depends_on=[*_VERSION_PATHS, (*path, "attributes")],
             )
 
 
-def _subscription_driver(report: Report, path: YamlPath, store: Datastore) -> None:
+def _report_subscription_driver(report: Report, path: YamlPath, store: Datastore) -> None:
+    """Report a driver that only OpenNebula's subscription packages contain."""
     cloud = report.site.opennebula
-    say = report.note if cloud.has_own_repository else report.fault
-    say(
+    report_finding = report.note if cloud.has_own_repository else report.fault
+    report_finding(
         (*path, "tm_mad" if store.section.tm_mad else "ds_mad"),
         f"the public packages of OpenNebula {cloud.version} lack the driver {store.tm_mad!r}, and"
         " those of the subscription do not lock the volume group",
         "use tm_mad: fs_lvm_ssh with ds_mad: fs, or OpenNebula 7.4 (docs/core/set-up-the-san.md)",
-        depends_on=[*_VERSION, (_CLOUD, "repository")],
+        depends_on=[*_VERSION_PATHS, (_OPENNEBULA_SECTION, "repository")],
     )
 
 
-def images(report: Report) -> None:
-    """Each image is in a datastore for its type, whose driver can read its file."""
+def check_image_datastores(report: Report) -> None:
+    """Check that each image is in a datastore of the right type that can read its file."""
     stores = datastores(report.site)
     for name, image in report.site.opennebula.images.items():
-        path: YamlPath = (_CLOUD, "images", name, "datastore")
+        path: YamlPath = (_OPENNEBULA_SECTION, "images", name, "datastore")
         store = stores.get(image.datastore)
-        needed = DatastoreType.FILE if image.type in _FILES else DatastoreType.IMAGE
+        required_type = (
+            DatastoreType.FILE if image.type in _FILE_IMAGE_TYPES else DatastoreType.IMAGE
+        )
         if store is None:
             report.problem(
                 path,
                 f"unknown datastore {image.datastore!r}",
                 did_you_mean(image.datastore, stores),
-                depends_on=[(_CLOUD,)],
+                depends_on=[(_OPENNEBULA_SECTION,)],
             )
-        elif store.type is not needed and image.has_known_datastore:
-            fitting = [other for other, one in stores.items() if one.type is needed]
+        elif store.type is not required_type and image.has_known_datastore:
+            suitable_stores = [
+                other_name
+                for other_name, other_store in stores.items()
+                if other_store.type is required_type
+            ]
             report.fault(
                 path,
                 f"{image.datastore!r} is of type {store.type}, and oned puts an image of type"
-                f" {image.type} only into one of type {needed}",
-                f"write for example datastore: {fitting[0]}" if fitting else "add such a datastore",
-                depends_on=[(_CLOUD,)],
+                f" {image.type} only into one of type {required_type}",
+                f"write for example datastore: {suitable_stores[0]}"
+                if suitable_stores
+                else "add such a datastore",
+                depends_on=[(_OPENNEBULA_SECTION,)],
             )
         elif stays_compressed(store.ds_mad, image.path or ""):
             report.fault(
-                (_CLOUD, "images", name, "path"),
+                (_OPENNEBULA_SECTION, "images", name, "path"),
                 f"the driver {store.ds_mad!r} of {image.datastore!r} does not decompress images,"
                 " so no VM could use this one",
                 "name a decompressed file, or a datastore with ds_mad: fs",
-                depends_on=[(_CLOUD,)],
+                depends_on=[(_OPENNEBULA_SECTION,)],
             )
 
 
 def _has_managed_server(site: Site, store: Datastore) -> bool:
+    """Return whether a datastore has SSH logins to servers, and b2ct manages all of them."""
     logins = list(datastore_logins(store.section.attributes))
     return bool(logins) and all(is_managed(site, login) for login in logins)
 
 
-def storage(report: Report) -> None:
-    """Say where a driver needs storage or programs on the hypervisors that b2ct does not set up."""
+def check_manual_setup(report: Report) -> None:
+    """Note drivers that need storage or programs that b2ct does not set up on hypervisors."""
     site = report.site
-    for path, name, store in listed(site):
+    for path, name, store in listed_datastores(site):
         driver = store.ds_mad if store.type is DatastoreType.BACKUP else store.tm_mad
         if name in ceph_datastores(site):
             continue
         if driver in BACKUP_DRIVERS and _has_managed_server(site, store):
             continue
-        if driver in _BY_HAND:
+        if driver in _MANUAL_SETUP_BY_DRIVER:
             hint = f"do that on each hypervisor, by OpenNebula's guide for the driver {driver}"
             if driver == "ceph":
-                own = [key for key in OWN_ACCESS if key in store.section.attributes]
-                without = f", without {', '.join(own)} here" if own else ""
-                hint = f"describe the cluster in the section ceph{without}; or {hint}"
+                access_attributes = [key for key in OWN_ACCESS if key in store.section.attributes]
+                without_text = (
+                    f", without {', '.join(access_attributes)} here" if access_attributes else ""
+                )
+                hint = f"describe the cluster in the section ceph{without_text}; or {hint}"
             report.note(
                 path,
-                f"b2ct creates this datastore, but does not set up {_BY_HAND[driver]}",
+                "b2ct creates this datastore, but does not set up"
+                f" {_MANUAL_SETUP_BY_DRIVER[driver]}",
                 hint,
                 depends_on=[("ceph",)],
             )
 
 
-def data_pools(report: Report) -> None:
-    """VM disks get the erasure-coded pool of their images. Ceph's clone reads it at the target."""
-    stores = [
+def check_ceph_ec_pools(report: Report) -> None:
+    """Note a Ceph system datastore whose EC_POOL_NAME differs from its image datastore's.
+
+    Ceph's clone driver reads the erasure-coded pool from the target datastore.
+    """
+    ceph_stores = [
         (store_path, name, store)
-        for store_path, name, store in listed(report.site)
+        for store_path, name, store in listed_datastores(report.site)
         if store.tm_mad == "ceph"
     ]
-    for (_, image_name, image_store), (path, _, system_store) in product(stores, stores):
+    for (_, image_name, image_store), (path, _, system_store) in product(ceph_stores, ceph_stores):
         pool = image_store.section.attributes.get("EC_POOL_NAME")
         if (
             (image_store.type, system_store.type) == (DatastoreType.IMAGE, DatastoreType.SYSTEM)

@@ -18,84 +18,91 @@ from b2ct.model.opennebula.lines import LINES, is_newer_than_table, line_of
 from b2ct.model.ports import CONSOLE_PORTS, HTTPS_PORT, ONEGATE_PORT
 from b2ct.text.suggest import did_you_mean
 
-_SETTINGS: Final = ("opennebula", "settings")
-_PAGE: Final = "docs/reference/opennebula.md"
-#: What the role sets in the VM_MAD of hosts with the drivers dummy.
-_DUMMY_KEYS: Final = {"SUNSTONE_NAME": "Testing", "EXECUTABLE": "one_vmm_dummy", "TYPE": "xml"}
+_SETTINGS_PATH: Final = ("opennebula", "settings")
+_DOCS_PAGE: Final = "docs/reference/opennebula.md"
+#: The values that the role sets in VM_MAD for hosts with the dummy drivers.
+_DUMMY_VM_MAD: Final = {"SUNSTONE_NAME": "Testing", "EXECUTABLE": "one_vmm_dummy", "TYPE": "xml"}
 _LOOPBACK: Final = ("localhost", "127.0.0.1", "::1")
-#: Where guests find the proxy of ``:tproxy:`` in the vendor's OpenNebulaNetwork.conf.
+#: The address at which guests find the ``:tproxy:`` proxy of OpenNebulaNetwork.conf.
 _TRANSPARENT_PROXY: Final = "169.254.16.9"
 _REMOTE_SCRIPTS: Final = "/var/tmp/one"  # noqa: S108 - upstream's default
 
 
 @functools.cache
-def attributes() -> dict[str, tuple[str, tuple[str, ...]]]:
-    """Return the kind and the release lines of each attribute that oned reads."""
+def oned_attributes() -> dict[str, tuple[str, tuple[str, ...]]]:
+    """Return the kind and the release lines of each oned.conf attribute, by name."""
     text = resources.files("b2ct.check").joinpath("data", "oned.txt").read_text("utf-8")
     rows = (line.split() for line in text.splitlines() if not line.startswith("#"))
     return {name: (kind, tuple(lines or LINES)) for name, kind, *lines in rows}
 
 
-def settings(report: Report) -> None:
-    """Each setting can be written to oned.conf, stays there, and has an effect."""
+def check_oned_settings(report: Report) -> None:
+    """Check that each setting is valid in oned.conf, is not overwritten, and has an effect."""
     version = report.site.opennebula.version
-    read = {n: kind for n, (kind, lines) in attributes().items() if line_of(version).name in lines}
+    kind_by_name = {
+        attribute: kind
+        for attribute, (kind, lines) in oned_attributes().items()
+        if line_of(version).name in lines
+    }
     for name, value in report.site.opennebula.settings.items():
-        path = (*_SETTINGS, name)
+        path = (*_SETTINGS_PATH, name)
         if name in OWN_SETTINGS:
             report.problem(
-                path, f"b2ct itself sets {name}", f"remove it; see {_PAGE} for what decides it"
+                path, f"b2ct itself sets {name}", f"remove it; see {_DOCS_PAGE} for what decides it"
             )
             continue
-        if name not in read and not is_newer_than_table(version):
+        if name not in kind_by_name and not is_newer_than_table(version):
             report.note(
                 path,
                 f"oned {version} does not read {name}",
-                did_you_mean(name, read) or "remove it: settings are for oned.conf only",
+                did_you_mean(name, kind_by_name) or "remove it: settings are for oned.conf only",
                 depends_on=[("opennebula", "version")],
             )
-        if isinstance(value, tuple) and read.get(name) not in ("named", "list"):
+        if isinstance(value, tuple) and kind_by_name.get(name) not in ("named", "list"):
             report.problem(path, "occurs only once in oned.conf", "write it without the list")
             continue
-        names = set()
-        for where, one in _each(path, value):
-            _texts(report, where, one)
-            if _has_form(report, where, name, read.get(name), one):
-                _effect(report, where, name, one)
-            if isinstance(one, dict) and "NAME" in one:
-                if str(one["NAME"]) in names:
-                    report.problem(where, f"{one['NAME']} is named twice", "join the two")
-                names.add(str(one["NAME"]))
+        seen_names = set()
+        for item_path, item in _each_value(path, value):
+            _check_value_texts(report, item_path, item)
+            if _check_value_form(report, item_path, name, kind_by_name.get(name), item):
+                _note_setting_effect(report, item_path, name, item)
+            if isinstance(item, dict) and "NAME" in item:
+                if str(item["NAME"]) in seen_names:
+                    report.problem(item_path, f"{item['NAME']} is named twice", "join the two")
+                seen_names.add(str(item["NAME"]))
 
 
-def _each(path: YamlPath, value: object) -> Iterator[tuple[YamlPath, Any]]:
-    """Iterate over one value or those of a list, with their paths."""
+def _each_value(path: YamlPath, value: object) -> Iterator[tuple[YamlPath, Any]]:
+    """Yield a single value, or each item of a list, with its path."""
     if isinstance(value, tuple | list):
-        yield from (((*path, position), one) for position, one in enumerate(value))
+        yield from (((*path, position), item) for position, item in enumerate(value))
     else:
         yield path, value
 
 
-def _texts(report: Report, path: YamlPath, value: object) -> None:
+def _check_value_texts(report: Report, path: YamlPath, value: object) -> None:
+    """Report values with template braces or a final backslash, which oned.conf cannot take."""
     text_by_key = value if isinstance(value, dict) else {"": value}
     for key, text in text_by_key.items():
-        where = (*path, key) if key else path
+        text_path = (*path, key) if key else path
         if re.search(r"\{\{.*\}\}", str(text)):
             report.note(
-                where,
+                text_path,
                 "is written to oned.conf with its braces: settings take no variables",
                 "write the value itself, or edit oned.conf on the control nodes for a secret",
             )
         if isinstance(text, str) and text.endswith("\\"):
             report.problem(
-                where,
+                text_path,
                 "ends in a backslash, which oned.conf does not support",
                 "leave the backslash out",
             )
 
 
-def _has_form(report: Report, path: YamlPath, name: str, kind: str | None, value: object) -> bool:
-    """Report a value that has another form than the attribute; return whether it fits."""
+def _check_value_form(
+    report: Report, path: YamlPath, name: str, kind: str | None, value: object
+) -> bool:
+    """Return whether a value has the structure that oned.conf expects; report it if not."""
     if kind in ("value", "list") and isinstance(value, dict):
         report.problem(path, "has no keys in oned.conf", f"write {name}: VALUE")
     elif kind == "keys" and not isinstance(value, dict):
@@ -111,22 +118,26 @@ def _has_form(report: Report, path: YamlPath, name: str, kind: str | None, value
     return False
 
 
-def _effect(report: Report, path: YamlPath, name: str, value: Any) -> None:  # noqa: ANN401 - YAML
-    """Report a setting that b2ct overwrites, or that the rest of its setup does not follow."""
-    first, last = map(int, CONSOLE_PORTS.split("-"))
+def _note_setting_effect(report: Report, path: YamlPath, name: str, value: Any) -> None:  # noqa: ANN401 - YAML
+    """Note a setting that b2ct overwrites, or that conflicts with the rest of its setup."""
+    first_port, last_port = map(int, CONSOLE_PORTS.split("-"))
     hosts = report.site.opennebula.hosts.values()
-    if name == "VM_MAD" and value["NAME"] == "dummy" and any(h.drivers == "dummy" for h in hosts):
+    if (
+        name == "VM_MAD"
+        and value["NAME"] == "dummy"
+        and any(host.drivers == "dummy" for host in hosts)
+    ):
         overwritten_keys = [
-            key for key, enforced in _DUMMY_KEYS.items() if value.get(key, enforced) != enforced
+            key for key, enforced in _DUMMY_VM_MAD.items() if value.get(key, enforced) != enforced
         ]
         for key in overwritten_keys:
             report.note((*path, key), "b2ct overwrites it for the hosts of dummy", "remove it")
     elif name == "IM_MAD" and value.get("NAME", "monitord") != "monitord":
         report.note(path, "oned uses only the one named monitord", "edit /etc/one/monitord.conf")
     elif name == "AUTH_MAD":
-        kept = {"server_b2ct", *report.site.opennebula.server_accounts.values()}
+        kept_drivers = {"server_b2ct", *report.site.opennebula.server_accounts.values()}
         for driver in map(str.strip, str(value.get("AUTHN", "")).split(",")):
-            if driver.startswith("server") and driver not in kept:
+            if driver.startswith("server") and driver not in kept_drivers:
                 report.note(
                     (*path, "AUTHN"),
                     f"b2ct leaves out {driver}, for the guard",
@@ -138,8 +149,8 @@ def _effect(report: Report, path: YamlPath, name: str, value: Any) -> None:  # n
     elif name.startswith("RAFT"):
         report.note(path, "has no effect: b2ct runs one oned at a time", "remove it")
     elif name == "SCRIPTS_REMOTE_DIR" and str(value).rstrip("/") != _REMOTE_SCRIPTS:
-        needing = "OpenNebula's VM backups, the image cache and the quarantine"
-        report.note(path, f"{needing} work only with {_REMOTE_SCRIPTS}", "remove it")
+        features = "OpenNebula's VM backups, the image cache and the quarantine"
+        report.note(path, f"{features} work only with {_REMOTE_SCRIPTS}", "remove it")
     elif name == "ONE_KEY":
         report.note(
             path,
@@ -147,8 +158,8 @@ def _effect(report: Report, path: YamlPath, name: str, value: Any) -> None:  # n
             "keep the key only in that file",
         )
     elif name == "VNC_PORTS":
-        start = str(value.get("START", first))
-        if not (start.isdecimal() and first <= int(start) <= last):
+        start = str(value.get("START", first_port))
+        if not (start.isdecimal() and first_port <= int(start) <= last_port):
             report.note(
                 (*path, "START"),
                 f"the hypervisors' firewall opens only the ports {CONSOLE_PORTS} for consoles",
@@ -156,42 +167,44 @@ def _effect(report: Report, path: YamlPath, name: str, value: Any) -> None:  # n
             )
 
 
-def servers(report: Report) -> None:
-    """An account can act for others only if the site says so, and knows what that costs."""
+def check_server_accounts(report: Report) -> None:
+    """Check that only ``server_accounts`` can act for other users, and note the risk."""
     cloud = report.site.opennebula
     path = ("opennebula", "server_accounts")
     for name, user in cloud.users.items():
         driver = user.auth_driver
-        where = ("opennebula", "users", name, "auth_driver")
+        driver_path = ("opennebula", "users", name, "auth_driver")
         if name == "serveradmin" and "auth_driver" in user.model_fields_set:
-            report.note(where, "has no effect: serveradmin has the guard's driver", "remove it")
-        elif driver.startswith("server") and cloud.server_accounts.get(name) != driver:
-            own = name in OWN_USERS
             report.note(
-                where,
+                driver_path, "has no effect: serveradmin has the guard's driver", "remove it"
+            )
+        elif driver.startswith("server") and cloud.server_accounts.get(name) != driver:
+            is_built_in = name in OWN_USERS
+            report.note(
+                driver_path,
                 f"oned does not accept the driver {driver} for {name}",
-                "remove it" if own else "name the account in opennebula.server_accounts",
+                "remove it" if is_built_in else "name the account in opennebula.server_accounts",
                 depends_on=[path],
             )
     for name in cloud.server_accounts.keys() & set(OWN_USERS):
         report.problem((*path, name), "is one of OpenNebula's own accounts", "remove it")
-    led = [group_name for group_name, group in cloud.groups.items() if group.admins]
-    if cloud.server_accounts and led:
+    groups_with_admins = [group_name for group_name, group in cloud.groups.items() if group.admins]
+    if cloud.server_accounts and groups_with_admins:
         report.note(
             path,
-            f"lets the administrators of the group {led[0]} act as oneadmin",
+            f"lets the administrators of the group {groups_with_admins[0]} act as oneadmin",
             "remove it, or the groups' admins; see docs/reference/api-filter.md, Token checks",
             depends_on=[("opennebula", "groups")],
         )
 
 
-def gate(report: Report) -> None:
-    """An endpoint of OneGate that the admin has chosen leads to nginx."""
+def check_onegate_endpoint(report: Report) -> None:
+    """Note a custom ONEGATE_ENDPOINT that does not lead guests to nginx."""
     site = report.site
     endpoint = site.opennebula.settings.get("ONEGATE_ENDPOINT")
     if endpoint is None or isinstance(endpoint, dict | tuple) or not site.with_role(Role.CONTROL):
         return
-    path = (*_SETTINGS, "ONEGATE_ENDPOINT")
+    path = (*_SETTINGS_PATH, "ONEGATE_ENDPOINT")
     hint = f"remove it to use {front_url(site)}, or write another address of nginx in this form"
     try:
         url = urlsplit(str(endpoint))
@@ -212,30 +225,30 @@ def gate(report: Report) -> None:
             f" at {url.hostname}",
             hint,
         )
-    elif url.hostname in _own_hosts(site) and not is_nginx_url:
+    elif url.hostname in _control_node_hosts(site) and not is_nginx_url:
         report.note(path, f"nothing serves OneGate at {endpoint}: it is behind nginx", hint)
     elif port == ONEGATE_PORT:
         message = f"b2ct opens port {ONEGATE_PORT} to no other host: OneGate is behind nginx"
         report.note(path, message, hint)
 
 
-def _own_hosts(site: Site) -> set[str]:
+def _control_node_hosts(site: Site) -> set[str]:
     """Return the names and addresses that lead to a control node."""
     nodes = [node for node in site.resolved.values() if Role.CONTROL in node.roles]
-    found = front_end_pair(site)
+    ha_pair = front_end_pair(site)
     return {
         *site.opennebula.names,
         *(name for node in nodes for name in (node.name, node.fqdn)),
         *(address for node in nodes for link in node.links for address in link.fixed),
-        *([str(found.address.ip)] if found else []),
+        *([str(ha_pair.address.ip)] if ha_pair else []),
     }
 
 
-def _chosen_drivers(site: Site) -> list[tuple[YamlPath, object]]:
-    """Return each place that can name an authentication driver, with its value."""
+def _auth_driver_settings(site: Site) -> list[tuple[YamlPath, object]]:
+    """Return the path and value of each setting that can name an authentication driver."""
     cloud = site.opennebula
     return [
-        ((*_SETTINGS, "DEFAULT_AUTH"), cloud.settings.get("DEFAULT_AUTH")),
+        ((*_SETTINGS_PATH, "DEFAULT_AUTH"), cloud.settings.get("DEFAULT_AUTH")),
         *(
             (("opennebula", "users", name, "auth_driver"), user.auth_driver)
             for name, user in cloud.users.items()
@@ -243,24 +256,26 @@ def _chosen_drivers(site: Site) -> list[tuple[YamlPath, object]]:
     ]
 
 
-def _login_drivers(site: Site) -> list[str]:
-    """Return the drivers that oned has by itself, and those of AUTH_MAD."""
+def _loaded_auth_drivers(site: Site) -> list[str]:
+    """Return oned's built-in authentication drivers, and those that AUTH_MAD loads."""
     cloud = site.opennebula
-    manager = cloud.settings.get("AUTH_MAD")
-    named = str(manager.get("AUTHN", "")) if isinstance(manager, dict) else ""
-    loaded = list(map(str.strip, named.split(","))) if named else list(cloud.line.auth_mads)
+    auth_mad = cloud.settings.get("AUTH_MAD")
+    authn = str(auth_mad.get("AUTHN", "")) if isinstance(auth_mad, dict) else ""
+    loaded = list(map(str.strip, authn.split(","))) if authn else list(cloud.line.auth_mads)
     return ["core", "public", *loaded]
 
 
-def login_drivers(report: Report) -> None:
-    """oned loads the driver of each user: it stores any name, and then refuses the login."""
-    known = _login_drivers(report.site)
-    for path, driver in _chosen_drivers(report.site):
-        # The rule servers and the section identity judge b2ct's own.
+def check_auth_drivers(report: Report) -> None:
+    """Note authentication drivers that oned lacks: it accepts the name, but refuses logins."""
+    loaded_drivers = _loaded_auth_drivers(report.site)
+    for path, driver in _auth_driver_settings(report.site):
+        # check_server_accounts and the rules for ``identity`` cover the server and b2ct drivers.
         if not isinstance(driver, str) or driver.startswith(("server", "b2ct_")):
             continue
-        if driver not in known and (driver, path[-1]) != ("default", "DEFAULT_AUTH"):
-            hint = did_you_mean(driver, [one for one in known if not one.startswith("server")])
+        if driver not in loaded_drivers and (driver, path[-1]) != ("default", "DEFAULT_AUTH"):
+            hint = did_you_mean(
+                driver, [name for name in loaded_drivers if not name.startswith("server")]
+            )
             if re.search("oidc|openid|oauth|iam|token", driver, re.IGNORECASE):
                 hint = "OpenID Connect is not supported, see docs/reference/limitations.md"
             report.note(
@@ -268,13 +283,13 @@ def login_drivers(report: Report) -> None:
                 f"AUTH_MAD of OpenNebula {report.site.opennebula.version} has no driver {driver!r},"
                 " so nobody can log in with it",
                 f"{hint} (a driver of your own belongs in opennebula.settings.AUTH_MAD.AUTHN)",
-                depends_on=[_SETTINGS, ("opennebula", "version")],
+                depends_on=[_SETTINGS_PATH, ("opennebula", "version")],
             )
 
 
-def saml(report: Report) -> None:
-    """OpenNebula's SAML driver is unsafe (src/authm_mad/remotes/saml/authenticate, 7.4.0)."""
-    for path, driver in _chosen_drivers(report.site):
+def check_saml(report: Report) -> None:
+    """Note that the SAML driver is unsafe (src/authm_mad/remotes/saml/authenticate, 7.4.0)."""
+    for path, driver in _auth_driver_settings(report.site):
         if driver == "saml":
             report.note(
                 path,
@@ -284,13 +299,15 @@ def saml(report: Report) -> None:
             )
 
 
-def logins(report: Report) -> None:
-    """Users of a directory need a server."""
-    chosen = _chosen_drivers(report.site)
+def check_directory_server(report: Report) -> None:
+    """Note directory drivers, such as ldap, for which b2ct configures no server."""
+    driver_settings = _auth_driver_settings(report.site)
     for driver in DIRECTORY_DRIVERS:
         if driver == "ldap" and report.site.identity and report.site.identity.ldap:
             continue
-        if path := next((path for path, one in chosen if one == driver), None):
+        if path := next(
+            (path for path, configured in driver_settings if configured == driver), None
+        ):
             report.note(
                 path,
                 f"b2ct configures no server for {driver}, so these users cannot log in yet",
@@ -300,83 +317,92 @@ def logins(report: Report) -> None:
             )
 
 
-def standby(report: Report) -> None:
+def check_idle_control_nodes(report: Report) -> None:
     """Note the control nodes on which OpenNebula never starts by itself."""
     site = report.site
-    control = site.with_role(Role.CONTROL)
-    found = front_end_pair(site)
-    serving = [node.name for node in found.nodes] if found else control[:1]
-    if idle := [name for name in control if name not in serving]:
+    control_nodes = site.with_role(Role.CONTROL)
+    ha_pair = front_end_pair(site)
+    frontends = [node.name for node in ha_pair.nodes] if ha_pair else control_nodes[:1]
+    if idle_nodes := [name for name in control_nodes if name not in frontends]:
         report.note(
-            ("nodes", idle[0], "roles"),
-            f"OpenNebula runs on {' or '.join(serving)} only: on {short_list(idle)}"
+            ("nodes", idle_nodes[0], "roles"),
+            f"OpenNebula runs on {' or '.join(frontends)} only: on {short_list(idle_nodes)}"
             " it is installed but stopped, and does not take over",
             "an HA pair has two nodes, and b2ct does not set up OpenNebula's Raft"
-            if found
+            if ha_pair
             else "for a failover of two control nodes, see docs/core/set-up-high-availability.md",
             depends_on=[("ha",), ("nodes",), ("networks",)],
         )
 
 
-def consoles(report: Report) -> None:
-    """Consoles have a password: the firewall admits everyone with a shell on a control node."""
-    for path, given in _templates(report.site):
-        for where, keys in _vectors(path, given, "GRAPHICS"):
-            protected = keys.get("PASSWD") or _is_yes(keys.get("RANDOM_PASSWD"))
-            if str(keys.get("TYPE")).lower() in ("vnc", "spice") and not protected:
+def check_console_passwords(report: Report) -> None:
+    """Note VNC and SPICE consoles without a password.
+
+    The firewall admits everyone who has a shell on a control node.
+    """
+    for path, attributes in _template_attributes(report.site):
+        for graphics_path, vector in _vectors(path, attributes, "GRAPHICS"):
+            has_password = vector.get("PASSWD") or _is_yes(vector.get("RANDOM_PASSWD"))
+            if str(vector.get("TYPE")).lower() in ("vnc", "spice") and not has_password:
                 report.note(
-                    where,
+                    graphics_path,
                     "the console has no password, so every user of a control node or hypervisor"
                     " can open it",
                     "add RANDOM_PASSWD: true; the web interface enters the password itself",
                 )
 
 
-def console_addresses(report: Report) -> None:
-    """Consoles listen on an IP version that the hypervisors have."""
+def check_console_listen(report: Report) -> None:
+    """Note consoles that listen on IPv4 only, if some hypervisors have only IPv6."""
     site = report.site
     links = {name: site.resolved[name].service_link for name in site.with_role(Role.HYPERVISOR)}
-    names = [name for name, link in links.items() if link and link.ip_versions == {6}]
-    if not names:
+    ipv6_only_hosts = [name for name, link in links.items() if link and link.ip_versions == {6}]
+    if not ipv6_only_hosts:
         return
-    for path, given in _templates(site):
-        for where, keys in _vectors(path, given, "GRAPHICS"):
-            if keys.get("LISTEN") == "0.0.0.0":  # noqa: S104 - it only reads
+    for path, attributes in _template_attributes(site):
+        for graphics_path, vector in _vectors(path, attributes, "GRAPHICS"):
+            if vector.get("LISTEN") == "0.0.0.0":  # noqa: S104 - it only reads
                 report.note(
-                    where,
-                    f"the console listens on IPv4 only, which {short_list(names)}"
+                    graphics_path,
+                    f"the console listens on IPv4 only, which {short_list(ipv6_only_hosts)}"
                     " cannot be reached with",
                     'write LISTEN: "::"',
                 )
 
 
-def tokens(report: Report) -> None:
-    """Guests with a token for OneGate have a way to the front-end's service address."""
+def check_onegate_reachable(report: Report) -> None:
+    """Note guests that have a OneGate token, but no gateway to the service network."""
     site = report.site
     if site.opennebula.names or "ONEGATE_ENDPOINT" in site.opennebula.settings:
         return
-    closed = {
+    unrouted_networks = {
         name
         for name, network in site.networks.items()
         if name not in site.service_networks
-        and not any(side and side.gateway for side in (network.ipv4, network.ipv6))
+        and not any(ip_config and ip_config.gateway for ip_config in (network.ipv4, network.ipv6))
     }
-    for path, given in _templates(site):
-        used = sorted({str(keys.get("NETWORK")) for _, keys in _vectors(path, given, "NIC")})
-        for where, keys in _vectors(path, given, "CONTEXT"):
-            if _is_yes(keys.get("TOKEN")) and used and closed.issuperset(used):
+    for path, attributes in _template_attributes(site):
+        nic_networks = sorted(
+            {str(vector.get("NETWORK")) for _, vector in _vectors(path, attributes, "NIC")}
+        )
+        for context_path, vector in _vectors(path, attributes, "CONTEXT"):
+            if (
+                _is_yes(vector.get("TOKEN"))
+                and nic_networks
+                and unrouted_networks.issuperset(nic_networks)
+            ):
                 report.note(
-                    where,
-                    f"guests on {short_list(used)} have no gateway, so they cannot reach"
+                    context_path,
+                    f"guests on {short_list(nic_networks)} have no gateway, so they cannot reach"
                     " OneGate on the service network",
                     "add a gateway, or set opennebula.settings.ONEGATE_ENDPOINT to https:// and"
                     " the front-end's address on their network",
-                    depends_on=[("networks",), _SETTINGS],
+                    depends_on=[("networks",), _SETTINGS_PATH],
                 )
 
 
-def _templates(site: Site) -> Iterator[tuple[YamlPath, Mapping[str, Any]]]:
-    """Iterate over the attributes of templates that site.yml has, with their paths."""
+def _template_attributes(site: Site) -> Iterator[tuple[YamlPath, Mapping[str, Any]]]:
+    """Yield the path and the attributes of each VM template and worker group in site.yml."""
     for name, template in site.opennebula.templates.items():
         yield ("opennebula", "templates", name, "attributes"), template.attributes
     for name, workers in site.workers.items():
@@ -384,15 +410,18 @@ def _templates(site: Site) -> Iterator[tuple[YamlPath, Mapping[str, Any]]]:
 
 
 def _vectors(
-    path: YamlPath, given: Mapping[str, Any], name: str
+    path: YamlPath, attributes: Mapping[str, Any], name: str
 ) -> Iterator[tuple[YamlPath, dict[str, Any]]]:
-    """Iterate over a template's vectors of one name; OpenNebula takes any case of letters."""
-    for key in given:
+    """Yield a template's vector attributes of one name, ignoring case as OpenNebula does."""
+    for key in attributes:
         if key.upper() != name:
             continue
-        for where, one in _each((*path, key), given[key]):
-            if isinstance(one, dict):
-                yield where, {vector_key.upper(): value for vector_key, value in one.items()}
+        for vector_path, vector in _each_value((*path, key), attributes[key]):
+            if isinstance(vector, dict):
+                yield (
+                    vector_path,
+                    {vector_key.upper(): value for vector_key, value in vector.items()},
+                )
 
 
 def _is_yes(value: object) -> bool:

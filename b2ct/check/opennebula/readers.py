@@ -1,4 +1,7 @@
-"""Which attributes OpenNebula reads in which place, from ``data/attributes.txt``."""
+"""The attributes that OpenNebula reads in each context, from ``data/attributes.txt``.
+
+A context is an object type or a part of one, such as ``quota/vm``.
+"""
 
 from __future__ import annotations
 
@@ -13,35 +16,37 @@ from b2ct.model.opennebula.lines import LINES, numbers
 
 
 @dataclass(frozen=True)
-class Read:
-    """An attribute in one place: the form of its value as the table has it, and its lines."""
+class AttributeSpec:
+    """An attribute in one context: the form of its value, and the release lines that read it."""
 
     form: str
     lines: tuple[str, ...]
 
 
 @functools.cache
-def places() -> Mapping[str, Mapping[str, Read]]:
-    """Return the attributes of each place."""
+def attribute_specs() -> Mapping[str, Mapping[str, AttributeSpec]]:
+    """Return the attributes that OpenNebula reads, by context and attribute name."""
     text = resources.files("b2ct.check").joinpath("data", "attributes.txt").read_text("utf-8")
-    found: dict[str, dict[str, Read]] = {}
+    specs: dict[str, dict[str, AttributeSpec]] = {}
     for row in re.findall(r"^\w.*(?:\n .*)*", text, re.MULTILINE):
-        where, *entries = row.split()
+        contexts, *entries = row.split()
         for entry in entries:
-            body, _, span = entry.partition("@")
+            body, _, line_range = entry.partition("@")
             name, _, form = body.partition("=")
-            first, _, last = span.partition("-")
+            first_line, _, last_line = line_range.partition("-")
             lines = tuple(
                 line
                 for line in LINES
-                if numbers(first or line) <= numbers(line) <= numbers(last or line)
+                if numbers(first_line or line) <= numbers(line) <= numbers(last_line or line)
             )
-            read = Read(form, lines)
-            for place in where.split(","):
-                found.setdefault(place, {})[name] = read
-    return found
+            spec = AttributeSpec(form, lines)
+            for context in contexts.split(","):
+                specs.setdefault(context, {})[name] = spec
+    return specs
 
 
-def find(known: Mapping[str, Read], name: str) -> Read | None:
-    """Return the entry for an attribute's name."""
-    return known.get(name) or next((known[key] for key in known if fnmatchcase(name, key)), None)
+def find_spec(specs: Mapping[str, AttributeSpec], name: str) -> AttributeSpec | None:
+    """Return the spec of an attribute, by its exact name or else by a wildcard pattern."""
+    return specs.get(name) or next(
+        (specs[pattern] for pattern in specs if fnmatchcase(name, pattern)), None
+    )

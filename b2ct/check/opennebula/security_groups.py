@@ -1,4 +1,4 @@
-"""Rules about security groups: oned takes their rules, and a driver applies them."""
+"""Rules about security groups: oned accepts their rules, and a network driver applies them."""
 
 from __future__ import annotations
 
@@ -12,39 +12,45 @@ from b2ct.documents.yaml_path import YamlPath
 from b2ct.model.opennebula.cloud import FILTERING, CloudNetwork, SecurityRule
 from b2ct.text.suggest import did_you_mean
 
-_CLOUD: Final = "opennebula"
-#: The group of a fresh OpenNebula, which allows everything.
-_DEFAULT: Final = "default"
-#: What iptables takes in one rule; a range counts twice.
-_MOST_PORTS: Final = 15
-_USE_A_FILTER: Final = "remove the network's vn_mad (fw filters, as do 802.1Q and vxlan)"
+_OPENNEBULA_SECTION: Final = "opennebula"
+#: The security group of a fresh OpenNebula, which allows everything.
+_DEFAULT_GROUP: Final = "default"
+#: The number of ports that iptables accepts in one rule; a range counts as two.
+_MAX_PORTS_PER_RULE: Final = 15
+_USE_FILTER_HINT: Final = "remove the network's vn_mad (fw filters, as do 802.1Q and vxlan)"
 
 
-def rules(report: Report) -> None:
-    """The ports and addresses of each rule are valid."""
+def check_rules(report: Report) -> None:
+    """Check the ports and the addresses of each security group rule."""
     for name, group in report.site.opennebula.security_groups.items():
         for position, rule in enumerate(group.rules):
-            path: YamlPath = (_CLOUD, "security_groups", name, "rules", position)
-            _ports(report, (*path, "ports"), rule)
-            _addresses(report, path, rule)
+            path: YamlPath = (_OPENNEBULA_SECTION, "security_groups", name, "rules", position)
+            _check_ports(report, (*path, "ports"), rule)
+            _check_addresses(report, path, rule)
 
 
-def _ports(report: Report, path: YamlPath, rule: SecurityRule) -> None:
+def _check_ports(report: Report, path: YamlPath, rule: SecurityRule) -> None:
+    """Check that a rule's ports suit its protocol, are valid, and fit one iptables rule."""
     if rule.ports is None:
         return
-    parts = [[int(end) for end in part.split(":")] for part in rule.ports.split(",")]
+    port_ranges = [
+        [int(port) for port in port_range.split(":")] for port_range in rule.ports.split(",")
+    ]
     if rule.protocol not in ("tcp", "udp"):
         report.problem(path, f"{rule.protocol} has no ports", "write tcp or udp, or remove ports")
-    elif any(part[0] > part[-1] or part[-1] > 65535 for part in parts):
+    elif any(
+        port_range[0] > port_range[-1] or port_range[-1] > 65535 for port_range in port_ranges
+    ):
         report.problem(
             path, "a port is above 65535, or a range ends before it starts", "correct it"
         )
-    elif sum(map(len, parts)) > _MOST_PORTS:
-        message = f"more than {_MOST_PORTS} ports, where a range counts as two"
+    elif sum(map(len, port_ranges)) > _MAX_PORTS_PER_RULE:
+        message = f"more than {_MAX_PORTS_PER_RULE} ports, where a range counts as two"
         report.problem(path, message, "split the rule")
 
 
-def _addresses(report: Report, path: YamlPath, rule: SecurityRule) -> None:
+def _check_addresses(report: Report, path: YamlPath, rule: SecurityRule) -> None:
+    """Check that a rule has both ``first`` and ``size`` or neither, and a valid first IP."""
     if (rule.first is None) != (rule.size is None):
         report.problem(path, "first and size belong together", "write both, or neither for all")
     elif rule.first is not None:
@@ -55,81 +61,89 @@ def _addresses(report: Report, path: YamlPath, rule: SecurityRule) -> None:
             report.problem((*path, "first"), f"{rule.first!r} is not an IP address", hint)
 
 
-def networks(report: Report) -> None:
-    """The groups of a virtual network exist, and its driver filters."""
+def check_network_groups(report: Report) -> None:
+    """Check that each virtual network's security groups exist, and that its driver filters."""
     cloud = report.site.opennebula
-    known = (_DEFAULT, *cloud.security_groups)
+    known_groups = (_DEFAULT_GROUP, *cloud.security_groups)
     for name, network in cloud.virtual_networks.items():
-        path: YamlPath = (_CLOUD, "virtual_networks", name)
+        path: YamlPath = (_OPENNEBULA_SECTION, "virtual_networks", name)
         groups = network.security_groups
-        unknown = [(at, group) for at, group in enumerate(groups or ()) if group not in known]
+        unknown = [
+            (index, group) for index, group in enumerate(groups or ()) if group not in known_groups
+        ]
         for position, group in unknown:
             report.problem(
                 (*path, "security_groups", position),
                 f"unknown security group {group!r}",
-                did_you_mean(group, known),
-                depends_on=[(_CLOUD,)],
+                did_you_mean(group, known_groups),
+                depends_on=[(_OPENNEBULA_SECTION,)],
             )
         if network.vn_mad not in FILTERING:
-            _unfiltered(report, path, network)
+            _report_unfiltered(report, path, network)
         elif groups is not None and not unknown:
-            _surprises(report, (*path, "security_groups"), groups)
+            _note_surprising_groups(report, (*path, "security_groups"), groups)
 
 
-def _unfiltered(report: Report, path: YamlPath, network: CloudNetwork) -> None:
-    groups = (_DEFAULT,) if network.security_groups is None else network.security_groups
-    wanted: list[YamlPath] = [
+def _report_unfiltered(report: Report, path: YamlPath, network: CloudNetwork) -> None:
+    """Report each filter setting of a virtual network whose driver filters nothing."""
+    groups = (_DEFAULT_GROUP,) if network.security_groups is None else network.security_groups
+    filter_paths: list[YamlPath] = [
         ("attributes", key)
         for key in ("FILTER_IP_SPOOFING", "FILTER_MAC_SPOOFING")
         if network.says_yes(key)
     ]
     if network.text("SECURITY_GROUPS") not in (None, "0"):
-        wanted.append(("attributes", "SECURITY_GROUPS"))
+        filter_paths.append(("attributes", "SECURITY_GROUPS"))
     if any(group in report.site.opennebula.security_groups for group in groups):
-        wanted.append(("security_groups",))
-    # The driver dummy is for trials, and for networks that something else sets up.
-    say = report.note if network.vn_mad == "dummy" else report.problem
-    for keys in wanted:
-        say(
-            (*path, *keys),
+        filter_paths.append(("security_groups",))
+    # The dummy driver is for testing, and for networks that something else sets up.
+    report_finding = report.note if network.vn_mad == "dummy" else report.problem
+    for subpath in filter_paths:
+        report_finding(
+            (*path, *subpath),
             f"the driver {network.vn_mad} filters nothing, so this has no effect",
-            f"{_USE_A_FILTER}, or remove this",
+            f"{_USE_FILTER_HINT}, or remove this",
             depends_on=[path],
         )
 
 
-def _surprises(report: Report, path: YamlPath, names: tuple[str, ...]) -> None:
-    written = report.site.opennebula.security_groups
+def _note_surprising_groups(report: Report, path: YamlPath, names: tuple[str, ...]) -> None:
+    """Note a list of security groups that allows everything, or has no outbound rule."""
+    defined_groups = report.site.opennebula.security_groups
     if not names:
         report.note(path, "without a group, OpenNebula allows everything", "name a group")
-    elif _DEFAULT in names and _DEFAULT not in written:
+    elif _DEFAULT_GROUP in names and _DEFAULT_GROUP not in defined_groups:
         if len(set(names)) > 1:
             message = "'default' allows everything, so the other groups close nothing"
             report.note(path, message, "remove default")
-    elif not any(rule.direction == "outbound" for one in names for rule in written[one].rules):
+    elif not any(
+        rule.direction == "outbound" for name in names for rule in defined_groups[name].rules
+    ):
         report.note(
             path,
             "no rule is outbound, so the VMs reach no name server, cache or OneGate",
             "add for example {protocol: all, direction: outbound}",
-            depends_on=[(_CLOUD, "security_groups")],
+            depends_on=[(_OPENNEBULA_SECTION, "security_groups")],
         )
 
 
-def cards(report: Report) -> None:
-    """A template's card with security groups is on a network that filters."""
+def check_template_nics(report: Report) -> None:
+    """Check that a template's NIC with security groups is on a network that filters."""
     site = report.site
-    known = virtual_networks(site)
+    networks_by_name = virtual_networks(site)
     for name, template in with_workers(site).templates.items():
-        written = template.attributes.get("NIC", [])
-        for card in written if isinstance(written, list) else [written]:
-            if not isinstance(card, dict) or str(card.get("SECURITY_GROUPS", "0")) == "0":
+        nics = template.attributes.get("NIC", [])
+        for nic in nics if isinstance(nics, list) else [nics]:
+            if not isinstance(nic, dict) or str(nic.get("SECURITY_GROUPS", "0")) == "0":
                 continue
-            network = known.get(str(card.get("NETWORK")))
+            network = networks_by_name.get(str(nic.get("NETWORK")))
             if network is not None and network.vn_mad not in FILTERING:
-                where = ("workers",) if name in site.workers else (_CLOUD, "templates")
+                section_path = (
+                    ("workers",) if name in site.workers else (_OPENNEBULA_SECTION, "templates")
+                )
                 report.problem(
-                    (*where, name, "attributes", "NIC"),
-                    f"the driver {network.vn_mad} of {card['NETWORK']!r} filters nothing, so"
+                    (*section_path, name, "attributes", "NIC"),
+                    f"the driver {network.vn_mad} of {nic['NETWORK']!r} filters nothing, so"
                     " SECURITY_GROUPS has no effect",
-                    f"{_USE_A_FILTER}, or remove SECURITY_GROUPS",
+                    f"{_USE_FILTER_HINT}, or remove SECURITY_GROUPS",
                 )

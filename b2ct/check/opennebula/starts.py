@@ -1,4 +1,4 @@
-"""Rules about starting many machines: the scheduler's limits, and the cache of images."""
+"""Rules about starting many VMs at once: the scheduler's limits, and the image cache."""
 
 from __future__ import annotations
 
@@ -8,43 +8,52 @@ from b2ct.check.report import Report
 from b2ct.derived import starts
 from b2ct.model import Role
 
-_SETTINGS: Final = ("opennebula", "settings")
-_PER_HOST: Final = ("opennebula", "starts_per_host")
-_PERCENT: Final = ("opennebula", "image_cache_percent")
+_SETTINGS_PATH: Final = ("opennebula", "settings")
+_STARTS_PER_HOST_PATH: Final = ("opennebula", "starts_per_host")
+_CACHE_PERCENT_PATH: Final = ("opennebula", "image_cache_percent")
 
 
-def limits(report: Report) -> None:
-    """Oned's own limits let it carry out what the scheduler plans."""
+def check_start_limits(report: Report) -> None:
+    """Check that oned's limits allow as many VM starts as the scheduler plans."""
     site = report.site
     if not site.opennebula.line.plans:
         return
     per_host = starts.starts_per_host(site)
-    hosts = len(site.with_role(Role.HYPERVISOR))
-    for name, needed in ((starts.PER_HOST, per_host), (starts.IN_ALL, per_host * hosts)):
-        if (own := starts.own_limit(site, name)) and own < needed:
-            # Without the key, the site is as a release has accepted it.
-            say = report.problem if site.opennebula.starts_per_host else report.note
-            say(
-                (*_SETTINGS, name),
-                f"is {own}, but the scheduler plans {needed} starts: the others wait for a timer",
+    host_count = len(site.with_role(Role.HYPERVISOR))
+    for name, planned_starts in (
+        (starts.PER_HOST, per_host),
+        (starts.IN_ALL, per_host * host_count),
+    ):
+        if (configured_limit := starts.own_limit(site, name)) and configured_limit < planned_starts:
+            # Without starts_per_host it is only a note, because an earlier release accepted such a
+            # site.
+            report_finding = report.problem if site.opennebula.starts_per_host else report.note
+            report_finding(
+                (*_SETTINGS_PATH, name),
+                f"is {configured_limit}, but the scheduler plans {planned_starts} starts: the"
+                " others wait for a timer",
                 "remove it: opennebula.starts_per_host sets all limits together",
-                depends_on=[_PER_HOST, ("nodes",)],
+                depends_on=[_STARTS_PER_HOST_PATH, ("nodes",)],
             )
 
 
-def image_cache(report: Report) -> None:
-    """The cache has a datastore to serve, and none uses the vendor's without its guard."""
+def check_image_cache(report: Report) -> None:
+    """Check that b2ct's image cache serves a datastore; note uses of the unguarded cache."""
     site = report.site
-    bare = starts.cached_datastores(site, bare=True)
-    for name in bare:
+    unguarded_stores = starts.cached_datastores(site, bare=True)
+    for name in unguarded_stores:
         report.note(
             ("opennebula", "datastores", name, "attributes", "CACHE_ENABLE"),
             "a VM fails to start when OpenNebula's cache is full",
             "write CACHE_ENABLE: false, and set opennebula.image_cache_percent",
         )
-    if site.opennebula.image_cache_percent and not bare and not starts.cached_datastores(site):
+    if (
+        site.opennebula.image_cache_percent
+        and not unguarded_stores
+        and not starts.cached_datastores(site)
+    ):
         report.problem(
-            _PERCENT,
+            _CACHE_PERCENT_PATH,
             "only the transfer driver local of OpenNebula 7 has a cache, and no datastore of"
             " images has that driver",
             "remove it",

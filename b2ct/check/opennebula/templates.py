@@ -1,4 +1,4 @@
-"""Rules about templates of virtual machines, which OpenNebula reads only when a machine starts."""
+"""Rules about VM templates, which OpenNebula itself validates only when a VM starts."""
 
 from __future__ import annotations
 
@@ -12,90 +12,99 @@ from b2ct.documents.yaml_path import YamlPath
 from b2ct.model.vault_values import vault_variable
 from b2ct.text.suggest import nearest
 
-_IN_MB: Final = "write it in MB, without a unit"
-#: Attributes that must be numbers, with what to write.
-_NUMBERS: Final = {"CPU": "write digits only", "VCPU": "write digits only", "MEMORY": _IN_MB}
-#: Its console is ttyS0, and the script that grows its disk stops the boot if it cannot write there
-#: (bpg/terraform-provider-proxmox, issue 1639). OpenNebula gives a VM no serial port.
-_NEEDS_SERIAL_PORT: Final = "debian-12-cloud"
-_SERIAL_PORT: Final = """RAW: {TYPE: kvm, DATA: "<devices><serial type='pty'/></devices>"}"""
+_IN_MB_HINT: Final = "write it in MB, without a unit"
+#: Attributes that must be numbers, each with the hint for a wrong value.
+_NUMERIC_ATTRIBUTES: Final = {
+    "CPU": "write digits only",
+    "VCPU": "write digits only",
+    "MEMORY": _IN_MB_HINT,
+}
+#: This image's console is ttyS0, and the script that grows its disk stops the boot if it cannot
+#: write there (bpg/terraform-provider-proxmox, issue 1639). OpenNebula gives a VM no serial port.
+_IMAGE_NEEDING_SERIAL: Final = "debian-12-cloud"
+_SERIAL_PORT_YAML: Final = """RAW: {TYPE: kvm, DATA: "<devices><serial type='pty'/></devices>"}"""
 
 
-def numbers(report: Report) -> None:
-    """Processors, memory and disks have sizes that OpenNebula can read."""
+def check_numeric_sizes(report: Report) -> None:
+    """Check that each template's CPU, VCPU, MEMORY and disk sizes are positive numbers."""
     for name, template in report.site.opennebula.templates.items():
         path: YamlPath = ("opennebula", "templates", name, "attributes")
-        sizes = [(path, key, template.attributes.get(key), _NUMBERS[key]) for key in _NUMBERS]
-        for disk, values in _parts(path, template.attributes, "DISK"):
-            sizes.append((disk, "SIZE", values.get("SIZE"), _IN_MB))
-        for where, key, value, hint in sizes:
-            if value is not None and not _is_number(value) and not vault_variable(value):
-                report.problem((*where, key), f"{value!r} is not a number", hint)
+        sizes = [
+            (path, key, template.attributes.get(key), _NUMERIC_ATTRIBUTES[key])
+            for key in _NUMERIC_ATTRIBUTES
+        ]
+        for disk_path, vector in _vectors(path, template.attributes, "DISK"):
+            sizes.append((disk_path, "SIZE", vector.get("SIZE"), _IN_MB_HINT))
+        for parent_path, key, value, hint in sizes:
+            if value is not None and not _is_positive_number(value) and not vault_variable(value):
+                report.problem((*parent_path, key), f"{value!r} is not a number", hint)
 
 
-def references(report: Report) -> None:
-    """Images and networks of templates are the site's, unless OpenNebula had them before b2ct."""
+def check_references(report: Report) -> None:
+    """Note images and networks that a template names, but that site.yml does not define."""
     site = report.site
     images = (site.opennebula.images, "image", "add it to opennebula.images")
     networks = (virtual_networks(site), "virtual network", "give a network vm_ranges")
     for name, template in site.opennebula.templates.items():
         path: YamlPath = ("opennebula", "templates", name, "attributes")
-        for part, key, (known, what, remedy) in (
+        for vector_name, key, (known_names, kind, remedy) in (
             ("DISK", "IMAGE", images),
             ("NIC", "NETWORK", networks),
         ):
-            for where, values in _parts(path, template.attributes, part):
+            for vector_path, vector in _vectors(path, template.attributes, vector_name):
                 if (
-                    key in values
-                    and str(values[key]) not in known
-                    and not vault_variable(values[key])
+                    key in vector
+                    and str(vector[key]) not in known_names
+                    and not vault_variable(vector[key])
                 ):
-                    near = nearest(str(values[key]), known)
+                    suggestion = nearest(str(vector[key]), known_names)
                     report.note(
-                        (*where, key),
-                        f"the site has no {what} {values[key]!r}",
-                        f"did you mean {near!r}?"
-                        if near
+                        (*vector_path, key),
+                        f"the site has no {kind} {vector[key]!r}",
+                        f"did you mean {suggestion!r}?"
+                        if suggestion
                         else f"{remedy}, unless OpenNebula has it already",
                         depends_on=[("opennebula",), ("networks",)],
                     )
 
 
-def serial_port(report: Report) -> None:
-    """A VM that grows the disk of Debian 12's cloud image has a serial port."""
+def check_serial_port(report: Report) -> None:
+    """Note VMs that enlarge the disk of Debian 12's cloud image, but have no serial port."""
     site = report.site
     images = site.opennebula.images
-    affected = [name for name, image in images.items() if image.cloud_image == _NEEDS_SERIAL_PORT]
-    if not affected:
+    affected_images = [
+        name for name, image in images.items() if image.cloud_image == _IMAGE_NEEDING_SERIAL
+    ]
+    if not affected_images:
         return
     for name, template in with_workers(site).templates.items():
         raw = str(template.attributes.get("RAW", ""))
         if "<serial" in raw or "<console" in raw:
             continue
         path: YamlPath = ("opennebula", "templates", name, "attributes")
-        for where, disk in _parts(path, template.attributes, "DISK"):
-            if str(disk.get("IMAGE")) in affected and "SIZE" in disk:
+        for disk_path, disk in _vectors(path, template.attributes, "DISK"):
+            if str(disk.get("IMAGE")) in affected_images and "SIZE" in disk:
                 report.note(
-                    ("workers", name, "image") if name in site.workers else (*where, "SIZE"),
-                    f"{_NEEDS_SERIAL_PORT} panics at its first boot if its disk was enlarged and"
+                    ("workers", name, "image") if name in site.workers else (*disk_path, "SIZE"),
+                    f"{_IMAGE_NEEDING_SERIAL} panics at its first boot if its disk was enlarged and"
                     " the VM has no serial port",
-                    f"use debian-13-cloud, or add to the attributes {_SERIAL_PORT}",
+                    f"use debian-13-cloud, or add to the attributes {_SERIAL_PORT_YAML}",
                     depends_on=[("opennebula",)],
                 )
 
 
-def _parts(
+def _vectors(
     path: YamlPath, attributes: dict[str, Any], key: str
 ) -> Iterator[tuple[YamlPath, dict[str, Any]]]:
-    """Yield the disks or network cards of a template, which may be one or a list, with paths."""
-    found = attributes.get(key)
-    listed = isinstance(found, list)
-    for position, one in enumerate(found if isinstance(found, list) else [found]):
-        if isinstance(one, dict):
-            yield ((*path, key, position) if listed else (*path, key)), one
+    """Yield (path, vector) for each DISK or NIC of a template, given singly or as a list."""
+    value = attributes.get(key)
+    is_list = isinstance(value, list)
+    for position, vector in enumerate(value if isinstance(value, list) else [value]):
+        if isinstance(vector, dict):
+            yield ((*path, key, position) if is_list else (*path, key)), vector
 
 
-def _is_number(value: object) -> bool:
+def _is_positive_number(value: object) -> bool:
     try:
         return not isinstance(value, bool) and float(str(value)) > 0
     except ValueError:

@@ -1,4 +1,8 @@
-"""Notes about attributes that OpenNebula stores, but does not read where they stand."""
+"""Notes about attributes that OpenNebula stores, but does not read in their context.
+
+A context is a key of ``readers.attribute_specs``: an object kind such as ``host``, a vector such as
+``template/DISK``, or a kind with conditions such as ``datastore:system+ssh``.
+"""
 
 from __future__ import annotations
 
@@ -6,7 +10,7 @@ import re
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final
 
-from b2ct.check.opennebula.readers import Read, find, places
+from b2ct.check.opennebula.readers import AttributeSpec, attribute_specs, find_spec
 from b2ct.check.report import Report
 from b2ct.derived.datastores import NO_DRIVER, datastores
 from b2ct.derived.vlans import sriov_vlan
@@ -18,35 +22,35 @@ from b2ct.model.opennebula.lines import is_newer_than_table
 from b2ct.model.vault_values import vault_variable
 from b2ct.text.suggest import distance, nearest
 
-_CLOUD: Final = "opennebula"
-_PAGE: Final = "docs/reference/opennebula-objects.md, Attributes without effect"
-#: The sections of the site file, by the table's name for their kind.
-_SECTIONS: Final = {
+_OPENNEBULA_SECTION: Final = "opennebula"
+_DOCS_PAGE: Final = "docs/reference/opennebula-objects.md, Attributes without effect"
+#: The section of the site file for each object kind of ``data/attributes.txt``.
+_SECTION_BY_KIND: Final = {
     kind: "virtual_networks" if kind == "network" else f"{kind}s"
     for kind in (
         *("template", "host", "cluster", "datastore", "network", "image", "security_group"),
         *("user", "group", "hook", "backup_job"),
     )
 }
-_DATASTORE_TYPES: Final = {
+_DATASTORE_TYPE_TEXTS: Final = {
     "image": "in an image datastore",
     "system": "in a system datastore",
     "backup": "in a backup datastore",
 }
-#: Places where attributes of the admin's own are usual, for the scheduler or for guests.
-_OPEN: Final = ("template", "template/CONTEXT", "host", "cluster", "user")
-#: Common names that an admin may use for own attributes in the places of ``_OPEN``.
-_EVERYDAY: Final = re.compile(
+#: Contexts in which custom attributes are usual, for the scheduler or for guests.
+_OPEN_CONTEXTS: Final = ("template", "template/CONTEXT", "host", "cluster", "user")
+#: Common names that an admin may use for custom attributes in ``_OPEN_CONTEXTS``.
+_COMMON_CUSTOM_NAMES: Final = re.compile(
     "NAME|ID|TYPE|ROLE|MODE|MODEL|VENDOR|CLASS|DEVICE|SERIAL|UUID|PROFILE|PRIORITY|POLICY|STATE"
     "|SOURCE|PATH|SSH|EMAIL|OS|CPU|CORES|SOCKETS|THREADS|HYPERVISOR|ARCH|MACHINE|TIME|IP|IP6"
 )
-#: What the web interface shows of every object, and b2ct's own.
-_ANYWHERE: Final = re.compile(r"DESCRIPTION|LABELS|B2CT_\w+")
-_REPEATED: Final = ("DISK", "NIC", "NIC_ALIAS", "PCI", "RAW", "NUMA_NODE", "SCHED_ACTION")
+#: Attributes that the web interface shows for every object, and b2ct's own.
+_ALLOWED_ANYWHERE: Final = re.compile(r"DESCRIPTION|LABELS|B2CT_\w+")
+_REPEATABLE_VECTORS: Final = ("DISK", "NIC", "NIC_ALIAS", "PCI", "RAW", "NUMA_NODE", "SCHED_ACTION")
 #: Kinds whose template keeps one value of each name: ``replace_mode`` of oned's Template.
-_ONE_VALUE: Final = ("user", "image", "backup_job")
-#: By form of the table: the pattern of its values, and what to write.
-_FORMS: Final = {
+_SINGLE_VALUE_KINDS: Final = ("user", "image", "backup_job")
+#: For each value form in ``data/attributes.txt``: the pattern of valid values, and the hint.
+_VALUE_FORMS: Final = {
     "?": ("YES|NO", "write true or false, without quotes"),
     "#": (r"-?[\d.]+(e[-+]?\d+)?", "write a number, without a unit"),
     "%": (r"-?[\d.]+%?", "write a number without a unit, or a percentage"),
@@ -54,267 +58,339 @@ _FORMS: Final = {
     "#,#": (r"\d+( *, *\d+)*,?", "write IDs, not names, with commas between them"),
     "boot": (r"((disk|nic)\d+,?)+", "write devices such as disk0,nic0"),
 }
-#: VirtualMachineParser.cc.
-_NO_NIC_DEFAULTS: Final = ("NETWORK", "NETWORK_ID", "NETWORK_UID", "NETWORK_UNAME")
-#: By vector: keys that count only beside another, and that key.
-_NEEDS: Final = {
+#: Keys that oned refuses in NIC_DEFAULT (its ``VirtualMachineParser.cc``).
+_BANNED_IN_NIC_DEFAULT: Final = ("NETWORK", "NETWORK_ID", "NETWORK_UID", "NETWORK_UNAME")
+#: By vector: a pattern of keys that take effect only together with another key, and that key.
+_REQUIRES_KEY: Final = {
     "template/RAW": ("DATA", "TYPE"),
     "template/INPUT": ("BUS", "TYPE"),
     "template/NIC": ("SCHED_REQUIREMENTS|SCHED_RANK", "NETWORK_MODE"),
 }
-#: By vector: keys that oned overwrites or leaves unread beside others, and those others.
-_YIELDS: Final = {
+#: By vector: a pattern of keys that oned overwrites or ignores if other keys are set, and those
+#: keys.
+_OVERRIDDEN_BY: Final = {
     "template/DISK": ("DRIVER|FORMAT|FS|TYPE", ("IMAGE", "IMAGE_ID")),
     "template/NIC": ("BRIDGE|BRIDGE_TYPE|VN_MAD", ("NETWORK", "NETWORK_ID")),
     "template/CONTEXT": ("ETH0_(IP|MAC|MASK|NETWORK|GATEWAY|DNS|SEARCH_DOMAIN)", ("NETWORK",)),
 }
 
 
-def attributes(report: Report) -> None:
-    """Each attribute is one that the site's release reads in this place, and in this form."""
+def check_attributes(report: Report) -> None:
+    """Check that the OpenNebula release reads each attribute in its context and its form."""
     site = report.site
     if is_newer_than_table(site.opennebula.version):
         return
-    objects = list(_objects(site))
-    rules = _Rules(report, [given for _, _, _, given in objects])
-    for path, kind, drivers, given in objects:
-        own = [place for place in places() if place.startswith(f"{kind}:")]
+    objects = list(_objects_to_check(site))
+    checker = _AttributeChecker(report, [attributes for _, _, _, attributes in objects])
+    for path, kind, drivers, attributes in objects:
+        driver_contexts = [
+            context for context in attribute_specs() if context.startswith(f"{kind}:")
+        ]
         if drivers is not None:
-            own = [place for place in own if set(_conditions(place)) <= set(drivers)]
-        known: dict[str, Read] = {}
-        for applicable_place in (kind, *own):
-            known.update(places().get(applicable_place, {}))
-        for name, value in given.items():
-            vector = places().get(f"{kind}/{name}")
-            if kind in _ONE_VALUE and isinstance(value, list) and len(value) > 1:
+            driver_contexts = [
+                context
+                for context in driver_contexts
+                if set(_context_conditions(context)) <= set(drivers)
+            ]
+        specs: dict[str, AttributeSpec] = {}
+        for applicable_context in (kind, *driver_contexts):
+            specs.update(attribute_specs().get(applicable_context, {}))
+        for name, value in attributes.items():
+            vector_specs = attribute_specs().get(f"{kind}/{name}")
+            if kind in _SINGLE_VALUE_KINDS and isinstance(value, list) and len(value) > 1:
                 hint = "write one value; several ssh keys go into one text, one on each line"
                 report.fault((*path, name), "oned keeps only the last of these", hint)
-            elif vector is not None:
-                rules.vector((*path, name), f"{kind}/{name}", vector, value)
-            elif kind == "setting":  # frontend.settings judges its name
-                if name in known:
-                    rules.value((*path, name), known[name], value)
-            elif drivers is not None or name in known:
-                rules.single((*path, name), kind, known, value)
+            elif vector_specs is not None:
+                checker.check_vector((*path, name), f"{kind}/{name}", vector_specs, value)
+            elif kind == "setting":  # frontend.check_oned_settings checks its name
+                if name in specs:
+                    checker.check_value((*path, name), specs[name], value)
+            elif drivers is not None or name in specs:
+                checker.check_single((*path, name), kind, specs, value)
 
 
-def _objects(site: Site) -> Iterator[tuple[YamlPath, str, list[str] | None, Mapping[str, Any]]]:
-    """Yield path, kind, drivers and attributes; the drivers are None if they may read anything.
+def _objects_to_check(
+    site: Site,
+) -> Iterator[tuple[YamlPath, str, list[str] | None, Mapping[str, Any]]]:
+    """Yield the path, kind, drivers and attributes of each object, and of oned's settings.
 
-    The type of a datastore is listed with its drivers.
+    A datastore's type is listed with its drivers. The drivers are None if one is unknown or the
+    dummy driver, and so may read any attribute.
     """
     cloud = site.opennebula
-    templates = [one.attributes for one in cloud.templates.values()]
-    templates += [one.attributes for one in site.workers.values()]
+    templates = [template.attributes for template in cloud.templates.values()]
+    templates += [worker_group.attributes for worker_group in site.workers.values()]
     # The NIC itself tags the packets of an SR-IOV virtual function, whatever the network's driver.
-    passed = set()
+    pci_networks = set()
     for template_attributes in templates:
-        for _, device in _each((), template_attributes.get("PCI")):
+        for _, device in _each_value((), template_attributes.get("PCI")):
             if isinstance(device, dict):
-                passed.add(device.get("NETWORK"))
-    for kind, section in _SECTIONS.items():
-        for name, one in getattr(cloud, section).items():
+                pci_networks.add(device.get("NETWORK"))
+    for kind, section in _SECTION_BY_KIND.items():
+        for name, entry in getattr(cloud, section).items():
             drivers: list[str] = []
-            packaged = {*cloud.line.ds_mads, *cloud.line.tm_mads}
+            packaged_drivers = {*cloud.line.ds_mads, *cloud.line.tm_mads}
             if kind == "datastore":
                 store = datastores(site)[name]
-                drivers = [it for it in (store.ds_mad, store.tm_mad) if it and it != NO_DRIVER]
+                drivers = [
+                    driver
+                    for driver in (store.ds_mad, store.tm_mad)
+                    if driver and driver != NO_DRIVER
+                ]
                 drivers.append("image" if store.type is DatastoreType.FILE else store.type.value)
-                packaged |= _DATASTORE_TYPES.keys()
+                packaged_drivers |= _DATASTORE_TYPE_TEXTS.keys()
             elif kind == "network":
-                has_pci_nics = name in passed or sriov_vlan(site, wiring(site, name, one))
-                drivers = [one.vn_mad, *(["802.1Q"] if has_pci_nics else [])]
-                packaged = {"fw", "bridge", "802.1Q", "vxlan", "ovswitch", "ovswitch_vxlan"}
-            is_known = packaged.issuperset(drivers) and "dummy" not in drivers
-            path = (_CLOUD, section, name, "attributes")
-            yield path, kind, drivers if is_known else None, one.attributes
+                has_pci_nics = name in pci_networks or sriov_vlan(site, wiring(site, name, entry))
+                drivers = [entry.vn_mad, *(["802.1Q"] if has_pci_nics else [])]
+                packaged_drivers = {"fw", "bridge", "802.1Q", "vxlan", "ovswitch", "ovswitch_vxlan"}
+            is_known = packaged_drivers.issuperset(drivers) and "dummy" not in drivers
+            path = (_OPENNEBULA_SECTION, section, name, "attributes")
+            yield path, kind, drivers if is_known else None, entry.attributes
     for name, workers in site.workers.items():
         yield ("workers", name, "attributes"), "template", [], workers.attributes
-    yield (_CLOUD, "settings"), "setting", [], cloud.settings
+    yield (_OPENNEBULA_SECTION, "settings"), "setting", [], cloud.settings
 
 
-class _Rules:
-    """Judges attributes. A name that a value uses, as SCHED_REQUIREMENTS does, is read."""
+class _AttributeChecker:
+    """Validates attributes. A name counts as read if a value such as SCHED_REQUIREMENTS uses it."""
 
-    def __init__(self, report: Report, everything: Iterable[Mapping[str, Any]]) -> None:
+    def __init__(self, report: Report, all_attributes: Iterable[Mapping[str, Any]]) -> None:
         self._report = report
         self._cloud = report.site.opennebula
-        self._told = {one.message.partition(": ")[0] for one in report.notes}
-        self._told |= {one.message.partition(": ")[0] for one in report.problems}
-        self._used = {word for given in everything for word in _words(given)}
+        self._reported_paths = {note.message.partition(": ")[0] for note in report.notes}
+        self._reported_paths |= {problem.message.partition(": ")[0] for problem in report.problems}
+        self._referenced = {
+            name for attributes in all_attributes for name in _referenced_names(attributes)
+        }
 
-    def vector(self, path: YamlPath, place: str, known: Mapping[str, Read], value: object) -> None:
+    def check_vector(
+        self, path: YamlPath, context: str, specs: Mapping[str, AttributeSpec], value: object
+    ) -> None:
+        """Check a vector attribute such as DISK: its release lines, repetition and each key."""
         name = str(path[-1])
-        lines = sorted({line for one in known.values() for line in one.lines})
-        if self._cloud.line.name not in lines:
-            instead = "write it below FIREEDGE" if name == "SUNSTONE" else ""
-            self._other_lines(path, lines, instead)
+        release_lines = sorted({line for spec in specs.values() for line in spec.lines})
+        if self._cloud.line.name not in release_lines:
+            hint_override = "write it below FIREEDGE" if name == "SUNSTONE" else ""
+            self._report_wrong_release(path, release_lines, hint_override)
             return
-        if name not in _REPEATED and not place.startswith("setting/") and "*" not in known:
-            self._once(path, value)
-        for where, one in _each(path, value):
-            if isinstance(one, dict):
-                for key, inner in one.items():
-                    if not self._is_idle((*where, key), place, one):
-                        self.single((*where, key), place, known, inner)
-            elif not _is_label(place):
-                example = next(key for key in known if key != "NAME").replace("*", "KEY")
+        if (
+            name not in _REPEATABLE_VECTORS
+            and not context.startswith("setting/")
+            and "*" not in specs
+        ):
+            self._check_not_repeated(path, value)
+        for item_path, item in _each_value(path, value):
+            if isinstance(item, dict):
+                for key, key_value in item.items():
+                    if not self._report_ineffective_key((*item_path, key), context, item):
+                        self.check_single((*item_path, key), context, specs, key_value)
+            elif not _is_label(context):
+                example = next(key for key in specs if key != "NAME").replace("*", "KEY")
                 hint = f"write it with keys, such as {name}: {{{example}: …}}"
-                self._say(where, "has no effect as a single value", hint)
+                self._add_finding(item_path, "has no effect as a single value", hint)
 
-    def single(self, path: YamlPath, place: str, known: Mapping[str, Read], value: object) -> None:
+    def check_single(
+        self, path: YamlPath, context: str, specs: Mapping[str, AttributeSpec], value: object
+    ) -> None:
+        """Check a single-valued attribute: that this release reads it here, and its value."""
         name = str(path[-1])
-        is_closed = "/" in place and place not in _OPEN
-        if read := find(known, name):
-            if self._cloud.line.name not in read.lines:
-                self._other_lines(path, read.lines)
+        is_closed = "/" in context and context not in _OPEN_CONTEXTS
+        if spec := find_spec(specs, name):
+            if self._cloud.line.name not in spec.lines:
+                self._report_wrong_release(path, spec.lines)
             elif isinstance(value, dict):
-                self._say(path, "has no effect with keys", f"write {name}: VALUE")
+                self._add_finding(path, "has no effect with keys", f"write {name}: VALUE")
             else:
-                self._once(path, value, "commas" if read.form == "#,#" else "blanks")
-                self.value(path, read, value)
-        elif not _ANYWHERE.fullmatch(name) and (name not in self._used or is_closed):
-            self._unknown(path, place, known)
+                self._check_not_repeated(path, value, "commas" if spec.form == "#,#" else "blanks")
+                self.check_value(path, spec, value)
+        elif not _ALLOWED_ANYWHERE.fullmatch(name) and (name not in self._referenced or is_closed):
+            self._report_unknown(path, context, specs)
 
-    def value(self, path: YamlPath, read: Read, value: object) -> None:
-        if not read.form or vault_variable(value) or isinstance(value, list | tuple):
+    def check_value(self, path: YamlPath, spec: AttributeSpec, value: object) -> None:
+        """Report a value that does not have the form that OpenNebula expects."""
+        if not spec.form or vault_variable(value) or isinstance(value, list | tuple):
             return
-        # oned replaces these with its default, so a deployment fails. No empty one has an effect.
+        # oned replaces invalid values of these attributes with its default, so a deployment fails.
+        # An empty value of any other attribute has no effect.
         is_fault = path[1] == "backup_jobs" or (path[1], path[-1]) == ("hooks", "REMOTE")
         text = str(value).strip()
         if isinstance(value, bool):
             text = "YES" if value else "NO"
-        words = f"choose from: {read.form.replace('|', ', ')}"
-        pattern, hint = _FORMS.get(read.form, (read.form, words))
+        choices_hint = f"choose from: {spec.form.replace('|', ', ')}"
+        pattern, hint = _VALUE_FORMS.get(spec.form, (spec.form, choices_hint))
         if (text or is_fault) and not re.fullmatch(pattern, text, re.IGNORECASE):
-            self._say(path, f"OpenNebula does not understand {text!r} here", hint, fault=is_fault)
+            self._add_finding(
+                path, f"OpenNebula does not understand {text!r} here", hint, fault=is_fault
+            )
 
-    def _is_idle(self, path: YamlPath, place: str, vector: Mapping[str, object]) -> bool:
-        """Report a key that has no effect because of the others in its vector."""
-        if place == "template/NIC_DEFAULT" and path[-1] in _NO_NIC_DEFAULTS:
+    def _report_ineffective_key(
+        self, path: YamlPath, context: str, vector: Mapping[str, object]
+    ) -> bool:
+        """Report a key that has no effect in its vector; return whether it was reported."""
+        if context == "template/NIC_DEFAULT" and path[-1] in _BANNED_IN_NIC_DEFAULT:
             refusal = "OpenNebula refuses every VM with this default"
-            self._say(path, refusal, "write it in NIC", fault=True)
+            self._add_finding(path, refusal, "write it in NIC", fault=True)
             return True
-        keys, needed = _NEEDS.get(place, ("", ""))
-        if re.fullmatch(keys, str(path[-1])) and needed and needed not in vector:
-            self._say(path, f"has no effect without {needed}", "add that, or remove this")
+        key_pattern, required_key = _REQUIRES_KEY.get(context, ("", ""))
+        if re.fullmatch(key_pattern, str(path[-1])) and required_key and required_key not in vector:
+            self._add_finding(
+                path, f"has no effect without {required_key}", "add that, or remove this"
+            )
             return True
-        keys, others = _YIELDS.get(place, ("", ()))
-        if not re.fullmatch(keys, str(path[-1])):
+        key_pattern, overriding_keys = _OVERRIDDEN_BY.get(context, ("", ()))
+        if not re.fullmatch(key_pattern, str(path[-1])):
             return False
-        for other in others:
-            if str(vector.get(other, "NO")).upper() not in ("NO", "FALSE"):
-                self._say(path, f"has no effect beside {other}, which decides it", "remove it")
+        for overriding_key in overriding_keys:
+            if str(vector.get(overriding_key, "NO")).upper() not in ("NO", "FALSE"):
+                self._add_finding(
+                    path, f"has no effect beside {overriding_key}, which decides it", "remove it"
+                )
                 return True
         return False
 
-    def _unknown(self, path: YamlPath, place: str, known: Mapping[str, Read]) -> None:
+    def _report_unknown(
+        self, path: YamlPath, context: str, specs: Mapping[str, AttributeSpec]
+    ) -> None:
+        """Report an attribute that is not read here, with where it is read or a likely spelling."""
         name = str(path[-1])
-        kind = place.partition("/")[0]
-        names = [key for key in known if "*" not in key]
-        names += [at.partition("/")[2] for at in places() if at.startswith(f"{place}/")]
-        if "/" in place and name in self._inherited():
+        kind = context.partition("/")[0]
+        known_names = [key for key in specs if "*" not in key]
+        known_names += [
+            other_context.partition("/")[2]
+            for other_context in attribute_specs()
+            if other_context.startswith(f"{context}/")
+        ]
+        if "/" in context and name in self._inherited_names():
             return
-        others = _readers(name, kind)
-        slip = next((key for key in names if _is_slip(name, key)), None)
-        if place == "template/CONTEXT" or (place in _OPEN and _EVERYDAY.fullmatch(name)):
-            others = []
-        if others:
-            hint = f"it counts {', or '.join(others[:3])}"
-        elif near := slip or (place not in _OPEN and nearest(name, names, likeness=0.75)):
-            hint = f"did you mean {near!r}?"
-        elif place in _OPEN:
+        other_contexts = _contexts_reading(name, kind)
+        intended_name = next((key for key in known_names if _is_typo_of(name, key)), None)
+        if context == "template/CONTEXT" or (
+            context in _OPEN_CONTEXTS and _COMMON_CUSTOM_NAMES.fullmatch(name)
+        ):
+            other_contexts = []
+        if other_contexts:
+            hint = f"it counts {', or '.join(other_contexts[:3])}"
+        elif suggestion := intended_name or (
+            context not in _OPEN_CONTEXTS and nearest(name, known_names, likeness=0.75)
+        ):
+            hint = f"did you mean {suggestion!r}?"
+        elif context in _OPEN_CONTEXTS:
             return
         else:
-            hint = f"remove it, unless a program of yours reads it; see {_PAGE}"
-        self._say(path, f"OpenNebula {self._cloud.version} does not read it here", hint)
+            hint = f"remove it, unless a program of yours reads it; see {_DOCS_PAGE}"
+        self._add_finding(path, f"OpenNebula {self._cloud.version} does not read it here", hint)
 
-    def _inherited(self) -> set[str]:
+    def _inherited_names(self) -> set[str]:
+        """Return the attribute names that oned's ``*_ATTR`` settings refer to."""
         settings = self._cloud.settings
-        return set(_words({key: settings[key] for key in settings if key.endswith("_ATTR")}))
+        return set(
+            _referenced_names({key: settings[key] for key in settings if key.endswith("_ATTR")})
+        )
 
-    def _once(self, path: YamlPath, value: object, between: str = "blanks") -> None:
+    def _check_not_repeated(self, path: YamlPath, value: object, separator: str = "blanks") -> None:
+        """Note a list of several values where OpenNebula reads only the first."""
         if isinstance(value, list) and len(value) > 1:
-            hint = f"write one value; several go into one text, with {between}"
-            self._say(path, "OpenNebula reads only the first of these", hint)
+            hint = f"write one value; several go into one text, with {separator}"
+            self._add_finding(path, "OpenNebula reads only the first of these", hint)
 
-    def _other_lines(self, path: YamlPath, lines: Iterable[str], instead: str = "") -> None:
-        hint = instead or f"remove it: it is for {', '.join(lines)}"
-        self._say(path, f"OpenNebula {self._cloud.version} does not read it", hint)
+    def _report_wrong_release(
+        self, path: YamlPath, release_lines: Iterable[str], hint_override: str = ""
+    ) -> None:
+        """Note an attribute that only other release lines of OpenNebula read."""
+        hint = hint_override or f"remove it: it is for {', '.join(release_lines)}"
+        self._add_finding(path, f"OpenNebula {self._cloud.version} does not read it", hint)
 
-    def _say(self, path: YamlPath, message: str, hint: str, *, fault: bool = False) -> None:
-        """Add a note, unless an earlier rule has already reported this attribute."""
-        if not any(dotted(path[:end]) in self._told for end in (len(path), _depth(path))):
-            say = self._report.fault if fault else self._report.note
-            say(path, message, hint, depends_on=[(_CLOUD, "version"), path[:3]])
+    def _add_finding(self, path: YamlPath, message: str, hint: str, *, fault: bool = False) -> None:
+        """Add a note or a fault, unless an earlier rule has already reported this attribute."""
+        if not any(
+            dotted(path[:length]) in self._reported_paths
+            for length in (len(path), _attribute_depth(path))
+        ):
+            report_finding = self._report.fault if fault else self._report.note
+            report_finding(
+                path, message, hint, depends_on=[(_OPENNEBULA_SECTION, "version"), path[:3]]
+            )
 
 
-def _depth(path: YamlPath) -> int:
-    """Return the length of the path of the attribute that a path is in."""
+def _attribute_depth(path: YamlPath) -> int:
+    """Return how many leading elements of a path identify the top-level attribute."""
     if path[1] == "settings":
         return 3  # opennebula.settings.ATTRIBUTE
-    if path[0] == _CLOUD:
+    if path[0] == _OPENNEBULA_SECTION:
         return 5  # opennebula.SECTION.NAME.attributes.ATTRIBUTE
     return 4  # workers.NAME.attributes.ATTRIBUTE
 
 
-def _is_label(place: str) -> bool:
-    """Whether a single value with the name of a vector is a usual label, such as a host's OS."""
-    return place.startswith(("host/", "cluster/")) and place.endswith(("/OS", "/DISK", "/NIC"))
+def _is_label(context: str) -> bool:
+    """Return whether a single value with a vector's name is a usual label, like a host's OS."""
+    return context.startswith(("host/", "cluster/")) and context.endswith(("/OS", "/DISK", "/NIC"))
 
 
-def _is_slip(name: str, known: str) -> bool:
-    if len(known) < 6:
-        allowed = 0
-    elif len(known) < 12:
-        allowed = 1
+def _is_typo_of(name: str, known_name: str) -> bool:
+    """Return whether ``name`` is probably a misspelling of ``known_name``."""
+    if len(known_name) < 6:
+        max_distance = 0
+    elif len(known_name) < 12:
+        max_distance = 1
     else:
-        allowed = 2
-    is_near = abs(len(name) - len(known)) <= allowed and distance(name, known) <= allowed
-    same = name.replace("_", "").rstrip("S") == known.replace("_", "").rstrip("S")
-    return same or (is_near and not name[-1].isdecimal())
+        max_distance = 2
+    is_near = (
+        abs(len(name) - len(known_name)) <= max_distance
+        and distance(name, known_name) <= max_distance
+    )
+    same_letters = name.replace("_", "").rstrip("S") == known_name.replace("_", "").rstrip("S")
+    return same_letters or (is_near and not name[-1].isdecimal())
 
 
-def _readers(name: str, kind: str) -> list[str]:
-    """Describe the places in which a name is read; only those in the same kind, if there are."""
-    found = [at for at, known in places().items() if name in known or at.endswith(f"/{name}")]
-    found = [at.removesuffix(f"/{name}") for at in found]
-    near = [at for at in found if re.split("[:/]", at)[0] == kind]
-    return list(dict.fromkeys(map(_described, near or found)))
+def _contexts_reading(name: str, kind: str) -> list[str]:
+    """Describe the contexts that read an attribute; only those of ``kind``, if any exist."""
+    contexts = [
+        context
+        for context, specs in attribute_specs().items()
+        if name in specs or context.endswith(f"/{name}")
+    ]
+    contexts = [context.removesuffix(f"/{name}") for context in contexts]
+    same_kind = [context for context in contexts if re.split("[:/]", context)[0] == kind]
+    return list(dict.fromkeys(map(_describe_context, same_kind or contexts)))
 
 
-def _conditions(place: str) -> list[str]:
-    """Return the type and the driver that a place such as ``datastore:system+ssh`` asks for."""
-    return re.split("[:+]", place)[1:]
+def _context_conditions(context: str) -> list[str]:
+    """Return the type and the driver that a context such as ``datastore:system+ssh`` needs."""
+    return re.split("[:+]", context)[1:]
 
 
-def _described(place: str) -> str:
-    kind, _, vector = place.partition("/")
-    if conditions := _conditions(kind):
-        phrases = (_DATASTORE_TYPES.get(word, f"with the driver {word}") for word in conditions)
+def _describe_context(context: str) -> str:
+    """Return a phrase for messages that describes a context, such as "in DISK of templates"."""
+    kind, _, vector = context.partition("/")
+    if conditions := _context_conditions(kind):
+        phrases = (
+            _DATASTORE_TYPE_TEXTS.get(condition, f"with the driver {condition}")
+            for condition in conditions
+        )
         return " ".join(phrases)
     if kind == "quota":
         return f"in quota.{vector}"
-    section = _SECTIONS.get(kind, "settings")
+    section = _SECTION_BY_KIND.get(kind, "settings")
     return f"in {vector} of {section}" if vector else f"in {section}"
 
 
-def _each(path: YamlPath, value: object) -> list[tuple[YamlPath, object]]:
+def _each_value(path: YamlPath, value: object) -> list[tuple[YamlPath, object]]:
+    """Return a single value, or each item of a list, with its path."""
     if isinstance(value, list | tuple):
-        return [((*path, position), one) for position, one in enumerate(value)]
+        return [((*path, position), item) for position, item in enumerate(value)]
     return [(path, value)]
 
 
-def _words(value: object, key: str = "") -> Iterator[str]:
+def _referenced_names(value: object, key: str = "") -> Iterator[str]:
     """Yield the names that variables, the scheduler's expressions and settings refer to."""
     if isinstance(value, Mapping):
         if key == "USER_INPUTS":
             yield from value
-        for inner, part in value.items():
-            yield from _words(part, inner)
+        for child_key, child in value.items():
+            yield from _referenced_names(child, child_key)
     elif isinstance(value, list | tuple):
-        for part in value:
-            yield from _words(part, key)
+        for child in value:
+            yield from _referenced_names(child, key)
     elif key.endswith(("REQUIREMENTS", "RANK", "_ATTR", "_ATTRS", "_ATTRIBUTE")):
         yield from re.findall(r"\w+", str(value).upper())
     else:

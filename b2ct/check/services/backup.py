@@ -7,19 +7,19 @@ import re
 from b2ct.check.report import Report
 
 
-def repository(report: Report) -> None:
-    """The repository outlives the nodes, and its address holds no password."""
+def check_repository(report: Report) -> None:
+    """Check that the backup repository is not on a node, and its URL has no password."""
     site = report.site
     path = ("backup", "repository")
     if site.backup is None:
         return
-    address = re.match(
+    match = re.match(
         r"(?:sftp|rest|s3):(?:\w+:)?(?://)?(?:([^@/]*)@)?(\[[^]]*\]|[^:/]*)",
         re.sub(r"^(sftp:)(?!//)", r"\1//", site.backup.repository),
     )
-    if address is None:
+    if match is None:
         return
-    userinfo, server = address.groups()
+    userinfo, server = match.groups()
     if ":" in (userinfo or ""):
         hint = "give the credentials in restic's environment, such as RESTIC_REST_PASSWORD"
         report.problem(path, "the address holds a password", hint)

@@ -15,48 +15,50 @@ from b2ct.model.ports import SLURMD_PORT
 from b2ct.model.services.batch import BATCH_HOMES
 from b2ct.text.suggest import did_you_mean
 
-_SECTION: Final = "batch"
-_WORKERS: Final = "workers"
+_BATCH_SECTION: Final = "batch"
+_WORKERS_SECTION: Final = "workers"
 
 
-def controller(report: Report) -> None:
-    """The controller runs on a control node with Debian, whose disk its users cannot fill."""
+def check_controller(report: Report) -> None:
+    """Check that Slurm's controller is a Debian control node with a volume for user files."""
     site = report.site
     workers = batch_workers(site)
     if not workers:
         if site.batch.model_fields_set:
             report.note(
-                (_SECTION,),
+                (_BATCH_SECTION,),
                 "Slurm starts no workers, so this section is not used",
-                f"write started_by: slurm in {_WORKERS}, or remove the section",
+                f"write started_by: slurm in {_WORKERS_SECTION}, or remove the section",
             )
         return
-    control = site.with_role(Role.CONTROL)
+    control_nodes = site.with_role(Role.CONTROL)
     name = batch_node(site)
-    place: YamlPath = (_SECTION, "node")
-    if name not in control:
+    node_path: YamlPath = (_BATCH_SECTION, "node")
+    if name not in control_nodes:
         if site.batch.node is not None:
-            hint = did_you_mean(site.batch.node, control)
-            report.problem(place, f"{name!r} is not a control node", hint, depends_on=[("nodes",)])
+            hint = did_you_mean(site.batch.node, control_nodes)
+            report.problem(
+                node_path, f"{name!r} is not a control node", hint, depends_on=[("nodes",)]
+            )
         return
     release = site.release_of(site.nodes[name])
     if release.family is not Family.DEBIAN:
         report.problem(
-            place if site.batch.node else (_WORKERS, next(iter(workers)), "started_by"),
+            node_path if site.batch.node else (_WORKERS_SECTION, next(iter(workers)), "started_by"),
             f"the Slurm controller needs Debian; {name} has {release.title}",
             "name a control node with Debian: batch: {node: …}",
             depends_on=[("install", "release"), ("nodes",)],
         )
     if site.batch.node is None and front_end_pair(site) is not None:
         report.note(
-            (_WORKERS, next(iter(workers)), "started_by"),
+            (_WORKERS_SECTION, next(iter(workers)), "started_by"),
             f"the Slurm controller and the home directories stay on {name} in a failover, so the"
             " batch queue stops while that node is down",
             f"to confirm the node, write batch: {{node: {name}}}",
             depends_on=[("ha",), ("nodes",)],
         )
-    pair = pair_of(site, site.resolved[name])
-    if pair is not None and pair.mounts(BATCH_HOMES):
+    ha_pair = pair_of(site, site.resolved[name])
+    if ha_pair is not None and ha_pair.mounts(BATCH_HOMES):
         report.note(
             ("ha", "volumes"),
             f"{BATCH_HOMES} fails over, but the Slurm controller stays on {name}: jobs would lose"
@@ -67,22 +69,22 @@ def controller(report: Report) -> None:
     elif (site.batch.users or site.grid) and not any(
         volume.mount == BATCH_HOMES for volume in site.resolved[name].volumes.values()
     ):
-        files = "the users' home directories" if site.batch.users else "the files of grid jobs"
+        files_text = "the users' home directories" if site.batch.users else "the files of grid jobs"
         report.note(
-            (_SECTION, "users") if site.batch.users else ("grid",),
-            f"{files} are in {BATCH_HOMES} on {name}, which has no volume for them:"
+            (_BATCH_SECTION, "users") if site.batch.users else ("grid",),
+            f"{files_text} are in {BATCH_HOMES} on {name}, which has no volume for them:"
             " they could fill the system disk",
             f"add a volume with mount: {BATCH_HOMES}",
             depends_on=[("hardware",), ("nodes",)],
         )
 
 
-def users(report: Report) -> None:
-    """Each user has one account, which no admin has."""
+def check_users(report: Report) -> None:
+    """Check that batch users have distinct names, and that none is an admin."""
     admins = {admin.name for admin in report.site.site.admins}
-    seen: set[str] = set()
+    seen_names: set[str] = set()
     for position, user in enumerate(report.site.batch.users):
-        path: YamlPath = (_SECTION, "users", position, "name")
+        path: YamlPath = (_BATCH_SECTION, "users", position, "name")
         if user.name in admins:
             report.problem(
                 path,
@@ -90,20 +92,20 @@ def users(report: Report) -> None:
                 "choose another login name for submitting jobs",
                 depends_on=[("site", "admins")],
             )
-        elif user.name in seen:
+        elif user.name in seen_names:
             report.problem(path, f"{user.name!r} is listed twice", "remove one of the two")
-        seen.add(user.name)
+        seen_names.add(user.name)
 
 
-def shares(report: Report) -> None:
-    """With fair share, each user is in a group that has a share."""
+def check_shares(report: Report) -> None:
+    """Check that, with fair share, each user is in a group that has a share."""
     batch = report.site.batch
     if "root" in batch.shares:
         report.problem(
-            (_SECTION, "shares", "root"), "Slurm has an account 'root'", "choose another name"
+            (_BATCH_SECTION, "shares", "root"), "Slurm has an account 'root'", "choose another name"
         )
     for position, user in enumerate(batch.users):
-        path: YamlPath = (_SECTION, "users", position)
+        path: YamlPath = (_BATCH_SECTION, "users", position)
         if user.group is None and batch.shares:
             report.problem(
                 path,
@@ -118,57 +120,62 @@ def shares(report: Report) -> None:
                 did_you_mean(user.group, batch.shares)
                 if batch.shares
                 else f"add shares: {{{user.group}: 1}}",
-                depends_on=[(_SECTION, "shares")],
+                depends_on=[(_BATCH_SECTION, "shares")],
             )
 
 
-def images(report: Report) -> None:
-    """The workers' image has Slurm's daemon."""
-    for name, one in batch_workers(report.site).items():
-        image = report.site.opennebula.images.get(one.image)
-        ident = image.cloud_image if image is not None else None
-        # A published image may be one for workers, with Slurm's daemon.
-        if ident is not None and ident != WORKER_IMAGE and not is_published(ident):
+def check_worker_images(report: Report) -> None:
+    """Check that batch workers do not use a plain cloud image, which lacks slurmd."""
+    for name, workers in batch_workers(report.site).items():
+        image = report.site.opennebula.images.get(workers.image)
+        cloud_image = image.cloud_image if image is not None else None
+        # A published image may be a worker image that has slurmd.
+        if (
+            cloud_image is not None
+            and cloud_image != WORKER_IMAGE
+            and not is_published(cloud_image)
+        ):
             report.problem(
-                (_WORKERS, name, "image"),
-                f"{one.image!r} is a distribution's cloud image, without Slurm's daemon",
+                (_WORKERS_SECTION, name, "image"),
+                f"{workers.image!r} is a distribution's cloud image, without Slurm's daemon",
                 f"name an image with cloud_image: {WORKER_IMAGE}",
-                depends_on=[("opennebula", "images", one.image)],
+                depends_on=[("opennebula", "images", workers.image)],
             )
 
 
-def reach(report: Report) -> None:
-    """The controller and its workers can reach each other."""
+def check_connectivity(report: Report) -> None:
+    """Check that the Slurm controller and its workers can reach each other."""
     site = report.site
     node = site.resolved.get(batch_node(site) or "")
-    for name, one in batch_workers(site).items():
-        virtual = virtual_networks(site).get(one.network)
-        if node is None or virtual is None:
+    for name, workers in batch_workers(site).items():
+        virtual_network = virtual_networks(site).get(workers.network)
+        if node is None or virtual_network is None:
             continue
-        path: YamlPath = (_WORKERS, name, "network")
-        below = virtual.network or one.network
-        network = site.networks.get(below)
-        attached = below in (link.network_name for link in node.links)
+        path: YamlPath = (_WORKERS_SECTION, name, "network")
+        network_name = virtual_network.network or workers.network
+        network = site.networks.get(network_name)
+        is_attached = network_name in (link.network_name for link in node.links)
         if network is not None and network.nat:
             report.problem(
                 path,
-                f"{one.network!r} has NAT, so the Slurm controller cannot connect to its workers",
+                f"{workers.network!r} has NAT, so the Slurm controller cannot connect to"
+                " its workers",
                 "name a network without nat",
-                depends_on=[("networks", below)],
+                depends_on=[("networks", network_name)],
             )
-        elif network is not None and not attached and not _has_gateway(network):
+        elif network is not None and not is_attached and not _has_gateway(network):
             report.problem(
                 path,
-                f"workers in {one.network!r} cannot reach the Slurm controller on {node.name}: the"
-                " network has no gateway, and the node is not attached to it",
+                f"workers in {workers.network!r} cannot reach the Slurm controller on"
+                f" {node.name}: the network has no gateway, and the node is not attached to it",
                 f"attach {node.name} to the network, or name another one",
-                depends_on=[("networks", below), ("nodes", node.name), ("hardware",)],
+                depends_on=[("networks", network_name), ("nodes", node.name), ("hardware",)],
             )
-        if _closed(site, virtual):
+        if _blocks_slurmd(site, virtual_network):
             report.problem(
                 path,
-                f"the security groups of {one.network!r} do not let the Slurm controller connect"
-                f" to TCP port {SLURMD_PORT} of its workers",
+                f"the security groups of {workers.network!r} do not let the Slurm controller"
+                f" connect to TCP port {SLURMD_PORT} of its workers",
                 "allow it in a rule:"
                 f" {{protocol: tcp, direction: inbound, ports: '{SLURMD_PORT}'}}",
                 depends_on=[("opennebula",)],
@@ -176,11 +183,13 @@ def reach(report: Report) -> None:
 
 
 def _has_gateway(network: Network) -> bool:
-    return any(side is not None and side.gateway for side in (network.ipv4, network.ipv6))
+    return any(
+        ip_config is not None and ip_config.gateway for ip_config in (network.ipv4, network.ipv6)
+    )
 
 
-def _closed(site: Site, network: CloudNetwork) -> bool:
-    """Whether the groups of a network are known, and none of their rules opens slurmd's port."""
+def _blocks_slurmd(site: Site, network: CloudNetwork) -> bool:
+    """Return whether a network's security groups are all known, and none opens slurmd's port."""
     groups = [site.opennebula.security_groups.get(name) for name in network.security_groups or ()]
     if not groups:
         return False

@@ -1,4 +1,4 @@
-"""Rules about the cache and CVMFS: who may use it, what it may fetch, and whether it fits."""
+"""Rules about the Squid cache and CVMFS: allowed clients and destinations, and the cache's size."""
 
 from __future__ import annotations
 
@@ -28,79 +28,81 @@ from b2ct.model import (
 from b2ct.model.ports import SQUID_DESTINATION_PORTS
 
 #: Where each flavour keeps its objects.
-_FOLDERS: Final = {
+_CACHE_DIR_BY_FLAVOUR: Final = {
     SquidFlavour.DISTRIBUTION: "/var/spool/squid",
     SquidFlavour.FRONTIER: "/var/cache/squid",
 }
-#: The part of its own partition that squid may fill; the rest is for its index and the
-#: file system (Squid's own advice).
-_OWN_SHARE: Final = 0.8
-#: The same where it shares a partition with the system, as the role ``squid`` does it.
-_SYSTEM_SHARE: Final = 0.5
-_SYSTEM: Final = ("/", "/var", "/var/spool", "/var/cache")
-_LEAST: Final = 1 << 30
-#: Shortest prefixes: a larger network than this belongs to more than one site.
-_WIDEST: Final = {4: 8, 6: 24}
+#: The fraction of a dedicated volume that Squid may fill; the rest is for its index and the file
+#: system (Squid's own advice).
+_OWN_VOLUME_SHARE: Final = 0.8
+#: The fraction of a volume that it shares with the system, as in the role ``squid``.
+_SYSTEM_VOLUME_SHARE: Final = 0.5
+_SYSTEM_MOUNTS: Final = ("/", "/var", "/var/spool", "/var/cache")
+_MIN_CACHE_BYTES: Final = 1 << 30
+#: The shortest allowed prefix by IP version: a larger network belongs to more than one site.
+_MIN_PREFIX_LENGTH: Final = {4: 8, 6: 24}
 
 
-def _room(volumes: Mapping[str, Volume], folder: str) -> tuple[str, int | None, int]:
-    """Return where squid's cache is: mount point, size (None: rest), usable per cent."""
+def _cache_volume(volumes: Mapping[str, Volume], cache_dir: str) -> tuple[str, int | None, int]:
+    """Return the cache volume's mount point, size (None for ``rest``) and usable percentage."""
     mount = ""
     size = None
     for volume in volumes.values():
-        here = volume.mount
-        if here is None or not f"{folder}/".startswith(here.rstrip("/") + "/"):
+        volume_mount = volume.mount
+        if volume_mount is None or not f"{cache_dir}/".startswith(volume_mount.rstrip("/") + "/"):
             continue
-        if len(here) > len(mount):
-            mount = here
+        if len(volume_mount) > len(mount):
+            mount = volume_mount
             size = volume.size if isinstance(volume.size, int) else None
-    share = _SYSTEM_SHARE if mount in _SYSTEM else _OWN_SHARE
+    share = _SYSTEM_VOLUME_SHARE if mount in _SYSTEM_MOUNTS else _OWN_VOLUME_SHARE
     return mount, size, round(share * 100)
 
 
-def size(report: Report) -> None:
-    """The disk cache fits on the volume that it will lie on, and is worth having."""
-    configured = report.site.squid.size
-    if configured is not None and configured < _LEAST:
+def check_size(report: Report) -> None:
+    """Check that Squid's disk cache is at least 1 GiB, and fits on each cache node's volume."""
+    cache_size = report.site.squid.size
+    if cache_size is not None and cache_size < _MIN_CACHE_BYTES:
         report.problem(
             ("squid", "size"),
-            f"{format_size(configured)} is too little for a disk cache",
+            f"{format_size(cache_size)} is too little for a disk cache",
             "give 1GiB or more, or remove this setting",
         )
         return
-    folder = _FOLDERS[report.site.squid.flavour]
+    cache_dir = _CACHE_DIR_BY_FLAVOUR[report.site.squid.flavour]
     for name in report.site.with_role(Role.CACHE):
         node = report.site.nodes[name]
-        mount, volume, percent = _room(merged_hardware(report.site, node).volumes, folder)
-        if volume is None:
+        mount, volume_size, percent = _cache_volume(
+            merged_hardware(report.site, node).volumes, cache_dir
+        )
+        if volume_size is None:
             continue
-        most = volume * percent // 100
-        where = f"{mount} of {name} has {format_size(volume)}"
-        if configured is not None and configured > most:
+        max_size = volume_size * percent // 100
+        volume_text = f"{mount} of {name} has {format_size(volume_size)}"
+        if cache_size is not None and cache_size > max_size:
             report.problem(
                 ("squid", "size"),
-                f"{format_size(configured)} does not fit: {where}, of which the cache may fill"
-                f" {percent} %, that is {format_size(most)}",
-                f"write less, or give the node a larger volume at {folder}",
+                f"{format_size(cache_size)} does not fit: {volume_text}, of which the cache may"
+                f" fill {percent} %, that is {format_size(max_size)}",
+                f"write less, or give the node a larger volume at {cache_dir}",
                 depends_on=[("nodes", name), ("hardware",)],
             )
-        elif mount in _SYSTEM:
+        elif mount in _SYSTEM_MOUNTS:
             report.note(
                 ("nodes", name),
                 f"its cache shares {mount} with the system",
-                f"give it a volume of its own: mount: {folder}",
+                f"give it a volume of its own: mount: {cache_dir}",
                 depends_on=[("hardware",)],
             )
 
 
-def clients(report: Report) -> None:
-    """Nobody opens the cache, or its statistics, to the world."""
+def check_client_subnets(report: Report) -> None:
+    """Check that neither the cache nor its statistics are open to overly large subnets."""
     for key, subnets in (
         ("clients", report.site.squid.clients),
         ("monitors", report.site.squid.monitors),
     ):
         for position, subnet in enumerate(subnets):
-            if subnet.prefixlen < _WIDEST[subnet.version]:
+            if subnet.prefixlen < _MIN_PREFIX_LENGTH[subnet.version]:
                 report.problem(
                     ("squid", key, position),
                     f"{subnet} is larger than any site: an open proxy is abused within hours",
@@ -108,28 +110,31 @@ def clients(report: Report) -> None:
                 )
 
 
-def destinations(report: Report) -> None:
-    """A host stands once in each list, and tunnels have somewhere to go."""
+def check_destinations(report: Report) -> None:
+    """Check that no host list has redundant entries, and that tunnels have a destination."""
     site = report.site
-    lists: tuple[tuple[YamlPath, Iterable[str]], ...] = (
+    host_lists: tuple[tuple[YamlPath, Iterable[str]], ...] = (
         (("squid", "images"), site.squid.images),
         (("squid", "packages"), site.squid.packages),
         (("squid", "destinations"), site.squid.destinations),
         (("cvmfs", "stratum_ones"), site.cvmfs.stratum_ones or ()),
         (("belle2", "conditions_servers"), site.belle2.conditions_servers),
     )
-    for path, hosts in lists:
-        seen: dict[str, int] = {}
+    for path, hosts in host_lists:
+        position_by_host: dict[str, int] = {}
         for position, host in enumerate(hosts):
-            above = next((other for other in seen if covers(other, host)), None)
-            if above is not None:
+            covering_entry = next(
+                (earlier_host for earlier_host in position_by_host if covers(earlier_host, host)),
+                None,
+            )
+            if covering_entry is not None:
                 report.problem(
                     (*path, position),
-                    f"{host!r} is covered by {above!r}"
-                    f" on line {report.line((*path, seen[above]))} already",
+                    f"{host!r} is covered by {covering_entry!r}"
+                    f" on line {report.line((*path, position_by_host[covering_entry]))} already",
                     "remove one of the two",
                 )
-            seen.setdefault(host, position)
+            position_by_host.setdefault(host, position)
     squid = site.squid
     if squid.tunnels and not (squid.images or squid.packages or squid.destinations):
         report.problem(
@@ -139,22 +144,23 @@ def destinations(report: Report) -> None:
         )
 
 
-def flavour(report: Report) -> None:
-    """frontier-squid exists for EL only, and in no repository of the distribution."""
+def check_flavour(report: Report) -> None:
+    """Check that frontier-squid is used only on EL, and with an extra repository for it."""
     if report.site.squid.flavour is not SquidFlavour.FRONTIER:
         return
     site = report.site
-    strangers = [
+    non_el_nodes = [
         name
         for name in site.with_role(Role.CACHE)
         if site.release_of(site.nodes[name]).family is not Family.EL
     ]
-    if strangers:
+    if non_el_nodes:
         report.problem(
             ("squid", "flavour"),
-            f"frontier-squid is packaged for EL only, {short_list(strangers)} runs another release",
+            f"frontier-squid is packaged for EL only, {short_list(non_el_nodes)} runs"
+            " another release",
             "choose distribution, or an EL release for the node",
-            depends_on=[("nodes", strangers[0], "release"), ("install", "release")],
+            depends_on=[("nodes", non_el_nodes[0], "release"), ("install", "release")],
         )
     elif not site.install.repositories:
         report.problem(
@@ -165,8 +171,8 @@ def flavour(report: Report) -> None:
         )
 
 
-def cvmfs(report: Report) -> None:
-    """CVMFS clients have a cache to ask, and every repository is named once."""
+def check_cvmfs(report: Report) -> None:
+    """Check that CVMFS clients have a cache node, and that no repository is listed twice."""
     site = report.site
     section = site.cvmfs
     if section.clients and not site.with_role(Role.CACHE):
@@ -176,40 +182,50 @@ def cvmfs(report: Report) -> None:
             "give a node roles: [cache]",
             depends_on=[("nodes",)],
         )
-    seen: set[str] = set()
+    seen_repositories: set[str] = set()
     for position, repository in enumerate(section.repositories):
-        if repository in seen:
+        if repository in seen_repositories:
             report.problem(
                 ("cvmfs", "repositories", position), f"{repository!r} is named twice", "remove one"
             )
-        seen.add(repository)
+        seen_repositories.add(repository)
 
 
-def servers(report: Report) -> None:
-    """The cache allows every server of every repository: one refusal sends a client past it."""
+def check_stratum_ones(report: Report) -> None:
+    """Note CVMFS servers that the cache refuses: one refusal makes a client bypass it."""
     site = report.site
     if not site.with_role(Role.CACHE):
         return
-    allowed = allowed_hosts(site)
-    known = site_servers(site)
-    refused: dict[str, list[str]] = {}
-    for repository, urls in known.items():
-        refused[repository] = [
-            host for host in map(host_of, urls) if not any(covers(entry, host) for entry in allowed)
+    allowed_entries = allowed_hosts(site)
+    urls_by_repository = site_servers(site)
+    refused_hosts: dict[str, list[str]] = {}
+    for repository, urls in urls_by_repository.items():
+        refused_hosts[repository] = [
+            host
+            for host in map(host_of, urls)
+            if not any(covers(entry, host) for entry in allowed_entries)
         ]
-    of_configuration = refused.pop(CONFIG_REPOSITORY, [])
-    _refused(report, f"{CONFIG_REPOSITORY}, which has the clients' configuration", of_configuration)
-    names = [name for name, hosts in refused.items() if hosts]
-    _refused(report, short_list(names), [host for name in names for host in refused[name]])
+    refused_config_hosts = refused_hosts.pop(CONFIG_REPOSITORY, [])
+    _note_refused_servers(
+        report, f"{CONFIG_REPOSITORY}, which has the clients' configuration", refused_config_hosts
+    )
+    affected_repositories = [name for name, hosts in refused_hosts.items() if hosts]
+    _note_refused_servers(
+        report,
+        short_list(affected_repositories),
+        [host for name in affected_repositories for host in refused_hosts[name]],
+    )
     # Any of these hosts may be the server of a repository that b2ct does not know.
     if site.cvmfs.stratum_ones or site.squid.destinations:
         return
-    lists: dict[YamlPath, Iterable[str]] = {("cvmfs", "repositories"): site.cvmfs.repositories}
-    for name, one in site.workers.items():
-        lists["workers", name, "repositories"] = one.repositories or ()
-    for path, repositories in lists.items():
+    repository_lists: dict[YamlPath, Iterable[str]] = {
+        ("cvmfs", "repositories"): site.cvmfs.repositories
+    }
+    for name, workers in site.workers.items():
+        repository_lists["workers", name, "repositories"] = workers.repositories or ()
+    for path, repositories in repository_lists.items():
         for position, name in enumerate(repositories):
-            if not known[name]:
+            if not urls_by_repository[name]:
                 report.note(
                     (*path, position),
                     f"b2ct knows no server of {name}, so the cache may refuse it",
@@ -219,7 +235,8 @@ def servers(report: Report) -> None:
                 )
 
 
-def _refused(report: Report, repositories: str, hosts: list[str]) -> None:
+def _note_refused_servers(report: Report, repositories: str, hosts: list[str]) -> None:
+    """Note that ``cvmfs.stratum_ones`` omits these hosts of the repositories, if any."""
     if hosts:
         report.note(
             ("cvmfs", "stratum_ones"),
@@ -231,8 +248,8 @@ def _refused(report: Report, repositories: str, hosts: list[str]) -> None:
         )
 
 
-def own_servers(report: Report) -> None:
-    """The cache can fetch from the servers of the site's own domains."""
+def check_domain_servers(report: Report) -> None:
+    """Note servers in ``cvmfs.domains`` whose URL scheme or port the cache refuses."""
     if not report.site.with_role(Role.CACHE):
         return
     for name, domain in report.site.cvmfs.domains.items():
@@ -247,11 +264,11 @@ def own_servers(report: Report) -> None:
                 )
 
 
-def without_clients(report: Report) -> None:
-    """Settings of the cache are used: some node has the role cache."""
+def check_has_cache_node(report: Report) -> None:
+    """Note a ``squid`` section in a site that has no cache node."""
     site = report.site
-    keys = site.squid.model_fields_set
-    if keys and not site.with_role(Role.CACHE):
+    squid_settings = site.squid.model_fields_set
+    if squid_settings and not site.with_role(Role.CACHE):
         report.note(
             ("squid",),
             "no node has the role cache, so this section is not used",

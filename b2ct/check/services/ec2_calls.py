@@ -1,4 +1,4 @@
-"""Rules about the calls to other clouds, with botocore's model of EC2."""
+"""Rules about API calls to remote clouds; EC2 parameters are validated with botocore's model."""
 
 from __future__ import annotations
 
@@ -11,11 +11,11 @@ from b2ct.model.services.clouds import CloudKind
 from b2ct.text.suggest import did_you_mean
 
 
-def endpoints(report: Report) -> None:
-    """An endpoint is the cloud's API, in the region that the site names."""
+def check_endpoints(report: Report) -> None:
+    """Check that each endpoint looks like the cloud's API, and is in the configured region."""
     for name, cloud in report.site.clouds.items():
-        parts = cloud.endpoint_parts
-        is_web_page = parts and parts.path and not parts.path.endswith("/RPC2")
+        url = cloud.endpoint_parts
+        is_web_page = url and url.path and not url.path.endswith("/RPC2")
         if cloud.kind is CloudKind.OPENNEBULA and is_web_page:
             report.note(
                 ("clouds", name, "endpoint"),
@@ -33,11 +33,11 @@ def endpoints(report: Report) -> None:
             )
 
 
-def parameters(report: Report) -> None:
-    """The controller's boto3 accepts each parameter of RunInstances."""
+def check_parameters(report: Report) -> None:
+    """Check that boto3 accepts each RunInstances parameter, and that none keeps a volume."""
     for name, cloud in report.site.clouds.items():
         if cloud.kind is CloudKind.EC2:
-            for key, message, hint in _refusals(cloud.parameters):
+            for key, message, hint in _parameter_errors(cloud.parameters):
                 report.fault(("clouds", name, "parameters", key), message, hint)
             if _keeps_a_volume(cloud.parameters.get("BlockDeviceMappings")):
                 report.note(
@@ -48,31 +48,36 @@ def parameters(report: Report) -> None:
 
 
 def _keeps_a_volume(mappings: object) -> bool:
+    """Return whether BlockDeviceMappings sets DeleteOnTermination to false for a volume."""
     if not isinstance(mappings, list):
         return False
     volumes = [mapping.get("Ebs") for mapping in mappings if isinstance(mapping, dict)]
     return any(isinstance(ebs, dict) and ebs.get("DeleteOnTermination") is False for ebs in volumes)
 
 
-def _refusals(given: Mapping[str, Any]) -> Iterator[tuple[str, str, str]]:
-    for key, value in given.items():
-        # Most sites have no parameters, and need not wait for botocore.
+def _parameter_errors(parameters: Mapping[str, Any]) -> Iterator[tuple[str, str, str]]:
+    """Yield (parameter, message, hint) for each RunInstances parameter that boto3 refuses."""
+    for key, value in parameters.items():
+        # Imported late: most sites have no parameters, and need not wait for botocore to load.
         from botocore.validate import ParamValidator
 
-        call = _run_instances()
-        if key not in call.members:
-            yield key, "RunInstances has no such parameter", did_you_mean(key, call.members)
+        input_shape = _run_instances_shape()
+        if key not in input_shape.members:
+            yield key, "RunInstances has no such parameter", did_you_mean(key, input_shape.members)
             continue
-        errors = ParamValidator().validate({"MinCount": 1, "MaxCount": 1, key: value}, call)
+        errors = ParamValidator().validate({"MinCount": 1, "MaxCount": 1, key: value}, input_shape)
         if errors.has_errors():
             reason = errors.generate_report().splitlines()[0]
-            needs_list = call.members[key].type_name == "list" and not isinstance(value, list)
+            needs_list = input_shape.members[key].type_name == "list" and not isinstance(
+                value, list
+            )
             hint = f"write [{value}]" if needs_list else "see run_instances in boto3's reference"
             yield key, f"boto3 refuses it: {reason}", hint
 
 
 @functools.cache
-def _run_instances() -> Any:  # noqa: ANN401 - botocore is untyped
+def _run_instances_shape() -> Any:  # noqa: ANN401 - botocore is untyped
+    """Return botocore's input shape of EC2's RunInstances call."""
     from botocore.loaders import Loader
     from botocore.model import ServiceModel
 

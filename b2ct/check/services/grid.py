@@ -1,4 +1,4 @@
-"""Rules about grid jobs: the CE can run, and each token leads to one account and partition."""
+"""Rules about grid jobs: the ARC CE can run, and each token maps to one account and partition."""
 
 from __future__ import annotations
 
@@ -12,11 +12,11 @@ from b2ct.model.ports import GRID_PORT
 from b2ct.model.services.grid import GridAccount
 from b2ct.text.suggest import did_you_mean
 
-_SOURCES: Final = (("workers",), ("batch",), ("grid", "accounts"))
+_DEPENDS_ON: Final = (("workers",), ("batch",), ("grid", "accounts"))
 
 
-def controller(report: Report) -> None:
-    """The controller's distribution has ARC 7, and its port is free."""
+def check_controller(report: Report) -> None:
+    """Check that the Slurm controller's release has ARC 7, and that the CE's port is free."""
     site = report.site
     name = batch_node(site)
     if site.grid is None and "grid" in site.tls.certificates:
@@ -35,15 +35,15 @@ def controller(report: Report) -> None:
         report.problem(("grid",), f"the CE needs port {GRID_PORT}", "change rocci.port")
 
 
-def accounts(report: Report) -> None:
-    """Each account can get tokens and run jobs."""
+def check_accounts(report: Report) -> None:
+    """Check that tokens can map to each grid account, and that it can run jobs."""
     site = report.site
-    listed = site.grid.accounts if site.grid else ()
-    for position, account in enumerate(listed):
+    grid_accounts = site.grid.accounts if site.grid else ()
+    for position, account in enumerate(grid_accounts):
         path = ("grid", "accounts", position)
-        for setting, cause, remedy in _problems(site, account, listed[:position]):
-            report.problem((*path, setting), cause, remedy, depends_on=_SOURCES)
-        issuers = {other.issuer for other in listed if other.partition == account.partition}
+        for setting, cause, remedy in _account_problems(site, account, grid_accounts[:position]):
+            report.problem((*path, setting), cause, remedy, depends_on=_DEPENDS_ON)
+        issuers = {other.issuer for other in grid_accounts if other.partition == account.partition}
         if site.usage and site.usage.apel and len(issuers) > 1:
             report.note(
                 (*path, "partition"),
@@ -52,17 +52,17 @@ def accounts(report: Report) -> None:
             )
 
 
-def _problems(
-    site: Site, account: GridAccount, earlier: Sequence[GridAccount]
+def _account_problems(
+    site: Site, account: GridAccount, earlier_accounts: Sequence[GridAccount]
 ) -> Iterator[tuple[str, str, str]]:
     """Yield the setting, cause and remedy of each problem of an account."""
-    people = [person.name for person in (*site.site.admins, *site.batch.users)]
-    if account.login in (*people, *(other.login for other in earlier)):
+    login_names = [person.name for person in (*site.site.admins, *site.batch.users)]
+    if account.login in (*login_names, *(other.login for other in earlier_accounts)):
         yield "name", f"there is already an account {account.login!r}", "choose another name"
     if not account.group and not account.scope:
         remedy = "add group:, or scope: compute.create"
         yield "issuer", "every token of this issuer could submit jobs", remedy
-    for other in earlier:
+    for other in earlier_accounts:
         if _shadows(other, account):
             yield "name", f"{other.name!r} gets all of its tokens", "list the narrower entry first"
     partitions = batch_workers(site)
@@ -83,6 +83,7 @@ def _problems(
 
 
 def _shadows(first: GridAccount, second: GridAccount) -> bool:
+    """Return whether ``first`` matches every token that ``second`` would match."""
     return (
         (first.issuer, first.audience) == (second.issuer, second.audience)
         and first.group in (None, second.group)

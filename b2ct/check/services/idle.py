@@ -1,4 +1,4 @@
-"""Rules about idle machines: they are measured, their owners can be told, the window fits."""
+"""Rules about idle VMs: usage is measured, owners can be notified, and the wake window fits."""
 
 from __future__ import annotations
 
@@ -7,12 +7,12 @@ from typing import Final
 from b2ct.check.report import Report
 from b2ct.model.services.idle import IdleAction
 
-#: The timer, which runs every five minutes, must meet the part of the window in which they start.
+#: The timer runs every five minutes, and must hit the part of the window in which VMs can start.
 _MARGIN_MINUTES: Final = 10
 
 
-def measurements(report: Report) -> None:
-    """Something measures the machines."""
+def check_usage_enabled(report: Report) -> None:
+    """Check that a site with ``idle`` also has ``usage``, which measures the VMs."""
     if report.site.idle and report.site.usage is None:
         report.problem(
             ("idle",),
@@ -22,10 +22,10 @@ def measurements(report: Report) -> None:
         )
 
 
-def mail(report: Report) -> None:
-    """Owners can be told, and the password of the mail server stays secret."""
+def check_mail(report: Report) -> None:
+    """Check that owners can be notified by mail, and that the mail password stays secret."""
     idle = report.site.idle
-    alerts = report.site.monitoring.mail
+    alert_mail = report.site.monitoring.mail
     if idle and idle.mail is None and idle.action is not IdleAction.REPORT:
         report.problem(
             ("idle", "action"),
@@ -42,9 +42,9 @@ def mail(report: Report) -> None:
             "remove tls: false, or user",
         )
     if (
-        alerts
-        and alerts.user
-        and (alerts.server, alerts.user) != (idle.mail.server, idle.mail.user)
+        alert_mail
+        and alert_mail.user
+        and (alert_mail.server, alert_mail.user) != (idle.mail.server, idle.mail.user)
     ):
         report.problem(
             ("idle", "mail", "user"),
@@ -53,8 +53,8 @@ def mail(report: Report) -> None:
         )
 
 
-def window(report: Report) -> None:
-    """A woken machine has its time within the window."""
+def check_wake_window(report: Report) -> None:
+    """Check that the wake window is long enough for a woken VM's run time."""
     wake = report.site.idle.wake if report.site.idle else None
     if not wake:
         return

@@ -1,4 +1,4 @@
-"""Rules about the jail: the hypervisors can shut its networks, and the check knows addresses."""
+"""Rules about the quarantine: hypervisors can block its networks, and VM addresses are known."""
 
 from __future__ import annotations
 
@@ -16,34 +16,40 @@ from b2ct.node.network_drivers import BRIDGING
 from b2ct.node.programs.jail.script import has_commands
 from b2ct.text.suggest import did_you_mean
 
-_NETWORKS: Final[tuple[YamlPath, ...]] = (("networks",), ("opennebula", "virtual_networks"))
-_DRIVERS: Final = (*BRIDGING, VLAN, VXLAN)
+_NETWORK_PATHS: Final[tuple[YamlPath, ...]] = (("networks",), ("opennebula", "virtual_networks"))
+_SUPPORTED_DRIVERS: Final = (*BRIDGING, VLAN, VXLAN)
 
 
-def networks(report: Report) -> None:
-    """Each network is known, and can be jailed."""
+def check_networks(report: Report) -> None:
+    """Check that each quarantined network exists, is supported, and can be scanned."""
     site = report.site
-    jailed = site.jail.networks if site.jail else ()
-    for number, name in enumerate(jailed):
-        known = wirings(site)
-        hint = did_you_mean(name, known) or "give a network vm_ranges"
-        found = _unfit(site, known[name], jailed) if name in known else ("is unknown", hint)
-        if found:
-            reason, remedy = found
+    quarantined = site.jail.networks if site.jail else ()
+    for index, name in enumerate(quarantined):
+        wirings_by_name = wirings(site)
+        hint = did_you_mean(name, wirings_by_name) or "give a network vm_ranges"
+        problem = (
+            _why_unsupported(site, wirings_by_name[name], quarantined)
+            if name in wirings_by_name
+            else ("is unknown", hint)
+        )
+        if problem:
+            reason, remedy = problem
             message = f"the virtual network {name!r} {reason}"
-            report.problem(("jail", "networks", number), message, remedy, depends_on=_NETWORKS)
-        elif site.jail and not site.jail.scanners and not _is_reached(site, known[name]):
+            report.problem(("jail", "networks", index), message, remedy, depends_on=_NETWORK_PATHS)
+        elif (
+            site.jail and not site.jail.scanners and not _is_reachable(site, wirings_by_name[name])
+        ):
             report.fault(
-                ("jail", "networks", number),
+                ("jail", "networks", index),
                 f"no front-end reaches the virtual network {name!r}, so no scan can pass",
                 "give the control nodes an address there, give the network a GATEWAY, or list"
                 " the hosts that scan it in jail.scanners",
-                depends_on=(*_NETWORKS, ("nodes",), ("jail", "scanners")),
+                depends_on=(*_NETWORK_PATHS, ("nodes",), ("jail", "scanners")),
             )
 
 
-def script(report: Report) -> None:
-    """The check does something."""
+def check_script(report: Report) -> None:
+    """Check that the quarantine's check script has commands, and not only comments."""
     if report.site.jail and not has_commands(report.site.jail.check):
         report.fault(
             ("jail", "check"),
@@ -52,11 +58,11 @@ def script(report: Report) -> None:
         )
 
 
-def workers(report: Report) -> None:
-    """Workers run their user data once, which is usually before they are released."""
+def check_workers(report: Report) -> None:
+    """Note workers on a quarantined network: their user data usually runs before release."""
     site = report.site
-    for name, kind in site.workers.items():
-        if site.jail and kind.network in site.jail.networks:
+    for name, worker_group in site.workers.items():
+        if site.jail and worker_group.network in site.jail.networks:
             report.note(
                 ("workers", name, "network"),
                 "it is quarantined, so a worker's user data runs before it reaches its servers",
@@ -64,35 +70,42 @@ def workers(report: Report) -> None:
             )
 
 
-def _is_reached(site: Site, wiring: Wiring) -> bool:
+def _is_reachable(site: Site, wiring: Wiring) -> bool:
     """Return whether a network has a router, or the control nodes have addresses in it."""
-    below = site.networks[wiring.below].ipv4 if wiring.below else None
-    if wiring.section.text("GATEWAY") or (below and below.gateway):
+    site_ipv4 = site.networks[wiring.below].ipv4 if wiring.below else None
+    if wiring.section.text("GATEWAY") or (site_ipv4 and site_ipv4.gateway):
         return True
-    addresses = []
-    for part in address_ranges(site, wiring.name, wiring.section):
+    first_addresses = []
+    for address_range in address_ranges(site, wiring.name, wiring.section):
         with suppress(ValueError):  # the rules about ranges report it
-            addresses.append(IPv4Address(part.ip or ""))
-    subnets = [
+            first_addresses.append(IPv4Address(address_range.ip or ""))
+    control_subnets = [
         link.network.ipv4.subnet
         for name in site.with_role(Role.CONTROL)
         for link in site.resolved[name].links
         if link.network.ipv4 and 4 in link.ip_versions
     ]
-    return all(any(address in subnet for subnet in subnets) for address in addresses)
+    return all(any(address in subnet for subnet in control_subnets) for address in first_addresses)
 
 
-def _unfit(site: Site, one: Wiring, jailed: tuple[str, ...]) -> tuple[str, str] | None:
-    """Return why a network cannot be jailed, and what to do."""
-    if one.driver not in _DRIVERS:
-        return f"has the driver {one.driver}", f"the quarantine works with {', '.join(_DRIVERS)}"
-    if not one.real_bridge:
+def _why_unsupported(
+    site: Site, wiring: Wiring, quarantined: tuple[str, ...]
+) -> tuple[str, str] | None:
+    """Return (reason, remedy) if a virtual network cannot be quarantined, else None."""
+    if wiring.driver not in _SUPPORTED_DRIVERS:
+        return (
+            f"has the driver {wiring.driver}",
+            f"the quarantine works with {', '.join(_SUPPORTED_DRIVERS)}",
+        )
+    if not wiring.real_bridge:
         return "has no bridge of a known name", "give it one: bridge: NAME"
-    ranges = address_ranges(site, one.name, one.section)
-    if not ranges or not all(part.type.startswith("IP4") for part in ranges):
+    ranges = address_ranges(site, wiring.name, wiring.section)
+    if not ranges or not all(address_range.type.startswith("IP4") for address_range in ranges):
         return "has VMs without a known IPv4 address", "give it only ranges with IPv4"
-    same = (it.name for it in wirings(site).values() if it.real_bridge == one.real_bridge)
-    if others := [name for name in same if name not in jailed]:
-        shared = f"shares the bridge {one.real_bridge} with {short_list(others)}"
-        return f"{shared}, and the quarantine applies to a whole bridge", "list these networks, too"
+    on_same_bridge = (
+        other.name for other in wirings(site).values() if other.real_bridge == wiring.real_bridge
+    )
+    if unlisted := [name for name in on_same_bridge if name not in quarantined]:
+        reason = f"shares the bridge {wiring.real_bridge} with {short_list(unlisted)}"
+        return f"{reason}, and the quarantine applies to a whole bridge", "list these networks, too"
     return None

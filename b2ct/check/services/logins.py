@@ -21,8 +21,8 @@ if TYPE_CHECKING:
 _SCHEME_OF_PORT: Final = {389: "ldap", 3268: "ldap", 636: "ldaps", 3269: "ldaps"}
 
 
-def front_end(report: Report) -> None:
-    """There is an OpenNebula to log in to."""
+def check_has_frontend(report: Report) -> None:
+    """Check that a site with ``identity`` has a control node to log in to."""
     if report.site.identity and not report.site.with_role(Role.CONTROL):
         report.problem(
             ("identity",),
@@ -32,35 +32,38 @@ def front_end(report: Report) -> None:
         )
 
 
-def ports(report: Report) -> None:
-    """TLS begins at once on the directory's ports that expect it, and only there."""
+def check_ldap_ports(report: Report) -> None:
+    """Check that each LDAP server's URL scheme, ldap or ldaps, matches its well-known port."""
     if not report.site.identity or not (ldap := report.site.identity.ldap):
         return
     for index, server in enumerate(map(urlsplit, ldap.servers)):
-        scheme = _SCHEME_OF_PORT.get(server.port or 0, server.scheme)
-        if scheme != server.scheme:
-            begins = "with TLS" if scheme == "ldaps" else "in plain text, before StartTLS"
+        expected_scheme = _SCHEME_OF_PORT.get(server.port or 0, server.scheme)
+        if expected_scheme != server.scheme:
+            handshake_text = (
+                "with TLS" if expected_scheme == "ldaps" else "in plain text, before StartTLS"
+            )
             report.fault(
                 ("identity", "ldap", "servers", index),
-                f"on port {server.port} a connection begins {begins}, so nobody could log in",
-                f"write {scheme}://{server.netloc}",
+                f"on port {server.port} a connection begins {handshake_text}, so nobody"
+                " could log in",
+                f"write {expected_scheme}://{server.netloc}",
             )
 
 
-def directory(report: Report) -> None:
-    """The directory's groups can be found, and lead to groups that exist."""
+def check_ldap(report: Report) -> None:
+    """Check the LDAP group mappings, DEFAULT_AUTH, and the LDAP server's CA certificates."""
     site = report.site
     if not site.identity or not (ldap := site.identity.ldap):
         return
-    known = (*OWN_GROUPS, *with_workers(site).groups)
-    seen = set()
+    known_groups = (*OWN_GROUPS, *with_workers(site).groups)
+    seen_dns = set()
     for dn, group in ldap.groups.items():
         path: YamlPath = ("identity", "ldap", "groups", dn)
-        if group not in known:
+        if group not in known_groups:
             report.problem(
                 path,
                 f"unknown group {group!r}",
-                did_you_mean(group, known) or "add it to opennebula.groups",
+                did_you_mean(group, known_groups) or "add it to opennebula.groups",
                 depends_on=[("opennebula", "groups"), ("workers",)],
             )
         elif group == "oneadmin":
@@ -69,12 +72,12 @@ def directory(report: Report) -> None:
                 "whoever can change this group in the directory controls the whole cloud",
                 "map it to another group, unless you want that",
             )
-        name = compact(dn).lower()
-        base = compact(ldap.base).lower()
-        if name in seen:
+        normalized_dn = compact(dn).lower()
+        base_dn = compact(ldap.base).lower()
+        if normalized_dn in seen_dns:
             report.problem(path, "is mapped twice, in another spelling", "remove one of the two")
-        seen.add(name)
-        if ldap.membership != "memberOf" and not name.endswith(f",{base}"):
+        seen_dns.add(normalized_dn)
+        if ldap.membership != "memberOf" and not normalized_dn.endswith(f",{base_dn}"):
             report.problem(
                 path,
                 f"is not below the base {ldap.base}, so it would never be found",
@@ -87,31 +90,35 @@ def directory(report: Report) -> None:
         )
     if ldap.authority:
         path = ("identity", "ldap", "authority")
-        found = _certificates(report, path, ldap.authority)
-        if found and all(one.issuer != one.subject for one in found):
+        certificates = _load_certificates(report, path, ldap.authority)
+        if certificates and all(
+            certificate.issuer != certificate.subject for certificate in certificates
+        ):
             report.problem(
                 path,
                 "has no root certificate, so no server would be trusted",
-                f"add that of {found[-1].issuer.rfc4514_string()}",
+                f"add that of {certificates[-1].issuer.rfc4514_string()}",
             )
 
 
-def authorities(report: Report) -> None:
-    """Each authority is one certificate that may sign others."""
+def check_x509_cas(report: Report) -> None:
+    """Check that each entry of ``identity.x509`` is a single CA certificate."""
     if not report.site.identity:
         return
-    for name, one in report.site.identity.x509.items():
+    for name, ca in report.site.identity.x509.items():
         path = ("identity", "x509", name, "certificate")
-        found = _certificates(report, path, one.certificate)
+        certificates = _load_certificates(report, path, ca.certificate)
         hint = "give only the certificate of the CA that signs the users' certificates"
-        if len(found) > 1:
-            report.problem(path, f"has {len(found)} certificates", hint)
-        elif found and not any(getattr(it.value, "ca", False) for it in found[0].extensions):
+        if len(certificates) > 1:
+            report.problem(path, f"has {len(certificates)} certificates", hint)
+        elif certificates and not any(
+            getattr(extension.value, "ca", False) for extension in certificates[0].extensions
+        ):
             report.problem(path, "is not a CA certificate", hint)
 
 
-def subjects(report: Report) -> None:
-    """A user with a subject has an authority, and no other way to log in."""
+def check_user_subjects(report: Report) -> None:
+    """Check that a user with a subject DN has a trusted CA, and no other way to log in."""
     site = report.site
     for name, user in site.opennebula.users.items():
         path = ("opennebula", "users", name, "subject")
@@ -131,15 +138,16 @@ def subjects(report: Report) -> None:
             )
 
 
-def _certificates(report: Report, path: YamlPath, text: str) -> list[Certificate]:
+def _load_certificates(report: Report, path: YamlPath, pem: str) -> list[Certificate]:
+    """Parse PEM certificates, and note expired ones; if damaged, report it and return []."""
     from cryptography.x509 import load_pem_x509_certificates
 
     try:
-        found = load_pem_x509_certificates(text.encode())
+        certificates = load_pem_x509_certificates(pem.encode())
     except ValueError:
         report.problem(path, "is damaged", "copy all lines of the PEM file again")
         return []
-    for one in found:
-        if (end := one.not_valid_after_utc) < datetime.now(UTC):
-            report.note(path, f"expired on {end:%Y-%m-%d}", "give the CA's new certificate")
-    return found
+    for certificate in certificates:
+        if (expires_at := certificate.not_valid_after_utc) < datetime.now(UTC):
+            report.note(path, f"expired on {expires_at:%Y-%m-%d}", "give the CA's new certificate")
+    return certificates

@@ -10,25 +10,25 @@ from b2ct.node.appliances import FOLDER
 from b2ct.text.suggest import did_you_mean
 
 
-def publishers(report: Report) -> None:
-    """The groups exist, and no ACL rule of site.yml competes with theirs."""
+def check_publisher_groups(report: Report) -> None:
+    """Check that the marketplace's groups exist, and no ACL rule conflicts with theirs."""
     site = report.site
     if site.marketplace is None:
         return
-    known = (*OWN_GROUPS, *with_workers(site).groups)
+    known_groups = (*OWN_GROUPS, *with_workers(site).groups)
     for position, group in enumerate(site.marketplace.groups):
-        if group not in known:
+        if group not in known_groups:
             report.problem(
                 ("marketplace", "groups", position),
                 f"unknown group {group!r}",
-                did_you_mean(group, known) or "add the group to opennebula.groups",
+                did_you_mean(group, known_groups) or "add the group to opennebula.groups",
                 depends_on=[("opennebula", "groups")],
             )
-    derived = {rule.scope: rule for rule in site.marketplace.acls()}
+    rules_by_scope = {rule.scope: rule for rule in site.marketplace.acls()}
     for position, rule in enumerate(site.opennebula.acls):
-        if own := derived.get(rule.scope):
+        if marketplace_rule := rules_by_scope.get(rule.scope):
             # Only an exact copy is a problem: a site that writes the rule with IDs must still load.
-            add_finding = report.problem if own.users == rule.users else report.fault
+            add_finding = report.problem if marketplace_rule.users == rule.users else report.fault
             add_finding(
                 ("opennebula", "acls", position),
                 f"marketplace.groups already sets the rights of {rule.users} to all appliances",
@@ -36,8 +36,8 @@ def publishers(report: Report) -> None:
             )
 
 
-def storage(report: Report) -> None:
-    """The appliances are wherever OpenNebula runs."""
+def check_storage(report: Report) -> None:
+    """Check that a control node serves the marketplace, and appliances survive a failover."""
     site = report.site
     if site.marketplace is None:
         return

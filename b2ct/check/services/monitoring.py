@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from typing import Final
 
-from b2ct.check.el import lacks
+from b2ct.check.el import lacks_package
 from b2ct.check.report import Report, short_list
 from b2ct.model import Family, Role, Site
 
-#: Shortest prefixes: a larger network than this belongs to more than one site.
-_WIDEST: Final = {4: 8, 6: 24}
+#: The shortest allowed prefix by IP version: a larger network belongs to more than one site.
+_MIN_PREFIX_LENGTH: Final = {4: 8, 6: 24}
 
 
-def addresses(report: Report) -> None:
-    """Every exporter has an address of its own to listen on."""
+def check_exporter_addresses(report: Report) -> None:
+    """Check that every node has a fixed service address for its exporter to listen on."""
     site = report.site
     if not site.monitoring.enabled:
         return
@@ -27,10 +27,10 @@ def addresses(report: Report) -> None:
             )
 
 
-def readers(report: Report) -> None:
-    """The status page is not for the world."""
+def check_reader_subnets(report: Report) -> None:
+    """Check that the status page is not open to overly large subnets."""
     for position, subnet in enumerate(report.site.monitoring.readers):
-        if subnet.prefixlen < _WIDEST[subnet.version]:
+        if subnet.prefixlen < _MIN_PREFIX_LENGTH[subnet.version]:
             report.problem(
                 ("monitoring", "readers", position),
                 f"{subnet} is larger than any site: the page would show strangers what is broken",
@@ -38,42 +38,46 @@ def readers(report: Report) -> None:
             )
 
 
-def packages(report: Report) -> None:
-    """On EL the packages of monitoring are in a repository that the site names."""
+def check_el_packages(report: Report) -> None:
+    """Note EL nodes for which no configured repository has Prometheus or node_exporter."""
     site = report.site
     if not site.monitoring.enabled:
         return
-    strangers = [
+    el_nodes = [
         name for name, node in site.nodes.items() if site.release_of(node).family is Family.EL
     ]
-    without = [name for name in strangers if _serves_without_prometheus(site, name)]
-    if without:
+    lacking_prometheus = [name for name in el_nodes if _control_lacks_prometheus(site, name)]
+    if lacking_prometheus:
         report.note(
             ("monitoring", "enabled"),
-            f"{short_list(without)} will run Prometheus, which EPEL has for EL 8 and 9 only",
+            f"{short_list(lacking_prometheus)} will run Prometheus, which EPEL has for EL 8"
+            " and 9 only",
             "choose EL 9 or Debian for control nodes, or name a repository that has"
             " /usr/bin/prometheus in install.repositories",
             depends_on=[("install", "release"), ("nodes",)],
         )
-    known = [f"{one.name} {one.url}".lower() for one in site.install.repositories]
-    if strangers and not any("epel" in text for text in known):
+    repository_texts = [
+        f"{repository.name} {repository.url}".lower() for repository in site.install.repositories
+    ]
+    if el_nodes and not any("epel" in text for text in repository_texts):
         report.note(
             ("monitoring", "enabled"),
-            f"{short_list(strangers)} will look for node_exporter in EPEL, which"
+            f"{short_list(el_nodes)} will look for node_exporter in EPEL, which"
             " install.repositories does not name",
             "add EPEL, or another repository that has it",
             depends_on=[("install", "repositories"), ("nodes",)],
         )
 
 
-def _serves_without_prometheus(site: Site, name: str) -> bool:
+def _control_lacks_prometheus(site: Site, name: str) -> bool:
+    """Return whether a node is a control node whose release has no Prometheus package."""
     node = site.nodes[name]
     release = site.release_of(node)
-    return Role.CONTROL in node.roles and lacks(release, "/usr/bin/prometheus")
+    return Role.CONTROL in node.roles and lacks_package(release, "/usr/bin/prometheus")
 
 
-def without_use(report: Report) -> None:
-    """Settings of monitoring are used: it is enabled."""
+def check_enabled(report: Report) -> None:
+    """Note monitoring settings that have no effect because monitoring is not enabled."""
     section = report.site.monitoring
     if section.model_fields_set - {"enabled"} and not section.enabled:
         report.note(
@@ -83,8 +87,8 @@ def without_use(report: Report) -> None:
         )
 
 
-def mail(report: Report) -> None:
-    """The password of the mail server is not sent in the clear."""
+def check_mail_tls(report: Report) -> None:
+    """Check that the mail server's password is not sent without TLS."""
     section = report.site.monitoring.mail
     if section is not None and section.user and not section.encrypted:
         report.problem(

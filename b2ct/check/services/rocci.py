@@ -8,18 +8,18 @@ from b2ct.model import Role
 from b2ct.text.suggest import did_you_mean
 
 
-def node(report: Report) -> None:
-    """It runs on a control node, beside oned."""
+def check_node(report: Report) -> None:
+    """Check that ``rocci.node`` is the control node on which oned runs."""
     section = report.site.rocci
-    control = report.site.with_role(Role.CONTROL)
+    control_nodes = report.site.with_role(Role.CONTROL)
     if not section.enabled or section.node is None:
         return
     path = ("rocci", "node")
-    if section.node not in control:
+    if section.node not in control_nodes:
         report.problem(
             path,
             f"{section.node!r} is not a control node",
-            did_you_mean(section.node, control),
+            did_you_mean(section.node, control_nodes),
             depends_on=[("nodes",)],
         )
     elif front_end_pair(report.site) is not None:
@@ -29,10 +29,11 @@ def node(report: Report) -> None:
             "remove it",
             depends_on=[("nodes",), ("ha",)],
         )
-    elif section.node != control[0]:
+    elif section.node != control_nodes[0]:
         report.note(
             path,
-            f"rOCCI-server can reach only the oned of its own node, and oned runs on {control[0]}",
+            "rOCCI-server can reach only the oned of its own node, and oned runs on"
+            f" {control_nodes[0]}",
             "remove this setting",
             depends_on=[("nodes",), ("ha",)],
         )

@@ -8,19 +8,19 @@ from b2ct.check.report import Report
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.text.suggest import did_you_mean
 
-#: Services that may have a certificate of the admin's.
-CERTIFIED: Final = ("opennebula", "grid")
+#: The services for which the admin may supply a certificate.
+TLS_SERVICES: Final = ("opennebula", "grid")
 
 
-def certificates(report: Report) -> None:
-    """A given certificate is for a service that there is, and renewal comes before the end."""
+def check_certificates(report: Report) -> None:
+    """Check that custom certificates are for known services, and ``renew_days`` < ``days``."""
     section = report.site.tls
     for name in section.certificates:
-        if name not in CERTIFIED:
+        if name not in TLS_SERVICES:
             report.problem(
                 ("tls", "certificates", name),
                 f"{name!r} is not a service that has a certificate",
-                did_you_mean(name, CERTIFIED) or f"choose from: {', '.join(CERTIFIED)}",
+                did_you_mean(name, TLS_SERVICES) or f"choose from: {', '.join(TLS_SERVICES)}",
             )
     if section.renew_days >= section.days:
         depends: list[YamlPath] = [("tls", "days")]

@@ -7,8 +7,8 @@ from b2ct.model import HaService, Role
 from b2ct.model.services.usage import STORE_FOLDER
 
 
-def store(report: Report) -> None:
-    """The store is wherever OpenNebula runs, and is saved if it is the only record."""
+def check_store(report: Report) -> None:
+    """Check that the usage store survives a failover, and has a backup if VMs are purged."""
     site = report.site
     if site.usage is None:
         if "usage" in site.model_fields_set:
@@ -38,8 +38,8 @@ def store(report: Report) -> None:
         )
 
 
-def prices(report: Report) -> None:
-    """An empty setting would silently leave the costs out."""
+def check_prices(report: Report) -> None:
+    """Report an empty ``usage.prices``, which would silently leave the costs out."""
     usage = report.site.usage
     if usage and usage.prices is None and "prices" in usage.model_fields_set:
         report.problem(

@@ -13,26 +13,29 @@ from b2ct.data import BUILTIN_CHECKS, SITE_CHECKS
 from b2ct.text.suggest import did_you_mean
 
 
-def accepted_checks(report: Report) -> None:
-    """Each entry names a check and nodes that exist.
+def check_accept_entries(report: Report) -> None:
+    """Check that each ``verify.accept`` entry names an existing check and existing nodes.
 
-    An entry that does not accepts nothing, so the other commands can still use the site.
+    A wrong entry only accepts nothing, so it is a fault, and other commands can still use the site.
     """
     entries = report.site.verify.accept
-    known = list(_check_names(report.folder)) if entries else []
+    known_checks = list(_verify_check_names(report.folder)) if entries else []
     for position, entry in enumerate(entries):
-        where = ("verify", "accept", position)
+        entry_path = ("verify", "accept", position)
         name = entry.check.partition("[")[0]
-        if name not in known:
-            hint = did_you_mean(name, known, at_most=0) or "b2ct verify names each failed check"
-            report.fault((*where, "check"), f"unknown check {entry.check!r}", hint)
-        for path, node in with_paths((*where, "nodes"), entry.nodes):
+        if name not in known_checks:
+            hint = (
+                did_you_mean(name, known_checks, at_most=0) or "b2ct verify names each failed check"
+            )
+            report.fault((*entry_path, "check"), f"unknown check {entry.check!r}", hint)
+        for path, node in with_paths((*entry_path, "nodes"), entry.nodes):
             if node not in report.site.nodes:
                 hint = did_you_mean(node, report.site.nodes)
                 report.fault(path, f"unknown node {node!r}", hint, depends_on=[("nodes", node)])
 
 
-def _check_names(site_folder: Path) -> Iterator[str]:
+def _verify_check_names(site_folder: Path) -> Iterator[str]:
+    """Yield ``area.function`` for each built-in and site-specific check of `b2ct verify`."""
     for folder in (BUILTIN_CHECKS, site_folder / SITE_CHECKS):
         for file in folder.glob("test_*.py"):
             area = file.stem.removeprefix("test_")

@@ -1,4 +1,4 @@
-"""The rule that workers reach their software: through the site's cache, and without it."""
+"""The rule that workers can reach their CVMFS software, through the site's cache and directly."""
 
 from __future__ import annotations
 
@@ -18,119 +18,147 @@ from b2ct.model import Site
 from b2ct.model.opennebula.cloud import FILTERING
 from b2ct.model.ports import SQUID_PORT
 
-#: Attributes of a network and of a template that can bring routes beside the gateway.
-_OTHER_ROUTES: Final = frozenset({"ROUTES", "METHOD", "IP6_METHOD", "NIC"})
-_GATEWAYS: Final = {4: "GATEWAY", 6: "GATEWAY6"}
-_DEPENDS: Final[tuple[YamlPath, ...]] = (("networks",), ("opennebula",), ("nodes",), ("squid",))
-#: What is in the way, and the remedy.
+#: Attributes of a network or a template that can add routes besides the gateway.
+_ROUTE_ATTRIBUTES: Final = frozenset({"ROUTES", "METHOD", "IP6_METHOD", "NIC"})
+_GATEWAY_ATTRIBUTES: Final = {4: "GATEWAY", 6: "GATEWAY6"}
+_DEPENDS_ON: Final[tuple[YamlPath, ...]] = (("networks",), ("opennebula",), ("nodes",), ("squid",))
+#: Why a connection fails, and the remedy.
 _Obstacle = tuple[str, str]
 
 
-def software(report: Report) -> None:
-    """Workers with repositories reach a cache, and the stratum-1 servers when it is down."""
+def check_cvmfs_reachable(report: Report) -> None:
+    """Check that workers reach a cache, and the stratum-1 servers when the cache is down."""
     site = report.site
     for name, workers in site.workers.items():
-        one = wirings(site).get(workers.network)
-        if one is None or not workers.needed_repositories:
+        wiring = wirings(site).get(workers.network)
+        if wiring is None or not workers.needed_repositories:
             continue
-        # Addresses from DHCP, too, come with routes that site.yml does not tell.
-        own = leased(site, one.name)
-        if not own or _may_have_routes({**one.section.attributes, **workers.attributes}):
+        # Addresses from DHCP also come with routes that site.yml does not show.
+        leased_blocks = leased(site, wiring.name)
+        if not leased_blocks or _may_have_routes(
+            {**wiring.section.attributes, **workers.attributes}
+        ):
             continue
         path: YamlPath = ("workers", name, "network")
-        direct = _to_servers(site, one, own, workers.needed_repositories)
-        each = [_to_cache(site, one, own, address) for address in caches(site).values()]
-        cache = _in_all(each)
-        if direct and (cache or not each):
+        direct_obstacle = _obstacle_to_servers(
+            site, wiring, leased_blocks, workers.needed_repositories
+        )
+        cache_obstacles = [
+            _obstacle_to_cache(site, wiring, leased_blocks, address)
+            for address in caches(site).values()
+        ]
+        cache_obstacle = _obstacle_if_all_blocked(cache_obstacles)
+        if direct_obstacle and (cache_obstacle or not cache_obstacles):
             # OpenNebula does not connect a network with the dummy driver: it is for testing.
-            tell = report.note if one.driver == "dummy" else report.fault
-            reason, remedy = direct
+            report_finding = report.note if wiring.driver == "dummy" else report.fault
+            reason, remedy = direct_obstacle
             message = "reach neither a cache nor a CVMFS server, and can mount nothing"
-            tell(path, f"its workers {message}: {reason}", remedy, depends_on=_DEPENDS)
-        elif cache:
-            reason, remedy = cache
+            report_finding(path, f"its workers {message}: {reason}", remedy, depends_on=_DEPENDS_ON)
+        elif cache_obstacle:
+            reason, remedy = cache_obstacle
             message = f"its workers go past the cache: {reason}"
-            report.note(path, message, remedy, depends_on=_DEPENDS)
-        elif direct:
-            reason, remedy = direct
+            report.note(path, message, remedy, depends_on=_DEPENDS_ON)
+        elif direct_obstacle:
+            reason, remedy = direct_obstacle
             message = f"its workers get no software while the cache is down: {reason}"
-            report.note(path, message, remedy, depends_on=_DEPENDS)
+            report.note(path, message, remedy, depends_on=_DEPENDS_ON)
 
 
-def _may_have_routes(given: Mapping[str, object]) -> bool:
+def _may_have_routes(attributes: Mapping[str, object]) -> bool:
+    """Return whether the attributes may give a VM routes that this rule cannot see."""
     return bool(
-        _OTHER_ROUTES & {key for key, value in given.items() if value != "static"}
-        or re.search("GATEWAY|ROUTES|METHOD", str(given.get("NIC_DEFAULT")))
-        or re.search(r"\broute (add|replace)\b", str(given.get("CONTEXT")))
+        _ROUTE_ATTRIBUTES & {key for key, value in attributes.items() if value != "static"}
+        or re.search("GATEWAY|ROUTES|METHOD", str(attributes.get("NIC_DEFAULT")))
+        or re.search(r"\broute (add|replace)\b", str(attributes.get("CONTEXT")))
     )
 
 
-def _to_servers(
-    site: Site, one: Wiring, own: list[IPv4Network | IPv6Network], names: Sequence[str]
+def _obstacle_to_servers(
+    site: Site,
+    wiring: Wiring,
+    leased_blocks: list[IPv4Network | IPv6Network],
+    repositories: Sequence[str],
 ) -> _Obstacle | None:
-    domains = {name: domain.servers for name, domain in site.cvmfs.domains.items()}
-    # The site's own servers may stand in the workers' subnet.
-    is_outside = any(domain_of(name) not in domains for name in names)
-    if is_outside and not any(_has_gateway(site, one, part.version) for part in own):
-        return _no_gateway(one, own[0].version)
-    for urls in servers(names, domains).values():
-        if obstacle := _in_all([_closed(site, one, port_of(url)) for url in urls]):
+    """Return why workers cannot reach their CVMFS servers directly, or None if they can."""
+    site_domains = {name: domain.servers for name, domain in site.cvmfs.domains.items()}
+    # The site's own servers may be in the workers' subnet.
+    needs_external = any(domain_of(name) not in site_domains for name in repositories)
+    if needs_external and not any(
+        _has_gateway(site, wiring, block.version) for block in leased_blocks
+    ):
+        return _no_gateway_obstacle(wiring, leased_blocks[0].version)
+    for urls in servers(repositories, site_domains).values():
+        if obstacle := _obstacle_if_all_blocked(
+            [_firewall_obstacle(site, wiring, port_of(url)) for url in urls]
+        ):
             return obstacle
     return None
 
 
-def _in_all(ways: Sequence[_Obstacle | None]) -> _Obstacle | None:
-    """Return the first obstacle, if each way has one."""
-    return ways[0] if ways and all(ways) else None
+def _obstacle_if_all_blocked(obstacles: Sequence[_Obstacle | None]) -> _Obstacle | None:
+    """Return the first obstacle if every alternative has one, else None."""
+    return obstacles[0] if obstacles and all(obstacles) else None
 
 
-def _to_cache(
-    site: Site, one: Wiring, own: list[IPv4Network | IPv6Network], cache: str
+def _obstacle_to_cache(
+    site: Site, wiring: Wiring, leased_blocks: list[IPv4Network | IPv6Network], cache_host: str
 ) -> _Obstacle | None:
+    """Return why workers cannot use the cache at an address; None if they can, or unknown."""
     try:
-        address = ip_address(cache)
-    except ValueError:  # a name: the node has no fixed address
+        address = ip_address(cache_host)
+    except ValueError:  # a host name: the node has no fixed address
         return None
-    senders = [part for part in own if part.version == address.version]
-    if not senders:
-        return f"they have no IPv{address.version} address, as {cache} has", "give them one"
-    sides = (
-        side
-        for name in site_networks(site, one)
-        for side in (site.networks[name].ipv4, site.networks[name].ipv6)
+    source_blocks = [block for block in leased_blocks if block.version == address.version]
+    if not source_blocks:
+        return f"they have no IPv{address.version} address, as {cache_host} has", "give them one"
+    ip_configs = (
+        ip_config
+        for name in site_networks(site, wiring)
+        for ip_config in (site.networks[name].ipv4, site.networks[name].ipv6)
     )
-    beside = any(side is not None and address in side.subnet for side in sides)
-    if not beside and not _has_gateway(site, one, address.version):
-        return _no_gateway(one, address.version)
-    admitted = [ip_network(text) for text in clients(site)]
-    for part in senders:
-        if not any(part[0] in subnet and part[-1] in subnet for subnet in admitted):
-            return f"the cache refuses the address {part[0]}", "add their subnet to squid.clients"
-    return _closed(site, one, SQUID_PORT)
+    is_on_link = any(
+        ip_config is not None and address in ip_config.subnet for ip_config in ip_configs
+    )
+    if not is_on_link and not _has_gateway(site, wiring, address.version):
+        return _no_gateway_obstacle(wiring, address.version)
+    admitted_subnets = [ip_network(text) for text in clients(site)]
+    for block in source_blocks:
+        if not any(block[0] in subnet and block[-1] in subnet for subnet in admitted_subnets):
+            return f"the cache refuses the address {block[0]}", "add their subnet to squid.clients"
+    return _firewall_obstacle(site, wiring, SQUID_PORT)
 
 
-def _has_gateway(site: Site, one: Wiring, version: int) -> bool:
-    side = getattr(site.networks[one.below], f"ipv{version}") if one.below else None
-    return bool(one.section.text(_GATEWAYS[version]) or (side and side.gateway))
-
-
-def _no_gateway(one: Wiring, version: int) -> _Obstacle:
-    key = f"networks.{one.below}.ipv{version}.gateway"
-    where = key if one.below else f"its attribute {_GATEWAYS[version]}"
-    return (
-        f"{one.name!r} has no gateway",
-        f"write your router's address as {where}, or use a network with nat: true",
+def _has_gateway(site: Site, wiring: Wiring, version: int) -> bool:
+    """Return whether a virtual network or its site network has a gateway for an IP version."""
+    ip_config = getattr(site.networks[wiring.below], f"ipv{version}") if wiring.below else None
+    return bool(
+        wiring.section.text(_GATEWAY_ATTRIBUTES[version]) or (ip_config and ip_config.gateway)
     )
 
 
-def _closed(site: Site, one: Wiring, port: int) -> _Obstacle | None:
-    """Name the security groups if all are known, and none lets connections to a port out."""
-    groups = [site.opennebula.security_groups.get(g) for g in one.section.security_groups or ()]
-    if not groups or one.driver not in FILTERING:
+def _no_gateway_obstacle(wiring: Wiring, version: int) -> _Obstacle:
+    site_setting = f"networks.{wiring.below}.ipv{version}.gateway"
+    setting = site_setting if wiring.below else f"its attribute {_GATEWAY_ATTRIBUTES[version]}"
+    return (
+        f"{wiring.name!r} has no gateway",
+        f"write your router's address as {setting}, or use a network with nat: true",
+    )
+
+
+def _firewall_obstacle(site: Site, wiring: Wiring, port: int) -> _Obstacle | None:
+    """Return an obstacle if the security groups are all known, and block an outbound port."""
+    groups = [
+        site.opennebula.security_groups.get(group_name)
+        for group_name in wiring.section.security_groups or ()
+    ]
+    if not groups or wiring.driver not in FILTERING:
         return None
-    if any(g is None or any(rule.opens("outbound", port) for rule in g.rules) for g in groups):
+    if any(
+        group is None or any(rule.opens("outbound", port) for rule in group.rules)
+        for group in groups
+    ):
         return None
     return (
-        f"the security groups of {one.name!r} let no connection to TCP port {port} out",
+        f"the security groups of {wiring.name!r} let no connection to TCP port {port} out",
         f"allow it in a rule: {{protocol: tcp, direction: outbound, ports: '{port}'}}",
     )

@@ -1,4 +1,4 @@
-"""Rules about workers: an organisation can start them, and the site has room for them."""
+"""Rules about workers: an organisation can start them, and the site has capacity for them."""
 
 from __future__ import annotations
 
@@ -22,78 +22,84 @@ from b2ct.model.services.workers import ORGANISATIONS, StartedBy
 from b2ct.model.vault_values import vault_variable
 from b2ct.text.suggest import did_you_mean, nearest
 
-_SECTION: Final = "workers"
-_CLOUD: Final = "opennebula"
-#: A pilot of DIRAC takes jobs of up to a day, unless they say otherwise (JobDescription,
-#: DefaultCPUTime), and the worker starts before and uploads after them.
-_PILOT_H: Final = 25
+_WORKERS_SECTION: Final = "workers"
+_OPENNEBULA_SECTION: Final = "opennebula"
+#: A DIRAC pilot takes jobs of up to a day by default (JobDescription, DefaultCPUTime), and the
+#: worker also needs time to start and to upload.
+_MIN_PILOT_HOURS: Final = 25
 
 
-def organisations(report: Report) -> None:
-    """Each organisation is known, or its repositories are; and its group has no further rights."""
-    for name, one in report.site.workers.items():
-        path: YamlPath = (_SECTION, name, "organisation")
-        if one.organisation in OWN_GROUPS:
+def check_organisations(report: Report) -> None:
+    """Check that each organisation is known or lists repositories, and is no built-in group."""
+    for name, workers in report.site.workers.items():
+        path: YamlPath = (_WORKERS_SECTION, name, "organisation")
+        if workers.organisation in OWN_GROUPS:
             report.problem(
                 path,
-                f"{one.organisation!r} is a group of OpenNebula's own, with more rights than"
+                f"{workers.organisation!r} is a group of OpenNebula's own, with more rights than"
                 " workers need",
                 "write the organisation's name, such as belle",
             )
-        elif one.organisation not in ORGANISATIONS and one.repositories is None:
-            near = nearest(one.organisation, ORGANISATIONS)
+        elif workers.organisation not in ORGANISATIONS and workers.repositories is None:
+            suggestion = nearest(workers.organisation, ORGANISATIONS)
             report.problem(
                 path,
-                f"unknown organisation {one.organisation!r}",
-                f"did you mean {near!r}?"
-                if near
+                f"unknown organisation {workers.organisation!r}",
+                f"did you mean {suggestion!r}?"
+                if suggestion
                 else "list the CVMFS repositories that its jobs need: repositories: [...]",
             )
 
 
-def names(report: Report) -> None:
-    """Nothing else in OpenNebula has the name of the workers' user or template."""
+def check_name_conflicts(report: Report) -> None:
+    """Check that no other OpenNebula user or template has the name of a ``workers`` entry."""
     cloud = report.site.opennebula
     for name in report.site.workers:
         if name in OWN_USERS:
             report.problem(
-                (_SECTION, name), f"{name!r} is a user of OpenNebula's own", "choose another name"
+                (_WORKERS_SECTION, name),
+                f"{name!r} is a user of OpenNebula's own",
+                "choose another name",
             )
         for section in ("users", "templates"):
             if name in getattr(cloud, section):
                 report.problem(
-                    (_CLOUD, section, name),
-                    f"line {report.line((_SECTION, name))} already describes it, in {_SECTION}",
+                    (_OPENNEBULA_SECTION, section, name),
+                    f"line {report.line((_WORKERS_SECTION, name))} already describes it, in"
+                    f" {_WORKERS_SECTION}",
                     "remove it here, or choose another name",
                 )
 
 
-def images(report: Report) -> None:
-    """A worker boots from an image that several machines can use at the same time."""
+def check_images(report: Report) -> None:
+    """Check that each worker's image exists, and that several VMs can boot from it at once."""
     cloud = report.site.opennebula
-    for name, one in report.site.workers.items():
-        path: YamlPath = (_SECTION, name, "image")
-        image = cloud.images.get(one.image)
+    for name, workers in report.site.workers.items():
+        path: YamlPath = (_WORKERS_SECTION, name, "image")
+        image = cloud.images.get(workers.image)
         if image is None:
-            near = nearest(one.image, cloud.images)
+            suggestion = nearest(workers.image, cloud.images)
             report.problem(
                 path,
-                f"unknown image {one.image!r}",
-                f"did you mean {near!r}?"
-                if near
-                else f"add it to {_CLOUD}.images, such as worker: {{cloud_image: {WORKER_IMAGE}}}",
-                depends_on=[(_CLOUD,)],
+                f"unknown image {workers.image!r}",
+                f"did you mean {suggestion!r}?"
+                if suggestion
+                else (
+                    f"add it to {_OPENNEBULA_SECTION}.images, such as worker:"
+                    f" {{cloud_image: {WORKER_IMAGE}}}"
+                ),
+                depends_on=[(_OPENNEBULA_SECTION,)],
             )
-        elif fault := _unfit(image):
+        elif reason := _why_unsuitable(image):
             report.problem(
                 path,
-                f"{one.image!r} is {fault}",
+                f"{workers.image!r} is {reason}",
                 "name another image",
-                depends_on=[(_CLOUD, "images", one.image)],
+                depends_on=[(_OPENNEBULA_SECTION, "images", workers.image)],
             )
 
 
-def _unfit(image: CloudImage) -> str:
+def _why_unsuitable(image: CloudImage) -> str:
     """Return why workers cannot boot from an image; empty if they can."""
     if image.persistent:
         return "persistent, so only one VM can use it"
@@ -102,62 +108,65 @@ def _unfit(image: CloudImage) -> str:
     return "an empty disk" if image.size is not None else ""
 
 
-def lifetime(report: Report) -> None:
-    """A worker lives longer than the pilot that runs jobs on it."""
-    for name, one in report.site.workers.items():
-        if one.started_by is StartedBy.DIRAC and one.lifetime_hours < _PILOT_H:
+def check_lifetime(report: Report) -> None:
+    """Check that a DIRAC worker lives longer than the pilot that runs jobs on it."""
+    for name, workers in report.site.workers.items():
+        if workers.started_by is StartedBy.DIRAC and workers.lifetime_hours < _MIN_PILOT_HOURS:
             report.problem(
-                (_SECTION, name, "lifetime_hours"),
-                f"{one.lifetime_hours} hours are too short: DIRAC's pilots take jobs of 24 hours",
-                f"write {_PILOT_H} or more",
+                (_WORKERS_SECTION, name, "lifetime_hours"),
+                f"{workers.lifetime_hours} hours are too short: DIRAC's pilots take jobs"
+                " of 24 hours",
+                f"write {_MIN_PILOT_HOURS} or more",
             )
 
 
-def room(report: Report) -> None:
-    """The networks have addresses, and the hypervisors disks, for all workers."""
+def check_capacity(report: Report) -> None:
+    """Check that all workers fit into their networks' addresses and the hypervisors' disks."""
     site = report.site
     networks = virtual_networks(site)
-    users: dict[str, list[str]] = {}
-    for name, one in site.workers.items():
-        if one.network in networks:
-            users.setdefault(one.network, []).append(name)
+    workers_by_network: dict[str, list[str]] = {}
+    for name, workers in site.workers.items():
+        if workers.network in networks:
+            workers_by_network.setdefault(workers.network, []).append(name)
             continue
         report.problem(
-            (_SECTION, name, "network"),
-            f"unknown virtual network {one.network!r}",
-            did_you_mean(one.network, networks) or "give a network vm_ranges",
-            depends_on=[("networks",), (_CLOUD,)],
+            (_WORKERS_SECTION, name, "network"),
+            f"unknown virtual network {workers.network!r}",
+            did_you_mean(workers.network, networks) or "give a network vm_ranges",
+            depends_on=[("networks",), (_OPENNEBULA_SECTION,)],
         )
-    for network, names in users.items():
+    for network, names in workers_by_network.items():
         ranges = address_ranges(site, network, networks[network])
-        number = sum(site.workers[name].number for name in names)
-        addresses = sum(address_range.size for address_range in ranges)
-        if number > addresses:
+        worker_count = sum(site.workers[name].number for name in names)
+        address_count = sum(address_range.size for address_range in ranges)
+        if worker_count > address_count:
             report.problem(
-                (_SECTION, names[-1], "number"),
-                f"{short_list(names)} need {number} addresses, {network!r} has {addresses}",
+                (_WORKERS_SECTION, names[-1], "number"),
+                f"{short_list(names)} need {worker_count} addresses, {network!r} has"
+                f" {address_count}",
                 "write a smaller number, or give the network larger vm_ranges",
-                depends_on=[("networks", network), (_CLOUD, "virtual_networks")],
+                depends_on=[("networks", network), (_OPENNEBULA_SECTION, "virtual_networks")],
             )
-    _disks(report)
+    _check_disk_space(report)
 
 
-def _disks(report: Report) -> None:
+def _check_disk_space(report: Report) -> None:
+    """Check that the workers' disks fit on the hypervisors' local disks, if sizes are known."""
     site = report.site
-    needed = sum(one.number * one.size.disk for one in site.workers.values())
-    own_room = _disk_room(site)
-    if site.workers and own_room is not None and needed > own_room:
+    needed_bytes = sum(workers.number * workers.size.disk for workers in site.workers.values())
+    available_bytes = _local_disk_space(site)
+    if site.workers and available_bytes is not None and needed_bytes > available_bytes:
         report.problem(
-            (_SECTION, list(site.workers)[-1], "size", "disk"),
-            f"all workers need {format_size(needed)}, the hypervisors have {format_size(own_room)}"
-            f" for {location(site)}",
+            (_WORKERS_SECTION, list(site.workers)[-1], "size", "disk"),
+            f"all workers need {format_size(needed_bytes)}, the hypervisors have"
+            f" {format_size(available_bytes)} for {location(site)}",
             "write a smaller number or disk",
-            depends_on=[("nodes",), ("hardware",), (_CLOUD, "datastores")],
+            depends_on=[("nodes",), ("hardware",), (_OPENNEBULA_SECTION, "datastores")],
         )
 
 
-def _disk_room(site: Site) -> int | None:
-    """Return the room for virtual machines on the hypervisors' own disks; None if unknown."""
+def _local_disk_space(site: Site) -> int | None:
+    """Return the bytes for VM disks on all hypervisors' local disks, or None if unknown."""
     stores = datastores(site)
     if any(stores[name].type is DatastoreType.SYSTEM for name in site.opennebula.datastores):
         return None  # on a SAN or another server, whose size the site file does not say
@@ -165,13 +174,15 @@ def _disk_room(site: Site) -> int | None:
     for node in site.resolved.values():
         if Role.HYPERVISOR not in node.roles:
             continue
-        mounts = {volume.mount: volume.size for volume in node.volumes.values() if volume.mount}
-        holder = holding_mount(site, node.name)
-        size = mounts.get(holder, "rest")
+        size_by_mount = {
+            volume.mount: volume.size for volume in node.volumes.values() if volume.mount
+        }
+        datastore_mount = holding_mount(site, node.name)
+        size = size_by_mount.get(datastore_mount, "rest")
         holding_groups = (
             candidate
             for candidate in node.groups
-            if any(volume.mount == holder for volume in candidate.volumes.values())
+            if any(volume.mount == datastore_mount for volume in candidate.volumes.values())
         )
         group = next(holding_groups, node.groups[0])
         if group.disk is None or group.disk.size is None:
@@ -180,31 +191,45 @@ def _disk_room(site: Site) -> int | None:
             total += size
         else:  # the volume takes the rest of the disk
             sizes = (volume.size for volume in group.volumes.values())
-            others = sum(volume_size for volume_size in sizes if isinstance(volume_size, int))
-            total += group.disk.usable(group.disk.size) - others
+            fixed_bytes = sum(volume_size for volume_size in sizes if isinstance(volume_size, int))
+            total += group.disk.usable(group.disk.size) - fixed_bytes
     return total
 
 
-def readable(report: Report) -> None:
-    """DIRAC can read all templates that its users see: one that it cannot stops all submissions."""
+def check_dirac_templates(report: Report) -> None:
+    """Check that DIRAC can parse each template that it sees: one failure stops all starts."""
     site = report.site
-    served = {
-        one.organisation for one in site.workers.values() if one.started_by is StartedBy.DIRAC
+    dirac_groups = {
+        workers.organisation
+        for workers in site.workers.values()
+        if workers.started_by is StartedBy.DIRAC
     }
-    if not served:
+    if not dirac_groups:
         return
-    own = site.opennebula.templates
+    site_templates = site.opennebula.templates
     for name, template in with_workers(site).templates.items():
-        path: YamlPath = (_CLOUD, "templates", name) if name in own else (_SECTION, name)
+        path: YamlPath = (
+            (_OPENNEBULA_SECTION, "templates", name)
+            if name in site_templates
+            else (_WORKERS_SECTION, name)
+        )
         mode = template.mode or "600"
         group_bits, other_bits = int(mode[1]), int(mode[2])
-        seen = other_bits & 4 or (template.group in served and group_bits & 4)  # 4 is USE
+        is_visible = other_bits & 4 or (
+            template.group in dirac_groups and group_bits & 4
+        )  # 4 is USE
         for key in ("CPU", "MEMORY"):
             value = template.attributes.get(key)
-            if seen and value is not None and not (str(value).isdigit() or vault_variable(value)):
-                hide = "or hide the template from other groups: mode: '640'"
+            if (
+                is_visible
+                and value is not None
+                and not (str(value).isdigit() or vault_variable(value))
+            ):
+                hide_hint = "or hide the template from other groups: mode: '640'"
                 report.problem(
                     (*path, "attributes", key),
                     f"DIRAC cannot read {value}, and would start no workers at all",
-                    f"write a whole number, {hide}" if name in own else "write a whole number",
+                    f"write a whole number, {hide_hint}"
+                    if name in site_templates
+                    else "write a whole number",
                 )

@@ -181,7 +181,7 @@ def _heartbeat(running: RunningSite, nodes: Sequence[str], work: Work) -> bool:
     key = _Key(running, nodes, "pair_heartbeat", "Heartbeat", 40)
     begun, states = key.look(work)
     stopped = [node for node, state in states.items() if state == "stopped"]
-    active = pair.status(running.seen_as(PairNodes)).active
+    active = pair.query_pair_status(running.seen_as(PairNodes)).active
     inactive = nodes[0] if active and active.name == nodes[1] else nodes[1]
     standby = stopped[0] if stopped else inactive
     (other,) = (node for node in nodes if node != standby)
@@ -240,11 +240,11 @@ def pair_keys(running: RunningSite) -> Work:
     is_drbd_resumed, _ = drbd.look(work)
     begun |= is_drbd_resumed
     work.steps += drbd.around(drbd.step("Give it to the volumes", "write"))
-    whole = partial(until_none, lambda: list(pair.status(members).problems), _SETTLE_S)
+    whole = partial(until_none, lambda: list(pair.query_pair_status(members).problems), _SETTLE_S)
     work.steps.append(Step("Wait until the HA pair is healthy", whole))
     # What an interrupted change has broken, only its end can mend.
     if not begun and work.good:
-        work.obstacles += pair.status(members).problems
+        work.obstacles += pair.query_pair_status(members).problems
     work.obstacles = list(dict.fromkeys(work.obstacles))
     return _checked(running, "pair", nodes, work)
 

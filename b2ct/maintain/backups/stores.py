@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterable
 from dataclasses import dataclass, replace
 from typing import Final
 
-from b2ct.collection.roles import Store, arguments, declaration
+from b2ct.collection.roles import Store, arguments_by_role, role_declaration
 from b2ct.derived.datastore_folders import location
 from b2ct.errors import B2ctError
 from b2ct.maintain.site import RunningSite, step_of
@@ -98,8 +98,8 @@ def _moved(store: Store, site: Site) -> Store:
 def site_stores(running: RunningSite) -> list[SiteStore]:
     """Return the stores that a site has, in the order in which they are restored."""
     found = []
-    for role in sorted(arguments()):
-        declared = declaration(role)
+    for role in sorted(arguments_by_role()):
+        declared = role_declaration(role)
         if not declared:
             continue
         for name, store in declared.backup.items():

@@ -6,7 +6,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import replace
 from functools import partial
 
-from b2ct.check.nodes.buildings import lost_with, restore_quorum
+from b2ct.check.nodes.buildings import restore_quorum_command, services_lost_with
 from b2ct.check.report import short_list
 from b2ct.clusters import pair, switch
 from b2ct.clusters.pair_nodes import PairNodes
@@ -42,10 +42,10 @@ def hypervisors_of(site: Site, building: str) -> tuple[str, ...]:
 def leave_pair(running: RunningSite, nodes: Collection[str], limit_s: float | None = None) -> None:
     """Move the services of the failover pair, if they are on one of these nodes."""
     members = running.seen_as(PairNodes)
-    state = pair.status(members)
+    state = pair.query_pair_status(members)
     if state.active is None or state.active.name in nodes:
         running.wait_for_transfers(nodes, limit_s)
-        switch.switch(members, None, silent)
+        switch.switch_over(members, None, silent)
 
 
 def _is_idle(running: RunningSite, nodes: Collection[str]) -> bool:
@@ -72,7 +72,7 @@ def evacuate(running: RunningSite, building: str, moving: drain.Moving) -> Work:
         else:
             work.steps.append(leave)
             work.goes_on = True  # a VM that stays must not keep the services in the building
-    lost = [service for _, service, _ in lost_with(site, nodes)]
+    lost = [service for _, service, _ in services_lost_with(site, nodes)]
     alone = {
         "OpenNebula's front-end": () if site.ha else site.with_role(Role.CONTROL)[:1],
         "all caches": site.with_role(Role.CACHE),
@@ -162,5 +162,5 @@ def confirm(running: RunningSite, names: Sequence[str], survivors: Sequence[str]
         return []
     return [
         f"the remaining members have no quorum, so GFS2 stays frozen; on {member}, run"
-        f" {restore_quorum(running.site, len(survivors))}, and then run this again"
+        f" {restore_quorum_command(running.site, len(survivors))}, and then run this again"
     ]

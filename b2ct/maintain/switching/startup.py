@@ -90,14 +90,14 @@ def _switch_on(
     usable = set(by_board)
 
     def switch(name: str) -> None:
-        from b2ct.bmc.admit import board_password
+        from b2ct.bmc.admit import bmc_password
         from b2ct.bmc.redfish import open_server
 
         assert secrets is not None
         node = running.site.resolved[name]
         folder = running.loaded.path.parent
         try:
-            password = board_password(node, secrets, folder / VAULT_FILE)
+            password = bmc_password(node, secrets, folder / VAULT_FILE)
             with open_server(running.site, node, password, folder) as server:
                 if server.is_off() and server.switch_on():
                     say(f"  {name} is switched on")

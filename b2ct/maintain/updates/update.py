@@ -59,7 +59,7 @@ def update(running: RunningSite, names: Sequence[str], moving: drain.Moving) -> 
     due += [node for node in nodes if node.name in unfinished and node not in due]
     if not due:
         return work
-    active = pair.status(running.seen_as(PairNodes)).active if site.ha else None
+    active = pair.query_pair_status(running.seen_as(PairNodes)).active if site.ha else None
     last = {active.name} if active else set(site.with_role(Role.CONTROL))
     # Unfinished updates come first, and the front-end last; otherwise HA nodes go ahead.
     due.sort(key=lambda it: (not it.job.is_begun, it.name in last, it.name not in site.ha_nodes))
@@ -227,7 +227,7 @@ class _Update:
     def _stand_by(self) -> None:
         running = self.running
         name = self.node.name
-        if self.node.held and not pair.status(running.seen_as(PairNodes)).active:
+        if self.node.held and not pair.query_pair_status(running.seen_as(PairNodes)).active:
             # After a restart, the other node does not start the services without this one.
             why = f"no node has the services of the HA pair, and {name} is held out of it"
             raise B2ctError(why, f"first run: {running.command('startup')}")

@@ -146,7 +146,7 @@ def _begin(
     if zone != "0":
         work.obstacles.append("OpenNebula's zone is disabled; enable it: onezone enable 0")
     if whole and site.ha:
-        work.obstacles += pair.status(running.seen_as(PairNodes)).problems
+        work.obstacles += pair.query_pair_status(running.seen_as(PairNodes)).problems
     nodes = [name for name in versions if whole or name in due]
     work.obstacles += lacks_room(running, nodes, front)
     old_version = versions[front if whole else due[0]]

@@ -330,7 +330,7 @@ class Upgrade:
                     return []
             return [f"address and database are not on {front}"]
 
-        return until_none(away, switch.LIMIT_S)
+        return until_none(away, switch.SWITCH_TIMEOUT_S)
 
     def play(self, tag: str, names: list[str]) -> list[str]:
         """Run a part of the playbook ``upgrade``, and return the failures."""

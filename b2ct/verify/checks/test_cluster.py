@@ -34,7 +34,7 @@ def state(host: Host) -> State:
 def fence(job: Job) -> fencing.FenceStatus:
     """Return what this member's fencing devices answer, as `b2ct fence status` asks them."""
     with job.open(ClusterMembers, job.site.cluster_nodes) as members:
-        return fencing.status(members, names=[job.target.name])
+        return fencing.query_fence_status(members, names=[job.target.name])
 
 
 def test_starts_at_boot(host: Host) -> None:

@@ -24,7 +24,7 @@ LATER = ("test_pair[both copies of every volume are connected and up to date]",)
 def status(job: Job) -> pair.PairStatus:
     """Return what both nodes answer, as `b2ct ha status` asks them."""
     with job.open(PairNodes, job.site.ha_nodes) as nodes:
-        return pair.status(nodes, fencing=True)
+        return pair.query_pair_status(nodes, fencing=True)
 
 
 @pytest.mark.parametrize("name", pair.CHECKS)

@@ -33,7 +33,7 @@ def member(job: Job) -> san.MemberStatus:
     """Return what this member answers, as `b2ct san status` asks it."""
     name = job.target.name
     with job.open(ClusterMembers, [name]) as members:
-        return san.status(members, [name]).members[0]
+        return san.query_san_status(members, [name]).members[0]
 
 
 @pytest.mark.parametrize("name", san.CHECKS)

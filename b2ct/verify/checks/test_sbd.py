@@ -24,7 +24,7 @@ def member(job: Job) -> sbd.SbdStatus:
     """Return what this member answers, as `b2ct fence status` asks it."""
     name = job.target.name
     with job.open(ClusterMembers, [name]) as members:
-        return sbd.status(members, [name])[0]
+        return sbd.query_sbd_status(members, [name])[0]
 
 
 @pytest.mark.parametrize("name", sbd.CHECKS)

@@ -150,9 +150,9 @@ def room(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Room]:
         "B2CT_VAULT_PASSWORD_FILE": "password",
     }.items():
         monkeypatch.setenv(variable, str(tmp_path / name))
-    monkeypatch.setattr(run, "PAUSE_S", 0.05)
+    monkeypatch.setattr(run, "POLL_INTERVAL_S", 0.05)
     monkeypatch.setattr(redfish, "RETRY_PAUSE_S", 0.01)
-    monkeypatch.setattr(idrac, "PAUSE_S", 0.01)
+    monkeypatch.setattr(idrac, "POLL_INTERVAL_S", 0.01)
     for name in (SYSTEM, *STARTERS):
         (tmp_path / "image" / name).write_text(name)
     hashes = {name: sha256_of(tmp_path / "image" / name) for name in (SYSTEM, *STARTERS)}

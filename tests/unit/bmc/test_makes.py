@@ -166,7 +166,7 @@ def test_an_idrac_10_gets_the_call_that_sushy_makes(room: Room, how: dict) -> No
 )
 def test_after_a_failed_job_the_old_system_is_not_started(room, monkeypatch, result, said) -> None:
     if result.get("TaskState") == "Running":
-        monkeypatch.setattr(idrac, "JOB_S", 0.05)
+        monkeypatch.setattr(idrac, "JOB_TIMEOUT_S", 0.05)
     Idrac(room, result={"TaskState": "Completed"} | result)
     (node,) = json.loads(room.install("node1", "--json", code=1).stdout)["nodes"]
     assert f"VCD-DVD: {said}" in node["reason"]
@@ -175,7 +175,7 @@ def test_after_a_failed_job_the_old_system_is_not_started(room, monkeypatch, res
 
 @pytest.mark.slow
 def test_an_idrac_10_that_does_not_switch_on_forgets_the_cd(room: Room, monkeypatch) -> None:
-    monkeypatch.setattr(run, "BOARD_S", 0.0)
+    monkeypatch.setattr(run, "BMC_TIMEOUT_S", 0.0)
     board = Idrac(room, unsettled=1000)
     assert "has not switched it on" in room.install("node1", code=1).stdout
     assert board.imports[-1]["HostPowerState"] == "Off"
@@ -198,8 +198,8 @@ def test_other_idracs_get_advice_that_fits_them(model, firmware, said) -> None:
     )
     system = SimpleNamespace(manufacturer="Dell Inc.", managers=[manager])
     if not said:
-        assert idrac.idrac_10(system, None) is None
+        assert idrac.detect_idrac_10(system, None) is None
         return
     with pytest.raises(B2ctError) as refusal:
-        idrac.idrac_10(system, None)
+        idrac.detect_idrac_10(system, None)
     assert said in refusal.value.hint

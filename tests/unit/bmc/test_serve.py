@@ -62,7 +62,7 @@ def test_only_the_board_gets_it_and_only_under_its_name(served) -> None:
     _, offer = served
     with connect(offer, source="127.0.0.2") as link:
         assert get(link, offer)[0] == 404
-    assert offer.refused == "127.0.0.2"
+    assert offer.refused_ip == "127.0.0.2"
     for path in ("/", "/x.iso", f"/b2ct-{'0' * 32}.iso"):
         with connect(offer) as link:
             assert get(link, offer, path=path)[0] == 404

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from b2ct.check.nodes.volumes import reserved
+from b2ct.check.nodes.volumes import reserved_bytes
 from b2ct.model import RELEASES, Family, ReleaseId, Role
 from b2ct.render.el.facts import FACTS
 from tests.support.sites.site_texts import BASE, Apple, altered, notes, told
@@ -247,9 +247,9 @@ def test_reserved_room() -> None:
     for release in RELEASES.values():
         if release.family is Family.EL:
             facts = FACTS[release.major]
-            assert reserved(release) >= (facts.boot_mib + facts.efi_mib) << 20, release.id
-    assert reserved(RELEASES[ReleaseId.ALMALINUX_9]) == (1024 + 600 + 64) << 20
-    assert reserved(RELEASES[ReleaseId.ROCKY_10]) == (2048 + 600 + 64) << 20
+            assert reserved_bytes(release) >= (facts.boot_mib + facts.efi_mib) << 20, release.id
+    assert reserved_bytes(RELEASES[ReleaseId.ALMALINUX_9]) == (1024 + 600 + 64) << 20
+    assert reserved_bytes(RELEASES[ReleaseId.ROCKY_10]) == (2048 + 600 + 64) << 20
 
 
 @pytest.mark.parametrize(

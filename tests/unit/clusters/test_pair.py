@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 
 from b2ct.clusters import drill, pair, recorder, switch
-from b2ct.clusters.pair_nodes import PairNodes, question, read
+from b2ct.clusters.pair_nodes import PairNodes, parse_node_status, status_script
 from b2ct.errors import B2ctError
 from b2ct.load import load_site
 from b2ct.model import HaEngine, Site
@@ -95,7 +95,7 @@ def nodes(ask: Ask) -> PairNodes:
 
 
 def test_a_pair_that_is_well(ask: Ask) -> None:
-    found = pair.status(ask(), fencing=True)
+    found = pair.query_pair_status(ask(), fencing=True)
     assert found.problems == ()
     assert found.active is not None and found.active.name == "control1"
     assert found.as_json()["nodes"]["control2"]["volumes"]["database"]["role"] == "Secondary"
@@ -106,7 +106,7 @@ def test_a_pair_that_is_well(ask: Ask) -> None:
 
 
 def test_a_pair_on_pacemaker_that_is_well(ask: Ask) -> None:
-    found = pair.status(
+    found = pair.query_pair_status(
         ask(answer(True, PACEMAKER), answer(False, PACEMAKER), engine="pacemaker"), fencing=True
     )
     assert found.problems == ()
@@ -116,7 +116,7 @@ def test_a_pair_on_pacemaker_that_is_well(ask: Ask) -> None:
 
 def test_what_is_not_installed_is_not_missed(ask: Ask) -> None:
     gone = shown("inactive", "", "not-found")
-    found = pair.status(ask(answer(True, units=units(4, gone))))
+    found = pair.query_pair_status(ask(answer(True, units=units(4, gone))))
     assert found.problems == ()
     assert "opennebula-gate.service" not in found.nodes[0].units
 
@@ -154,7 +154,7 @@ TROUBLES = [
 def test_status_and_verify_find_the_same_trouble(
     ask: Ask, one: CommandResult, two: CommandResult, problem: str
 ) -> None:
-    found = pair.status(ask(one, two), fencing=True)
+    found = pair.query_pair_status(ask(one, two), fencing=True)
     assert any(problem in line for line in found.problems), found.problems
     assert failures(checks.test_pair, pair.CHECKS, found) == "\n".join(found.problems)
     with pytest.raises(B2ctError, match="not ready for a switch"):
@@ -186,8 +186,8 @@ def test_the_question_is_answered_by_a_shell(ask: Ask, tmp_path: Path, engine: s
         "systemctl": f"[ $# = {len(UNITS) + 3} ] && printf '%s' '{shown_units}'",
     }
     nodes = ask(engine=engine)
-    answer = answered(question(nodes, "control1"), tmp_path, programs)
-    node = read(nodes, "control1", answer)
+    answer = answered(status_script(nodes, "control1"), tmp_path, programs)
+    node = parse_node_status(nodes, "control1", answer)
     assert (node.engine, node.sees_peer, node.active, node.boot) == ("active", "active", True, ())
     assert set(node.units.values()) == {"active"} and len(node.units) == len(UNITS)
     assert set(node.links.values()) <= {"up", "connected"} and node.links
@@ -196,8 +196,8 @@ def test_the_question_is_answered_by_a_shell(ask: Ask, tmp_path: Path, engine: s
 
 def test_fencing_that_fails_is_told_where_it_is_asked_for(ask: Ask) -> None:
     asked = ask(power=CommandResult(1, "b2ct-fence: control2: status by fence_ipmilan failed"))
-    assert pair.status(asked).problems == ()
-    found = pair.status(asked, fencing=True)
+    assert pair.query_pair_status(asked).problems == ()
+    found = pair.query_pair_status(asked, fencing=True)
     assert found.problems[0].startswith("control1 cannot fence the other node: b2ct-fence:")
     assert failures(checks.test_pair, pair.CHECKS, found) == "\n".join(found.problems)
 
@@ -215,12 +215,12 @@ def test_pacemaker_s_peer_is_seen_where_its_controller_has_joined(
     ask: Ask, listing: str, seen: str
 ) -> None:
     one = answer(True, {**PACEMAKER, "cluster": listing})
-    found = pair.status(ask(one, answer(False, PACEMAKER), engine="pacemaker"))
+    found = pair.query_pair_status(ask(one, answer(False, PACEMAKER), engine="pacemaker"))
     assert found.nodes[0].sees_peer == seen
 
 
 def test_a_switch_to_where_the_services_are_is_refused(nodes: PairNodes) -> None:
-    found = pair.status(nodes)
+    found = pair.query_pair_status(nodes)
     with pytest.raises(B2ctError, match="already on control1"):
         switch.refuse_unless_ready(found, "control1")
     with pytest.raises(B2ctError, match="not a node of the HA pair"):
@@ -228,13 +228,13 @@ def test_a_switch_to_where_the_services_are_is_refused(nodes: PairNodes) -> None
 
 
 def test_both_engines_have_a_command_that_moves(ask: Ask) -> None:
-    assert switch.command(ask(), "control2") == "/usr/share/heartbeat/hb_standby all"
-    assert "--move --node control2" in switch.command(ask(engine="pacemaker"), "control2")
+    assert switch.hand_over_command(ask(), "control2") == "/usr/share/heartbeat/hb_standby all"
+    assert "--move --node control2" in switch.hand_over_command(ask(engine="pacemaker"), "control2")
 
 
 def test_the_gap_is_the_longest_silence_after_the_strike() -> None:
     times = [(1, 10.0), (2, 15.0), (3, 15.1), (4, 15.2), (5, 45.2), (6, 45.3)]
-    assert drill._gap(times, 3) == (15.2, 45.2)
+    assert drill._longest_gap(times, 3) == (15.2, 45.2)
 
 
 def test_lost_records_are_told() -> None:
@@ -246,7 +246,7 @@ def test_lost_records_are_told() -> None:
     assert report.as_json()["lost"] == [3, 4]
     whole = drill.DrillReport("power", "a", "b", 5, (), (), 30.5)
     assert "none was lost" in whole.as_text()
-    assert "2 drills: outage from 30.5 s to" in drill.distribution([report, whole])
+    assert "2 drills: outage from 30.5 s to" in drill.summarize_outages([report, whole])
 
 
 STEPS = ["detected", "fenced", "promoting", "mounting", "address", "starting"]
@@ -262,11 +262,11 @@ JOURNAL = """\
 
 
 def test_the_steps_are_read_from_the_journal() -> None:
-    found = drill.phases_in(JOURNAL, HaEngine.HEARTBEAT, 980.0)
+    found = drill.parse_phases(JOURNAL, HaEngine.HEARTBEAT, 980.0)
     assert list(found) == STEPS
     assert found["detected"] == pytest.approx(20.1)
     assert found["starting"] == pytest.approx(25.0)
-    assert drill.phases_in(JOURNAL, HaEngine.HEARTBEAT, 2000.0) == {}
+    assert drill.parse_phases(JOURNAL, HaEngine.HEARTBEAT, 2000.0) == {}
 
 
 PACEMAKER_JOURNAL = """\
@@ -282,7 +282,7 @@ PACEMAKER_JOURNAL = """\
 
 
 def test_pacemaker_s_steps_are_read_from_the_journal() -> None:
-    found = drill.phases_in(PACEMAKER_JOURNAL, HaEngine.PACEMAKER, 980.0)
+    found = drill.parse_phases(PACEMAKER_JOURNAL, HaEngine.PACEMAKER, 980.0)
     assert list(found) == [*STEPS, "complete"]
     assert found["starting"] == pytest.approx(26.0)
     assert found["complete"] == pytest.approx(29.0), "the last one counts"
@@ -291,13 +291,13 @@ def test_pacemaker_s_steps_are_read_from_the_journal() -> None:
 def test_a_recorder_goes_through_the_address(
     nodes: PairNodes, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(recorder, "_reachable", lambda *_: False)
+    monkeypatch.setattr(recorder, "_ssh_answers", lambda *_: False)
     monkeypatch.setattr(
         PairNodes,
         "run_each",
         lambda *_a, **_k: {"control1": CommandResult(0, "ssh-ed25519 AAAA root@x")},
     )
-    argv, typed = recorder._call(nodes, "control2", "drill-1")
+    argv, typed = recorder._writer_command(nodes, "control2", "drill-1")
     assert argv[0] == "ssh" and typed is None
     assert "10.20.0.5" in argv
     assert argv.index("StrictHostKeyChecking=yes") < argv.index("10.20.0.5")
@@ -316,7 +316,7 @@ def test_an_address_is_reached_where_ssh_answers(word: bytes, there: bool) -> No
 
         thread = threading.Thread(target=answer, daemon=True)
         thread.start()
-        assert recorder._reachable("127.0.0.1", door.getsockname()[1]) is there
+        assert recorder._ssh_answers("127.0.0.1", door.getsockname()[1]) is there
         thread.join()
 
 
@@ -324,7 +324,15 @@ def test_the_relay_waits_until_ssh_answers() -> None:
     """Nobody, then one that is silent at once, then an echo: the words sent first arrive."""
     with socket.create_server(("127.0.0.1", 0)) as first:
         port = first.getsockname()[1]
-    argv = [sys.executable, "-c", recorder._RELAY, "127.0.0.1", str(port), "16", recorder._ANSWERS]
+    argv = [
+        sys.executable,
+        "-c",
+        recorder._RELAY_PROGRAM,
+        "127.0.0.1",
+        str(port),
+        "16",
+        recorder._CONNECTED_MARKER,
+    ]
     with subprocess.Popen(
         argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE
     ) as relay:
@@ -345,20 +353,28 @@ def test_the_relay_waits_until_ssh_answers() -> None:
                 assert words.readline() == b"second\n"
         assert relay.wait(10) == 0, "it ends with the other side"
         assert relay.stderr
-        assert relay.stderr.read().decode() == recorder._ANSWERS, "told when it was there"
+        assert relay.stderr.read().decode() == recorder._CONNECTED_MARKER, "told when it was there"
 
 
 def test_the_relay_ends_with_its_ssh() -> None:
     with socket.create_server(("127.0.0.1", 0)) as first:
         port = first.getsockname()[1]
-    argv = [sys.executable, "-c", recorder._RELAY, "127.0.0.1", str(port), "16", recorder._ANSWERS]
+    argv = [
+        sys.executable,
+        "-c",
+        recorder._RELAY_PROGRAM,
+        "127.0.0.1",
+        str(port),
+        "16",
+        recorder._CONNECTED_MARKER,
+    ]
     done = subprocess.run(argv, input=b"", capture_output=True, timeout=FAR_S, check=True)
     assert done.stdout == b""
 
 
 def test_pacemaker_moves_and_forgets_why(ask: Ask) -> None:
     """crm_resource does one action a call; what --move leaves behind is taken away."""
-    command = switch.command(ask(engine="pacemaker"), "control2")
+    command = switch.hand_over_command(ask(engine="pacemaker"), "control2")
     calls = [part.strip() for part in command.split(";")]
     assert calls[0] == "crm_resource --resource b2ct-services --move --node control2 || exit"
     assert calls[1] == "crm_resource --wait --timeout=600"
@@ -381,7 +397,7 @@ CONSTRAINTS = """\
 @pytest.mark.parametrize(("constraints", "barred"), [(CONSTRAINTS, True), ("", False)])
 def test_a_node_that_drbd_keeps_out_is_told(ask: Ask, constraints: str, barred: bool) -> None:
     both = [answer(active, {**PACEMAKER, "constraints": constraints}) for active in (True, False)]
-    found = pair.status(ask(*both, engine="pacemaker"))
+    found = pair.query_pair_status(ask(*both, engine="pacemaker"))
     assert [node.barred for node in found.nodes] == [False, barred]
     assert any("control2 cannot take over" in problem for problem in found.problems) is barred
     assert failures(checks.test_pair, pair.CHECKS, found) == "\n".join(found.problems)

@@ -39,15 +39,15 @@ def ask(tmp_path: Path) -> Ask:
 
 def test_members_that_are_well(ask: Ask) -> None:
     members = ask(lambda _name, _line: member())
-    found = sbd.status(members)
-    assert [sbd.problems(members.site, one) for one in found] == [[], []]
+    found = sbd.query_sbd_status(members)
+    assert [sbd.find_problems(members.site, one) for one in found] == [[], []]
     assert found[0].as_text() == f"node1: SBD runs, reads {DISK}; i6300ESB timer, 30 s"
     assert asdict(found[0])["disks"] == (
         {"device": DISK, "watchdog": 30, "msgwait": 60,
          "slots": {"node1": "clear", "node2": "clear"}},
     )  # fmt: skip
     soft = member(dogs="watchdog0|active|30|Software Watchdog\n")
-    assert sbd.status(ask(lambda _name, _line: soft))[0].software
+    assert sbd.query_sbd_status(ask(lambda _name, _line: soft))[0].software
 
 
 @pytest.mark.parametrize(
@@ -76,9 +76,9 @@ def test_status_and_verify_find_the_same_trouble(
     answer: CommandResult, problem: str, ask: Ask
 ) -> None:
     members = ask(lambda name, _line: answer if name == "node2" else member())
-    well, bad = sbd.status(members)
-    assert sbd.problems(members.site, well) == []
-    assert sbd.problems(members.site, bad) == [problem]
+    well, bad = sbd.query_sbd_status(members)
+    assert sbd.find_problems(members.site, well) == []
+    assert sbd.find_problems(members.site, bad) == [problem]
     job = SimpleNamespace(site=members.site)
     assert failures(test_sbd.test_member, sbd.CHECKS, well, job) == ""
     assert failures(test_sbd.test_member, sbd.CHECKS, bad, job) == problem
@@ -99,7 +99,7 @@ def test_the_report_of_fencing_has_both(
         return member(held="") if "@@held" in line else CommandResult(0, "")
 
     asked = ask(reply)
-    found = fencing.status(asked, quiet)
+    found = fencing.query_fence_status(asked, quiet)
     assert [(one.agent, one.level) for one in found.devices][:2] == [
         ("fence_ipmilan", 1),
         ("fence_sbd", 2),
@@ -122,13 +122,13 @@ def test_the_report_of_fencing_has_both(
 
 
 def test_a_site_without_it_is_not_asked() -> None:
-    assert sbd.status(Scripted(lambda _name, _line: SILENT)) == ()
+    assert sbd.query_sbd_status(Scripted(lambda _name, _line: SILENT)) == ()
 
 
 def test_a_power_cycle_waits_for_the_pill(ask: Ask) -> None:
     text = GOOD.replace("    disks:\n", "    watchdog_timeout: 90\n    disks:\n", 1)
     members_of_slow_disks = ask(lambda _name, _line: CommandResult(0, WHOLE), text)
-    fencing.test(members_of_slow_disks, "node1", quiet)
+    fencing.run_fence_test(members_of_slow_disks, "node1", quiet)
     told = [line for _, line in members_of_slow_disks.told if "--reboot" in line]
     assert told == ["stonith_admin --reboot node1 --timeout 540"]
 
@@ -147,9 +147,9 @@ def test_the_question_is_answered_by_a_shell(tmp_path: Path) -> None:
     dog.mkdir(parents=True)
     for name, content in {"state": "active", "timeout": "30", "identity": "A Timer"}.items():
         (dog / name).write_text(f"{content}\n")
-    line = sbd._QUESTION.replace("/etc/default/sbd", str(tmp_path / "file"))
+    line = sbd._STATUS_SCRIPT.replace("/etc/default/sbd", str(tmp_path / "file"))
     line = line.replace("/sys/class/watchdog/", f"{tmp_path}/class/")
-    found = sbd._read("node1", answered(line, tmp_path, programs))
+    found = sbd._parse_status("node1", answered(line, tmp_path, programs))
     assert found.running
     assert (found.watchdog, found.armed, found.timeout) == ("A Timer", True, 30)
     assert [disk.device for disk in found.disks] == [DISK, "/dev/b"]

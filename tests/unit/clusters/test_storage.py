@@ -47,7 +47,7 @@ def answers(mon: str = WHOLE, device: CommandResult | None = None) -> Reply:
 
 def test_every_device_is_asked_where_it_is_watched() -> None:
     members = Scripted(answers())
-    found = fencing.status(members, quiet)
+    found = fencing.query_fence_status(members, quiet)
     assert found.problems == ()
     assert [(one.name, one.watched_by) for one in found.devices] == [
         ("fence-node1-1", "node2"),
@@ -63,7 +63,7 @@ def test_a_silent_device_is_told_with_its_reason() -> None:
         ' exitreason="timed out"/>'
     )
     reply = answers(MON.format(one="true", failures=failure), CommandResult(1, "failed"))
-    found = fencing.status(Scripted(reply), quiet)
+    found = fencing.query_fence_status(Scripted(reply), quiet)
     assert found.problems == (
         "fence-node2-1 does not answer: fence-node2-1: monitor on node1 failed: timed out",
     )
@@ -81,8 +81,8 @@ def test_a_silent_device_is_told_with_its_reason() -> None:
 )  # fmt: skip
 def test_status_and_verify_judge_fencing_alike(reply: Reply, problem: str) -> None:
     members = Scripted(reply)
-    assert "\n".join(fencing.status(members, quiet).problems) == problem
-    own = fencing.status(members, names=["node2"])
+    assert "\n".join(fencing.query_fence_status(members, quiet).problems) == problem
+    own = fencing.query_fence_status(members, names=["node2"])
     assert [device.node for device in own.devices] == ["node2"]
     assert failures(test_cluster.test_fencing, fencing.CHECKS, own) == problem
 
@@ -92,13 +92,13 @@ def test_silence_does_not_mean_that_fencing_is_switched_off() -> None:
     gone = Scripted(
         lambda name, line: SILENT if line.startswith("crm_attribute") else whole(name, line)
     )
-    found = fencing.status(gone, quiet)
+    found = fencing.query_fence_status(gone, quiet)
     assert found.enabled is None
     assert found.problems == ("the cluster does not say whether fencing is switched on",)
 
 
 def test_a_device_that_nobody_runs_yet_is_told_as_that() -> None:
-    found = fencing.status(Scripted(answers(device=CommandResult(1, ""))), quiet)
+    found = fencing.query_fence_status(Scripted(answers(device=CommandResult(1, ""))), quiet)
     (told,) = found.problems
     assert told.startswith("fence-node2-1 does not answer: no member runs it")
 
@@ -130,7 +130,7 @@ def test_a_power_cycle_is_refused(reply: Reply, nodes: list[str], why: str) -> N
 
 
 def test_a_power_cycle_waits_until_all_runs_as_before(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(fencing, "_PAUSE_S", 0.0)
+    monkeypatch.setattr(fencing, "_POLL_INTERVAL_S", 0.0)
     away = MON.format(one="false", failures="")
     views = [WHOLE, away, away, WHOLE]
 
@@ -140,7 +140,7 @@ def test_a_power_cycle_waits_until_all_runs_as_before(monkeypatch: pytest.Monkey
         )
 
     members = Scripted(reply)
-    done = fencing.test(members, "node1", quiet)
+    done = fencing.run_fence_test(members, "node1", quiet)
     assert (done.node, done.by) == ("node1", "node2")
     assert views == []
     assert {name for name, _ in members.told} == {"node2"}, "the victim is not asked"
@@ -156,11 +156,11 @@ def test_a_power_cycle_that_fails_is_told() -> None:
         )
 
     with pytest.raises(B2ctError, match="node2 could not switch node1 off: Timer expired"):
-        fencing.test(Scripted(reply), "node1", quiet)
+        fencing.run_fence_test(Scripted(reply), "node1", quiet)
 
 
 def test_a_san_that_is_well() -> None:
-    found = san.status(Scripted(lambda _name, _line: member()))
+    found = san.query_san_status(Scripted(lambda _name, _line: member()))
     assert found.problems == ()
     assert found.members[0].paths == {"disk1": 4, "disk2": 4}
     assert "node1: paths: disk1 on 4, disk2 on 4; 10 B of 976.6 KiB used" in found.as_text()
@@ -187,11 +187,11 @@ def test_a_san_that_is_well() -> None:
 )  # fmt: skip
 def test_status_and_verify_find_the_same_trouble(answer: CommandResult, problem: str) -> None:
     members = Scripted(lambda name, _line: answer if name == "node2" else member())
-    found = san.status(members)
+    found = san.query_san_status(members)
     assert found.problems == (problem,)
     assert f"problem: {problem}" in found.as_text()
     assert found.as_json()["good"] is False
-    well, bad = (san.status(members, [name]).members[0] for name in ("node1", "node2"))
+    well, bad = (san.query_san_status(members, [name]).members[0] for name in ("node1", "node2"))
     job = SimpleNamespace(site=members.site)
     assert failures(test_san.test_member, san.CHECKS, well, job) == ""
     assert failures(test_san.test_member, san.CHECKS, bad, job) == problem
@@ -205,8 +205,8 @@ def test_the_question_is_answered_by_a_shell(tmp_path: Path) -> None:
         "findmnt": "echo 'gfs2   rw,noatime'",
         "df": "printf '1B-blocks Used\\n1000000 10\\n'",
     }
-    answer = answered(san._question(SECTION), tmp_path, programs)
-    found = san.status(Scripted(lambda _name, _line: answer))
+    answer = answered(san._status_script(SECTION), tmp_path, programs)
+    found = san.query_san_status(Scripted(lambda _name, _line: answer))
     assert found.problems == ()
     assert (found.members[0].size, found.members[0].used) == (1000000, 10)
 
@@ -219,7 +219,7 @@ def test_a_san_of_volumes_tells_how_full_the_group_is() -> None:
         said = f"@@disk disk1\n{PATHS}@@disk disk2\n{PATHS}@@group\n{group}"
         members = Scripted(lambda _name, _line: CommandResult(0, said))
         object.__setattr__(members, "site", site)
-        return san.status(members)
+        return san.query_san_status(members)
 
     found = status("  1000000,600000,0,,")
     assert found.problems == ()
@@ -232,6 +232,8 @@ def test_a_san_of_volumes_tells_how_full_the_group_is() -> None:
 def test_a_member_without_quorum_says_why_it_has_no_mount() -> None:
     quorum = "@@quorum\nQuorum:           1 Activity blocked\nFlags:            2Node WaitForAll\n"
     waiting = CommandResult(0, member(mount="").text + quorum)
-    found = san.status(Scripted(lambda name, _line: waiting if name == "node2" else member()))
+    found = san.query_san_status(
+        Scripted(lambda name, _line: waiting if name == "node2" else member())
+    )
     (problem,) = found.problems
     assert problem.startswith("node2 has not mounted /var/lib/one/datastores, because it waits")

@@ -424,7 +424,7 @@ def test_ceph_keeps_the_pool_and_cluster_of_its_images(small, cloud, refusal):
 def test_a_run_without_due_roles_compares_nothing(small, b2ct, monkeypatch):
     monkeypatch.setattr("b2ct.deploy.receipts.Receipts._difference", lambda *_: "")
     monkeypatch.setattr(Runner, "run", lambda *_: Outcome(()))
-    monkeypatch.setattr("b2ct.deploy.session.compare", None)
+    monkeypatch.setattr("b2ct.deploy.session.find_unsafe_changes", None)
     assert b2ct("plan").exit_code == 0
 
 

@@ -9,7 +9,7 @@ import sys
 
 import pytest
 
-from b2ct.collection.stages import plays_for
+from b2ct.collection.stages import restricted_playbook
 from tests.support.deploy.fixtures import ROOT
 
 PACKAGES = """\
@@ -43,7 +43,7 @@ def test_the_real_plays_install_once_and_check_a_new_release(tmp_path, account, 
     line.parent.mkdir(parents=True)
     line.write_text("- ansible.builtin.shell: echo line >>{{ log }}\n")
     due = {"opennebula_frontend": ["front"], "opennebula_node": ["kvm"]}
-    plays = plays_for("opennebula", (), due).replace("- oneadmin", f"- {account}")
+    plays = restricted_playbook("opennebula", (), due).replace("- oneadmin", f"- {account}")
     (tmp_path / "play.yml").write_text(plays.replace("become: true", "become: false"))
     log = tmp_path / "log"
     (tmp_path / "hosts").write_text(

@@ -10,7 +10,7 @@ from collections import Counter
 import pytest
 import yaml
 
-from b2ct.changes.compare import compare
+from b2ct.changes.compare import find_unsafe_changes
 from b2ct.derived.lvs_resolved import FIRST_MARK, balanced_services
 from b2ct.inventory import Secret, inventory
 from b2ct.inventory.roles.workers_vpn import relays
@@ -90,7 +90,7 @@ def test_just_the_orders_with_another_first_control_node_are_refused(site, tmp_p
         deployed.save()
         loaded = read_site(site)
         selected = select_hosts(loaded.path, None, VaultOptions())
-        refused = compare(loaded, selected.hosts, selected.target, tmp_path)
+        refused = find_unsafe_changes(loaded, selected.hosts, selected.target, tmp_path)
         verdicts.add((loaded.site.with_role(Role.CONTROL)[0], bool(refused)))
     assert verdicts == {("control1", False), ("control2", True)}
 

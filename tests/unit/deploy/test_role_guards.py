@@ -224,7 +224,7 @@ def test_the_first_deployment_of_a_pair_passes(site):
 def test_a_stage_begins_by_refusing_another_first_control_node(site, stage, limit):
     deployed = DeployedSite(site, small_site()).deploy()
     deployed.list_first("control2")
-    first_play = stages.read(stages.playbook(stage))[0] | {"become": False}
+    first_play = stages.read_plays(stages.playbook(stage))[0] | {"become": False}
     first_play["tasks"].insert(0, {"set_fact": {"__tls_key_file": "/"}})
     output = play(deployed, first_play, limit=limit)
     assert "List control1 as the first control node" in output

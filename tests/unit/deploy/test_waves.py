@@ -27,14 +27,14 @@ def example(tmp_path_factory):
 
 
 def hosts_of(plays):
-    return [play["hosts"] for play in real.read(plays)]
+    return [play["hosts"] for play in real.read_plays(plays)]
 
 
 def test_each_host_is_in_one_wave_and_control_nodes_come_first(example):
     backwards = example.__class__(example.targets[::-1], example.groups, None, example.matching)
-    plays = Waves(backwards, 4)(real.plays_for("base", ()))
+    plays = Waves(backwards, 4)(real.restricted_playbook("base", ()))
     assert hosts_of(plays) == ["control2,control1,cache1", "node3,node2,node1"]
-    closing = [play["post_tasks"][-1]["ansible.builtin.meta"] for play in real.read(plays)]
+    closing = [play["post_tasks"][-1]["ansible.builtin.meta"] for play in real.read_plays(plays)]
     assert closing == ["reset_connection"] * 2
     assert Waves(example, 6)(real.playbook("base")) == real.playbook("base")
 
@@ -44,14 +44,14 @@ def test_larger_sites_get_fewer_forks():
 
 
 def test_hosts_that_are_left_out_are_in_no_wave(example):
-    plays = Waves(example, 2)(real.plays_for("network", ["node1", "cache1"]))
+    plays = Waves(example, 2)(real.restricted_playbook("network", ["node1", "cache1"]))
     assert hosts_of(plays) == ["control1,control2", "node2,node3"]
 
 
 @pytest.mark.parametrize("role", ["precheck", "cluster", "san", "drbd", "mariadb", "nfs_client"])
 def test_roles_that_need_all_their_hosts_are_not_divided(example, role):
     def hosts(change):
-        plays = [play for it in real.STAGES for play in real.read(change(real.playbook(it)))]
+        plays = [play for it in real.STAGES for play in real.read_plays(change(real.playbook(it)))]
         return [play["hosts"] for play in plays if role in real.role_names(play)]
 
     assert hosts(Waves(example, 1)) == hosts(lambda plays: plays) != []
@@ -81,7 +81,9 @@ def test_files_count_for_the_role_of_their_host():
 
 def test_opennebula_is_installed_side_by_side_only_where_its_roles_run():
     def free(hosts, steps=None):
-        plays = real.read(real.with_mitogen(real.plays_for("opennebula", (), hosts, steps)))
+        plays = real.read_plays(
+            real.with_mitogen(real.restricted_playbook("opennebula", (), hosts, steps))
+        )
         return [play["hosts"] for play in plays if play.get("strategy") == "mitogen_free"]
 
     assert free({"opennebula_objects": ["control1"]}) == []
@@ -121,7 +123,7 @@ def test_a_failed_installation_stops_what_it_stopped_in_the_role_s_own_play(tmp_
         rest = note.format("rest", tmp_path / "log", "")
         (roles / role / "tasks/main.yml").write_text(f"- import_tasks: install.yml\n{rest}")
     due = {"opennebula_frontend": ["front"], "opennebula_node": ["kvm"]}
-    text = real.plays_for("opennebula", (), due).replace("- oneadmin", "- b2ct-nobody")
+    text = real.restricted_playbook("opennebula", (), due).replace("- oneadmin", "- b2ct-nobody")
     (tmp_path / "play.yml").write_text(text.replace("become: true", "gather_facts: false"))
     python = f"[all:vars]\nansible_python_interpreter={sys.executable}\n"
     (tmp_path / "hosts").write_text(f"[control]\nfront\n[hypervisor]\nkvm\n{python}")

@@ -44,7 +44,7 @@ class Recording(Runner):
         return super().stage(stage)
 
     def _run(self, plays: Any, on_event: playbook.OnEvent) -> playbook.Ended:
-        self.plays += stages.read(plays)
+        self.plays += stages.read_plays(plays)
         for result in self.reports:
             on_event(result)
         return playbook.Ended(any(result.status.bad for result in self.reports), ())

@@ -90,11 +90,11 @@ def installed(role: str) -> set[str]:
 
 @pytest.mark.parametrize("role", sorted({r.name for stage in STAGES for r in stage_roles(stage)}))
 def test_a_role_declares_the_packages_that_it_installs(role: str) -> None:
-    declaration = declared.declaration(role)
+    declaration = declared.role_declaration(role)
     assert declaration is not None
     assert {*declaration.packages} == installed(role) - NOT_CARRIED.get(role, set())
     for major in (12, 13):
-        for names, _ in declared.packages(role, major):
+        for names, _ in declared.declared_packages(role, major):
             assert isinstance(names, list)
             assert all(re.fullmatch(r"[a-z0-9][a-z0-9+.-]+", name) for name in names)
 
@@ -110,9 +110,11 @@ def test_a_role_declares_the_packages_that_it_installs(role: str) -> None:
 def test_a_misspelt_name_is_refused(
     wrong: dict[str, bool | str], meant: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    real = declared.declaration
+    real = declared.role_declaration
     own = declared.Declaration(hosts="alone", packages=wrong)
-    monkeypatch.setattr(declared, "declaration", lambda r: own if r == "monitoring" else real(r))
+    monkeypatch.setattr(
+        declared, "role_declaration", lambda r: own if r == "monitoring" else real(r)
+    )
     with pytest.raises(B2ctError, match=r"monitoring/meta/b2ct\.yml: unknown variable") as caught:
         packages(tmp_path, "control")
     assert caught.value.hint == f"did you mean {meant!r}?"

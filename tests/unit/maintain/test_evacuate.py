@@ -8,7 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from b2ct.check.nodes.buildings import lost_with
+from b2ct.check.nodes.buildings import services_lost_with
 from b2ct.maintain.evacuation import drain, evacuate
 from b2ct.maintain.site import step_of
 from b2ct.model import DatabaseMode, SanDriver
@@ -134,8 +134,8 @@ def test_the_pair_switches_only_if_it_is_in_the_building(monkeypatch):
     running = SimpleNamespace(seen_as=lambda _: None)
     running.wait_for_transfers = lambda nodes, _: switched.extend(nodes)
     state = SimpleNamespace(active=SimpleNamespace(name="control1"))
-    monkeypatch.setattr(evacuate.pair, "status", lambda _: state)
-    monkeypatch.setattr(evacuate.switch, "switch", lambda *_: switched.append(True))
+    monkeypatch.setattr(evacuate.pair, "query_pair_status", lambda _: state)
+    monkeypatch.setattr(evacuate.switch, "switch_over", lambda *_: switched.append(True))
     evacuate.leave_pair(running, ["control2"])
     assert not switched
     evacuate.leave_pair(running, ["control1"])
@@ -148,12 +148,12 @@ def test_a_busy_oned_delays_only_the_switch(halls, monkeypatch):
     halls.save()
     halls.write(halls.folder / "group_vars/control.yml", "opennebula_frontend_transfer_timeout: 0")
     state = SimpleNamespace(active=SimpleNamespace(name="control1"))
-    monkeypatch.setattr(evacuate.pair, "status", lambda _: state)
+    monkeypatch.setattr(evacuate.pair, "query_pair_status", lambda _: state)
     movable = halls.stage.machine("node1", 1)
     too_big = halls.stage.machine("node2", 12)
     with halls.running() as running:
         monkeypatch.setattr(type(running.site), "ha_nodes", property(lambda _: ("control1",)))
-        monkeypatch.setattr(evacuate, "lost_with", lambda *_: [])
+        monkeypatch.setattr(evacuate, "services_lost_with", lambda *_: [])
         assert "pair" in evacuate.evacuate(running, "hall-a", MOVING).steps[0].title
         halls.stage.machine("node3", 8, state="backup")
         work = evacuate.evacuate(running, "hall-a", replace(MOVING, limit_s=2))
@@ -188,7 +188,7 @@ def test_majorities(members, gone, galera, cluster, monkeypatch):
     site.nodes = site.resolved = {
         name: SimpleNamespace(name=name, link_on={}.get) for name in members
     }
-    found = [section for section, *_ in lost_with(site, [*gone])]
+    found = [section for section, *_ in services_lost_with(site, [*gone])]
     assert found == ["mariadb"] * galera + ["cluster"] * cluster
 
 

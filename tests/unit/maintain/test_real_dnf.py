@@ -19,7 +19,7 @@ from pathlib import Path
 import pytest
 from ansible_collections.b2ct.cloud.plugins.modules import package_source
 
-from b2ct.check.el import MAJORS, repository
+from b2ct.check.el import EL_MAJORS, package_repository
 from b2ct.data import role_program
 from b2ct.maintain.site import step_of
 from tests.support.debs import unpack_with_needs
@@ -245,7 +245,7 @@ def test_a_release_that_the_repository_has_dropped_is_rebuilt(node):
     node.run(f"{INSTALL} && {BACK}")
     assert node.has() == OLD and node.run("cat /opt/oned") == "6.10.5"
     for tool in ("dnf-plugins-core", "rpmrebuild"):
-        assert node.has(tool) and all(repository(tool, major) for major in MAJORS)
+        assert node.has(tool) and all(package_repository(tool, major) for major in EL_MAJORS)
 
 
 @pytest.mark.parametrize(

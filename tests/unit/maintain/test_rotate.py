@@ -170,7 +170,7 @@ def test_a_pair_must_be_whole_unless_its_change_was_begun(bench, monkeypatch, en
     data["ha"]["engine"] = engine
     bench.write(bench.folder / "site.yml", yaml.safe_dump(data))
     state = SimpleNamespace(active=SimpleNamespace(name="control2"), problems=["it is outdated"])
-    monkeypatch.setattr("b2ct.clusters.pair.status", lambda _: state)
+    monkeypatch.setattr("b2ct.clusters.pair.query_pair_status", lambda _: state)
     monkeypatch.setattr(rotate, "cluster_problems", lambda *_: [])
     monkeypatch.setattr(
         RemoteHosts, "run", lambda _, name, *__, **___: CommandResult(0, said.get(name, ""))

@@ -176,7 +176,7 @@ def test_a_planned_failover_waits(busy, monkeypatch, command):
     options = ["--consent"] if command == "fence test" else []
     nodes = [SimpleNamespace(name=name) for name in ("control2", "control1")]
     pair = SimpleNamespace(site="site", nodes=nodes, active=nodes[0], problems=[])
-    monkeypatch.setattr("b2ct.clusters.pair.status", lambda _: pair)
+    monkeypatch.setattr("b2ct.clusters.pair.query_pair_status", lambda _: pair)
     assert BUSY in busy.b2ct(command, *options, code=2).output
     if command != "fence test":
         pair.problems = ["control1 is down"]

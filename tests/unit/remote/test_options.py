@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from b2ct.bmc.systems import ask_new
+from b2ct.bmc.systems import probe_with_any_host_key
 from b2ct.cli import main
 from b2ct.deploy import playbook
 from b2ct.deploy.installed import CHECKED
@@ -126,5 +126,5 @@ def test_ssh_takes_any_key_of_a_new_system(node: Node, tmp_path: Path) -> None:
     known = tmp_path / "known_hosts"
     config = node.ssh_config(tmp_path / "ssh_config", f"UserKnownHostsFile {known}")
     connection = Connection("127.0.0.1", user="bob", port=node.port, key=str(node.key))
-    assert ask_new(replace(connection, options=("-F", str(config)))).silence == ""
+    assert probe_with_any_host_key(replace(connection, options=("-F", str(config)))).ssh_error == ""
     assert not known.exists()

@@ -11,7 +11,7 @@ from pykickstart.errors import KickstartParseWarning
 from pykickstart.parser import KickstartParser
 from pykickstart.version import makeVersion
 
-from b2ct.check.el import facts, repository
+from b2ct.check.el import el_facts, package_repository
 from b2ct.errors import ProblemsError
 from b2ct.model import Kind, Site
 from b2ct.render import render_all
@@ -117,8 +117,8 @@ def test_without_appstream_anaconda_stops_before_it_erases(major, kind):
     text = rendered(f"almalinux-{major}", kind).text
     packages = script(rendered(f"almalinux-{major}", kind), "%packages").split()
     assert "--ignoremissing" not in text
-    known = set(packages) & set(facts("package"))
-    assert "AppStream" in {repository(name, major) for name in known}
+    known = set(packages) & set(el_facts("package"))
+    assert "AppStream" in {package_repository(name, major) for name in known}
 
 
 def test_a_nodes_kickstart_begins_with_a_summary_and_has_only_its_own_parts():

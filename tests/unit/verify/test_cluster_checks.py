@@ -83,7 +83,7 @@ def opened(kind: type[Hosts], hosts: Fleet, file: Path) -> Hosts:
 def test_of_the_pair(site: Callable[[str, Reply], Path]) -> None:
     file = site(PAIR, pair_reply)
     hosts = fleet(file, ["control"], VaultOptions())
-    problems = pair.status(opened(PairNodes, hosts, file), fencing=True).problems
+    problems = pair.query_pair_status(opened(PairNodes, hosts, file), fencing=True).problems
     assert problems == ("control2: its copy of database is Outdated",)
     assert judged(hosts, file, "ha") == set(problems)
 
@@ -92,7 +92,10 @@ def test_of_shared_disks_and_fencing(site: Callable[[str, Reply], Path]) -> None
     file = site(CLUSTER, cluster_reply)
     hosts = fleet(file, ["hypervisor"], VaultOptions())
     members = opened(ClusterMembers, hosts, file)
-    problems = {*fencing.status(members).problems, *san.status(members).problems}
+    problems = {
+        *fencing.query_fence_status(members).problems,
+        *san.query_san_status(members).problems,
+    }
     assert any("has the message 'reset' for node2" in problem for problem in problems)
     assert "fencing is switched off: set stonith-enabled=true" in problems
     assert any("sees disk2 on 0 of" in problem for problem in problems)

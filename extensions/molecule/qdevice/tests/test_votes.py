@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 import testinfra
 
-from b2ct.check.nodes.buildings import restore_quorum
+from b2ct.check.nodes.buildings import restore_quorum_command
 from b2ct.load import load_site
 from tests.support.waiting import until
 
@@ -83,7 +83,7 @@ def test_without_the_arbitrator_a_single_member_needs_the_admin() -> None:
         assert "no vote from control1" in failed_checks()
         with hanging("node2"):
             await_votes("node1", members=1, votes=1, quorate="No")
-            run("node1", restore_quorum(load_site(SCENARIO / "inventory"), 1))
+            run("node1", restore_quorum_command(load_site(SCENARIO / "inventory"), 1))
             await_votes("node1", members=1, votes=1)
     await_votes("node2", members=2, votes=3)
     assert "the vote was set to 0" in failed_checks()

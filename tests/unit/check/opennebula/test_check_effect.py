@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from b2ct.check.opennebula.readers import places
+from b2ct.check.opennebula.readers import attribute_specs
 from b2ct.load import load_site
 from tests.support.sites.cloud_sites import WORKERS, checked, write_site
 
@@ -177,7 +177,7 @@ def test_workers_need_the_network_in_their_context(context: str, tmp_path: Path)
 
 
 def test_each_attribute_of_the_table_has_a_release_line() -> None:
-    assert all(one.lines for known in places().values() for one in known.values())
+    assert all(one.lines for known in attribute_specs().values() for one in known.values())
 
 
 @pytest.mark.parametrize(("pool", "notes"), [("", 1), ("EC_POOL_NAME: data", 0)])

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from b2ct.check.opennebula.frontend import attributes
+from b2ct.check.opennebula.frontend import oned_attributes
 from b2ct.model.opennebula.lines import LINES
 from plugins.module_utils.oned_conf import merged
 from tests.support.sites.ha import SITE as PAIR
@@ -91,7 +91,7 @@ def test_what_the_dummy_drivers_overwrite(tmp_path: Path) -> None:
 
 
 def test_the_module_adds_to_exactly_the_lists_of_the_table() -> None:
-    for name, (kind, lines) in attributes().items():
+    for name, (kind, lines) in oned_attributes().items():
         assert set(lines) <= set(LINES)
         assert merged(f"{name} = 1\n", {name: 2}).count(name) == (2 if kind == "list" else 1)
 
