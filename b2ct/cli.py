@@ -14,7 +14,7 @@ from b2ct import __version__
 from b2ct.commands._mistyped import no_such_command
 from b2ct.commands._renamed import add_old_options
 from b2ct.commands._workstation import require_system
-from b2ct.compat.old_names import Kind, renamed
+from b2ct.compat.old_names import Kind, plain_aliases
 from b2ct.errors import B2ctError, Interrupted, ProblemsError
 from b2ct.node.user_text import printable
 from b2ct.system.gc_tuning import collect_rarely
@@ -68,11 +68,11 @@ class LazyGroup(click.Group):
 
     def list_commands(self, ctx: click.Context) -> list[str]:
         """Return the commands in the order in which an admin needs them, then the hidden ones."""
-        return [*COMMANDS, *renamed(Kind.COMMAND)]
+        return [*COMMANDS, *plain_aliases(Kind.COMMAND)]
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
         """Import and return a command; for a former name, return a hidden copy of its successor."""
-        if current_name := renamed(Kind.COMMAND).get(cmd_name):
+        if current_name := plain_aliases(Kind.COMMAND).get(cmd_name):
             group, name = current_name.split()
             alias = copy(cast("click.Group", self.get_command(ctx, group)).commands[name])
             alias.name = cmd_name

@@ -11,26 +11,29 @@ from pathlib import Path
 
 from b2ct.errors import B2ctError
 
-_PACKAGE = Path(__file__).resolve().parent
+_PACKAGE_DIR = Path(__file__).resolve().parent
 #: The folder of the checks that come with b2ct.
 BUILTIN_CHECKS = Path(__file__).parent / "verify" / "checks"
-#: The folder in a site's folder with checks that the site's admin wrote.
+#: The subdirectory of a site's directory that holds the admin's own checks.
 SITE_CHECKS = "checks"
 
 
 @cache
 def data_folder(name: str) -> Path:
     """Return the folder ``name`` (``kickstart_templates``, ``inventories/example``)."""
-    return _first(name, _PACKAGE / "_data", _PACKAGE.parent)
+    return _find_folder(name, _PACKAGE_DIR / "_data", _PACKAGE_DIR.parent)
 
 
 @cache
 def collection_folder(name: str) -> Path:
     """Return the folder ``name`` of the Ansible collection (``playbooks``, ``roles``)."""
-    return _first(name, _PACKAGE.parent / "ansible_collections/b2ct/cloud", _PACKAGE.parent)
+    return _find_folder(
+        name, _PACKAGE_DIR.parent / "ansible_collections/b2ct/cloud", _PACKAGE_DIR.parent
+    )
 
 
-def _first(name: str, *roots: Path) -> Path:
+def _find_folder(name: str, *roots: Path) -> Path:
+    """Return ``root / name`` for the first root that has this folder; fail if none has."""
     for root in roots:
         folder = root / name
         if folder.is_dir():
@@ -42,5 +45,5 @@ def _first(name: str, *roots: Path) -> Path:
 
 
 def role_program(role: str, name: str) -> str:
-    """Return the text of a program in a role's folder ``files``."""
+    """Return the source of the script ``name`` in a role's ``files`` directory."""
     return (collection_folder("roles") / role / "files" / name).read_text("utf-8")

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from pydantic import BaseModel
 
-from b2ct.derived.datastore_folders import location, nfs_mounts
+from b2ct.derived.datastore_folders import datastore_location, nfs_mounts
 from b2ct.errors import B2ctError
 from b2ct.model import Site
 from b2ct.node.packing import script
@@ -116,7 +116,7 @@ class DeployedNodes:
         """Return the shell command that runs the ``deployed`` program on a node."""
         options = _program_options(self.site, target)
         if find_vms:
-            options["find_vms"] = location(self.site)
+            options["find_vms"] = datastore_location(self.site)
         interpreter = str(target.variables.get("ansible_python_interpreter", ""))
         python = interpreter if interpreter.startswith("/") else "python3"
         return shlex.join([python, "-ISc", script("deployed"), json.dumps(options)])

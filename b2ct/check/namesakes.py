@@ -8,7 +8,7 @@ from typing import Final
 from pydantic import BaseModel
 
 from b2ct.check.report import Report
-from b2ct.derived.datastores import BUILT_IN, DEFAULT_CLUSTER
+from b2ct.derived.datastores import BUILT_IN_DATASTORES, DEFAULT_CLUSTER
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import Site
 from b2ct.model.opennebula.cloud import OWN_GROUPS, OWN_USERS
@@ -18,7 +18,7 @@ _NamesWithPaths = list[tuple[str, YamlPath]]
 #: OpenNebula's built-in objects, which need no entry in the site file.
 _BUILT_IN: Final[dict[str, Iterable[str]]] = {
     "clusters": (DEFAULT_CLUSTER,),
-    "datastores": BUILT_IN,
+    "datastores": BUILT_IN_DATASTORES,
     "security_groups": ("default",),
     "groups": OWN_GROUPS,
     "users": OWN_USERS,

@@ -12,7 +12,13 @@ from functools import cached_property
 from typing import Final
 
 from b2ct.clusters.cluster import CRM_MON, read_cluster
-from b2ct.derived.pair import Pair, address_query, kernel_name, pair, units
+from b2ct.derived.pair import (
+    HaPair,
+    active_node_units,
+    resolve_ha_pair,
+    uname_of,
+    vip_query_command,
+)
 from b2ct.errors import B2ctError
 from b2ct.load import LoadedSite, VaultOptions
 from b2ct.model import HaEngine
@@ -30,9 +36,9 @@ class PairNodes(RemoteHosts):
     """SSH connections to both nodes of the HA pair."""
 
     @cached_property
-    def pair(self) -> Pair:
+    def pair(self) -> HaPair:
         """The pair as the site describes it."""
-        ha_pair = pair(self.site)
+        ha_pair = resolve_ha_pair(self.site)
         assert ha_pair is not None, "open_pair and the group ha guarantee it"
         return ha_pair
 
@@ -54,7 +60,7 @@ class PairNodes(RemoteHosts):
         """Return the name by which the cluster engine knows a node; in Heartbeat, ``uname -n``."""
         if self.pair.engine is HaEngine.PACEMAKER:
             return name
-        return kernel_name(next(node for node in self.pair.nodes if node.name == name))
+        return uname_of(next(node for node in self.pair.nodes if node.name == name))
 
 
 @contextlib.contextmanager
@@ -63,7 +69,7 @@ def open_pair(loaded: LoadedSite, vault: VaultOptions, login: Login) -> Iterator
 
     :raises B2ctError: the site has no HA pair.
     """
-    if pair(loaded.site) is None:
+    if resolve_ha_pair(loaded.site) is None:
         raise B2ctError(
             f"the site {loaded.site.site.name} has no failover pair",
             "add the section ha to site.yml; see docs/core/set-up-high-availability.md",
@@ -118,9 +124,9 @@ def status_script(nodes: PairNodes, name: str) -> str:
     """Return the shell script that prints a node's state, in named sections."""
     peer = nodes.engine_name(nodes.other(name))
     is_heartbeat = nodes.pair.engine is HaEngine.HEARTBEAT
-    unit_names = shlex.join([f"{nodes.pair.engine.value}.service", *units(nodes.site)])
+    unit_names = shlex.join([f"{nodes.pair.engine.value}.service", *active_node_units(nodes.site)])
     commands = {
-        "address": address_query(nodes.pair.address.ip),
+        "address": vip_query_command(nodes.pair.address.ip),
         "units": f"systemctl show --property=LoadState,ActiveState,UnitFileState {unit_names}",
         "notes": f"ls {_ALONE_FOLDER}",
     }
@@ -171,7 +177,7 @@ def parse_node_status(
     engine_unit, *service_units = map(_parse_properties, blocks)
     installed_units = {
         unit: block
-        for unit, block in zip(units(nodes.site), service_units, strict=False)
+        for unit, block in zip(active_node_units(nodes.site), service_units, strict=False)
         if block.get("LoadState") != "not-found"
     }
     boot_fixes = [f"systemctl disable {unit}" for unit, block in installed_units.items()

@@ -1,4 +1,4 @@
-"""What `b2ct image` builds besides system images of servers, and how it shows images."""
+"""Helpers of `b2ct image`: build the worker and rOCCI images, and print image summaries."""
 
 from __future__ import annotations
 
@@ -21,47 +21,48 @@ def build_worker_image(
     """Build the image of the site's virtual workers, and show it."""
     from b2ct.image.workers.debian import build_worker, worker_releases
 
-    possible = worker_releases(site)
-    chosen = RELEASES[ReleaseId(release)] if release else possible[0]
-    if chosen not in possible:
+    supported_releases = worker_releases(site)
+    worker_release = RELEASES[ReleaseId(release)] if release else supported_releases[0]
+    if worker_release not in supported_releases:
         raise B2ctError(
-            f"the site's batch queue needs workers with {possible[0].title}, as its controller has",
+            f"the site's batch queue needs workers with {supported_releases[0].title}, as its"
+            " controller has",
             "leave out --release",
         )
     with ProgressPrinter(as_json=as_json, unit="%") as progress:
-        image, reason = build_worker(site, chosen, mirror, progress)
-    report([image], as_json=as_json)
-    if reason:
+        image, cvmfs_error = build_worker(site, worker_release, mirror, progress)
+    print_images([image], as_json=as_json)
+    if cvmfs_error:
         click.echo(
-            f"note: the image has no CVMFS client: {reason}\n"
+            f"note: the image has no CVMFS client: {cvmfs_error}\n"
             "  name a mirror under cvmfs.package_repository in site.yml, and build the image again",
             err=True,
         )
 
 
 def build_rocci_system(site: Site, mirror: str | None, *, as_json: bool) -> None:
-    """Build the system in which rOCCI-server runs, and show where it is."""
+    """Build the root file system for rOCCI-server, and print the archive's path."""
     from b2ct.image.rocci import build_rocci
 
     with ProgressPrinter(as_json=as_json, unit="%") as progress:
-        system, reason = build_rocci(mirror, progress)
+        archive, updates_error = build_rocci(mirror, progress)
     if as_json:
-        click.echo(json.dumps({"file": str(system)}, indent=2))
+        click.echo(json.dumps({"file": str(archive)}, indent=2))
     else:
-        click.echo(f"rOCCI-server: {human_size(system.stat().st_size)}\n  {system}")
-    if reason:
-        click.echo(f"note: it lacks Debian 11's last security updates:\n{reason}", err=True)
+        click.echo(f"rOCCI-server: {human_size(archive.stat().st_size)}\n  {archive}")
+    if updates_error:
+        click.echo(f"note: it lacks Debian 11's last security updates:\n{updates_error}", err=True)
     if not site.rocci.enabled:
         click.echo("note: site.yml does not enable rocci, so no node will get it", err=True)
 
 
-def report(found: Sequence[Image], *, as_json: bool) -> None:
-    """Show images, or print their manifests as JSON."""
+def print_images(images: Sequence[Image], *, as_json: bool) -> None:
+    """Print a summary of each image, or the manifests as JSON."""
     if as_json:
-        listed = [{"folder": str(image.folder), **asdict(image.manifest)} for image in found]
-        click.echo(json.dumps(listed, indent=2))
+        rows = [{"folder": str(image.folder), **asdict(image.manifest)} for image in images]
+        click.echo(json.dumps(rows, indent=2))
         return
-    for image in found:
+    for image in images:
         manifest = image.manifest
         if manifest.kind is Kind.CLOUD:
             title = f"Disk {manifest.release} for VMs"
@@ -69,10 +70,12 @@ def report(found: Sequence[Image], *, as_json: bool) -> None:
             title = RELEASES[ReleaseId(manifest.release)].title
             if manifest.kind is Kind.WORKER:
                 title += " for workers"
-        packed = human_size(manifest.size)
-        installed = human_size(manifest.unpacked)
-        click.echo(f"{title} of {manifest.date[:10]}: {packed}, {installed} when installed")
-        click.echo(f"  {contents(manifest, image.sha256)}")
+        packed_size = human_size(manifest.size)
+        installed_size = human_size(manifest.unpacked)
+        click.echo(
+            f"{title} of {manifest.date[:10]}: {packed_size}, {installed_size} when installed"
+        )
+        click.echo(f"  {describe_contents(manifest, image.sha256)}")
         if vulnerabilities := summary(image.folder):
             click.echo(f"  {vulnerabilities}")
         if manifest.publisher:
@@ -80,7 +83,7 @@ def report(found: Sequence[Image], *, as_json: bool) -> None:
         click.echo(f"  {image.folder}")
 
 
-def contents(manifest: Manifest, sha256: str) -> str:
-    """Return what is known of an image's contents: b2ct does not know the packages of all disks."""
+def describe_contents(manifest: Manifest, sha256: str) -> str:
+    """Return an image's SHA256, preceded by its package count if the manifest has one."""
     packages = f"{human_count(len(manifest.packages), 'package')}, " if manifest.packages else ""
     return f"{packages}SHA256 {sha256}"

@@ -26,47 +26,56 @@ base_option = click.option(
 )
 
 
-def media_options(what: str) -> Callable[[Command], Command]:
+def media_options(medium_name: str) -> Callable[[Command], Command]:
     """Add ``[NODE…]``, ``--all``, ``--release`` and ``--json`` to a command.
 
-    The function gets ``request: MediumRequest`` and ``as_json: bool``. ``what`` names the medium.
+    The function gets ``request: MediumRequest`` and ``as_json: bool``. ``medium_name`` appears in
+    the help text, such as "ISO".
     """
 
     def decorate(command: Command) -> Command:
         @nodes_argument()
-        @click.option("--all", "everything", is_flag=True, help=f"Build one {what} for all nodes.")
+        @click.option(
+            "--all", "everything", is_flag=True, help=f"Build one {medium_name} for all nodes."
+        )
         @click.option(
             "--release",
-            type=click.Choice([ident.value for ident in ReleaseId]),
+            type=click.Choice([release_id.value for release_id in ReleaseId]),
             metavar="ID",
             help="Include only nodes of this release, if the site has several.",
         )
         @json_option("Print the manifest as JSON, and progress as JSON lines on stderr.")
         @functools.wraps(command)
-        def collected(
-            *, nodes: tuple[str, ...], everything: bool, release: str | None, **others: object
+        def with_request(
+            *,
+            nodes: tuple[str, ...],
+            everything: bool,
+            release: str | None,
+            **other_options: object,
         ) -> None:
             request = MediumRequest(nodes, everything, ReleaseId(release) if release else None)
-            command(request=request, **others)
+            command(request=request, **other_options)
 
-        return cast(Command, collected)
+        return cast(Command, with_request)
 
     return decorate
 
 
-def report_made(made: FinishedMedium, *, as_json: bool) -> None:
+def print_new_medium(medium: FinishedMedium, *, as_json: bool) -> None:
     """Print the properties of a new medium, and the nodes that it does not install."""
     if as_json:
-        click.echo(made.manifest.text(), nl=False)
+        click.echo(medium.manifest.text(), nl=False)
     else:
-        click.echo(f"{made.out}: {human_size(made.size)}, label {made.manifest.label}")
-        if made.manifest.base:
-            click.echo(f"  made from {made.manifest.base['name']}")
-        for release, names in _by_release(made.selection.nodes).items():
+        click.echo(f"{medium.out}: {human_size(medium.size)}, label {medium.manifest.label}")
+        if medium.manifest.base:
+            click.echo(f"  made from {medium.manifest.base['name']}")
+        for release, names in _node_names_by_release(medium.selection.nodes).items():
             click.echo(f"  installs {names} ({release.title})")
-        click.echo(f"  manifest: {made.manifest_file}")
-    command, suffix = ("iso build", "iso") if made.manifest.kind == "iso" else ("usb image", "img")
-    for release, names in _by_release(made.selection.left_out).items():
+        click.echo(f"  manifest: {medium.manifest_file}")
+    command, suffix = (
+        ("iso build", "iso") if medium.manifest.kind == "iso" else ("usb image", "img")
+    )
+    for release, names in _node_names_by_release(medium.selection.left_out).items():
         click.echo(
             f"note: another USB key or ISO is needed for {names} ({release.title}):"
             f" b2ct {command} SITE --all --release {release.id} -o {release.id}.{suffix}",
@@ -74,7 +83,10 @@ def report_made(made: FinishedMedium, *, as_json: bool) -> None:
         )
 
 
-def _by_release(nodes: Sequence[ResolvedNode]) -> dict[Release, str]:
-    """Return the names of the nodes of each release."""
+def _node_names_by_release(nodes: Sequence[ResolvedNode]) -> dict[Release, str]:
+    """Map each release to the comma-separated names of the nodes that use it."""
     releases = dict.fromkeys(node.release for node in nodes)
-    return {one: ", ".join(n.name for n in nodes if n.release == one) for one in releases}
+    return {
+        release: ", ".join(node.name for node in nodes if node.release == release)
+        for release in releases
+    }

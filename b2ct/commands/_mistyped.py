@@ -1,4 +1,4 @@
-"""The working form of a command that does not exist."""
+"""Suggest the right command when the user types an unknown one."""
 
 from __future__ import annotations
 
@@ -10,11 +10,12 @@ from typing import Final
 import click
 
 from b2ct.commands._site_path import INVENTORIES
-from b2ct.compat.old_names import Kind, renamed
+from b2ct.compat.old_names import Kind, plain_aliases
 from b2ct.text.suggest import nearest
 
-#: b2ct's command, and what other tools call it. A word can have one meaning in each group.
-_USUAL_WORDS: Final = {
+#: Each b2ct command, and its names in other tools. A synonym can have a different meaning in each
+#: command group.
+_SYNONYMS: Final = {
     "--help": "help man",
     "--version": "version",
     "new": "init create generate setup start configure wizard",
@@ -47,8 +48,8 @@ _USUAL_WORDS: Final = {
     "fence status": "show list check",
     "database": "db mariadb mysql",
 }
-#: What people look for in a group, and b2ct has outside of it.
-_ELSEWHERE: Final = {
+#: Subcommands that users expect in a group, and the top-level command that does the job.
+_OUTSIDE_GROUP: Final = {
     "node add": "discover",
     "node list": "show",
     "node status": "status",
@@ -57,66 +58,79 @@ _ELSEWHERE: Final = {
     "vault check": "check",
     "vault rotate": "rotate",
 }
-#: Below this, "validate" would be taken for "evacuate".
-_LIKENESS: Final = 0.7
+#: With a lower threshold, "validate" would be corrected to "evacuate".
+_MIN_SIMILARITY: Final = 0.7
 
 
-def no_such_command(word: str, ctx: click.Context) -> click.UsageError:
-    """Return the error for a word that is not a command of the context's group."""
+def no_such_command(unknown_name: str, ctx: click.Context) -> click.UsageError:
+    """Return the usage error for an unknown command, with a suggestion if there is one."""
     group = " ".join(ctx.command_path.removeprefix(ctx.find_root().command_path).split())
-    message = f"No such command {word!r}."
-    if any(os.path.isfile(folder / word / "site.yml") for folder in (INVENTORIES, Path())):  # noqa: PTH113 - any word, however long
-        form = " ".join(filter(None, ("b2ct", group, "COMMAND", word)))
-        message += f" The command comes before the site: {form}."
-    elif meant := _meant(word.lower(), group, ctx):
-        names = " or ".join(repr(command.removeprefix(f"{group} ")) for command in meant)
-        forms = " or ".join(f"b2ct {_usage(command, ctx)}" for command in meant)
-        return click.UsageError(f"{message} Did you mean {names}? Run: {forms}", ctx)
-    choice = f" Choose from: {', '.join(_names(ctx.command, ctx))}." if group else ""
-    return click.UsageError(message + choice, ctx)
+    message = f"No such command {unknown_name!r}."
+    if any(os.path.isfile(folder / unknown_name / "site.yml") for folder in (INVENTORIES, Path())):  # noqa: PTH113 - any word, however long
+        correct_order = " ".join(filter(None, ("b2ct", group, "COMMAND", unknown_name)))
+        message += f" The command comes before the site: {correct_order}."
+    elif suggestions := _suggest_commands(unknown_name.lower(), group, ctx):
+        names = " or ".join(repr(command.removeprefix(f"{group} ")) for command in suggestions)
+        usage_lines = " or ".join(f"b2ct {_usage_line(command, ctx)}" for command in suggestions)
+        return click.UsageError(f"{message} Did you mean {names}? Run: {usage_lines}", ctx)
+    choices_hint = (
+        f" Choose from: {', '.join(_subcommand_names(ctx.command, ctx))}." if group else ""
+    )
+    return click.UsageError(message + choices_hint, ctx)
 
 
-def _meant(word: str, group: str, ctx: click.Context) -> list[str]:
-    """Return the commands that a word may stand for, each with its group."""
-    if elsewhere := _ELSEWHERE.get(f"{group} {word}"):
-        return [elsewhere]
-    if group and word == "help":
+def _suggest_commands(unknown_name: str, group: str, ctx: click.Context) -> list[str]:
+    """Return the commands that the user may have meant, such as ``node drain``."""
+    if top_level_command := _OUTSIDE_GROUP.get(f"{group} {unknown_name}"):
+        return [top_level_command]
+    if group and unknown_name == "help":
         return [f"{group} --help"]
-    usual = [command for command, words in _USUAL_WORDS.items() if word in words.split()]
-    in_group = [command for command in usual if command.rpartition(" ")[0] == group]
+    by_synonym = [
+        command for command, synonyms in _SYNONYMS.items() if unknown_name in synonyms.split()
+    ]
+    in_group = [command for command in by_synonym if command.rpartition(" ")[0] == group]
     if in_group:
         return in_group
     if group:
-        near = nearest(word, _names(ctx.command, ctx), likeness=_LIKENESS)
-        return [f"{group} {near}"] if near else []
-    below = [
+        closest_name = nearest(
+            unknown_name, _subcommand_names(ctx.command, ctx), likeness=_MIN_SIMILARITY
+        )
+        return [f"{group} {closest_name}"] if closest_name else []
+    nested_matches = [
         command
-        for command in _subcommands(ctx)
-        if word in (command.partition(" ")[2], command.replace(" ", "-"))
+        for command in _nested_commands(ctx)
+        if unknown_name in (command.partition(" ")[2], command.replace(" ", "-"))
     ]
-    near = nearest(word, _names(ctx.command, ctx), likeness=_LIKENESS)
-    return list(dict.fromkeys([*usual, *below])) or ([near] if near else [])
+    closest_name = nearest(
+        unknown_name, _subcommand_names(ctx.command, ctx), likeness=_MIN_SIMILARITY
+    )
+    return list(dict.fromkeys([*by_synonym, *nested_matches])) or (
+        [closest_name] if closest_name else []
+    )
 
 
-def _names(command: click.Command | None, ctx: click.Context) -> list[str]:
+def _subcommand_names(command: click.Command | None, ctx: click.Context) -> list[str]:
+    """Return the names of a group's subcommands, without the aliases of renamed commands."""
     names = command.list_commands(ctx) if isinstance(command, click.Group) else []
-    return [name for name in names if name not in renamed(Kind.COMMAND)]
+    return [name for name in names if name not in plain_aliases(Kind.COMMAND)]
 
 
-def _subcommands(ctx: click.Context) -> Iterator[str]:
-    for group in _names(ctx.command, ctx):
-        yield from (f"{group} {name}" for name in _names(_find(group, ctx), ctx))
+def _nested_commands(ctx: click.Context) -> Iterator[str]:
+    """Yield ``GROUP SUBCOMMAND`` for each subcommand of each group below the context."""
+    for group in _subcommand_names(ctx.command, ctx):
+        yield from (f"{group} {name}" for name in _subcommand_names(_find_command(group, ctx), ctx))
 
 
-def _find(path: str, ctx: click.Context) -> click.Command | None:
+def _find_command(path: str, ctx: click.Context) -> click.Command | None:
+    """Return the click command for a path such as ``node drain``, or None if it is unknown."""
     command: click.Command | None = ctx.find_root().command
     for name in path.split():
         command = command.get_command(ctx, name) if isinstance(command, click.Group) else None
     return command
 
 
-def _usage(path: str, ctx: click.Context) -> str:
+def _usage_line(path: str, ctx: click.Context) -> str:
     """Return a command with its arguments, such as ``node drain SITE NODE``."""
-    command = _find(path, ctx)
+    command = _find_command(path, ctx)
     pieces = command.collect_usage_pieces(ctx) if command else []
     return " ".join((path, *(piece for piece in pieces if piece != "[OPTIONS]")))

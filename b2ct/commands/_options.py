@@ -42,61 +42,65 @@ class SizeType(click.ParamType):  # type: ignore[type-arg] # not generic in olde
 def site_argument(command: Command) -> Command:
     """Add the argument ``SITE`` to a command; its function gets ``site: Path``.
 
-    Pass it to :func:`b2ct.load.load_site` and :func:`b2ct.load.load_secrets` as it is.
+    Pass ``site`` unchanged to :func:`b2ct.load.load_site` and :func:`b2ct.load.load_secrets`.
     """
-    return click.argument("site", type=SitePath(), metavar="SITE", callback=_for_site)(command)
+    return click.argument("site", type=SitePath(), metavar="SITE", callback=_use_site_proxy)(
+        command
+    )
 
 
-def route_option(command: Command) -> Command:
-    """Add ``--site`` to a command that downloads, and has no site otherwise."""
+def download_site_option(command: Command) -> Command:
+    """Add ``--site``, for its proxy and CA certificates, to a command without ``SITE``."""
     return click.option(
         "--site",
         type=SitePath(),
         expose_value=False,
-        callback=_for_site,
+        callback=_use_site_proxy,
         help="Download with this site's proxy and CA certificates.",
     )(command)
 
 
-def _for_site(ctx: click.Context, _: click.Parameter, site: Path | None) -> Path | None:
-    """Let the command's downloads use the site's proxy and authorities."""
+def _use_site_proxy(ctx: click.Context, _: click.Parameter, site: Path | None) -> Path | None:
+    """Make the command's downloads use the site's proxy and CA certificates."""
     if site is not None and not ctx.resilient_parsing:
-        # The root's resources are freed even if a later argument is wrong.
+        # Use the root context: click frees its resources even if a later argument is invalid.
         ctx.find_root().with_resource(downloads_for(lambda: load_site(site)))
     return site
 
 
-def json_option(text: str = "Report as JSON.") -> Callable[[Command], Command]:
-    """Return the flag ``--json`` with this help; a command's function gets ``as_json: bool``."""
-    return click.option("--json", "as_json", is_flag=True, help=text)
+def json_option(help_text: str = "Report as JSON.") -> Callable[[Command], Command]:
+    """Return the ``--json`` flag; the command's function gets ``as_json: bool``."""
+    return click.option("--json", "as_json", is_flag=True, help=help_text)
 
 
-def dry_run_option(text: str) -> Callable[[Command], Command]:
-    """Return the flag ``--dry-run`` with this help; the function gets ``dry_run: bool``."""
-    return click.option("--dry-run", is_flag=True, help=text)
+def dry_run_option(help_text: str) -> Callable[[Command], Command]:
+    """Return the ``--dry-run`` flag; the command's function gets ``dry_run: bool``."""
+    return click.option("--dry-run", is_flag=True, help=help_text)
 
 
-def consent_option(text: str, what: str = "") -> Callable[[Command], Command]:
-    """Return the option ``--consent`` with this help; the function gets ``consent``.
+def consent_option(help_text: str, metavar: str = "") -> Callable[[Command], Command]:
+    """Return the ``--consent`` option; the command's function gets ``consent``.
 
-    :param what: names the value, if the admin must type what is lost; else it is a flag.
+    With ``metavar``, the option takes a value: the admin must type the name of what will be lost.
+    Otherwise it is a flag.
     """
-    return click.option("--consent", is_flag=not what, metavar=what or None, help=text)
+    return click.option("--consent", is_flag=not metavar, metavar=metavar or None, help=help_text)
 
 
-def is_off_option(text: str, *, names: bool = True) -> Callable[[Command], Command]:
-    """Return the option ``--is-off``, the admin's word for it; the function gets ``is_off``.
+def is_off_option(help_text: str, *, names: bool = True) -> Callable[[Command], Command]:
+    """Return ``--is-off``, with which the admin confirms that a node is powered off.
 
-    :param names: it names nodes. Else it is a flag, for the nodes of the command's argument.
+    The command's function gets ``is_off``. If ``names`` is true, the option takes node names.
+    Otherwise it is a flag that applies to the nodes in the command's argument.
     """
     if not names:
-        return click.option("--is-off", is_flag=True, help=text)
+        return click.option("--is-off", is_flag=True, help=help_text)
     return click.option(
         "--is-off",
         multiple=True,
         metavar="NODE",
         shell_complete=_complete.nodes,
-        help=f"{text} Repeatable.",
+        help=f"{help_text} Repeatable.",
     )
 
 
@@ -111,7 +115,7 @@ ignore_check_option = click.option(
 
 
 def refuse_unknown_checks(site_file: Path, ignored: tuple[str, ...]) -> None:
-    """Refuse a value of ``--ignore-check`` that names no check."""
+    """Raise an error if a value of ``--ignore-check`` is not the name of a check."""
     if ignored:
         from b2ct.verify import find_areas, gate
 
@@ -139,7 +143,7 @@ output_option = click.option(
 
 
 def write_output(file: Path | None, text: str) -> None:
-    """Write a text to a file, and say so; without a file, to standard output."""
+    """Write ``text`` to ``file`` and report that, or to standard output if ``file`` is None."""
     if file is None:
         click.echo(text, nl=False)
         return
@@ -172,16 +176,16 @@ def vault_options(command: Command) -> Command:
         help="Ask for the vault password.",
     )
     @functools.wraps(command)
-    def collected(
+    def with_vault(
         *,
         vault_id: tuple[str, ...],
         vault_password_file: tuple[str, ...],
         ask_vault_pass: bool,
-        **others: object,
+        **other_options: object,
     ) -> None:
-        command(vault=VaultOptions(vault_id, vault_password_file, ask_vault_pass), **others)
+        command(vault=VaultOptions(vault_id, vault_password_file, ask_vault_pass), **other_options)
 
-    return cast(Command, collected)
+    return cast(Command, with_vault)
 
 
 sudo_option = click.option(
@@ -190,7 +194,7 @@ sudo_option = click.option(
 
 
 def sudo_password(*, ask: bool) -> str | None:
-    """Return the password that -K asks for."""
+    """Prompt for the sudo password if ``ask`` (option -K) is set; otherwise return None."""
     return click.prompt("sudo password", hide_input=True, err=True) if ask else None
 
 
@@ -200,26 +204,30 @@ def login_options(command: Command) -> Command:
     @click.option("-u", "--user", metavar="NAME", help="Log in as this user on every host.")
     @sudo_option
     @functools.wraps(command)
-    def collected(*, user: str | None, ask_become_pass: bool, **others: object) -> None:
+    def with_login(*, user: str | None, ask_become_pass: bool, **other_options: object) -> None:
+        """Call the command with a ``Login`` built from the options, in a neutral locale."""
         from b2ct.remote.fleet import Login
 
-        # A command that runs another one passes its login on.
+        # If another command invoked this one, reuse the login of that command.
         login = click.get_current_context().find_object(Login)
         with neutral_locale():
-            command(login=login or Login(user, sudo_password(ask=ask_become_pass)), **others)
+            command(login=login or Login(user, sudo_password(ask=ask_become_pass)), **other_options)
 
-    return cast(Command, collected)
+    return cast(Command, with_login)
 
 
 def stage_options(command: Command) -> Command:
-    """Add the options of a run of stages; the function gets ``names``, ``full`` and ``verbose``."""
+    """Add the options that select deploy stages and control how Ansible runs them.
+
+    The command's function gets ``names`` (of the stages), ``full`` and ``verbose``.
+    """
     for option in (
         click.option("-v", "--verbose", count=True, help="Make Ansible's log more verbose."),
         click.option(
             "--plain-ssh",
             is_flag=True,
             expose_value=False,
-            callback=lambda _, __, given: given and os.environ.update(ANSIBLE_STRATEGY="linear"),
+            callback=lambda _, __, is_set: is_set and os.environ.update(ANSIBLE_STRATEGY="linear"),
             help="Use plain ssh instead of the faster Mitogen; same as ANSIBLE_STRATEGY=linear.",
         ),
         click.option("--full", is_flag=True, help="Include unchanged roles."),

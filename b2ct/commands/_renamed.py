@@ -1,4 +1,4 @@
-"""Let commands take the options that earlier releases spelt differently."""
+"""Keep accepting command-line options under their names from earlier releases."""
 
 from __future__ import annotations
 
@@ -10,50 +10,59 @@ import click
 from b2ct.compat.old_names import Kind, OldName, old_names
 
 
-def add_old_options(command: click.Command, name: str) -> None:
-    """Give the command of this name its old options, which neither help nor completion shows."""
-    for row in old_names(Kind.OPTION, name):
-        if not any(row.old in one.opts for one in command.params):
-            command.params.append(_old_option(command, row))
+def add_old_options(command: click.Command, command_name: str) -> None:
+    """Add a command's old option names as aliases, hidden from help and shell completion."""
+    for old_name in old_names(Kind.OPTION, command_name):
+        if not any(old_name.old in param.opts for param in command.params):
+            command.params.append(_alias_option(command, old_name))
 
 
-def _old_option(command: click.Command, row: OldName) -> click.Option:
-    if not row.new:
-        return click.Option([row.old], is_flag=True, hidden=True, expose_value=False)
-    if not row.new.startswith("-"):
-        return _for_argument(next(one for one in command.params if one.name == "nodes"), row)
-    today = next(one for one in command.params if row.new in one.opts)
-    assert isinstance(today, click.Option)
-    # It has the same name, so the parser collects the values of both.
-    old = copy(today)
-    old.opts = [row.old]
-    old.hidden = True
-    return old
+def _alias_option(command: click.Command, old_name: OldName) -> click.Option:
+    """Return a hidden option that maps an old option name to its replacement, if any."""
+    if not old_name.new:
+        return click.Option([old_name.old], is_flag=True, hidden=True, expose_value=False)
+    if not old_name.new.startswith("-"):
+        return _alias_for_argument(
+            next(param for param in command.params if param.name == "nodes"), old_name
+        )
+    current_option = next(param for param in command.params if old_name.new in param.opts)
+    assert isinstance(current_option, click.Option)
+    # The copy keeps the parameter name, so the parser collects the values of both options.
+    alias = copy(current_option)
+    alias.opts = [old_name.old]
+    alias.hidden = True
+    return alias
 
 
-def _for_argument(argument: click.Parameter, row: OldName) -> click.Option:
-    """Return an option whose values become those of the argument."""
+def _alias_for_argument(argument: click.Parameter, old_name: OldName) -> click.Option:
+    """Return a hidden alias for an option that has become a positional argument."""
 
-    def keep(ctx: click.Context, _: click.Parameter, value: str | Sequence[str] | None) -> None:
-        # An empty --limit is no limit, as in Ansible. An empty node name is an error.
+    def store_option_values(
+        ctx: click.Context, _: click.Parameter, value: str | Sequence[str] | None
+    ) -> None:
+        """Save the old option's values in ``ctx.meta``, where the argument reads them."""
+        # An empty --limit means no limit, as in Ansible. An empty node name is an error.
         if isinstance(value, str) and value:
-            ctx.meta[row.old] = (value,)
+            ctx.meta[old_name.old] = (value,)
         else:
-            ctx.meta[row.old] = tuple(value or ())
+            ctx.meta[old_name.old] = tuple(value or ())
 
-    def merged(ctx: click.Context, _: click.Parameter, values: Sequence[str]) -> Sequence[str]:
-        old = ctx.meta.pop(row.old, ())
-        if old and values:
-            raise click.UsageError(f"give either {row.new} or {row.old}, not both", ctx)
-        return values or old
+    def merge_values(
+        ctx: click.Context, _: click.Parameter, values: Sequence[str]
+    ) -> Sequence[str]:
+        """Return the values of the argument or of the old option; refuse both at once."""
+        option_values = ctx.meta.pop(old_name.old, ())
+        if option_values and values:
+            raise click.UsageError(f"give either {old_name.new} or {old_name.old}, not both", ctx)
+        return values or option_values
 
-    argument.callback = merged
+    argument.callback = merge_values
     return click.Option(
-        [row.old],
-        multiple=row.repeats,
+        [old_name.old],
+        multiple=old_name.repeats,
         hidden=True,
         expose_value=False,
         is_eager=True,
-        callback=keep,
+        callback=store_option_values,
         shell_complete=lambda ctx, _, incomplete: argument.shell_complete(ctx, incomplete),
     )

@@ -18,7 +18,7 @@ from b2ct.commands._options import (
     site_argument,
     vault_options,
 )
-from b2ct.commands._unreachable import needs_nodes, no_node_answers, stop
+from b2ct.commands._unreachable import detect_unreachable_site, exit_unreachable, needs_nodes
 from b2ct.errors import B2ctError
 from b2ct.inventory.groups import groups
 from b2ct.model import Site
@@ -35,7 +35,7 @@ class Report(Protocol):
     def as_text(self) -> str: ...
 
 
-lost_option = is_off_option(
+lost_hypervisor_option = is_off_option(
     "A hypervisor that is powered off, and will stay off until it is reinstalled."
 )
 discard_option = click.option(
@@ -46,24 +46,30 @@ discard_option = click.option(
 
 
 def host_pattern(site: Site, nodes: Sequence[str], stages: Sequence[str] = ()) -> str | None:
-    """Return Ansible's pattern for some nodes, groups and patterns; None for the whole site.
+    """Join node names, groups and patterns into one Ansible host pattern; None means all.
 
-    :param stages: those that the admin has named.
+    ``stages`` are the values of ``--stage``. They only serve to print a note if the admin seems to
+    have given another stage in place of a node.
     """
     if stages:
-        for word in {*nodes} & ({*STAGES} - {*stages}):
-            say(f"note: {word} selects nodes here; for that stage, write --stage {word}")
-    known = [*site.nodes, "all", *(group.name for group in groups(site))]
-    for word in nodes:
-        # Ansible passes over an unknown name, if another one selects a node.
-        if not word or (len(nodes) > 1 and re.fullmatch(r"[\w.-]+", word) and word not in known):
-            raise B2ctError(f"unknown node or group {word!r}", did_you_mean(word, known))
-    # With a comma in the pattern, Ansible no longer splits it at colons.
-    return ",".join(nodes if len(nodes) == 1 else _terms(nodes)) or None
+        for pattern in {*nodes} & ({*STAGES} - {*stages}):
+            say(f"note: {pattern} selects nodes here; for that stage, write --stage {pattern}")
+    known_names = [*site.nodes, "all", *(group.name for group in groups(site))]
+    for pattern in nodes:
+        # Ansible ignores an unknown name as long as another name matches a node.
+        if not pattern or (
+            len(nodes) > 1 and re.fullmatch(r"[\w.-]+", pattern) and pattern not in known_names
+        ):
+            raise B2ctError(
+                f"unknown node or group {pattern!r}", did_you_mean(pattern, known_names)
+            )
+    # Ansible does not split a pattern at colons once it contains a comma, so split it here.
+    return ",".join(nodes if len(nodes) == 1 else _split_patterns(nodes)) or None
 
 
-def _terms(patterns: Sequence[str]) -> list[str]:
-    return [term for one in patterns for term in re.split(r":(?![^\[]*\])", one)]
+def _split_patterns(patterns: Sequence[str]) -> list[str]:
+    """Split Ansible host patterns at colons, except within a range such as ``[1:3]``."""
+    return [term for pattern in patterns for term in re.split(r":(?![^\[]*\])", pattern)]
 
 
 def site_options(command: Command) -> Command:
@@ -71,19 +77,19 @@ def site_options(command: Command) -> Command:
     return site_argument(json_option()(login_options(vault_options(needs_nodes(command)))))
 
 
-def show(report: Report, *, as_json: bool, good: bool = True) -> None:
-    """Print a report; exit with code 1 unless it is ``good``."""
+def print_report(report: Report, *, as_json: bool, good: bool = True) -> None:
+    """Print a report as text or JSON; exit with code 1 unless ``good`` is true."""
     text = json.dumps(report.as_json(), indent=2) + "\n" if as_json else report.as_text()
     click.echo(text, nl=False)
     if not good:
         click.get_current_context().exit(EXIT_PROBLEMS)
 
 
-def show_state(report: Report, *, as_json: bool, good: bool) -> None:
-    """Print what the nodes have said, as :func:`show` does; or that none of them answers."""
-    if good or not (silence := no_node_answers()):
-        show(report, as_json=as_json, good=good)
+def print_status(report: Report, *, as_json: bool, good: bool) -> None:
+    """Print a status report like :func:`print_report`, or an error if no node is reachable."""
+    if good or not (unreachable := detect_unreachable_site()):
+        print_report(report, as_json=as_json, good=good)
         return
     if as_json:
-        show(report, as_json=True)
-    stop(silence)
+        print_report(report, as_json=True)
+    exit_unreachable(unreachable)

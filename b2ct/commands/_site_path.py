@@ -7,12 +7,13 @@ from pathlib import Path
 import click
 from click.shell_completion import CompletionItem
 
-#: The folder of all sites, below the working folder. A site can be given by its name there.
+#: The directory of all sites, relative to the working directory. A site in it can be given by its
+#: name alone.
 INVENTORIES = Path("inventories")
 
 
 class SitePath(click.ParamType):  # type: ignore[type-arg] # not generic in older click
-    """A site: its folder, its site.yml, or its bare name below ./inventories."""
+    """The ``SITE`` argument: a site's directory, its site.yml, or its name below ./inventories."""
 
     name = "site"
 
@@ -22,13 +23,13 @@ class SitePath(click.ParamType):  # type: ignore[type-arg] # not generic in olde
         param: click.Parameter | None,
         ctx: click.Context | None,
     ) -> Path:
-        """Return the path of the site. Whether it exists is checked when it is read."""
+        """Return the site's path. Its existence is checked later, when the site is read."""
         path = Path(value)
         if len(path.parts) == 1 and not path.exists():
             return INVENTORIES / path
         if len(path.parts) == 1 and not (path / "site.yml").exists() and path.is_dir():
-            named = INVENTORIES / path
-            return named if named.exists() else path
+            in_inventories = INVENTORIES / path
+            return in_inventories if in_inventories.exists() else path
         return path
 
     def shell_complete(
@@ -37,7 +38,7 @@ class SitePath(click.ParamType):  # type: ignore[type-arg] # not generic in olde
         param: click.Parameter,
         incomplete: str,
     ) -> list[CompletionItem]:
-        """Offer the names below ./inventories, and paths."""
+        """Complete site names below ./inventories, or file paths if no name matches."""
         names = sorted(
             file.parent.name
             for file in INVENTORIES.glob("*/site.yml")

@@ -1,4 +1,7 @@
-"""How all commands end when no node answers. docs/reference/compatibility.md has the exit codes."""
+"""End a command with a uniform error when all nodes are unreachable.
+
+docs/reference/compatibility.md lists the exit codes.
+"""
 
 from __future__ import annotations
 
@@ -21,8 +24,9 @@ from b2ct.text.console import say
 if TYPE_CHECKING:
     from b2ct.remote.unreachable import Silence
 
-#: These were released with exit code 2 for it, where they have begun nothing. All others have 1.
-_RELEASED_WITH_2: Final = frozenset(
+#: For compatibility, these commands exit with 2 if the site is unreachable and they have not
+#: started any work. All other commands exit with 1.
+_EXIT_2_COMMANDS: Final = frozenset(
     {
         *("image capture", "vm try", "vm import", "vm export", "usage", "idle", "backup"),
         *("restore", "update", "upgrade", "node drain", "node resume", "node remove", "evacuate"),
@@ -30,74 +34,84 @@ _RELEASED_WITH_2: Final = frozenset(
         *("fence status", "fence test", "database restore", "workers handover", "workers probe"),
     }
 )
-_FOR_SILENT_NODES: Final = frozenset({"install", "startup"})
-_ACCESS: Final = "b2ct.access"
+_OFFLINE_NODE_COMMANDS: Final = frozenset({"install", "startup"})
+_ACCESS_KEY: Final = "b2ct.access"
 
 
 def command_name() -> str:
-    """Return the words of the running command, such as ``node drain``."""
+    """Return the name of the running command, such as ``node drain``."""
     context = click.get_current_context()
     return context.command_path.removeprefix(context.find_root().command_path).strip()
 
 
 def needs_nodes(command: Command) -> Command:
-    """Let a command that fails because no node answers say just that.
+    """Decorate a command to report an unreachable site instead of the error that it caused.
 
-    Its function has the parameters ``site``, ``vault`` and ``login``.
+    The command's function must have the parameters ``site``, ``vault`` and ``login``.
     """
 
     @functools.wraps(command)
-    def watched(*, site: Path, vault: VaultOptions, login: Login, **others: object) -> None:
+    def wrapper(*, site: Path, vault: VaultOptions, login: Login, **other_options: object) -> None:
         from b2ct.remote.hosts import HEARD
 
         HEARD.clear()
-        click.get_current_context().meta[_ACCESS] = site, vault, login
-        with reported(lambda silence: print_json(silence.as_json())):
-            command(site=site, vault=vault, login=login, **others)
+        click.get_current_context().meta[_ACCESS_KEY] = site, vault, login
+        with exit_if_unreachable(lambda unreachable: print_json(unreachable.as_json())):
+            command(site=site, vault=vault, login=login, **other_options)
 
-    return cast("Command", watched)
+    return cast("Command", wrapper)
 
 
 @contextlib.contextmanager
-def reported(report: Callable[[Silence], None], *, refused: bool = True) -> Iterator[None]:
-    """If the block fails and no node answers, end the command; ``report`` prints its JSON."""
+def exit_if_unreachable(
+    print_report: Callable[[Silence], None], *, refused: bool = True
+) -> Iterator[None]:
+    """Exit with the "no node answers" error if the block fails and no node is reachable.
+
+    With ``--json``, ``print_report`` first prints the command's JSON output. For ``refused``, see
+    :func:`exit_unreachable`.
+    """
     try:
         yield
     except B2ctError:
-        if not (silence := no_node_answers()):
+        if not (unreachable := detect_unreachable_site()):
             raise
         if click.get_current_context().params.get("as_json"):
-            report(silence)
-        stop(silence, refused=refused)
+            print_report(unreachable)
+        exit_unreachable(unreachable, refused=refused)
 
 
-def reported_as_stage(stage: str) -> contextlib.AbstractContextManager[None]:
-    """Return :func:`reported` for a command whose JSON is the events of playbooks."""
+def fail_stage_if_unreachable(stage: str) -> contextlib.AbstractContextManager[None]:
+    """Return :func:`exit_if_unreachable` for a command that prints playbook events as JSON."""
 
-    def report(silence: Silence) -> None:
+    def print_failed_stage(unreachable: Silence) -> None:
         from b2ct.deploy.run import Failure, StageEnd
         from b2ct.deploy.view import Json
 
-        failures = (Failure(stage, name, "Log in", why) for name, why in silence.errors.items())
+        failures = (
+            Failure(stage, name, "Log in", reason) for name, reason in unreachable.errors.items()
+        )
         Json(sys.stdout).ended(StageEnd(stage, 0.0, tuple(failures)))
 
-    return reported(report, refused=False)
+    return exit_if_unreachable(print_failed_stage, refused=False)
 
 
-def no_node_answers(*, ask: bool = False) -> Silence | None:
-    """Ask the other nodes if none has answered this command so far; None if one answers.
+def detect_unreachable_site(*, ask: bool = False) -> Silence | None:
+    """Return the connection errors if all nodes are unreachable, otherwise None.
 
-    :param ask: also if it has asked none itself, because Ansible or the checks have.
+    If every connection of this command has failed so far, the remaining nodes are probed. A command
+    that has contacted no node itself probes only with ``ask``, which is for commands that connect
+    through Ansible or the checks.
     """
     from b2ct.remote.hosts import HEARD, RemoteHosts, open_hosts
     from b2ct.remote.unreachable import silence_of
 
     any_node_answered = not all(HEARD.values())
-    if any_node_answered or not (HEARD or ask) or command_name() in _FOR_SILENT_NODES:
+    if any_node_answered or not (HEARD or ask) or command_name() in _OFFLINE_NODE_COMMANDS:
         return None
-    site, vault, login = click.get_current_context().meta[_ACCESS]
+    site, vault, login = click.get_current_context().meta[_ACCESS_KEY]
     with (
-        contextlib.suppress(B2ctError),  # only Ansible can reach some nodes
+        contextlib.suppress(B2ctError),  # some nodes are reachable only by Ansible
         open_hosts(RemoteHosts, read_site(site), (), vault, login) as hosts,
     ):
         return silence_of(hosts, HEARD)
@@ -105,14 +119,15 @@ def no_node_answers(*, ask: bool = False) -> Silence | None:
 
 
 def print_json(report: dict[str, Any]) -> None:
-    """Print a report for programs."""
+    """Print a report as indented JSON."""
     click.echo(json.dumps(report, indent=2))
 
 
-def stop(silence: Silence, *, refused: bool = False) -> NoReturn:
-    """Say that no node answers, and exit.
+def exit_unreachable(unreachable: Silence, *, refused: bool = False) -> NoReturn:
+    """Print the "no node answers" error, and exit with code 1 or 2.
 
-    :param refused: the command would otherwise exit with 2.
+    ``refused`` means that the command has not started its work. Only then do the commands in
+    ``_EXIT_2_COMMANDS`` exit with 2.
     """
-    say(str(silence))
-    click.get_current_context().exit(2 if refused and command_name() in _RELEASED_WITH_2 else 1)
+    say(str(unreachable))
+    click.get_current_context().exit(2 if refused and command_name() in _EXIT_2_COMMANDS else 1)

@@ -1,4 +1,4 @@
-"""Options and the course of the commands that plan their work on a running site, and then do it."""
+"""Options and control flow shared by the commands that plan and run maintenance on a site."""
 
 from __future__ import annotations
 
@@ -18,8 +18,14 @@ from b2ct.commands._options import (
     is_off_option,
     refuse_unknown_checks,
 )
-from b2ct.commands._site import show, site_options
-from b2ct.commands._unreachable import command_name, no_node_answers, print_json, reported, stop
+from b2ct.commands._site import print_report, site_options
+from b2ct.commands._unreachable import (
+    command_name,
+    detect_unreachable_site,
+    exit_if_unreachable,
+    exit_unreachable,
+    print_json,
+)
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, read_site
 from b2ct.remote.fleet import Login
@@ -30,22 +36,25 @@ if TYPE_CHECKING:
     from b2ct.maintain.work import Work
     from b2ct.remote.unreachable import Silence
 
-_EXIT_CODES = (
+_EXIT_CODES_HELP = (
     "The exit code is 0 on success, 1 if a step failed (with --dry-run: if something blocks the"
     " operation), 2 if nothing was started, and 130 after Ctrl-C. After a failure or an"
     " interruption, you can run the command again."
 )
 
 
-def planned(plan: Callable[..., Work], *, urgent: bool = False) -> Callable[..., None]:
-    """Make a command of a function that gets the running site and its options, and returns work.
+def maintenance_command(
+    plan_function: Callable[..., Work], *, urgent: bool = False
+) -> Callable[..., None]:
+    """Turn a function that plans maintenance into a command that also performs it.
 
-    :param urgent: it does not take the lock of the site, so that no other run can hold it up.
+    ``plan_function`` gets the running site and the command's own options, and returns the work to
+    do. An ``urgent`` command does not take the site lock, so no other run can delay it.
     """
 
     @dry_run_option("Only show the plan.")
     @site_options
-    @functools.wraps(plan)
+    @functools.wraps(plan_function)
     def command(
         site: Path,
         *,
@@ -54,7 +63,7 @@ def planned(plan: Callable[..., Work], *, urgent: bool = False) -> Callable[...,
         login: Login,
         vault: VaultOptions,
         ignored: tuple[str, ...] = (),
-        **own: object,
+        **own_options: object,
     ) -> None:
         from b2ct.deploy.session import locked
         from b2ct.deploy.unfinished import can_give_up
@@ -62,92 +71,101 @@ def planned(plan: Callable[..., Work], *, urgent: bool = False) -> Callable[...,
 
         loaded = read_site(site)
         name = command_name()
-        begun = None
+        started_work = None
         refuse_unknown_checks(loaded.path, ignored)
         try:
-            with open_site(loaded, vault, login, ignored) as running, locked(
-                loaded, vault, login, running.fleet.connection_to,
+            with open_site(loaded, vault, login, ignored) as running_site, locked(
+                loaded, vault, login, running_site.fleet.connection_to,
                 check=dry_run or urgent, command=name, reads_record=False,
             ):  # fmt: skip
-                own_plan = functools.partial(plan, running, **own)
-                work = _plan(running, name, own_plan, urgent=urgent, dry_run=dry_run)
+                make_plan = functools.partial(plan_function, running_site, **own_options)
+                work = _plan_work(running_site, name, make_plan, urgent=urgent, dry_run=dry_run)
                 if work.good and not dry_run:
                     if work.steps and ignored:
                         jobs = (step.job or work.job for step in work.steps)
-                        running.limit_ignored(filter(None, jobs))
-                    begun = work
+                        running_site.limit_ignored(filter(None, jobs))
+                    started_work = work
                     work.perform()
-                work.notes += running.notes
-                running.notes.clear()
+                work.notes += running_site.notes
+                running_site.notes.clear()
         except B2ctError as error:
-            if begun is None:
+            if started_work is None:
                 raise
-            # The lock is lost. What was done until then must be told.
-            work = begun
+            # The site lock was lost during the work. Still report the steps done so far.
+            work = started_work
             work.problems.append("; ".join(filter(None, (error.message, error.hint))))
         refused = bool(work.obstacles) and not dry_run
-        show(work, as_json=as_json, good=work.good or refused)
+        print_report(work, as_json=as_json, good=work.good or refused)
         if refused:
             remedy = work.remedy
-            entry = work.job.entry if work.job else None
-            if entry and can_give_up(entry, loaded.site):
-                remedy += f"; see also: b2ct give-up {quoted(site)} {entry.command} --dry-run"
+            job_entry = work.job.entry if work.job else None
+            if job_entry and can_give_up(job_entry, loaded.site):
+                remedy += f"; see also: b2ct give-up {quoted(site)} {job_entry.command} --dry-run"
             raise B2ctError("the work was not begun, because something is in the way", remedy)
 
-    command.__doc__ = inspect.cleandoc(plan.__doc__ or "").replace("\b", f"{_EXIT_CODES}\n\n\b")
+    command.__doc__ = inspect.cleandoc(plan_function.__doc__ or "").replace(
+        "\b", f"{_EXIT_CODES_HELP}\n\n\b"
+    )
     return command
 
 
-def checked(plan: Callable[..., Work]) -> Callable[..., None]:
-    """Like :func:`planned`, for work with steps that run the checks of `b2ct verify`."""
-    return ignore_check_option(planned(plan))
+def maintenance_with_checks(plan: Callable[..., Work]) -> Callable[..., None]:
+    """Like :func:`maintenance_command`, plus ``--ignore-check``: for work that runs checks."""
+    return ignore_check_option(maintenance_command(plan))
 
 
-def _plan(
-    running: RunningSite, name: str, plan: Callable[[], Work], *, urgent: bool, dry_run: bool
+def _plan_work(
+    running_site: RunningSite,
+    name: str,
+    make_plan: Callable[[], Work],
+    *,
+    urgent: bool,
+    dry_run: bool,
 ) -> Work:
-    """Return the command's work, or its refusal; end the command if no node answers."""
+    """Return the planned work, or a refusal of it; exit if no node is reachable."""
     from b2ct.deploy.unfinished import reminders
     from b2ct.maintain.work import Work
     from b2ct.remote.hosts import HEARD
 
-    is_silent = not urgent and name != "startup" and not running.record.answering
-    if is_silent:
-        HEARD.clear()  # so that an error of the input is not taken for one of the nodes
+    no_node_answered = not urgent and name != "startup" and not running_site.record.answering
+    if no_node_answered:
+        HEARD.clear()  # so that bad input is not reported as unreachable nodes
 
-    def report(silence: Silence) -> None:
-        print_json(Work().as_json() | silence.as_json())
+    def print_empty_work(unreachable: Silence) -> None:
+        print_json(Work().as_json() | unreachable.as_json())
 
-    with reported(report):
-        work = (None if urgent else _waiting(running, name)) or plan()
+    with exit_if_unreachable(print_empty_work):
+        work = (None if urgent else _refusal_if_unfinished(running_site, name)) or make_plan()
     if name in {"shutdown", "startup"}:
-        work.notes += reminders(running.record, running.loaded.path.parent)
-    # A shutdown knows whether it has switched the site off.
-    is_finished = work.good and name == "shutdown"
-    if not is_finished and (silence := no_node_answers(ask=is_silent)):
+        work.notes += reminders(running_site.record, running_site.loaded.path.parent)
+    # Unreachable nodes are no error for a shutdown that knows it has powered the site off.
+    is_good_shutdown = work.good and name == "shutdown"
+    if not is_good_shutdown and (unreachable := detect_unreachable_site(ask=no_node_answered)):
         if click.get_current_context().params["as_json"]:
-            report(silence)
-        # A backup goes on without nodes, and was released with 2 if it has none.
-        stop(silence, refused=name == "backup" or (bool(work.obstacles) and not dry_run))
+            print_empty_work(unreachable)
+        # A backup can run without nodes. For compatibility, it exits with 2 if none is reachable.
+        exit_unreachable(
+            unreachable, refused=name == "backup" or (bool(work.obstacles) and not dry_run)
+        )
     return work
 
 
-def _waiting(running: RunningSite, name: str) -> Work | None:
-    """Return the refusal of a command that must wait for unfinished work."""
+def _refusal_if_unfinished(running_site: RunningSite, name: str) -> Work | None:
+    """Return a refusal if an unfinished operation blocks the command ``name``, else None."""
     from b2ct.deploy import unfinished
     from b2ct.maintain.work import Work
 
-    if name in unfinished.ALWAYS:
+    if name in unfinished.ALWAYS_ALLOWED:
         return None
-    entries = unfinished.in_the_way(running.record, name)
-    if not entries:
+    blocking_entries = unfinished.blocking_entries(running_site.record, name)
+    if not blocking_entries:
         return None
-    remedy = unfinished.remedy(entries, running.site, running.loaded.path.parent)
-    return Work(obstacles=[str(one) for one in entries], remedy=remedy)
+    remedy = unfinished.remedy(blocking_entries, running_site.site, running_site.loaded.path.parent)
+    return Work(obstacles=[str(entry) for entry in blocking_entries], remedy=remedy)
 
 
-def moving_options(command: Command) -> Command:
-    """Add the options of migrations to a command; its function gets ``moving: Moving``."""
+def migration_options(command: Command) -> Command:
+    """Add the options for VM migration to a command; its function gets them as one object."""
 
     @click.option(
         "--interrupt",
@@ -164,20 +182,20 @@ def moving_options(command: Command) -> Command:
     )
     @timeout_option(60, "How long to wait for each VM or node.")
     @functools.wraps(command)
-    def with_moving(
+    def with_migration_options(
         *args: object,
         interrupt: bool,
         jobs: int,
         limit_s: float,
-        **own: Any,  # noqa: ANN401 - click's
+        **other_options: Any,  # noqa: ANN401 - click's
     ) -> object:
         from b2ct.maintain.evacuation.drain import Moving
         from b2ct.opennebula.vms.placement import Consents
 
-        consents = Consents(interrupt, own.pop("remove_workers", False))
-        return command(*args, moving=Moving(consents, jobs, limit_s), **own)
+        consents = Consents(interrupt, other_options.pop("remove_workers", False))
+        return command(*args, moving=Moving(consents, jobs, limit_s), **other_options)
 
-    return cast("Command", with_moving)
+    return cast("Command", with_migration_options)
 
 
 remove_workers_option = click.option(

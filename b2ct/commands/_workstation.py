@@ -1,4 +1,4 @@
-"""The commands that work without Linux, and the refusal of the others."""
+"""Refuse the commands that need Linux on other operating systems."""
 
 from __future__ import annotations
 
@@ -8,25 +8,25 @@ from b2ct.errors import B2ctError
 from b2ct.system.workstation import is_linux
 from iso_builder.programs import require_setpriv
 
-#: The others need prctl(2), /proc, /sys or Linux's programs for media.
-_PORTABLE: Final = frozenset(
+#: All other commands need prctl(2), /proc, /sys or Linux tools for building install media.
+_PORTABLE_COMMANDS: Final = frozenset(
     {"new", "check", "vault", "show", "schema", "kickstart", "base", "discover", "vpn"}
 )
-_RUN_ANSIBLE: Final = ("deploy", "plan", "rehearse")
-_PLAYBOOK: Final = "ansible-playbook -i SITE/site.yml b2ct.cloud.site"
-_WITHOUT_LINUX: Final = {
-    "deploy": f"; or run: {_PLAYBOOK}",
-    "plan": f"; or run: {_PLAYBOOK} --check --diff",
+_ANSIBLE_COMMANDS: Final = ("deploy", "plan", "rehearse")
+_PLAYBOOK_COMMAND: Final = "ansible-playbook -i SITE/site.yml b2ct.cloud.site"
+_NON_LINUX_HINTS: Final = {
+    "deploy": f"; or run: {_PLAYBOOK_COMMAND}",
+    "plan": f"; or run: {_PLAYBOOK_COMMAND} --check --diff",
 }
 
 
 def require_system(command: str) -> None:
     """Refuse a command that cannot work on this workstation."""
-    if command not in _PORTABLE and not is_linux():
+    if command not in _PORTABLE_COMMANDS and not is_linux():
         raise B2ctError(
             f"b2ct {command} needs Linux",
             "run it in a Debian VM, with a copy of the site's folder"
-            + _WITHOUT_LINUX.get(command, ""),
+            + _NON_LINUX_HINTS.get(command, ""),
         )
-    if command in _RUN_ANSIBLE:
+    if command in _ANSIBLE_COMMANDS:
         require_setpriv()

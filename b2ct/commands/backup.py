@@ -1,4 +1,4 @@
-"""`b2ct backup`: save what cannot be rebuilt."""
+"""`b2ct backup`: back up the database, keys and images to a restic repository."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import click
 from b2ct.commands import backups
 from b2ct.commands._options import consent_option
 from b2ct.commands._site_path import SitePath
-from b2ct.commands._work import planned
+from b2ct.commands._work import maintenance_command
 from b2ct.text.console import ProgressPrinter
 
 if TYPE_CHECKING:
@@ -17,8 +17,8 @@ if TYPE_CHECKING:
     from b2ct.maintain.work import Work
 
 
-class _WithList(click.Group):
-    """A command that does work of its own, unless its first word is ``list``."""
+class _BackupGroup(click.Group):
+    """A group that runs as a plain command, unless its first argument is ``list``."""
 
     allow_extra_args = False
     allow_interspersed_args = True
@@ -32,23 +32,23 @@ class _WithList(click.Group):
         parent: click.Context | None = None,
         **extra: Any,  # noqa: ANN401 - click's own signature
     ) -> click.Context:
-        """Read the command line as that of the command which it is meant for."""
-        if args[:1] == ["list"] and not self._names_site(args):
+        """Parse the arguments for the subcommand ``list``, or else for the backup itself."""
+        if args[:1] == ["list"] and not self._is_site_named_list(args):
             return self.commands["list"].make_context(
                 f"{info_name} list", args[1:], parent, **extra
             )
         return super().make_context(info_name, args, parent, **extra)
 
-    def _names_site(self, args: list[str]) -> bool:
-        """A site may be called list: then that is the only argument."""
-        _, others, _ = self.make_parser(click.Context(self)).parse_args(list(args))
-        return not others and SitePath().convert(args[0], None, None).exists()
+    def _is_site_named_list(self, args: list[str]) -> bool:
+        """Return whether ``list`` is the only argument and a site of that name exists."""
+        _, extra_args, _ = self.make_parser(click.Context(self)).parse_args(list(args))
+        return not extra_args and SitePath().convert(args[0], None, None).exists()
 
 
 @click.group(
-    cls=_WithList, commands=[backups.command], no_args_is_help=False, subcommand_metavar=""
+    cls=_BackupGroup, commands=[backups.command], no_args_is_help=False, subcommand_metavar=""
 )
-@planned
+@maintenance_command
 @click.option("--init", is_flag=True, help="Create the repository before the first backup.")
 @consent_option("Accept a cloud that differs from the last backup's, or a part that is now empty.")
 @click.option("--prune", is_flag=True, help="Remove old backups even if backup.prune is false.")

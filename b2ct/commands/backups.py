@@ -1,4 +1,4 @@
-"""`b2ct backup list`: list the whole backups."""
+"""`b2ct backup list`: list the complete backups."""
 
 from __future__ import annotations
 
@@ -31,15 +31,19 @@ def command(site: Path, *, as_json: bool, vault: VaultOptions) -> None:
     loaded = read_site(site)
     backups = whole_backups(open_restic(loaded, vault), loaded.site.site.name)
     if as_json:
-        keys = ("name", "time", "snapshots", "about", "contents", "older", "emptied")
-        listed = [{key: asdict(one)[key] for key in keys} for one in backups]
-        click.echo(json.dumps({"backups": listed}, indent=2))
+        json_keys = ("name", "time", "snapshots", "about", "contents", "older", "emptied")
+        rows = [{key: asdict(backup)[key] for key in json_keys} for backup in backups]
+        click.echo(json.dumps({"backups": rows}, indent=2))
         return
-    for one in backups:
-        click.echo(one)
-        sizes = "; ".join(f"{part}: {contents}" for part, contents in sorted(one.contents.items()))
-        ages = [f"{part}: last read on {date_of(time)}" for part, time in one.older.items() if time]
-        for line in filter(None, (str(one.about), sizes, *ages, *one.about.missing)):
+    for backup in backups:
+        click.echo(backup)
+        sizes = "; ".join(
+            f"{part}: {contents}" for part, contents in sorted(backup.contents.items())
+        )
+        ages = [
+            f"{part}: last read on {date_of(time)}" for part, time in backup.older.items() if time
+        ]
+        for line in filter(None, (str(backup.about), sizes, *ages, *backup.about.missing)):
             click.echo(f"    {line}")
     if not backups:
         click.echo("There is no whole backup.")

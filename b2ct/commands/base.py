@@ -1,4 +1,4 @@
-"""`b2ct base`: download, add, list and verify the vendors' install media and cloud images."""
+"""`b2ct base`: download, add, list and verify the distributions' ISOs and cloud images."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from typing import TypeVar
 import click
 
 from b2ct.commands import _complete
-from b2ct.commands._options import json_option, route_option
+from b2ct.commands._options import download_site_option, json_option
 from b2ct.errors import B2ctError
 from b2ct.text.console import ProgressPrinter, aligned, human_size
 from b2ct.vendor.catalogue import (
@@ -30,8 +30,8 @@ _T = TypeVar("_T")
 _FILE = click.Path(path_type=Path, dir_okay=False)
 
 
-def _checked(normalise: Callable[[str], str]) -> Callable[..., str | None]:
-    """Return a callback for an option that checks its value and normalises its spelling."""
+def _normalising_callback(normalise: Callable[[str], str]) -> Callable[..., str | None]:
+    """Return a click callback that validates and normalises an option's value."""
 
     def callback(_: click.Context, __: click.Parameter, value: str | None) -> str | None:
         try:
@@ -45,7 +45,7 @@ def _checked(normalise: Callable[[str], str]) -> Callable[..., str | None]:
 _sha256_option = click.option(
     "--sha256",
     metavar="HEX",
-    callback=_checked(normalise_sha256),
+    callback=_normalising_callback(normalise_sha256),
     help="SHA256 of the file, from a source that you trust. Replaces the distribution's checksum"
     " list.",
 )
@@ -57,17 +57,17 @@ _key_option = click.option(
 _fingerprint_option = click.option(
     "--fingerprint",
     metavar="HEX",
-    callback=_checked(normalise_fingerprint),
+    callback=_normalising_callback(normalise_fingerprint),
     help="Full fingerprint of the distribution's key, if b2ct's catalogue has none.",
 )
 _mirror_option = click.option(
     "--mirror",
     metavar="URL",
-    callback=_checked(check_address),
+    callback=_normalising_callback(check_address),
     help="Download the file, checksums and signature from this directory URL (for -netboot: from"
     " this Debian archive). http:// is safe, because the signature and SHA256 are verified.",
 )
-_older_option = click.option(
+_accept_older_option = click.option(
     "--accept-older",
     is_flag=True,
     help="Accept a file that is older than the one verified before.",
@@ -101,11 +101,11 @@ def list_command(as_json: bool) -> None:
     Example:
       b2ct base list
     """
-    lines = listing(load_catalogue(), Store())
+    media = listing(load_catalogue(), Store())
     if as_json:
-        click.echo(json.dumps([_listing_data(line) for line in lines], indent=2))
+        click.echo(json.dumps([_listing_as_json(medium) for medium in media], indent=2))
         return
-    rows = [("ID", "STATE", "MEDIUM", "VERIFIED BY"), *(_row(line) for line in lines)]
+    rows = [("ID", "STATE", "MEDIUM", "VERIFIED BY"), *(_table_row(medium) for medium in media)]
     click.echo("\n".join(aligned(rows)))
 
 
@@ -115,11 +115,11 @@ def list_command(as_json: bool) -> None:
 @_fingerprint_option
 @_key_option
 @_mirror_option
-@route_option
+@download_site_option
 @click.option(
     "--refresh", is_flag=True, help="Check whether the distribution has published a newer file."
 )
-@_older_option
+@_accept_older_option
 @_json_option
 def fetch_command(
     ids: tuple[str, ...],
@@ -144,7 +144,7 @@ def fetch_command(
       b2ct base fetch rocky-10 --mirror https://mirror.example.org/rocky/10/isos/x86_64/
     """
     catalogue = load_catalogue()
-    entries = [catalogue.get(ident) for ident in ids]
+    entries = [catalogue.get(medium_id) for medium_id in ids]
     if len(entries) > 1 and (sha256 or fingerprint or key or mirror):
         raise B2ctError(
             "--sha256, --fingerprint, --key and --mirror apply to one ID only", "give only one"
@@ -153,6 +153,7 @@ def fetch_command(
     store = Store()
 
     def fetch(entry: Entry, progress: ProgressPrinter) -> Record:
+        """Download and verify one base medium, and return its record in the store."""
         # Imported here, because `b2ct base list` needs neither the HTTP library nor apt.
         if isinstance(entry, NetbootEntry):
             from b2ct.vendor.netboot import fetch_netboot
@@ -177,10 +178,10 @@ def fetch_command(
                 entry, overrides, store, Client(), refresh=refresh, progress=progress
             )
         if not as_json:
-            _report(fetched.record, "verified" if fetched.fresh else "already verified")
+            _print_record(fetched.record, "verified" if fetched.fresh else "already verified")
         return fetched.record
 
-    _for_each(entries, lambda entry: entry.id, fetch, as_json=as_json)
+    _process_each(entries, lambda entry: entry.id, fetch, as_json=as_json)
 
 
 @command.command("add")
@@ -192,11 +193,11 @@ def fetch_command(
 @_fingerprint_option
 @_key_option
 @_mirror_option
-@route_option
+@download_site_option
 @click.option(
     "--copy", is_flag=True, help="Copy the file into b2ct's store. By default it is used in place."
 )
-@_older_option
+@_accept_older_option
 @_json_option
 def add_command(
     file: Path,
@@ -240,9 +241,9 @@ def add_command(
     with ProgressPrinter(as_json=as_json) as progress:
         record = add_file(file, entry, overrides, Store(), Client(), copy=copy, progress=progress)
     if as_json:
-        click.echo(json.dumps(_record_data(record), indent=2))
+        click.echo(json.dumps(_record_as_json(record), indent=2))
     else:
-        _report(record, "verified")
+        _print_record(record, "verified")
         if entry and not sha256 and record.vendor_name != entry.file and "*" not in entry.file:
             click.echo(f"  note: the distribution calls it {record.vendor_name}, not {entry.file}")
 
@@ -268,12 +269,12 @@ def verify_command(refs: tuple[str, ...], as_json: bool) -> None:
     def verify(record: Record, progress: ProgressPrinter) -> Record:
         verified = verify_record(record, catalogue, store, progress)
         if not as_json:
-            _report(verified, "verified")
+            _print_record(verified, "verified")
         return verified
 
     if not records and not as_json:
         click.echo("no base medium is downloaded yet; download one with: b2ct base fetch ID")
-    _for_each(list(records), lambda record: record.id or record.path, verify, as_json=as_json)
+    _process_each(list(records), lambda record: record.id or record.path, verify, as_json=as_json)
 
 
 @command.command("remove")
@@ -299,48 +300,49 @@ def remove_command(refs: tuple[str, ...]) -> None:
             click.echo(f"removed {ref} from the list; the file was not deleted")
 
 
-def _for_each(
+def _process_each(
     items: list[_T],
-    name: Callable[[_T], str],
-    work: Callable[[_T, ProgressPrinter], Record],
+    name_of: Callable[[_T], str],
+    process: Callable[[_T, ProgressPrinter], Record],
     *,
     as_json: bool,
 ) -> None:
-    """Process every item, and fail at the end if one failed."""
-    done: list[Record] = []
-    failed: list[B2ctError] = []
+    """Process each base medium, continuing after errors; fail at the end if any failed."""
+    records: list[Record] = []
+    errors: list[B2ctError] = []
     for item in items:
         try:
             with ProgressPrinter(as_json=as_json) as progress:
-                done.append(work(item, progress))
+                records.append(process(item, progress))
         except B2ctError as error:
             if len(items) == 1:
                 raise
-            failed.append(error)
-            click.echo(f"error: {name(item)}: {error.message}", err=True)
+            errors.append(error)
+            click.echo(f"error: {name_of(item)}: {error.message}", err=True)
             if error.hint:
                 click.echo(f"  hint: {error.hint}", err=True)
     if as_json:
-        click.echo(json.dumps([_record_data(record) for record in done], indent=2))
-    if failed:
-        raise B2ctError(f"{len(failed)} of {len(items)} base media failed")
+        click.echo(json.dumps([_record_as_json(record) for record in records], indent=2))
+    if errors:
+        raise B2ctError(f"{len(errors)} of {len(items)} base media failed")
 
 
-def _report(record: Record, outcome: str) -> None:
+def _print_record(record: Record, outcome: str) -> None:
     click.echo(f"{record.id or record.vendor_name}: {outcome}, {record.path}")
     click.echo(f"  {human_size(record.size)}, {record.verified_by}")
 
 
-def _row(line: Listing) -> tuple[str, str, str, str]:
-    state: str = line.state
-    if line.state is State.PARTIAL:
-        state = f"partial ({human_size(line.partial_bytes)})"
-    if line.record is not None and line.state is not State.ABSENT:
-        return line.ident, state, line.record.vendor_name, line.record.verified_by
-    return line.ident, state, line.title, _needs(line.entry)
+def _table_row(medium: Listing) -> tuple[str, str, str, str]:
+    """Return the ID, state, name and verification columns of ``b2ct base list`` for a medium."""
+    state: str = medium.state
+    if medium.state is State.PARTIAL:
+        state = f"partial ({human_size(medium.partial_bytes)})"
+    if medium.record is not None and medium.state is not State.ABSENT:
+        return medium.ident, state, medium.record.vendor_name, medium.record.verified_by
+    return medium.ident, state, medium.title, _verification_method(medium.entry)
 
 
-def _needs(entry: Entry | None) -> str:
+def _verification_method(entry: Entry | None) -> str:
     """Return how a medium will be verified when it is downloaded."""
     if entry is None:
         return ""
@@ -351,7 +353,7 @@ def _needs(entry: Entry | None) -> str:
     return "(pinned checksum)" if entry.pinned else "(unsigned: needs --sha256)"
 
 
-def _record_data(record: Record) -> dict[str, object]:
+def _record_as_json(record: Record) -> dict[str, object]:
     return {
         "id": record.id,
         "kind": record.kind,
@@ -367,14 +369,14 @@ def _record_data(record: Record) -> dict[str, object]:
     }
 
 
-def _listing_data(line: Listing) -> dict[str, object]:
-    entry = line.entry
+def _listing_as_json(medium: Listing) -> dict[str, object]:
+    entry = medium.entry
     return {
-        "id": line.ident,
-        "title": line.title,
-        "state": line.state,
-        "partial_bytes": line.partial_bytes,
+        "id": medium.ident,
+        "title": medium.title,
+        "state": medium.state,
+        "partial_bytes": medium.partial_bytes,
         "addresses": list(entry.addresses) if isinstance(entry, FileEntry) else [],
         "note": entry.note if entry else "",
-        "medium": _record_data(line.record) if line.record else None,
+        "medium": _record_as_json(medium.record) if medium.record else None,
     }

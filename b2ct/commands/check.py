@@ -1,4 +1,4 @@
-"""`b2ct check`: all problems of a site in one run."""
+"""`b2ct check`: validate a site's files, and report all problems in one run."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ class _Findings:
     notes: list[Note] = field(default_factory=list)
 
     def add(self, notes: Iterable[Note]) -> None:
-        """Add notes; for this command, faults are problems."""
+        """Record the notes, but count each ``Fault`` among them as a problem."""
         for note in notes:
             if isinstance(note, Fault):
                 self.problems.append(Problem(*astuple(note)))
@@ -61,9 +61,9 @@ def command(site: Path, *, as_json: bool, vault: VaultOptions) -> None:
       b2ct check torino
       b2ct check inventories/torino/site.yml --json
     """
-    findings = _check(site, vault)
+    findings = _check_site(site, vault)
     if as_json:
-        click.echo(json.dumps(_as_json(findings), indent=2, ensure_ascii=False))
+        click.echo(json.dumps(_findings_as_json(findings), indent=2, ensure_ascii=False))
         if findings.problems:
             click.get_current_context().exit(EXIT_PROBLEMS)
         return
@@ -76,11 +76,12 @@ def command(site: Path, *, as_json: bool, vault: VaultOptions) -> None:
     counts = (
         f"{human_count(len(model.nodes), 'node')} on {human_count(len(model.networks), 'network')}"
     )
-    advice = f", {human_count(len(findings.notes), 'note')}" if findings.notes else ""
-    click.echo(f"{findings.loaded.path}: {counts}, no problems{advice}.")
+    notes_count = f", {human_count(len(findings.notes), 'note')}" if findings.notes else ""
+    click.echo(f"{findings.loaded.path}: {counts}, no problems{notes_count}.")
 
 
-def _check(site: Path, vault: VaultOptions) -> _Findings:
+def _check_site(site: Path, vault: VaultOptions) -> _Findings:
+    """Validate site.yml, then vault.yml and lab.yml next to it; collect problems and notes."""
     findings = _Findings()
     path = site_file(site)
     try:
@@ -94,11 +95,11 @@ def _check(site: Path, vault: VaultOptions) -> _Findings:
         findings.problems += error.problems
         findings.add(error.faults)
     model = findings.loaded.site if findings.loaded else None
-    beside = [partial(check_vault, path.parent, model, vault)]
-    # A file of another name may be one of several drafts, which lab.yml need not fit.
+    sibling_checks = [partial(check_vault, path.parent, model, vault)]
+    # A site file that is not named site.yml may be a draft, which lab.yml need not match.
     if path.name == SITE_FILE:
-        beside.append(partial(check_settings, path, model))
-    for check_file in beside:
+        sibling_checks.append(partial(check_settings, path, model))
+    for check_file in sibling_checks:
         try:
             findings.add(check_file())
         except ProblemsError as error:
@@ -106,15 +107,15 @@ def _check(site: Path, vault: VaultOptions) -> _Findings:
     return findings
 
 
-def _as_json(findings: _Findings) -> dict[str, Any]:
+def _findings_as_json(findings: _Findings) -> dict[str, Any]:
     return {
         "site": findings.loaded.site.site.name if findings.loaded else None,
-        "problems": _rows(findings.problems),
-        "notes": _rows(findings.notes),
+        "problems": _problems_as_json(findings.problems),
+        "notes": _problems_as_json(findings.notes),
     }
 
 
-def _rows(problems: Iterable[Problem]) -> list[dict[str, Any]]:
+def _problems_as_json(problems: Iterable[Problem]) -> list[dict[str, Any]]:
     return [
         {
             "file": problem.file,

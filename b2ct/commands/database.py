@@ -10,8 +10,8 @@ from pathlib import Path
 import click
 
 from b2ct.commands._options import consent_option
-from b2ct.commands._site import EXIT_PROBLEMS, discard_option, lost_option, site_options
-from b2ct.commands._unreachable import print_json, reported, reported_as_stage
+from b2ct.commands._site import EXIT_PROBLEMS, discard_option, lost_hypervisor_option, site_options
+from b2ct.commands._unreachable import exit_if_unreachable, fail_stage_if_unreachable, print_json
 from b2ct.errors import B2ctError
 from b2ct.load import LoadedSite, VaultOptions, read_site
 from b2ct.remote.fleet import Login
@@ -40,14 +40,14 @@ def list_command(site: Path, *, as_json: bool, login: Login, vault: VaultOptions
     Example:
       b2ct database list torino
     """
-    if not _list(_with_database(site), vault, login, as_json=as_json):
+    if not _print_dumps(_read_site_with_database(site), vault, login, as_json=as_json):
         click.get_current_context().exit(EXIT_PROBLEMS)
 
 
 @command.command()
 @consent_option("Required, because the database is replaced.")
 @discard_option
-@lost_option
+@lost_hypervisor_option
 @site_options
 @click.argument("file", required=False, metavar="[FILE]")
 def restore(
@@ -84,14 +84,14 @@ def restore(
     from b2ct.maintain.backups.restore_dump import NAME, recorded
     from b2ct.maintain.site import open_site
 
-    loaded = _with_database(site)
+    loaded = _read_site_with_database(site)
     refuse_as_lost(loaded.site, is_off)
-    place = shlex.quote(str(site))
+    site_arg = shlex.quote(str(site))
     if not file:
-        _list(loaded, vault, login, as_json=as_json)
+        _print_dumps(loaded, vault, login, as_json=as_json)
         raise B2ctError(
             "no dump is named",
-            f"choose one by its date and contents: b2ct database restore {place} FILE --consent",
+            f"choose one by its date and contents: b2ct database restore {site_arg} FILE --consent",
         )
     if not consent:
         raise B2ctError(
@@ -99,30 +99,35 @@ def restore(
             "warn the users, then add --consent",
         )
     variables = {"consent": True, "file": file, "discard": discard_current, "lost": is_off}
-    extra = json.dumps({f"mariadb_restore_{name}": value for name, value in variables.items()})
-    again = (
+    extra_vars = json.dumps({f"mariadb_restore_{name}": value for name, value in variables.items()})
+    retry_hint = (
         "If OpenNebula was stopped and is not running again, run this command again: it starts it."
     )
-    interrupted = f"Interrupted; the database may be incomplete. {again}"
+    interrupt_message = f"Interrupted; the database may be incomplete. {retry_hint}"
     with (
-        reported_as_stage("database_restore"),
+        fail_stage_if_unreachable("database_restore"),
         open_session(loaded, "database-restore", vault, login, command=NAME) as session,
-        open_site(loaded, vault, login) as running,
-        recorded(running, file, is_off),
+        open_site(loaded, vault, login) as running_site,
+        recorded(running_site, file, is_off),
     ):
-        end = replace(session, restoring=True).play(
-            "database_restore", "--extra-vars", extra, as_json=as_json, interrupted=interrupted
+        stage_end = replace(session, restoring=True).play(
+            "database_restore",
+            "--extra-vars",
+            extra_vars,
+            as_json=as_json,
+            interrupt_message=interrupt_message,
         )
-    for one in end.unfinished:
-        say(f"{one.host}: {one.message.strip()}")
-    if not end.good:
-        say(f"The restore did not succeed on every node. {again}\nLog: {session.log}")
+    for failure in stage_end.unfinished:
+        say(f"{failure.host}: {failure.message.strip()}")
+    if not stage_end.good:
+        say(f"The restore did not succeed on every node. {retry_hint}\nLog: {session.log}")
         click.get_current_context().exit(EXIT_PROBLEMS)
     say(f"note: {TAKEN_BACK}")
-    say(f"Restored {file}. Log: {session.log}\nContinue with: b2ct deploy {place}")
+    say(f"Restored {file}. Log: {session.log}\nContinue with: b2ct deploy {site_arg}")
 
 
-def _with_database(site: Path) -> LoadedSite:
+def _read_site_with_database(site: Path) -> LoadedSite:
+    """Read the site; raise an error if it has no MariaDB server."""
     from b2ct.inventory.roles.mariadb import database_members
 
     loaded = read_site(site)
@@ -134,12 +139,14 @@ def _with_database(site: Path) -> LoadedSite:
     return loaded
 
 
-def _list(loaded: LoadedSite, vault: VaultOptions, login: Login, *, as_json: bool) -> bool:
-    """Print the dumps; return whether all servers have listed theirs."""
+def _print_dumps(loaded: LoadedSite, vault: VaultOptions, login: Login, *, as_json: bool) -> bool:
+    """Print the dumps on the database servers; return whether every server listed its dumps."""
     from b2ct.maintain.backups.dumps import Dumps, list_dumps
 
     say("Reading the dumps.")
-    with reported(lambda silence: print_json(Dumps({}, silence.errors).as_json())):
+    with exit_if_unreachable(
+        lambda unreachable: print_json(Dumps({}, unreachable.errors).as_json())
+    ):
         dumps = list_dumps(loaded, vault, login)
     click.echo(json.dumps(dumps.as_json(), indent=2) if as_json else dumps.as_text())
     return not dumps.problems

@@ -27,7 +27,7 @@ from b2ct.commands._options import (
     vault_options,
 )
 from b2ct.commands._site import EXIT_PROBLEMS, host_pattern
-from b2ct.commands._unreachable import needs_nodes, reported_as_stage
+from b2ct.commands._unreachable import fail_stage_if_unreachable, needs_nodes
 from b2ct.commands.plan import show_plan
 from b2ct.load import VaultOptions, read_site
 from b2ct.remote.fleet import Login
@@ -78,7 +78,7 @@ def command(*, dry_run: bool, consent: bool, **options: Any) -> None:  # noqa: A
     if dry_run:
         show_plan(**options)
         return
-    with reported_as_stage(PRECHECK):
+    with fail_stage_if_unreachable(PRECHECK):
         if not deploy(consent=consent, **options):
             click.get_current_context().exit(EXIT_PROBLEMS)
 
@@ -96,14 +96,17 @@ def deploy(
     verbose: int = 0,
     ignored: tuple[str, ...] = (),
 ) -> bool:
-    """Deploy a site, and report on it; return whether every node is finished."""
+    """Deploy a site and print the outcome; return whether every node is finished.
+
+    ``names`` are the stages to run, and ``ignored`` are the values of ``--ignore-check``.
+    """
     from b2ct.deploy.session import open_session, stages_of
     from b2ct.deploy.view import view
     from b2ct.leftovers import report
 
     loaded = read_site(site)
-    again = _again(site, names, nodes)
-    chosen = stages_of(loaded.site, names)
+    continue_hint = _continue_hint(site, names, nodes)
+    stages = stages_of(loaded.site, names)
     refuse_unknown_checks(loaded.path, ignored)
     with open_session(
         loaded,
@@ -112,50 +115,63 @@ def deploy(
         login,
         limit=host_pattern(loaded.site, nodes, names),
         verbosity=verbose,
-        images="opennebula" in chosen,
+        images="opennebula" in stages,
     ) as session:
-        begun = time.monotonic()
-        log = f"Log: {session.log}"
-        say(log)
-        shown = view(sys.stdout, chosen, as_json=as_json)
-        interrupted = f"Interrupted; Ansible has ended. {again}"
+        started_at = time.monotonic()
+        log_line = f"Log: {session.log}"
+        say(log_line)
+        progress_view = view(sys.stdout, stages, as_json=as_json)
+        interrupt_message = f"Interrupted; Ansible has ended. {continue_hint}"
         full = full or bool(names)
-        search = chosen != (PRECHECK,)
+        find_leftovers = stages != (PRECHECK,)
         outcome = replace(session, ignored=ignored).stages(
-            chosen, shown, full=full, interrupted=interrupted, leftovers=search, consent=consent
+            stages,
+            progress_view,
+            full=full,
+            interrupt_message=interrupt_message,
+            leftovers=find_leftovers,
+            consent=consent,
         )
-        for one in outcome.unfinished:
-            say(f"Not done: {one.host}: {one.message.strip()}")
+        for failure in outcome.unfinished:
+            say(f"Not done: {failure.host}: {failure.message.strip()}")
         if outcome.stopped:
             say(f"The stage {outcome.stopped} failed, and the stages after it were not started.")
-            remaining_stages = chosen[len(outcome.ends) - 1 :] if names else ()
-            say(f"{_again(site, remaining_stages, nodes)}\n{log}")
+            remaining_stages = stages[len(outcome.ends) - 1 :] if names else ()
+            say(f"{_continue_hint(site, remaining_stages, nodes)}\n{log_line}")
             return False
-        if found := outcome.leftovers:
+        if search_result := outcome.leftovers:
             if not as_json:
-                click.echo(report.text(found.leftovers, found.unknown), nl=False)
-            elif found.leftovers or found.unknown:
-                event = {"event": "leftovers", **report.as_json(found.leftovers, found.unknown)}
+                click.echo(report.text(search_result.leftovers, search_result.unknown), nl=False)
+            elif search_result.leftovers or search_result.unknown:
+                event = {
+                    "event": "leftovers",
+                    **report.as_json(search_result.leftovers, search_result.unknown),
+                }
                 click.echo(json.dumps(event, ensure_ascii=False))
     hosts = session.selected.hosts
-    unfinished = {one.host for one in outcome.unfinished}
-    behind = [name for name in hosts if name in unfinished]
-    count = human_count(len(hosts) - len(behind), "host")
-    stages_run = dict.fromkeys(end.stage for end in outcome.ends if not end.skipped)
-    done = ", ".join(stages_run) or "nothing"
-    took = human_time(time.monotonic() - begun)
-    say(f"{loaded.site.site.name}: {done} done on {count} in {took}.")
-    if behind:
-        say(f"Not finished: {', '.join(behind)}.\n{again}\n{log}")
-    return not behind
+    unfinished_names = {failure.host for failure in outcome.unfinished}
+    unfinished_hosts = [name for name in hosts if name in unfinished_names]
+    host_count = human_count(len(hosts) - len(unfinished_hosts), "host")
+    stages_run = dict.fromkeys(
+        stage_end.stage for stage_end in outcome.ends if not stage_end.skipped
+    )
+    stage_list = ", ".join(stages_run) or "nothing"
+    duration = human_time(time.monotonic() - started_at)
+    say(f"{loaded.site.site.name}: {stage_list} done on {host_count} in {duration}.")
+    if unfinished_hosts:
+        say(f"Not finished: {', '.join(unfinished_hosts)}.\n{continue_hint}\n{log_line}")
+    return not unfinished_hosts
 
 
-_STAGES = "\n".join(f"  {name:<11} {purpose}" for name, purpose in (STAGES | OWN_STAGES).items())
-command.help = f"{inspect.cleandoc(command.help or '')}\n\n\b\nStages:\n{_STAGES}"
+_STAGES_HELP = "\n".join(
+    f"  {name:<11} {purpose}" for name, purpose in (STAGES | OWN_STAGES).items()
+)
+command.help = f"{inspect.cleandoc(command.help or '')}\n\n\b\nStages:\n{_STAGES_HELP}"
 
 
-def _again(site: Path, names: tuple[str, ...], nodes: tuple[str, ...]) -> str:
+def _continue_hint(site: Path, stages: tuple[str, ...], nodes: tuple[str, ...]) -> str:
+    """Return the hint with the command line that continues an incomplete deploy."""
     argv = ["b2ct", "deploy", str(site), *nodes]
-    for stage in names:
+    for stage in stages:
         argv += ["--stage", stage]
     return f"Continue with: {shlex.join(argv)}"

@@ -21,43 +21,43 @@ from b2ct.new.disk import check_disk
 from b2ct.text.console import table
 
 if TYPE_CHECKING:
-    from b2ct.discover import Finding, Plan, ServerList, ServerRecord
+    from b2ct.discover import Finding, NodePlan, ServerList, ServerRecord
 
-_SHARED = "Several servers have the serial number {}: no node gets or keeps it."
+_SHARED_SERIAL_NOTE = "Several servers have the serial number {}: no node gets or keeps it."
 
 
-def _nodes(
+def _parse_node_option(
     _ctx: click.Context, _param: click.Parameter, values: tuple[str, ...]
 ) -> Mapping[int, str]:
-    """Read ``7=node3``: a server's number, and the name of the node that it shall be."""
-    nodes = {}
+    """Parse values such as ``7=node3`` into a mapping of server numbers to node names."""
+    node_names = {}
     for value in values:
-        number, _, name = value.partition("=")
-        if not number.isdecimal() or not name:
+        server_number, _, name = value.partition("=")
+        if not server_number.isdecimal() or not name:
             raise click.BadParameter(f"{value!r} is not valid; write number and name: 7=node3")
-        nodes[int(number)] = name
-    return nodes
+        node_names[int(server_number)] = name
+    return node_names
 
 
-def _boards(
+def _parse_bmc_option(
     _ctx: click.Context, _param: click.Parameter, values: tuple[str, ...]
 ) -> Mapping[int, str]:
-    """Read ``7=10.30.0.23``: a server's number, and its BMC."""
+    """Parse values such as ``7=10.30.0.23`` into a mapping of server numbers to BMC hosts."""
     from b2ct.discover.fencing import bmc_host
 
-    boards = {}
+    bmc_addresses = {}
     for value in values:
-        number, _, address = value.partition("=")
-        if not number.isdecimal() or not bmc_host(address):
+        server_number, _, address = value.partition("=")
+        if not server_number.isdecimal() or not bmc_host(address):
             raise click.BadParameter(f"{value!r} is not valid; write number and BMC: 7=10.30.0.23")
-        boards[int(number)] = bmc_host(address)
-    return boards
+        bmc_addresses[int(server_number)] = bmc_host(address)
+    return bmc_addresses
 
 
-def _columns(
+def _parse_column_option(
     _ctx: click.Context, _param: click.Parameter, values: tuple[str, ...]
 ) -> Mapping[str, str]:
-    """Read ``Service Tag=serial``: the header or number of a column, and what it is."""
+    """Parse values such as ``Service Tag=serial``: a column's header or number, and its use."""
     columns: dict[str, str] = {}
     for value in values:
         header, _, meaning = (part.strip() for part in value.rpartition("="))
@@ -68,7 +68,9 @@ def _columns(
     return columns
 
 
-def _disk(_ctx: click.Context, _param: click.Parameter, value: str | None) -> str | None:
+def _parse_disk_option(
+    _ctx: click.Context, _param: click.Parameter, value: str | None
+) -> str | None:
     try:
         return check_disk(value) if value is not None else None
     except ValueError as error:
@@ -81,7 +83,7 @@ def _disk(_ctx: click.Context, _param: click.Parameter, value: str | None) -> st
 @click.option(
     "--node",
     "nodes",
-    callback=_nodes,
+    callback=_parse_node_option,
     multiple=True,
     metavar="NUMBER=NAME",
     help="Assign a server to a node. Repeatable.",
@@ -89,7 +91,7 @@ def _disk(_ctx: click.Context, _param: click.Parameter, value: str | None) -> st
 @click.option(
     "--board",
     "bmcs",
-    callback=_boards,
+    callback=_parse_bmc_option,
     multiple=True,
     metavar="NUMBER=ADDRESS",
     help="Address or DNS name of a server's BMC, if its record or list has none. Repeatable.",
@@ -103,13 +105,13 @@ def _disk(_ctx: click.Context, _param: click.Parameter, value: str | None) -> st
 @click.option(
     "--disk",
     metavar="TEXT",
-    callback=_disk,
+    callback=_parse_disk_option,
     help="Type and size of the install disk, such as 'ssd 480GB'. Default: as on the copied node.",
 )
 @click.option(
     "--column",
     "columns",
-    callback=_columns,
+    callback=_parse_column_option,
     multiple=True,
     metavar="HEADER=MEANING",
     help="Map a list column, by header or number, to node, serial, model, address, role, board"
@@ -156,78 +158,92 @@ def command(
       b2ct discover delivery.xlsx torino --column 'Port A=eno1' --column Owner=ignore
     """
     from b2ct.discover import (
-        Wishes,
-        board_addresses,
-        clashes,
+        Options,
+        bmc_address_clashes,
         compare,
         edited_site,
+        known_bmc_addresses,
         plan_nodes,
         shared_serials,
     )
-    from b2ct.discover.listed import differences
+    from b2ct.discover.listed import difference_notes
     from b2ct.discover.write import replace_file
     from b2ct.load.site import check_document, parse_site, read_bytes
     from b2ct.load.text import decode
 
     file = site_file(site)
-    raw = read_bytes(file)
-    text = decode(raw, str(file))
-    document = parse_site(text, str(file))
-    before = check_document(document, file).site
-    _check_like(like, before)
-    listed, records = _read(source, before, columns, sheet)
-    asks = not (yes or dry_run or as_json) and sys.stdin.isatty() and sys.stdout.isatty()
-    is_node = _is_node if asks else lambda _record, _node: None
-    compared = compare(
-        before, _with_bmcs(records, bmcs), shared=shared_serials(text), names=nodes, is_node=is_node
+    old_bytes = read_bytes(file)
+    old_text = decode(old_bytes, str(file))
+    document = parse_site(old_text, str(file))
+    old_site = check_document(document, file).site
+    _check_like_option(like, old_site)
+    server_list, records = _read_servers(source, old_site, columns, sheet)
+    interactive = not (yes or dry_run or as_json) and sys.stdin.isatty() and sys.stdout.isatty()
+    is_same_node = _ask_if_same_node if interactive else lambda _record, _node: None
+    comparison = compare(
+        old_site,
+        _override_bmc_addresses(records, bmcs),
+        shared_serials=shared_serials(old_text),
+        assigned_names=nodes,
+        is_node=is_same_node,
     )
-    findings = compared.findings
-    _check_numbers(nodes, findings)
-    recorded = listed.boards if listed else [record.board for record in records]
-    boards = board_addresses(text, before, [*recorded, *bmcs.values()])
+    findings = comparison.findings
+    _check_node_option(nodes, findings)
+    recorded_bmcs = server_list.bmcs if server_list else [record.board for record in records]
+    bmc_addresses = known_bmc_addresses(old_text, old_site, [*recorded_bmcs, *bmcs.values()])
     plan = plan_nodes(
-        before,
+        old_site,
         document.data,
-        compared,
-        Wishes(nodes, like, disk, boards),
-        _choose if asks else _suggested,
+        comparison,
+        Options(nodes, like, disk, bmc_addresses),
+        _prompt_choice if interactive else _accept_suggestion,
     )
-    after = edited_site(text, before, plan, compared)
+    new_text = edited_site(old_text, old_site, plan, comparison)
     notes = [
-        note for finding in findings for note in differences(finding, _node(finding, plan), before)
-    ] + list(clashes(before, boards, str(file)))
+        note
+        for finding in findings
+        for note in difference_notes(finding, _node_name(finding, plan), old_site)
+    ] + list(bmc_address_clashes(old_site, bmc_addresses, str(file)))
     if not as_json:
-        if listed:
-            click.echo("\n".join(_reading(listed, _cards(findings, plan, before))) + "\n")
-        head = ("no.", "server", "serial number", "NIC", "in site.yml")
-        click.echo(table(head, [_row(finding, plan, before) for finding in findings]))
-        shared = sorted(compared.shared & {record.serial for record in records})
-        for note in (*notes, *(_SHARED.format(serial) for serial in shared)):
+        if server_list:
+            click.echo(
+                "\n".join(_describe_columns(server_list, _map_list_nics(findings, plan, old_site)))
+                + "\n"
+            )
+        header = ("no.", "server", "serial number", "NIC", "in site.yml")
+        click.echo(table(header, [_table_row(finding, plan, old_site) for finding in findings]))
+        duplicate_serials = sorted(comparison.shared & {record.serial for record in records})
+        for note in (*notes, *(_SHARED_SERIAL_NOTE.format(serial) for serial in duplicate_serials)):
             click.echo(note)
     if dry_run and not as_json:
-        lines = text.splitlines(keepends=True), after.splitlines(keepends=True)
-        click.echo("\n" + "".join(difflib.unified_diff(*lines, str(file), str(file))), nl=False)
-    new = _checked(after, file)
-    notes += _tell_of_fencing(before, new, findings, plan, file)
-    writes = after != text and not dry_run
-    if writes:
-        _confirm(file, asks=asks, yes=yes)
-        bom = raw[: len(raw) - len(text.encode())]
-        replace_file(file, raw, bom + after.encode())
+        old_and_new_lines = old_text.splitlines(keepends=True), new_text.splitlines(keepends=True)
+        click.echo(
+            "\n" + "".join(difflib.unified_diff(*old_and_new_lines, str(file), str(file))), nl=False
+        )
+    new_site = _validate_edited_site(new_text, file)
+    notes += _print_fencing_notes(old_site, new_site, findings, plan, file)
+    should_write = new_text != old_text and not dry_run
+    if should_write:
+        _confirm_write(file, interactive=interactive, yes=yes)
+        bom = old_bytes[: len(old_bytes) - len(old_text.encode())]
+        replace_file(file, old_bytes, bom + new_text.encode())
     if as_json:
-        rows = [_as_json(finding, plan) for finding in findings]
-        report: dict[str, Any] = {"written": writes, "servers": rows}
-        if listed:
-            report["list"] = _list_as_json(listed, _cards(findings, plan, before), notes)
+        rows = [_finding_as_json(finding, plan) for finding in findings]
+        report: dict[str, Any] = {"written": should_write, "servers": rows}
+        if server_list:
+            report["list"] = _list_as_json(
+                server_list, _map_list_nics(findings, plan, old_site), notes
+            )
         click.echo(json.dumps(report, indent=2))
-    elif writes:
-        click.echo("\n".join(_next_steps(file, before, new)))
+    elif should_write:
+        click.echo("\n".join(_next_steps(file, old_site, new_site)))
     elif not dry_run:
         click.echo(f"\n{file} stays as it is.")
 
 
-def _confirm(file: Path, *, asks: bool, yes: bool) -> None:
-    if asks:
+def _confirm_write(file: Path, *, interactive: bool, yes: bool) -> None:
+    """Ask before writing site.yml; if the run is not interactive, require ``--yes``."""
+    if interactive:
         click.confirm(f"\nWrite this to {file}?", default=True, abort=True)
     elif not yes:
         raise B2ctError(
@@ -236,25 +252,31 @@ def _confirm(file: Path, *, asks: bool, yes: bool) -> None:
         )
 
 
-def _read(
+def _read_servers(
     source: Path, site: Site, columns: Mapping[str, str], sheet: str | None
 ) -> tuple[ServerList | None, Sequence[ServerRecord]]:
-    from b2ct.discover import is_list, read_list, read_records
+    """Return the server list (None if ``source`` is a USB key) and the server records."""
+    from b2ct.discover import is_server_list, read_list, read_records
 
-    if is_list(source):
-        listed = read_list(source, site, columns, sheet)
-        return listed, listed.servers
+    if is_server_list(source):
+        server_list = read_list(source, site, columns, sheet)
+        return server_list, server_list.servers
     if columns or sheet is not None:
         raise B2ctError(f"{source} is not a list of servers", "leave out --column and --sheet")
     return None, read_records(source)
 
 
-def _with_bmcs(records: Sequence[ServerRecord], bmcs: Mapping[int, str]) -> list[ServerRecord]:
-    numbers = [record.number for record in records]
-    if unknown := [str(number) for number in bmcs if number not in numbers]:
+def _override_bmc_addresses(
+    records: Sequence[ServerRecord], bmcs: Mapping[int, str]
+) -> list[ServerRecord]:
+    """Return the records with the BMC addresses that the admin gave with ``--board``."""
+    server_numbers = [record.number for record in records]
+    if unknown := [
+        str(server_number) for server_number in bmcs if server_number not in server_numbers
+    ]:
         raise B2ctError(
             f"--board: not among the servers: {', '.join(unknown)}",
-            f"servers: {', '.join(map(str, numbers))}",
+            f"servers: {', '.join(map(str, server_numbers))}",
         )
     return [
         record.model_copy(update={"board": bmcs.get(record.number, record.board)})
@@ -262,126 +284,142 @@ def _with_bmcs(records: Sequence[ServerRecord], bmcs: Mapping[int, str]) -> list
     ]
 
 
-def _tell_of_fencing(
-    before: Site, after: Site, findings: Sequence[Finding], plan: Plan, file: Path
+def _print_fencing_notes(
+    old_site: Site, new_site: Site, findings: Sequence[Finding], plan: NodePlan, file: Path
 ) -> list[Note]:
-    """Print the notes on fencing to standard error, which --json leaves free, and return them."""
+    """Print the fencing notes to stderr, so that JSON output stays valid, and return them."""
     from b2ct.discover.fencing import fencing_notes
 
-    servers = {_node(finding, plan): finding.record for finding in findings}
-    notes = list(fencing_notes(before, after, servers, str(file)))
+    records_by_node = {_node_name(finding, plan): finding.record for finding in findings}
+    notes = list(fencing_notes(old_site, new_site, records_by_node, str(file)))
     for note in notes:
         click.echo(note, err=True)
     return notes
 
 
-def _cards(findings: Sequence[Finding], plan: Plan, site: Site) -> Mapping[str, Sequence[str]]:
-    """Return which cards of site.yml have or get the MAC addresses of each card of a list."""
-    written = [node.macs for node in site.nodes.values()]
-    written += [one.entries["macs"] for one in plan.placements]
+def _map_list_nics(
+    findings: Sequence[Finding], plan: NodePlan, site: Site
+) -> Mapping[str, Sequence[str]]:
+    """Map each NIC name in the server list to the site.yml NICs with the same MAC addresses."""
+    mac_tables = [node.macs for node in site.nodes.values()]
+    mac_tables += [placement.entries["macs"] for placement in plan.placements]
     for finding in findings:
-        written.append({name: mac for name, (_, mac) in finding.changed.items() if mac})
-    by_mac = {mac: name for macs in written for name, mac in macs.items()}
-    cards: dict[str, set[str]] = {}
+        mac_tables.append({name: mac for name, (_, mac) in finding.changed.items() if mac})
+    site_nic_by_mac = {mac: name for macs in mac_tables for name, mac in macs.items()}
+    site_nics: dict[str, set[str]] = {}
     for finding in findings:
-        for card in finding.record.cards:
-            if card.mac in by_mac:
-                cards.setdefault(card.name, set()).add(by_mac[card.mac])
-    return {list_nic: sorted(names) for list_nic, names in cards.items()}
+        for nic in finding.record.cards:
+            if nic.mac in site_nic_by_mac:
+                site_nics.setdefault(nic.name, set()).add(site_nic_by_mac[nic.mac])
+    return {list_nic: sorted(names) for list_nic, names in site_nics.items()}
 
 
-def _reading(listed: ServerList, cards: Mapping[str, Sequence[str]]) -> Iterator[str]:
-    """Say which column was taken for what, and what was left out."""
-    taken = []
-    left = []
-    for column in listed.columns:
+def _describe_columns(
+    server_list: ServerList, site_nics: Mapping[str, Sequence[str]]
+) -> Iterator[str]:
+    """Yield lines that show how each column was interpreted, and what was ignored."""
+    used_columns = []
+    ignored_columns = []
+    for column in server_list.columns:
         if column.use == "ignore":
-            left.append(column.label + (f" ({column.why})" if column.why else ""))
-        elif column.card and column.card not in cards:
-            left.append(f"{column.label} (not used by site.yml)")
-        elif column.card:
-            taken.append((column.label, f"MAC address of {', '.join(cards[column.card])}"))
-        elif column.use == "card":
-            pairs = (
-                name if [name] == to else f"{name} as {', '.join(to)}" for name, to in cards.items()
+            ignored_columns.append(column.label + (f" ({column.why})" if column.why else ""))
+        elif column.nic and column.nic not in site_nics:
+            ignored_columns.append(f"{column.label} (not used by site.yml)")
+        elif column.nic:
+            used_columns.append(
+                (column.label, f"MAC address of {', '.join(site_nics[column.nic])}")
             )
-            taken.append((column.label, f"card: {', '.join(pairs)}"))
+        elif column.use == "card":
+            nic_mappings = (
+                name if [name] == site_names else f"{name} as {', '.join(site_names)}"
+                for name, site_names in site_nics.items()
+            )
+            used_columns.append((column.label, f"card: {', '.join(nic_mappings)}"))
         else:
-            taken.append((column.label, column.use.value))
-    yield f"{listed.name}:"
-    yield table(("column", "taken for"), taken)
-    if left:
-        yield f"  columns left out: {', '.join(left)}"
-    for why in dict.fromkeys(listed.left_out.values()):
-        lines = [str(line) for line, reason in listed.left_out.items() if reason == why]
-        yield f"  lines left out: {', '.join(lines)} ({why})"
+            used_columns.append((column.label, column.use.value))
+    yield f"{server_list.name}:"
+    yield table(("column", "taken for"), used_columns)
+    if ignored_columns:
+        yield f"  columns left out: {', '.join(ignored_columns)}"
+    for skip_reason in dict.fromkeys(server_list.left_out.values()):
+        line_numbers = [
+            str(line) for line, reason in server_list.left_out.items() if reason == skip_reason
+        ]
+        yield f"  lines left out: {', '.join(line_numbers)} ({skip_reason})"
 
 
 def _list_as_json(
-    listed: ServerList, cards: Mapping[str, Sequence[str]], notes: Sequence[Note]
+    server_list: ServerList, site_nics: Mapping[str, Sequence[str]], notes: Sequence[Note]
 ) -> Mapping[str, Any]:
+    """Return how the server list was interpreted: its columns, skipped lines and notes."""
     columns = [
         {
             "number": column.index + 1,
             "header": column.header,
             "taken_for": column.use.value,
-            "cards": cards.get(column.card, []),
+            "cards": site_nics.get(column.nic, []),
             "reason": column.why,
         }
-        for column in listed.columns
+        for column in server_list.columns
     ]
     return {
         "columns": columns,
-        "lines_left_out": [{"line": line, "reason": why} for line, why in listed.left_out.items()],
+        "lines_left_out": [
+            {"line": line, "reason": reason} for line, reason in server_list.left_out.items()
+        ],
         "notes": [{"line": note.line, "message": note.message} for note in notes],
     }
 
 
-def _check_like(like: str | None, site: Site) -> None:
+def _check_like_option(like: str | None, site: Site) -> None:
     if like is not None and like not in site.nodes:
         raise B2ctError(f"--like: site.yml has no node {like}", f"it has: {', '.join(site.nodes)}")
 
 
-def _check_numbers(nodes: Mapping[int, str], findings: Sequence[Finding]) -> None:
-    new = {finding.record.number for finding in findings if finding.node is None}
-    known = {finding.record.number: finding.node for finding in findings}
-    strange = [
-        str(number)
-        for number, name in nodes.items()
-        if number not in new and known.get(number) != name
+def _check_node_option(assignments: Mapping[int, str], findings: Sequence[Finding]) -> None:
+    """Refuse a ``--node`` value unless its server is new, or already is the named node."""
+    new_numbers = {finding.record.number for finding in findings if finding.node is None}
+    node_by_number = {finding.record.number: finding.node for finding in findings}
+    invalid_numbers = [
+        str(server_number)
+        for server_number, name in assignments.items()
+        if server_number not in new_numbers and node_by_number.get(server_number) != name
     ]
-    if strange:
+    if invalid_numbers:
         raise B2ctError(
-            f"--node: not among the new servers: {', '.join(strange)}",
-            f"new servers: {', '.join(map(str, sorted(new))) or 'none'}",
+            f"--node: not among the new servers: {', '.join(invalid_numbers)}",
+            f"new servers: {', '.join(map(str, sorted(new_numbers))) or 'none'}",
         )
 
 
-def _choose(question: str, options: Sequence[str], suggested: int) -> int:
+def _prompt_choice(question: str, options: Sequence[str], default_index: int) -> int:
+    """Print a numbered menu, and return the zero-based index of the option chosen."""
     click.echo(question)
-    for number, option in enumerate(options, 1):
-        click.echo(f"  {number}) {option}")
-    chosen: int = click.prompt(
-        "Number", default=suggested + 1, type=click.IntRange(1, len(options))
+    for position, option in enumerate(options, 1):
+        click.echo(f"  {position}) {option}")
+    answer: int = click.prompt(
+        "Number", default=default_index + 1, type=click.IntRange(1, len(options))
     )
-    return chosen - 1
+    return answer - 1
 
 
-def _is_node(record: ServerRecord, node: str) -> bool:
+def _ask_if_same_node(record: ServerRecord, node: str) -> bool:
+    """Ask whether a server with a node's serial number, but other NICs, is that node."""
     question = f"Server {record.number} has the serial number of {node}, but none of its NICs."
     options = (
         "it is a further server with the same number, as in a chassis with several",
         f"it is {node}, with new NICs",
     )
-    return _choose(question, options, 0) == 1
+    return _prompt_choice(question, options, 0) == 1
 
 
-def _suggested(_question: str, _options: Sequence[str], suggested: int) -> int:
+def _accept_suggestion(_question: str, _options: Sequence[str], suggested: int) -> int:
+    """Return the suggested option without prompting, for runs that are not interactive."""
     return suggested
 
 
-def _checked(text: str, file: Path) -> Site:
-    """Return the site of the new text; refuse what ``b2ct check`` would refuse."""
+def _validate_edited_site(text: str, file: Path) -> Site:
+    """Return the site that the edited site.yml describes; fail if ``b2ct check`` would."""
     try:
         return check_text(text, file)
     except ProblemsError as error:
@@ -391,50 +429,62 @@ def _checked(text: str, file: Path) -> Site:
         raise
 
 
-def _row(finding: Finding, plan: Plan, before: Site) -> tuple[str, ...]:
+def _table_row(finding: Finding, plan: NodePlan, old_site: Site) -> tuple[str, ...]:
+    """Return a server's table row: number, model, serial, one NIC, and state in site.yml."""
     record = finding.record
-    card = next((card for card in record.cards if card.link), record.cards[0])
-    port = f" at {card.switch} {card.port}".rstrip() if card.switch else ""
+    nic = next((nic for nic in record.cards if nic.link), record.cards[0])
+    port = f" at {nic.switch} {nic.port}".rstrip() if nic.switch else ""
     return (
         str(record.number),
         record.model or "-",
         record.serial or "-",
-        f"{card.name} {card.mac}{port}",
-        "; ".join(_changes(finding)) if finding.node else _place(record, plan, before),
+        f"{nic.name} {nic.mac}{port}",
+        "; ".join(_describe_known_node(finding))
+        if finding.node
+        else _describe_placement(record, plan, old_site),
     )
 
 
-def _changes(finding: Finding) -> Iterator[str]:
+def _describe_known_node(finding: Finding) -> Iterator[str]:
+    """Yield the node name of a known server, then a phrase for each changed MAC address."""
     yield f"known: {finding.node}"
-    for card, (old, new) in finding.changed.items():
-        yield f"{card} was {old}, is {new}" if new else f"{card} {old} is gone: correct site.yml"
+    for nic, (old_mac, new_mac) in finding.changed.items():
+        yield (
+            f"{nic} was {old_mac}, is {new_mac}"
+            if new_mac
+            else f"{nic} {old_mac} is gone: correct site.yml"
+        )
 
 
-def _place(record: ServerRecord, plan: Plan, before: Site) -> str:
-    one = next(one for one in plan.placements if one.record is record)
-    disk = one.entries.get("disk", {})
+def _describe_placement(record: ServerRecord, plan: NodePlan, old_site: Site) -> str:
+    """Describe the node that a server will become: new, or in place of an existing node."""
+    placement = next(candidate for candidate in plan.placements if candidate.record is record)
+    disk = placement.entries.get("disk", {})
     serials = [drive["serial"] for drive in disk.get("members", [disk]) if "serial" in drive]
-    terms = f"; disk with serial: {', '.join(serials)}" if serials else ""
-    terms += f"; erase: {one.erase}" if one.erase else ""
-    if not one.is_new:
-        old = before.nodes[one.node]
-        history = "replaced" if old.macs or old.serial else "which had no MAC address"
-        return f"{one.node}, {history}{terms}"
+    disk_details = f"; disk with serial: {', '.join(serials)}" if serials else ""
+    disk_details += f"; erase: {placement.erase}" if placement.erase else ""
+    if not placement.is_new:
+        old_node = old_site.nodes[placement.node]
+        history = "replaced" if old_node.macs or old_node.serial else "which had no MAC address"
+        return f"{placement.node}, {history}{disk_details}"
     addresses: list[str] = []
-    for value in one.entries["addresses"].values():
+    for value in placement.entries["addresses"].values():
         if isinstance(value, dict):
             addresses += value.values()
         else:
             addresses.append(value)
-    roles = f" ({', '.join(one.entries['roles'])})" if getattr(record, "roles", ()) else ""
-    return f"new: {', '.join([one.node, *addresses])}{roles}{terms}"
+    roles = f" ({', '.join(placement.entries['roles'])})" if getattr(record, "roles", ()) else ""
+    return f"new: {', '.join([placement.node, *addresses])}{roles}{disk_details}"
 
 
-def _node(finding: Finding, plan: Plan) -> str:
-    return finding.node or next(one.node for one in plan.placements if one.record is finding.record)
+def _node_name(finding: Finding, plan: NodePlan) -> str:
+    """Return the name of the node that a server already is, or that the plan assigns to it."""
+    return finding.node or next(
+        placement.node for placement in plan.placements if placement.record is finding.record
+    )
 
 
-def _as_json(finding: Finding, plan: Plan) -> Mapping[str, Any]:
+def _finding_as_json(finding: Finding, plan: NodePlan) -> Mapping[str, Any]:
     record = finding.record
     if finding.changed:
         state = "changed"
@@ -444,16 +494,20 @@ def _as_json(finding: Finding, plan: Plan) -> Mapping[str, Any]:
         state = "new"
     return {
         **record.model_dump(mode="json", exclude={"node"}),
-        "node": _node(finding, plan),
+        "node": _node_name(finding, plan),
         "state": state,
-        "changed": {card: {"old": old, "new": new} for card, (old, new) in finding.changed.items()},
+        "changed": {nic: {"old": old, "new": new} for nic, (old, new) in finding.changed.items()},
     }
 
 
-def _next_steps(file: Path, before: Site, after: Site) -> Iterator[str]:
+def _next_steps(file: Path, old_site: Site, new_site: Site) -> Iterator[str]:
+    """Yield the closing lines: the secrets to add to vault.yml, and the next command."""
     yield f"\nwrote {file}"
-    known = {(need.name, key) for need in needed_secrets(before) for key in need.keys}
-    for need in needed_secrets(after):
-        if keys := [key for key in need.keys if (need.name, key) not in known]:
-            yield f"  add to vault.yml: {need.name}: {{{', '.join(f'{key}: …' for key in keys)}}}"
+    old_secrets = {(secret.name, key) for secret in needed_secrets(old_site) for key in secret.keys}
+    for secret in needed_secrets(new_site):
+        if new_keys := [key for key in secret.keys if (secret.name, key) not in old_secrets]:
+            yield (
+                f"  add to vault.yml: {secret.name}:"
+                f" {{{', '.join(f'{key}: …' for key in new_keys)}}}"
+            )
     yield f"  next: b2ct usb image {file.parent} --all -o {file.absolute().parent.name}.img"

@@ -1,4 +1,4 @@
-"""`b2ct disk`: take a new disk into the software RAID of a running node."""
+"""`b2ct disk`: add a replacement disk to the software RAID of a running node."""
 
 from __future__ import annotations
 
@@ -7,15 +7,15 @@ from pathlib import Path
 import click
 
 from b2ct.commands._options import dry_run_option, node_argument
-from b2ct.commands._site import show, site_options
+from b2ct.commands._site import print_report, site_options
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, read_site
 from b2ct.remote.fleet import Login
 from b2ct.text.console import ProgressPrinter
 from b2ct.text.suggest import did_you_mean
 
-#: The time limit of one step on the node: a dying disk makes each look at the disks slow.
-_STEP_S = 600.0
+#: Timeout for each step on the node. A failing disk makes every disk scan slow.
+_STEP_TIMEOUT_S = 600.0
 
 
 @click.group()
@@ -51,7 +51,7 @@ def replace(
     """
     from b2ct.deploy.session import locked
     from b2ct.raid.node import RunningNode
-    from b2ct.raid.replace import replace as take_in
+    from b2ct.raid.replace import replace as replace_disks
     from b2ct.remote.hosts import RemoteHosts, open_hosts
 
     loaded = read_site(site)
@@ -68,8 +68,10 @@ def replace(
         ProgressPrinter(as_json=as_json) as progress,
         locked(loaded, vault, login, check=dry_run, command="disk replace"),
     ):
-        running = RunningNode(
-            loaded.site, nodes[node], lambda script: hosts.run(node, script, timeout_s=_STEP_S)
+        running_node = RunningNode(
+            loaded.site,
+            nodes[node],
+            lambda script: hosts.run(node, script, timeout_s=_STEP_TIMEOUT_S),
         )
-        report = take_in(running, progress, dry_run=dry_run)
-    show(report, as_json=as_json, good=not report.problems)
+        report = replace_disks(running_node, progress, dry_run=dry_run)
+    print_report(report, as_json=as_json, good=not report.problems)

@@ -1,4 +1,4 @@
-"""`b2ct evacuate`: move services and machines out of a building, and back."""
+"""`b2ct evacuate`: move services and VMs out of a building, and back."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import click
 
 from b2ct.commands._options import is_off_option
-from b2ct.commands._work import checked, moving_options
+from b2ct.commands._work import maintenance_with_checks, migration_options
 from b2ct.errors import B2ctError
 
 if TYPE_CHECKING:
@@ -18,8 +18,8 @@ if TYPE_CHECKING:
 
 
 @click.command()
-@checked
-@moving_options
+@maintenance_with_checks
+@migration_options
 @click.option(
     "--remove-workers/--keep-workers",
     default=True,
@@ -64,12 +64,12 @@ def command(
 
     if (back and lost) or (is_off and not lost):
         raise B2ctError("these options do not fit", "give --back, --lost, or --lost --is-off")
-    names = evacuate.hypervisors_of(running.site, building)
+    hypervisors = evacuate.hypervisors_of(running.site, building)
     moving = replace(moving, keeps_workers=not moving.consents.remove_workers)
     if lost:
         work = evacuate.after_loss(running, building, moving, is_off=is_off)
     elif back:
-        work = drain.resume(running, names, moving, bring_back=True, checked=True)
+        work = drain.resume(running, hypervisors, moving, bring_back=True, checked=True)
     else:
         work = evacuate.evacuate(running, building, moving)
     job_args = [building]
@@ -78,4 +78,4 @@ def command(
     if back:
         job_args.append("--back")
     job = running.job("evacuate", building, job_args)
-    return drain.as_job(running, job, names, work)
+    return drain.as_job(running, job, hypervisors, work)

@@ -8,7 +8,7 @@ from pathlib import Path
 import click
 
 from b2ct.commands._options import consent_option, nodes_argument
-from b2ct.commands._site import show_state, site_options
+from b2ct.commands._site import print_status, site_options
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, read_site
 from b2ct.remote.fleet import Login, fleet
@@ -49,7 +49,7 @@ def status(site: Path, *, as_json: bool, login: Login, vault: VaultOptions) -> N
         ProgressPrinter(as_json=as_json, unit="devices") as progress,
     ):
         report = fencing.query_fence_status(members, progress)
-    show_state(report, as_json=as_json, good=not report.problems)
+    print_status(report, as_json=as_json, good=not report.problems)
 
 
 @command.command()
@@ -87,19 +87,19 @@ def test(
             "migrate their virtual machines, then add --consent",
         )
     loaded = read_site(site)
-    done = []
+    results = []
     with (
         open_members(loaded, vault, login) as members,
         ProgressPrinter(as_json=as_json, unit="s") as progress,
         locked(loaded, vault, login, command="fence test"),
     ):
-        chosen = nodes or members.names
-        fencing.refuse_unless_ready(members, chosen, progress)
-        for node in chosen:
+        test_nodes = nodes or members.names
+        fencing.refuse_unless_ready(members, test_nodes, progress)
+        for node in test_nodes:
             wait_for_transfers(members, fleet(loaded.path, [node], vault, login).targets)
-            done.append(fencing.run_fence_test(members, node, progress))
+            results.append(fencing.run_fence_test(members, node, progress))
     if as_json:
-        click.echo(json.dumps({"fenced": [one.as_json() for one in done]}, indent=2))
+        click.echo(json.dumps({"fenced": [result.as_json() for result in results]}, indent=2))
         return
-    for one in done:
-        click.echo(one.as_text())
+    for result in results:
+        click.echo(result.as_text())

@@ -1,4 +1,4 @@
-"""`b2ct give-up`: end unfinished work without finishing it."""
+"""`b2ct give-up`: abandon an unfinished operation."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from b2ct.commands._work import planned
+from b2ct.commands._work import maintenance_command
 
 if TYPE_CHECKING:
     from b2ct.maintain.site import RunningSite
@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 
 @click.command()
-@planned
+@maintenance_command
 @click.argument("words", nargs=-1, metavar="[WORK]...")
 def command(running: RunningSite, *, words: tuple[str, ...]) -> Work:
     """Abandon an unfinished operation, if that is safe.

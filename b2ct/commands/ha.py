@@ -1,4 +1,4 @@
-"""`b2ct ha`: status of the failover pair, planned switches, and failover drills."""
+"""`b2ct ha`: status of the HA pair, planned switchovers, and failover drills."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import click
 
 from b2ct.commands import _complete
 from b2ct.commands._options import consent_option
-from b2ct.commands._site import EXIT_PROBLEMS, show, show_state, site_options
+from b2ct.commands._site import EXIT_PROBLEMS, print_report, print_status, site_options
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, read_site
 from b2ct.remote.fleet import Login, fleet
@@ -47,7 +47,7 @@ def status(site: Path, *, as_json: bool, login: Login, vault: VaultOptions) -> N
 
     with open_pair(read_site(site), vault, login) as nodes:
         report = pair.query_pair_status(nodes, fencing=True)
-    show_state(report, as_json=as_json, good=report.good)
+    print_status(report, as_json=as_json, good=report.good)
 
 
 @command.command()
@@ -74,8 +74,7 @@ def switch(
     """
     from b2ct.clusters import pair
     from b2ct.clusters.pair_nodes import open_pair
-    from b2ct.clusters.switch import refuse_unless_ready
-    from b2ct.clusters.switch import switch_over as move
+    from b2ct.clusters.switch import refuse_unless_ready, switch_over
     from b2ct.deploy.session import locked
     from b2ct.opennebula.transfers import wait_for_transfers
 
@@ -87,8 +86,8 @@ def switch(
     ):
         active, _ = refuse_unless_ready(pair.query_pair_status(nodes), target)
         wait_for_transfers(nodes, fleet(loaded.path, [active.name], vault, login).targets)
-        done = move(nodes, target, progress)
-    show(done, as_json=as_json)
+        result = switch_over(nodes, target, progress)
+    print_report(result, as_json=as_json)
 
 
 @command.command()
@@ -153,7 +152,7 @@ def drill(
         targets = fleet(loaded.path, nodes.names, vault, login).targets
         for _ in range(count):
             active, _standby = refuse_unless_ready(pair.query_pair_status(nodes), None)
-            wait_for_transfers(nodes, [one for one in targets if one.name == active.name])
+            wait_for_transfers(nodes, [target for target in targets if target.name == active.name])
             report = drills.run_drill(nodes, kind, disrupt, progress)
             reports.append(report)
             if not as_json:

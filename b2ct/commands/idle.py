@@ -1,4 +1,4 @@
-"""`b2ct idle`: list idle virtual machines."""
+"""`b2ct idle`: list idle VMs."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from pathlib import Path
 
 import click
 
-from b2ct.commands._site import show, site_options
+from b2ct.commands._site import print_report, site_options
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, read_site
 from b2ct.remote.fleet import Login
@@ -38,4 +38,4 @@ def command(site: Path, *, as_json: bool, login: Login, vault: VaultOptions) -> 
         )
     with open_cloud(loaded, vault, login) as (hosts, frontend):
         report = read_idle(hosts, frontend.name)
-    show(report, as_json=as_json, good=not report.problems)
+    print_report(report, as_json=as_json, good=not report.problems)

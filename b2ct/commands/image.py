@@ -13,7 +13,12 @@ from pathlib import Path
 import click
 
 from b2ct.commands._duration import timeout_option
-from b2ct.commands._image import build_rocci_system, build_worker_image, contents, report
+from b2ct.commands._image import (
+    build_rocci_system,
+    build_worker_image,
+    describe_contents,
+    print_images,
+)
 from b2ct.commands._options import (
     Command,
     json_option,
@@ -21,7 +26,7 @@ from b2ct.commands._options import (
     nodes_argument,
     site_argument,
 )
-from b2ct.commands._site import show, site_options
+from b2ct.commands._site import print_report, site_options
 from b2ct.errors import B2ctError
 from b2ct.image.store import Image, images
 from b2ct.load import VaultOptions, load_site, read_site
@@ -29,7 +34,7 @@ from b2ct.model import DEBIAN_RELEASES, ReleaseId
 from b2ct.remote.fleet import Login
 from b2ct.text.console import ProgressPrinter, human_size
 
-_DEBIAN = [release.id.value for release in DEBIAN_RELEASES]
+_DEBIAN_RELEASE_IDS = [release.id.value for release in DEBIAN_RELEASES]
 _key_option = click.option(
     "--key",
     type=click.Path(path_type=Path),
@@ -40,9 +45,11 @@ _key_option = click.option(
 _json_option = json_option("Print the result as JSON, and progress as JSON lines.")
 
 
-def _release_option(text: str) -> Callable[[Command], Command]:
-    """Return the option that names a release with images; ``text`` is its help."""
-    return click.option("--release", type=click.Choice(_DEBIAN), metavar="ID", help=text)
+def _release_option(help_text: str) -> Callable[[Command], Command]:
+    """Return the ``--release`` option, which accepts the ID of a Debian release."""
+    return click.option(
+        "--release", type=click.Choice(_DEBIAN_RELEASE_IDS), metavar="ID", help=help_text
+    )
 
 
 @click.group()
@@ -110,12 +117,12 @@ def build_command(
     if worker:
         build_worker_image(load_site(site), release, mirror, as_json=as_json)
         return
-    built = []
+    built_images = []
     for recipe in recipes(load_site(site), ReleaseId(release) if release else None):
         archive = read_archive(recipe.release, mirror)
         with ProgressPrinter(as_json=as_json, unit="%") as progress:
-            built.append(build(recipe, archive, progress))
-    report(built, as_json=as_json)
+            built_images.append(build(recipe, archive, progress))
+    print_images(built_images, as_json=as_json)
 
 
 @command.command("capture")
@@ -144,17 +151,19 @@ def capture_command(
     from b2ct.remote.liveness import answer_of
 
     loaded = read_site(site)
-    golden = golden_node(loaded.site, node)
+    source_node = golden_node(loaded.site, node)
     with (
         open_hosts(RemoteHosts, loaded, [node], vault, login) as hosts,
         ProgressPrinter(as_json=as_json, unit="%") as progress,
     ):
         answer_of(hosts, node, "true")
-        made = capture(loaded.site, golden, hosts.connections[node], hosts.sockets, progress)
-    report([made.image], as_json=as_json)
-    if made.left_out:
-        listed = ", ".join(made.left_out)
-        click.echo(f"note: third-party packages are not in the image: {listed}", err=True)
+        captured = capture(
+            loaded.site, source_node, hosts.connections[node], hosts.sockets, progress
+        )
+    print_images([captured.image], as_json=as_json)
+    if captured.left_out:
+        package_names = ", ".join(captured.left_out)
+        click.echo(f"note: third-party packages are not in the image: {package_names}", err=True)
 
 
 @command.command("stage")
@@ -187,10 +196,10 @@ def stage_command(
     from b2ct.opennebula.frontend import open_cloud
 
     loaded = read_site(site)
-    names = staging.targets(loaded.site, image, nodes)
+    hypervisors = staging.targets(loaded.site, image, nodes)
     with open_cloud(loaded, vault, login) as (hosts, frontend):
-        staged = staging.stage(hosts, frontend, image, names)
-    show(staged, as_json=as_json, good=staged.good)
+        staged = staging.stage(hosts, frontend, image, hypervisors)
+    print_report(staged, as_json=as_json, good=staged.good)
 
 
 @command.command("list")
@@ -209,10 +218,10 @@ def list_command(source: str | None, *, as_json: bool) -> None:
     if source:
         _list_published(source, as_json=as_json)
         return
-    found = images()
-    if not found and not as_json:
+    local_images = images()
+    if not local_images and not as_json:
         click.echo("There is no system image yet. Build one with: b2ct image build SITE")
-    report(found, as_json=as_json)
+    print_images(local_images, as_json=as_json)
 
 
 @command.command("publish")
@@ -263,15 +272,15 @@ def publish_command(
     from b2ct.image.sharing.publish import publish
     from b2ct.image.sharing.qcow2 import prepared_disk
 
-    *chosen, target = folders
+    *image_paths, target = folders
     publisher = publisher or f"{getpass.getuser()}@{socket.gethostname()}"
     if not publisher.isprintable():
         raise B2ctError("--publisher has a character that cannot be printed", "write one line")
     with ProgressPrinter(as_json=as_json) as progress, ExitStack() as stack:
-        if len(chosen) == 1 and not release and chosen[0].is_file():
-            image = stack.enter_context(prepared_disk(chosen[0], progress))
+        if len(image_paths) == 1 and not release and image_paths[0].is_file():
+            image = stack.enter_context(prepared_disk(image_paths[0], progress))
         else:
-            image = _choose(chosen, release)
+            image = _select_image(image_paths, release)
         name = publish(
             image,
             target,
@@ -331,12 +340,12 @@ def endorse_command(
     request = Endorsement(appliance, name, folder, key, datastore)
     request.check()
     with (
-        open_cloud(loaded, vault, login) as (hosts, front),
+        open_cloud(loaded, vault, login) as (hosts, frontend),
         ProgressPrinter(as_json=as_json) as progress,
-        open_transfer(hosts, front, f"import-{name}", limit_s, progress) as transfer,
+        open_transfer(hosts, frontend, f"import-{name}", limit_s, progress) as transfer,
     ):
         endorsed = endorse(transfer, request, loaded.site.site.name)
-    show(endorsed, as_json=as_json)
+    print_report(endorsed, as_json=as_json)
 
 
 @command.command("revoke")
@@ -414,60 +423,65 @@ def import_command(
         raise click.UsageError("--release is for images of servers; site.yml names the others.")
     with ProgressPrinter(as_json=as_json) as progress:
         if cloud:
-            found = import_named(
+            imported_images = import_named(
                 load_site(site), place(source), accept_older=accept_older, progress=progress
             )
         else:
-            found = import_images(
+            imported_images = import_images(
                 place(source),
                 load_site(site),
                 ReleaseId(release) if release else None,
                 accept_older=accept_older,
                 progress=progress,
             )
-    report(found, as_json=as_json)
+    print_images(imported_images, as_json=as_json)
 
 
-def _choose(folders: Sequence[Path], release: str | None) -> Image:
-    """Return the one image of the store that is meant."""
+def _select_image(folders: Sequence[Path], release: str | None) -> Image:
+    """Return the stored image that the folder or release selects; fail unless it is unique."""
     if len(folders) > 1 or (folders and release):
         raise click.UsageError("Name one image: by its folder, or by --release.")
-    wanted = [folder.resolve() for folder in folders]
-    found = [
+    resolved_folders = [folder.resolve() for folder in folders]
+    matching_images = [
         image
         for image in images()
         if release in (None, image.manifest.release)
-        and (not wanted or image.folder.resolve() in wanted)
+        and (not resolved_folders or image.folder.resolve() in resolved_folders)
     ]
-    if len(found) == 1:
-        return found[0]
+    if len(matching_images) == 1:
+        return matching_images[0]
     if missing := [folder for folder in folders if not folder.exists()]:
         raise B2ctError(f"{missing[0]} does not exist", "see b2ct image list for the images here")
-    if not found:
+    if not matching_images:
         raise B2ctError(
-            f"{wanted[0]} is not a system image" if wanted else "there is no such system image",
+            f"{resolved_folders[0]} is not a system image"
+            if resolved_folders
+            else "there is no such system image",
             "see b2ct image list; build one with b2ct image build SITE",
         )
-    listed = "".join(f"\n  {image.folder}" for image in found)
-    raise B2ctError(f"there are {len(found)} system images:{listed}", "name the folder of one")
+    folder_lines = "".join(f"\n  {image.folder}" for image in matching_images)
+    raise B2ctError(
+        f"there are {len(matching_images)} system images:{folder_lines}", "name the folder of one"
+    )
 
 
 def _list_published(source: str, *, as_json: bool) -> None:
+    """Print the images published at a URL or in a folder, without verifying the signature."""
     from b2ct.image.sharing.folder import place, read_images, read_list
 
-    where = place(source)
-    listed = read_list(where, None)
-    found = read_images(where, listed.files)
+    location = place(source)
+    signed_list = read_list(location, None)
+    manifests = read_images(location, signed_list.files)
     if as_json:
-        rows = [{"name": name, **asdict(manifest)} for name, manifest in found.items()]
+        rows = [{"name": name, **asdict(manifest)} for name, manifest in manifests.items()]
         click.echo(json.dumps(rows, indent=2))
         return
-    for name, manifest in found.items():
+    for name, manifest in manifests.items():
         state = f", REVOKED: {manifest.revoked}" if manifest.revoked else ""
         click.echo(f"{name}: {human_size(manifest.size)}{state}")
         click.echo(f"  published by {manifest.publisher} on {manifest.published[:10]}")
-        click.echo(f"  {contents(manifest, manifest.sha256)}")
+        click.echo(f"  {describe_contents(manifest, manifest.sha256)}")
     click.echo(
-        f"The list of {listed.signed_at:%Y-%m-%d %H:%M} UTC is signed with the key {listed.key_id};"
-        " b2ct image import verifies it."
+        f"The list of {signed_list.signed_at:%Y-%m-%d %H:%M} UTC is signed with the key"
+        f" {signed_list.key_id}; b2ct image import verifies it."
     )

@@ -1,4 +1,4 @@
-"""`b2ct install`: install servers through their management boards."""
+"""`b2ct install`: install servers through their BMCs."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import click
 
 from b2ct.commands._duration import timeout_option
 from b2ct.commands._options import consent_option, dry_run_option, nodes_argument
-from b2ct.commands._site import show, site_options
+from b2ct.commands._site import print_report, site_options
 from b2ct.errors import Interrupted
 from b2ct.load import VaultOptions, load_secrets, read_site
 from b2ct.remote.fleet import Login, connections
@@ -68,26 +68,26 @@ def command(
     from b2ct.bmc.isos import build_isos, check_isos
     from b2ct.bmc.report import InstallOutcome, InstallPlan, ProgressView
     from b2ct.bmc.run import install
-    from b2ct.deploy.session import locked, name_unfinished
+    from b2ct.deploy.session import locked, warn_of_unfinished_work
     from b2ct.render import choose_nodes
     from b2ct.system.process import contained
 
     loaded = read_site(site)
-    chosen = choose_nodes(loaded.site, tuple(dict.fromkeys(nodes)))
+    selected_nodes = choose_nodes(loaded.site, tuple(dict.fromkeys(nodes)))
     secrets = load_secrets(site, loaded.site, vault)
     connection_to = connections(loaded.path, vault, login)
     consents = Consents(consent, consent_to_power_cut)
     with locked(loaded, vault, login, connection_to, check=dry_run), contained():
-        check_isos(loaded.site, chosen)
-        name_unfinished(loaded, connection_to)
-        with admitted_targets(loaded, chosen, secrets, connection_to, consents) as targets:
+        check_isos(loaded.site, selected_nodes)
+        warn_of_unfinished_work(loaded, connection_to)
+        with admitted_targets(loaded, selected_nodes, secrets, connection_to, consents) as targets:
             if dry_run:
-                show(InstallPlan(targets), as_json=as_json)
+                print_report(InstallPlan(targets), as_json=as_json)
                 return
-            with build_isos(loaded.site, secrets, chosen, as_json=as_json) as isos:
+            with build_isos(loaded.site, secrets, selected_nodes, as_json=as_json) as isos:
                 view = ProgressView(as_json=as_json)
                 runs = install(targets, isos, consents, port=port, limit_s=limit_s, show=view)
             outcome = InstallOutcome(runs)
-            show(outcome, as_json=as_json, good=outcome.good or outcome.interrupted)
+            print_report(outcome, as_json=as_json, good=outcome.good or outcome.interrupted)
     if outcome.interrupted:
         raise Interrupted

@@ -11,7 +11,7 @@ from pathlib import Path
 import click
 
 from b2ct.commands import _complete
-from b2ct.commands._media import base_option, media_options, report_made
+from b2ct.commands._media import base_option, media_options, print_new_medium
 from b2ct.commands._options import json_option, site_argument, vault_options
 from b2ct.compat.aliases import with_old_keys
 from b2ct.errors import B2ctError
@@ -80,23 +80,23 @@ def build_command(
     from b2ct.vendor.resolve import resolve_base
 
     loaded = load_site(site)
-    debian = installs_only_debian(loaded, request)
-    if debian and base:
+    is_debian = installs_only_debian(loaded, request)
+    if is_debian and base:
         raise B2ctError(
             "an ISO for Debian carries a system image, and has no base medium", "leave out --base"
         )
     secrets = load_secrets(site, loaded, vault)
-    missing: tuple[str, ...] = ()
+    missing_key_notes: tuple[str, ...] = ()
     with ProgressPrinter(as_json=as_json) as progress:
-        if debian:
-            with ProgressPrinter(as_json=as_json, unit="%") as building:
-                images = choose_images(loaded, request, building)
-            keys, missing = fetch_keys(loaded, images)
-            made = make_iso_from_image(
+        if is_debian:
+            with ProgressPrinter(as_json=as_json, unit="%") as image_progress:
+                images = choose_images(loaded, request, image_progress)
+            keys, missing_key_notes = fetch_keys(loaded, images)
+            medium = make_iso_from_image(
                 loaded, secrets, request, images, output, keys=keys, progress=progress
             )
         else:
-            made = make_iso(
+            medium = make_iso(
                 loaded,
                 secrets,
                 request,
@@ -105,8 +105,8 @@ def build_command(
                 media_check=not no_media_check,
                 progress=progress,
             )
-    report_made(made, as_json=as_json)
-    for reason in missing:
+    print_new_medium(medium, as_json=as_json)
+    for reason in missing_key_notes:
         click.echo(f"note: {reason}", err=True)
     if not as_json:
         click.echo(f"  next: b2ct iso inspect {output}")
@@ -135,8 +135,8 @@ def inspect_command(iso: Path, *, full: bool, as_json: bool) -> None:
     if as_json:
         click.echo(json.dumps(with_old_keys("iso inspect", asdict(report)), indent=2, default=str))
     else:
-        click.echo("\n".join(_lines(report)))
-    _complain(iso, report.problems, "build it again, or download the base again")
+        click.echo("\n".join(_inspection_lines(report)))
+    _fail_on_problems(iso, report.problems, "build it again, or download the base again")
 
 
 @command.command("verify")
@@ -168,66 +168,76 @@ def verify_command(iso: Path, *, base: str, as_json: bool) -> None:
     if as_json:
         click.echo(json.dumps(asdict(report), indent=2, default=str))
     else:
-        click.echo("\n".join(_comparison(report)))
-    _complain(iso, report.problems, "it was not built from this base, or it is damaged")
+        click.echo("\n".join(_comparison_lines(report)))
+    _fail_on_problems(iso, report.problems, "it was not built from this base, or it is damaged")
 
 
-def _complain(iso: Path, problems: tuple[str, ...], hint: str) -> None:
+def _fail_on_problems(iso: Path, problems: tuple[str, ...], hint: str) -> None:
     if problems:
         raise B2ctError(f"{iso} has {human_count(len(problems), 'problem')}", hint)
 
 
-def _lines(report: IsoReport) -> Iterator[str]:
-    what = f"{report.layout} layout" if report.layout else "not usable as a base ISO"
+def _inspection_lines(report: IsoReport) -> Iterator[str]:
+    """Yield the text report of ``b2ct iso inspect``, line by line."""
+    layout = f"{report.layout} layout" if report.layout else "not usable as a base ISO"
     release = f", release {report.release}" if report.release else ""
-    yield f"{report.path}: {human_size(report.size)}, {what}{release}, label {report.label!r}"
+    yield f"{report.path}: {human_size(report.size)}, {layout}{release}, label {report.label!r}"
     if report.layout_reason:
         yield f"  reason: {report.layout_reason}"
     for method in report.boot_methods:
         outcome = "boots" if method.possible else f"does not boot: {method.reason}"
         yield f"  {method.name}: {outcome}"
-    yield from _boot_structures(report)
-    yield from _loaders(report)
-    matching = sum(use.fits for use in report.labels)
-    other = sorted({use.label for use in report.labels if not use.fits})
-    labels_line = f"  labels: {matching} references to {report.label!r}"
-    if other:
-        labels_line += f", {len(report.labels) - matching} to {', '.join(map(repr, other))}"
+    yield from _boot_structure_lines(report)
+    yield from _boot_loader_lines(report)
+    matching_count = sum(reference.fits for reference in report.labels)
+    other_labels = sorted({reference.label for reference in report.labels if not reference.fits})
+    labels_line = f"  labels: {matching_count} references to {report.label!r}"
+    if other_labels:
+        labels_line += (
+            f", {len(report.labels) - matching_count} to {', '.join(map(repr, other_labels))}"
+        )
     yield labels_line
-    for use in report.kickstarts:
-        source = f"SHA256 {use.sha256}" if use.sha256 else f"on another volume, {use.label!r}"
-        yield f"  kickstart {use.path}: {source}"
+    for reference in report.kickstarts:
+        source = (
+            f"SHA256 {reference.sha256}"
+            if reference.sha256
+            else f"on another volume, {reference.label!r}"
+        )
+        yield f"  kickstart {reference.path}: {source}"
     md5 = f" (MD5 {report.media_check_md5})" if report.media_check_md5 else ""
     yield f"  media check: {report.media_check}{md5}"
-    file = ""
+    menu_file = ""
     for line in report.command_lines:
-        if line.file != file:
-            file = line.file
-            yield f"  menu {file}:"
+        if line.file != menu_file:
+            menu_file = line.file
+            yield f"  menu {menu_file}:"
         yield f"    {'*' if line.is_default else ' '} {line.title} (line {line.line})"
         yield f"        {line.text}"
     for problem in report.problems:
         yield f"  problem: {problem}"
 
 
-def _boot_structures(report: IsoReport) -> Iterator[str]:
-    for boot in report.boot_images:
-        table = f", boot info table {boot.info_table}" if boot.platform == "BIOS" else ""
-        state = "" if boot.bootable else ", not bootable"
+def _boot_structure_lines(report: IsoReport) -> Iterator[str]:
+    """Yield the report lines for the El Torito boot images and the partition tables."""
+    for boot_image in report.boot_images:
+        info_table = (
+            f", boot info table {boot_image.info_table}" if boot_image.platform == "BIOS" else ""
+        )
+        state = "" if boot_image.bootable else ", not bootable"
         yield (
-            f"  El Torito {boot.platform}: block {boot.block}, {boot.sectors} sectors, "
-            f"load segment {boot.load_segment:#06x}{table}{state}"
+            f"  El Torito {boot_image.platform}: block {boot_image.block}, {boot_image.sectors}"
+            f" sectors, load segment {boot_image.load_segment:#06x}{info_table}{state}"
         )
     if report.mbr:
-        code = "with boot code" if report.mbr.has_code else "without boot code"
-        listed = ", ".join(
+        boot_code = "with boot code" if report.mbr.has_code else "without boot code"
+        partition_list = ", ".join(
             f"{p.number} type {p.kind:#04x} from sector {p.start}, {p.sectors} sectors"
             for p in report.mbr.partitions
         )
-        yield f"  MBR {code}: {listed or 'no partition'}"
+        yield f"  MBR {boot_code}: {partition_list or 'no partition'}"
     if report.gpt:
-        sound = "; ".join(report.gpt.problems) or "checksums and backup are correct"
-        yield f"  GPT: {sound}"
+        gpt_state = "; ".join(report.gpt.problems) or "checksums and backup are correct"
+        yield f"  GPT: {gpt_state}"
         for partition in report.gpt.partitions:
             yield (
                 f"    {partition.number} {partition.name}: from sector "
@@ -239,9 +249,10 @@ def _boot_structures(report: IsoReport) -> Iterator[str]:
         yield f"  tree of partition 1: label {report.second_tree!r}"
 
 
-def _loaders(report: IsoReport) -> Iterator[str]:
+def _boot_loader_lines(report: IsoReport) -> Iterator[str]:
+    """Yield a report line for each UEFI program in the ISO, with its signers."""
     for entry in report.programs:
-        where = "EFI boot image:" if entry.in_fat else ""
+        location = "EFI boot image:" if entry.in_fat else ""
         if not entry.program.is_program:
             signature = "not a UEFI program"
         elif entry.program.is_signed:
@@ -250,10 +261,11 @@ def _loaders(report: IsoReport) -> Iterator[str]:
             )
         else:
             signature = "not signed"
-        yield f"  {where}{entry.path}: {signature}"
+        yield f"  {location}{entry.path}: {signature}"
 
 
-def _comparison(report: VerifyReport) -> Iterator[str]:
+def _comparison_lines(report: VerifyReport) -> Iterator[str]:
+    """Yield the text report of ``b2ct iso verify``: how an ISO differs from its base."""
     yield f"{report.iso}: {report.layout} layout, label {report.label!r}"
     yield f"  base: {report.base}, label {report.base_label!r}"
     counts = Counter(change.change for change in report.changes)
@@ -263,8 +275,8 @@ def _comparison(report: VerifyReport) -> Iterator[str]:
         files_line += f", {differences}"
     yield files_line
     for change in report.changes:
-        where = "EFI boot image:" if change.in_fat else ""
-        yield f"    {where}{change.path}: {change.change}"
+        location = "EFI boot image:" if change.in_fat else ""
+        yield f"    {location}{change.path}: {change.change}"
     for problem in report.problems:
         yield f"  problem: {problem}"
     if report.is_sound:

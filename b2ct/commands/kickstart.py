@@ -1,4 +1,4 @@
-"""`b2ct kickstart`: render and validate the kickstart and preseed texts of a site."""
+"""`b2ct kickstart`: render and validate a site's kickstart and preseed files."""
 
 from __future__ import annotations
 
@@ -19,8 +19,8 @@ from b2ct.text.console import ProgressPrinter, human_count
 from iso_builder.atomic import write_atomically
 
 EXIT_DIFFERS = 1
-#: Password hashes are in every text.
-_MODE = 0o600
+#: Every rendered file contains password hashes.
+_FILE_MODE = 0o600
 _SUFFIXES = (".ks", ".preseed")
 
 
@@ -105,127 +105,136 @@ def command(
         )
     loaded = load_site(site)
     secrets = load_secrets(site, loaded, vault)
-    chosen = choose_nodes(loaded, nodes or None)
+    selected_nodes = choose_nodes(loaded, nodes or None)
     if not static:
-        _note_limits(chosen)
+        _note_image_only_features(selected_nodes)
     if static:
-        # Texts for Debian need no pykickstart.
+        # Imported here, because Debian's preseed files do not need pykickstart.
         from b2ct.render.el.static import render_static
 
-        texts = render_static(loaded, secrets, chosen, firmware)
+        rendered_files = render_static(loaded, secrets, selected_nodes, firmware)
     elif whole_site:
-        narrowed = loaded.narrowed({node.name for node in chosen})
-        texts = [render_site(narrowed, release, secrets) for release in narrowed.releases]
+        narrowed = loaded.narrowed({node.name for node in selected_nodes})
+        rendered_files = [render_site(narrowed, release, secrets) for release in narrowed.releases]
     else:
         with ProgressPrinter(as_json=as_json, unit="nodes") as progress:
-            texts = render_all(loaded, secrets, [node.name for node in chosen], jobs, progress)
+            rendered_files = render_all(
+                loaded, secrets, [node.name for node in selected_nodes], jobs, progress
+            )
     if output is not None:
-        _write(texts, output)
+        _write_files(rendered_files, output)
     if old is not None:
-        _compare(texts, old)
+        _print_diffs(rendered_files, old)
     elif as_json:
-        click.echo(json.dumps([_row(text, loaded) for text in texts], indent=2))
-    elif output is None and len(texts) == 1:
-        click.echo(texts[0].text, nl=False)
-    else:
-        _report(texts, loaded, output)
-    if output is not None and not nodes:
-        _note_leftovers(texts, output)
-
-
-def _note_limits(chosen: Sequence[ResolvedNode]) -> None:
-    """Print notes about nodes that need a system image."""
-    if kept := [node.name for node in chosen if node.kept_by_image]:
         click.echo(
-            f"note: {', '.join(kept)}: these files also erase the volumes with keep: true;"
-            " a USB key from b2ct usb image --from image keeps them",
+            json.dumps([_file_as_json(rendered, loaded) for rendered in rendered_files], indent=2)
+        )
+    elif output is None and len(rendered_files) == 1:
+        click.echo(rendered_files[0].text, nl=False)
+    else:
+        _print_summary(rendered_files, loaded, output)
+    if output is not None and not nodes:
+        _note_stale_files(rendered_files, output)
+
+
+def _note_image_only_features(nodes: Sequence[ResolvedNode]) -> None:
+    """Print a note about nodes whose disk settings only a system image install supports."""
+    if nodes_with_kept_volumes := [node.name for node in nodes if node.kept_by_image]:
+        click.echo(
+            f"note: {', '.join(nodes_with_kept_volumes)}: these files also erase the volumes with"
+            " keep: true; a USB key from b2ct usb image --from image keeps them",
             err=True,
         )
-    if beyond := beyond_preseed(chosen):
+    if unsupported_storage := beyond_preseed(nodes):
         click.echo(
-            f"note: with these preseeds Debian's installer stops, because of {beyond};"
+            f"note: with these preseeds Debian's installer stops, because of {unsupported_storage};"
             " a USB key from b2ct usb image --from image installs these nodes",
             err=True,
         )
 
 
-def _write(texts: Sequence[Rendered], folder: Path) -> None:
+def _write_files(rendered_files: Sequence[Rendered], folder: Path) -> None:
     try:
         folder.mkdir(parents=True, exist_ok=True)
     except OSError as error:
         raise B2ctError(
             f"cannot create the folder {folder}: {error.strerror}", "choose another one with -o"
         ) from error
-    for text in texts:
-        write_atomically(folder / text.path, text.text, mode=_MODE)
+    for rendered in rendered_files:
+        write_atomically(folder / rendered.path, rendered.text, mode=_FILE_MODE)
 
 
-def _roles(text: Rendered, site: Site) -> list[str]:
-    """Return the roles of a text's node; none if it is for the whole site."""
-    return [role.value for role in site.resolved[text.name].roles] if text.kind else []
+def _node_roles(rendered: Rendered, site: Site) -> list[str]:
+    """Return the roles of a rendered file's node; an empty list for a whole-site file."""
+    return [role.value for role in site.resolved[rendered.name].roles] if rendered.kind else []
 
 
-def _row(text: Rendered, site: Site) -> dict[str, object]:
+def _file_as_json(rendered: Rendered, site: Site) -> dict[str, object]:
     return {
-        "name": text.name,
-        "roles": _roles(text, site),
-        "kind": text.kind.value if text.kind else None,
-        "release": text.release.id.value,
-        "path": text.path,
-        "sha256": text.sha256,
+        "name": rendered.name,
+        "roles": _node_roles(rendered, site),
+        "kind": rendered.kind.value if rendered.kind else None,
+        "release": rendered.release.id.value,
+        "path": rendered.path,
+        "sha256": rendered.sha256,
     }
 
 
-def _report(texts: Sequence[Rendered], site: Site, folder: Path | None) -> None:
-    width = max(len(text.path) for text in texts)
-    roles = [", ".join(_roles(text, site)) or "all nodes" for text in texts]
+def _print_summary(rendered_files: Sequence[Rendered], site: Site, folder: Path | None) -> None:
+    """Print a line for each rendered file, then their count and where they were written."""
+    path_width = max(len(rendered.path) for rendered in rendered_files)
+    roles = [", ".join(_node_roles(rendered, site)) or "all nodes" for rendered in rendered_files]
     roles_width = max(10, *map(len, roles))
-    for text, its in zip(texts, roles, strict=True):
-        start = f"{text.path:<{width}}  {its:<{roles_width}}"
-        click.echo(f"{start}  {text.release.title:<16}  {text.sha256[:16]}  valid")
-    count = human_count(len(texts), "valid file")
+    for rendered, file_roles in zip(rendered_files, roles, strict=True):
+        first_columns = f"{rendered.path:<{path_width}}  {file_roles:<{roles_width}}"
+        click.echo(f"{first_columns}  {rendered.release.title:<16}  {rendered.sha256[:16]}  valid")
+    count = human_count(len(rendered_files), "valid file")
     if folder is None:
         click.echo(f"{count}; write them with -o DIR")
     else:
         click.echo(f"{count} written to {folder}")
 
 
-def _compare(texts: Sequence[Rendered], old: Path) -> None:
-    """Print unified diffs; end with exit code 1 if there are any."""
-    if old.is_file() and len(texts) != 1:
+def _print_diffs(rendered_files: Sequence[Rendered], old: Path) -> None:
+    """Print unified diffs against the earlier output ``old``; exit with 1 if there are any."""
+    if old.is_file() and len(rendered_files) != 1:
         raise B2ctError(
-            f"{old} is one file, but {len(texts)} texts were rendered",
+            f"{old} is one file, but {len(rendered_files)} texts were rendered",
             "name the node that it belongs to, or the folder of the earlier output",
         )
     differs = False
-    for text in texts:
-        before = old if old.is_file() else old / text.path
-        lines = list(_diff(before, text))
-        differs = differs or bool(lines)
-        click.echo("".join(lines), nl=False)
+    for rendered in rendered_files:
+        old_file = old if old.is_file() else old / rendered.path
+        diff_lines = list(_diff_lines(old_file, rendered))
+        differs = differs or bool(diff_lines)
+        click.echo("".join(diff_lines), nl=False)
     if differs:
         click.get_current_context().exit(EXIT_DIFFERS)
 
 
-def _diff(before: Path, text: Rendered) -> Iterator[str]:
+def _diff_lines(old_file: Path, rendered: Rendered) -> Iterator[str]:
+    """Return the unified diff from ``old_file``, which may be missing, to the rendered file."""
     try:
-        old = before.read_text(encoding="utf-8") if before.exists() else ""
+        old_text = old_file.read_text(encoding="utf-8") if old_file.exists() else ""
     except (OSError, UnicodeDecodeError) as error:
-        raise B2ctError(f"cannot read {before}: {error}", "name an earlier output") from error
-    named = str(before) if before.exists() else "/dev/null"
+        raise B2ctError(f"cannot read {old_file}: {error}", "name an earlier output") from error
+    old_label = str(old_file) if old_file.exists() else "/dev/null"
     return difflib.unified_diff(
-        old.splitlines(keepends=True), text.text.splitlines(keepends=True), named, text.path
+        old_text.splitlines(keepends=True),
+        rendered.text.splitlines(keepends=True),
+        old_label,
+        rendered.path,
     )
 
 
-def _note_leftovers(texts: Sequence[Rendered], folder: Path) -> None:
+def _note_stale_files(rendered_files: Sequence[Rendered], folder: Path) -> None:
     """Print a note about files of an earlier run that this one has not replaced."""
-    written = {text.path for text in texts}
-    leftovers = sorted(
+    written = {rendered.path for rendered in rendered_files}
+    stale_files = sorted(
         path.name
         for path in folder.iterdir()
         if path.suffix in _SUFFIXES and path.name not in written
     )
-    if leftovers:
-        listed = ", ".join(leftovers)
-        click.echo(f"note: {folder} also has files of an earlier run: {listed}", err=True)
+    if stale_files:
+        file_names = ", ".join(stale_files)
+        click.echo(f"note: {folder} also has files of an earlier run: {file_names}", err=True)

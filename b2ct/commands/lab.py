@@ -1,4 +1,4 @@
-"""`b2ct lab`: run a site as virtual machines on this host, for rehearsals."""
+"""`b2ct lab`: run a site as VMs on this workstation, to simulate failures."""
 
 from __future__ import annotations
 
@@ -65,32 +65,36 @@ def up_command(site: Path, *, resume: bool, as_json: bool) -> None:
     from b2ct.lab.open import up
 
     with ProgressPrinter(as_json=as_json, unit="nodes") as progress:
-        done = up(site, _notes(as_json), progress, resume=resume)
-    names = [guest.name for guest in done.lab.running.guests]
+        result = up(site, _note_printer(as_json), progress, resume=resume)
+    node_names = [guest.name for guest in result.lab.running.guests]
     if as_json:
         data = {
-            "lab": done.lab.running.name,
-            "started": list(done.started),
-            "nodes": names,
-            "inventory": str(done.inventory),
-            "seconds": round(done.seconds, 1),
+            "lab": result.lab.running.name,
+            "started": list(result.started),
+            "nodes": node_names,
+            "inventory": str(result.inventory),
+            "seconds": round(result.seconds, 1),
         }
         click.echo(json.dumps(data, indent=2))
         return
-    took = human_time(done.seconds)
-    started = f"{', '.join(done.started)} started in {took}" if done.started else "all nodes are on"
-    click.echo(f"{done.lab.running.name}: {started}.", err=True)
-    click.echo(f"Log in:  b2ct lab ssh {shlex.quote(str(site))} {names[0]}", err=True)
-    click.echo(f"Deploy:  b2ct deploy {shlex.quote(str(done.inventory))}", err=True)
+    duration = human_time(result.seconds)
+    summary = (
+        f"{', '.join(result.started)} started in {duration}"
+        if result.started
+        else "all nodes are on"
+    )
+    click.echo(f"{result.lab.running.name}: {summary}.", err=True)
+    click.echo(f"Log in:  b2ct lab ssh {shlex.quote(str(site))} {node_names[0]}", err=True)
+    click.echo(f"Deploy:  b2ct deploy {shlex.quote(str(result.inventory))}", err=True)
 
 
-def _find(site: Path) -> Lab:
+def _find_lab(site: Path) -> Lab:
     from b2ct.lab.open import find
 
     return find(site)
 
 
-def _notes(as_json: bool) -> Callable[[str], None]:
+def _note_printer(as_json: bool) -> Callable[[str], None]:
     """Return a function that prints a note to stderr."""
 
     def note(text: str) -> None:
@@ -113,7 +117,7 @@ def status_command(site: Path, *, as_json: bool) -> None:
     """
     from b2ct.lab.status import status
 
-    report = status(_find(site))
+    report = status(_find_lab(site))
     if as_json:
         click.echo(json.dumps(dataclasses.asdict(report), indent=2, default=str))
     else:
@@ -151,7 +155,7 @@ def inventory_command(site: Path, *, as_json: bool) -> None:
     """
     from b2ct.lab.inventory import write_inventory
 
-    lab = _find(site)
+    lab = _find_lab(site)
     folder = str(write_inventory(lab.folder, lab.running))
     click.echo(json.dumps({"inventory": folder}) if as_json else folder)
 
@@ -170,8 +174,8 @@ def ssh_command(site: Path, node: str, words: tuple[str, ...]) -> None:
       b2ct lab ssh torino node1
       b2ct lab ssh torino node1 sudo dmesg
     """
-    done = subprocess.run([*_find(site).ssh_argv(node), *words], check=False)
-    click.get_current_context().exit(done.returncode)
+    result = subprocess.run([*_find_lab(site).ssh_argv(node), *words], check=False)
+    click.get_current_context().exit(result.returncode)
 
 
 @command.command("power")
@@ -185,7 +189,7 @@ def power_command(site: Path, node: str, action: str) -> None:
     Example:
       b2ct lab power torino node1 off
     """
-    click.echo(f"{node}: {_find(site).power(node, action)}")
+    click.echo(f"{node}: {_find_lab(site).power(node, action)}")
 
 
 @command.command("cable")
@@ -200,7 +204,7 @@ def cable_command(site: Path, node: str, card: str, action: str) -> None:
     Example:
       b2ct lab cable torino node1 eno2 pull
     """
-    lab = _find(site)
+    lab = _find_lab(site)
     if action == "pull":
         lab.pull(node, card)
         click.echo(f"{node}: {card} pulled")
@@ -225,7 +229,7 @@ def disk_command(site: Path, node: str, disk: str, action: str) -> None:
     Example:
       b2ct lab disk torino node1 lun0-path1 break
     """
-    lab = _find(site)
+    lab = _find_lab(site)
     if action == "break":
         lab.break_disk(node, disk)
         click.echo(f"{node}: {disk} fails")
@@ -246,7 +250,7 @@ def freeze_command(site: Path, node: str, *, thaw: bool) -> None:
       b2ct lab freeze torino node1
       b2ct lab freeze torino node1 --thaw
     """
-    lab = _find(site)
+    lab = _find_lab(site)
     if thaw:
         lab.thaw(node)
         click.echo(f"{node}: running")
@@ -264,7 +268,7 @@ def down_command(site: Path) -> None:
     Example:
       b2ct lab down torino
     """
-    lab = _find(site)
+    lab = _find_lab(site)
     lab.down()
     click.echo(f"{lab.running.name}: removed", err=True)
 
@@ -279,4 +283,4 @@ def image_command() -> None:
     """
     from b2ct.lab import image
 
-    click.echo(image.ensure(image.cache_folder(), _notes(False)).folder)
+    click.echo(image.ensure(image.cache_folder(), _note_printer(False)).folder)

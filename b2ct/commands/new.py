@@ -1,4 +1,4 @@
-"""`b2ct new`: write the first site.yml of a site."""
+"""`b2ct new`: create the site.yml of a new site."""
 
 from __future__ import annotations
 
@@ -30,11 +30,12 @@ from b2ct.new.answers import BEST_TESTED, OPTIONS, Answers
 from b2ct.new.disk import ONLY
 from b2ct.new.vault import CHAP
 
-#: Only root can open a stick, and sudo does not search the admin's PATH.
+#: Only root can open a USB key's device, and sudo does not search the admin's PATH.
 _AS_ROOT = 'sudo "$(command -v b2ct)"'
 
 
 def _field_options(command: Command) -> Command:
+    """Add an option to the command for each field of a new site."""
     for field in reversed(list(OPTIONS.values())):
         option = click.option(field.option, field.key, metavar="TEXT", help=field.help)
         command = option(command)
@@ -77,26 +78,30 @@ def command(site: Path, *, yes: bool, vault: VaultOptions, **values: str | None)
     if file.exists():
         raise B2ctError(f"{file} already exists", "choose another name, or edit it")
     name = file.parent.resolve().name.lower()
-    machine = read_defaults(Path.home())
+    workstation_defaults = read_defaults(Path.home())
     if not yes and sys.stdin.isatty() and sys.stdout.isatty():
-        _ask(values, machine)
-    # Not a guess: the installer refuses a server with several disks.
+        _prompt_for_missing(values, workstation_defaults)
+    # This default is safe: the installer refuses a server that has several disks.
     disk = ONLY if values["disk"] is None else values["disk"]
-    answers = check_answers(name, {**values, "disk": disk}, machine)
-    key = Vault(vault, file.parent / "vault.yml")
-    if key.failures and not key.has_passwords:
-        raise B2ctError(f"cannot get the vault password: {'; '.join(key.failures)}")
-    shown = name if file.parent == Path("inventories") / name else shlex.quote(str(site))
-    written = write_site(answers, file, shown, key if key.has_passwords else None)
-    for path in written:
+    answers = check_answers(name, {**values, "disk": disk}, workstation_defaults)
+    site_vault = Vault(vault, file.parent / "vault.yml")
+    if site_vault.failures and not site_vault.has_passwords:
+        raise B2ctError(f"cannot get the vault password: {'; '.join(site_vault.failures)}")
+    site_arg = name if file.parent == Path("inventories") / name else shlex.quote(str(site))
+    written_files = write_site(
+        answers, file, site_arg, site_vault if site_vault.has_passwords else None
+    )
+    for path in written_files:
         click.echo(f"wrote {path}")
-    for note in _notes(answers, values):
+    for note in _default_warnings(answers, values):
         click.echo(f"note: {note}", err=True)
-    _next_steps(written, shown)
+    _print_next_steps(written_files, site_arg)
 
 
-def _ask(values: dict[str, str | None], machine: MachineDefaults) -> None:
-    """Ask for the values that have no option; repeat a question until its answer is valid."""
+def _prompt_for_missing(
+    values: dict[str, str | None], workstation_defaults: MachineDefaults
+) -> None:
+    """Prompt for each field that no option has set, and store the answers in ``values``."""
     answers = dict(FIRST_ANSWERS)
     for field in FIELDS:
         if not field.applies(answers):
@@ -104,51 +109,63 @@ def _ask(values: dict[str, str | None], machine: MachineDefaults) -> None:
         if values[field.key] is None and field.question:
             for line in field.preface:
                 click.echo(line)
-            suggestion = field.suggestion(machine) or field.default(machine, answers)
-            values.update(_answer(field, suggestion, answers))
+            suggestion = field.suggestion(workstation_defaults) or field.default(
+                workstation_defaults, answers
+            )
+            values.update(_prompt_for_field(field, suggestion, answers))
         value = values[field.key]
         try:
             answers[field.key] = field.check(
-                field.default(machine, answers) if value is None else value
+                field.default(workstation_defaults, answers) if value is None else value
             )
-        except ValueError as error:  # of an option
+        # the value came from an option; prompts validate their own input
+        except ValueError as error:
             message, _, hint = str(error).partition("; ")
             raise B2ctError(f"{field.option}: {message}", hint) from None
 
 
-def _answer(field: Field, suggestion: str, before: Mapping[str, str]) -> dict[str, str]:
-    """Return the answer by its key, and that to another field if a second word gives one."""
+def _prompt_for_field(
+    field: Field, suggestion: str, earlier_answers: Mapping[str, str]
+) -> dict[str, str]:
+    """Prompt until the answer is valid, and return it under the field's key.
+
+    If the field has a ``second_word``, any further words answer that other field.
+    """
 
     def validated(text: str) -> dict[str, str]:
-        first, *rest = text.replace(",", " ").split() or [""]
-        if not field.second_word or not rest:
-            return {field.key: _checked(field, text.strip(), before)}
-        answer = {field.key: _checked(field, first, before)}
-        second = _checked(OPTIONS[field.second_word], " ".join(rest), {**before, **answer})
-        return {**answer, field.second_word: second}
+        """Split the input into the answers to one or two fields, and validate each."""
+        first_word, *other_words = text.replace(",", " ").split() or [""]
+        if not field.second_word or not other_words:
+            return {field.key: _validate_answer(field, text.strip(), earlier_answers)}
+        answer = {field.key: _validate_answer(field, first_word, earlier_answers)}
+        second_answer = _validate_answer(
+            OPTIONS[field.second_word], " ".join(other_words), {**earlier_answers, **answer}
+        )
+        return {**answer, field.second_word: second_answer}
 
-    given: dict[str, str] = click.prompt(
+    field_answers: dict[str, str] = click.prompt(
         field.question, default=suggestion or None, value_proc=validated
     )
-    return given
+    return field_answers
 
 
-def _checked(field: Field, text: str, before: Mapping[str, str]) -> str:
-    if field.only is not None and not field.applies(before):
+def _validate_answer(field: Field, text: str, earlier_answers: Mapping[str, str]) -> str:
+    """Return the normalised answer; raise a usage error if it is invalid or in conflict."""
+    if field.only is not None and not field.applies(earlier_answers):
         raise click.UsageError(f"{text!r} is only for {field.only.subject}")
     try:
         answer = field.check(text)
     except ValueError as error:
         raise click.UsageError(str(error)) from None
-    if conflict := field.conflict({**before, field.key: answer}):
+    if conflict := field.conflict({**earlier_answers, field.key: answer}):
         raise click.UsageError(conflict)
     return answer
 
 
-def _notes(answers: Answers, values: Mapping[str, str | None]) -> Iterator[str]:
-    """Name the defaults that nobody has chosen, and that may not fit."""
-    if doubt := BARE_LETTER.about(answers.disk.rpartition(" ")[2]):
-        message, _hint = doubt
+def _default_warnings(answers: Answers, values: Mapping[str, str | None]) -> Iterator[str]:
+    """Yield notes on an ambiguous disk size, and on defaults that may not suit the site."""
+    if size_warning := BARE_LETTER.about(answers.disk.rpartition(" ")[2]):
+        message, _hint = size_warning
         yield f"{message}; the rule at disk: in site.yml has that size"
     if values["release"] is None:
         yield (
@@ -176,41 +193,42 @@ def _notes(answers: Answers, values: Mapping[str, str | None]) -> Iterator[str]:
         yield f"without --san-cards, the hypervisors use {nics} for iSCSI; see attach: in site.yml"
 
 
-def _next_steps(written: tuple[Path, ...], shown: str) -> None:
-    file = shlex.quote(str(written[0]))
-    site = load_site(written[0])
+def _print_next_steps(written_files: tuple[Path, ...], site_arg: str) -> None:
+    """Print the numbered steps from the new site.yml to a deployed and verified cloud."""
+    file = shlex.quote(str(written_files[0]))
+    site = load_site(written_files[0])
     click.echo("\nNext steps:")
     click.echo(f"  1. Add the MAC addresses or serial numbers: $EDITOR {file}")
-    if len(written) > 1:
-        click.echo(f"  2. See the passwords: b2ct vault view {shown}")
+    if len(written_files) > 1:
+        click.echo(f"  2. See the passwords: b2ct vault view {site_arg}")
         if site.ha or site.san:
-            click.echo(f"     Put the BMC passwords into {FENCES}: b2ct vault edit {shown}")
+            click.echo(f"     Put the BMC passwords into {FENCES}: b2ct vault edit {site_arg}")
         if site.san and site.san.iscsi and site.san.iscsi.chap_user:
             click.echo(f"     Set {CHAP} on the array, or put the array's there.")
     else:
         click.echo("  2. Set the passwords for console logins and the cloud's services:")
-        click.echo(f"       b2ct vault create {shown}")
+        click.echo(f"       b2ct vault create {site_arg}")
         click.echo("     It starts with random values for:")
         click.echo(f"       {ROOT}: …")
         click.echo(f"       {ADMINS}: {{{site.site.admins[0].name}: …}}")
-        for need in needed_secrets(site):
-            keys = ", ".join(f"{key}: …" for key in need.keys)
-            click.echo(f"       {need.name}: {f'{{{keys}}}' if keys else '…'}")
-    click.echo(f"  3. Check the site:    b2ct check {shown}")
-    click.echo(f"  4. Look at it:        b2ct show {shown}")
+        for secret in needed_secrets(site):
+            keys = ", ".join(f"{key}: …" for key in secret.keys)
+            click.echo(f"       {secret.name}: {f'{{{keys}}}' if keys else '…'}")
+    click.echo(f"  3. Check the site:    b2ct check {site_arg}")
+    click.echo(f"  4. Look at it:        b2ct show {site_arg}")
     image = f"{site.site.name}.img"
-    make = [f"b2ct usb image {shown} --all -o {image}"]
-    # A key for Debian carries a system image, which b2ct builds itself.
+    image_commands = [f"b2ct usb image {site_arg} --all -o {image}"]
+    # A Debian USB key needs no base ISO: it carries a system image that b2ct builds itself.
     if RELEASES[site.install.release].family is Family.EL:
-        make.insert(0, f"b2ct base fetch {site.install.release}")
-    click.echo("  5. Create a USB key:  " + f"\n{' ' * 24}".join(make))
+        image_commands.insert(0, f"b2ct base fetch {site.install.release}")
+    click.echo("  5. Create a USB key:  " + f"\n{' ' * 24}".join(image_commands))
     click.echo(f"                        {_AS_ROOT} usb write {image} /dev/disk/by-id/usb-…")
     click.echo(
         "  6. Boot each server from it. It records servers that have no MAC address in site.yml:"
     )
-    click.echo(f"                        {_AS_ROOT} discover /dev/disk/by-id/usb-… {shown}")
-    first = next(iter(site.resolved.values())).address
+    click.echo(f"                        {_AS_ROOT} discover /dev/disk/by-id/usb-… {site_arg}")
+    first_address = next(iter(site.resolved.values())).address
     click.echo("     Log in to each once, to accept its ssh host key:")
-    click.echo(f"                        ssh {site.site.admins[0].name}@{first} hostname")
-    click.echo(f"  7. Set up the cloud:  b2ct deploy {shown}")
-    click.echo(f"  8. Check it:          b2ct verify {shown}")
+    click.echo(f"                        ssh {site.site.admins[0].name}@{first_address} hostname")
+    click.echo(f"  7. Set up the cloud:  b2ct deploy {site_arg}")
+    click.echo(f"  8. Check it:          b2ct verify {site_arg}")

@@ -1,4 +1,4 @@
-"""`b2ct node`: take hypervisors out of service and back, and remove nodes."""
+"""`b2ct node`: drain and resume hypervisors, and remove nodes."""
 
 from __future__ import annotations
 
@@ -7,7 +7,12 @@ from typing import TYPE_CHECKING
 import click
 
 from b2ct.commands._options import is_off_option, node_argument, nodes_argument
-from b2ct.commands._work import checked, moving_options, planned, remove_workers_option
+from b2ct.commands._work import (
+    maintenance_command,
+    maintenance_with_checks,
+    migration_options,
+    remove_workers_option,
+)
 
 if TYPE_CHECKING:
     from b2ct.maintain.evacuation.drain import Moving
@@ -28,8 +33,8 @@ def command() -> None:
 
 
 @command.command()
-@planned
-@moving_options
+@maintenance_command
+@migration_options
 @remove_workers_option
 @click.option("--partly", is_flag=True, help="Start even if some VMs cannot migrate.")
 @nodes_argument(required=True)
@@ -47,15 +52,17 @@ def drain(running: RunningSite, *, nodes: tuple[str, ...], partly: bool, moving:
     """
     from b2ct.maintain.evacuation import drain
 
-    names = drain.hypervisors(running, nodes)
-    job_args = [*names, "--partly"] if partly else [*names]
-    job = running.job("node drain", " ".join(names), job_args)
-    return drain.as_job(running, job, names, drain.drain(running, names, moving, partly=partly))
+    hypervisors = drain.hypervisors(running, nodes)
+    job_args = [*hypervisors, "--partly"] if partly else [*hypervisors]
+    job = running.job("node drain", " ".join(hypervisors), job_args)
+    return drain.as_job(
+        running, job, hypervisors, drain.drain(running, hypervisors, moving, partly=partly)
+    )
 
 
 @command.command()
-@checked
-@moving_options
+@maintenance_with_checks
+@migration_options
 @click.option("--bring-back", is_flag=True, help="Also migrate their previous VMs back.")
 @click.option("--force", is_flag=True, help="Skip the checks of the nodes.")
 @nodes_argument(required=True)
@@ -71,16 +78,16 @@ def resume(
     """
     from b2ct.maintain.evacuation import drain
 
-    names = drain.hypervisors(running, nodes)
-    job_args = [*names, "--bring-back"] if bring_back else [*names]
-    job = running.job("node resume", " ".join(names), job_args)
-    work = drain.resume(running, names, moving, bring_back=bring_back, checked=not force)
-    return drain.as_job(running, job, names, work)
+    hypervisors = drain.hypervisors(running, nodes)
+    job_args = [*hypervisors, "--bring-back"] if bring_back else [*hypervisors]
+    job = running.job("node resume", " ".join(hypervisors), job_args)
+    work = drain.resume(running, hypervisors, moving, bring_back=bring_back, checked=not force)
+    return drain.as_job(running, job, hypervisors, work)
 
 
 @command.command()
-@checked
-@moving_options
+@maintenance_with_checks
+@migration_options
 @remove_workers_option
 @is_off_option(
     "You confirm that the node is powered off and will stay off. Otherwise its VMs may run"

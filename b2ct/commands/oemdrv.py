@@ -1,4 +1,4 @@
-"""`b2ct oemdrv`: a second medium with the kickstart, beside the vendor's boot medium."""
+"""`b2ct oemdrv`: build a kickstart volume to use with the distribution's unmodified boot ISO."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from pathlib import Path
 
 import click
 
-from b2ct.commands._media import media_options, report_made
+from b2ct.commands._media import media_options, print_new_medium
 from b2ct.commands._options import site_argument, vault_options
 from b2ct.load import VaultOptions, load_secrets, load_site
 from b2ct.media.request import MediumRequest
@@ -63,10 +63,10 @@ def command(
         if request.nodes or request.everything:
             raise click.UsageError("--worker goes with neither NODE nor --all.")
         release = RELEASES[request.release or ReleaseId.ALMALINUX_9]
-        report_made(make_worker_oemdrv(loaded, release, output), as_json=as_json)
+        print_new_medium(make_worker_oemdrv(loaded, release, output), as_json=as_json)
         return
     with ProgressPrinter(as_json=as_json) as progress:
-        made = make_oemdrv(
+        medium = make_oemdrv(
             loaded,
             load_secrets(site, loaded, vault),
             request,
@@ -74,4 +74,4 @@ def command(
             kind="iso" if output.suffix.lower() == ".iso" else "stick",
             progress=progress,
         )
-    report_made(made, as_json=as_json)
+    print_new_medium(medium, as_json=as_json)

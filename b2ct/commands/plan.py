@@ -11,7 +11,7 @@ import click
 
 from b2ct.commands._options import nodes_argument, refuse_unknown_checks, stage_options
 from b2ct.commands._site import EXIT_PROBLEMS, host_pattern, site_options
-from b2ct.commands._unreachable import no_node_answers, stop
+from b2ct.commands._unreachable import detect_unreachable_site, exit_unreachable
 from b2ct.load import VaultOptions, read_site
 from b2ct.remote.fleet import Login
 
@@ -71,29 +71,35 @@ def show_plan(
     from b2ct.deploy.session import open_session, stages_of
 
     loaded = read_site(site)
-    chosen = stages_of(loaded.site, names)
+    stages = stages_of(loaded.site, names)
     limit = host_pattern(loaded.site, nodes, names)
     refuse_unknown_checks(loaded.path, ignored)
-    planner = Planner(sys.stderr, chosen)
+    planner = Planner(sys.stderr, stages)
     try:
         with open_session(
             loaded, "plan", vault, login, limit=limit, check=True, verbosity=verbose
         ) as session:
-            interrupted = "Interrupted; nothing was changed."
+            interrupt_message = "Interrupted; nothing was changed."
             outcome = replace(session, ignored=ignored).stages(
-                chosen, planner, full=full or bool(names), interrupted=interrupted, leftovers=True
+                stages,
+                planner,
+                full=full or bool(names),
+                interrupt_message=interrupt_message,
+                leftovers=True,
             )
         plan = planner.plan(session.selected.hosts, outcome)
-        if found := outcome.leftovers:
-            plan = replace(plan, leftovers=tuple(found.leftovers), not_searched=found.unknown)
+        if search_result := outcome.leftovers:
+            plan = replace(
+                plan, leftovers=tuple(search_result.leftovers), not_searched=search_result.unknown
+            )
     except BaseException:
         planner.abandon()
         raise
     output = plan_text.json_text(plan) if as_json else plan_text.text(plan, diffs=diffs)
-    silence = no_node_answers(ask=True) if plan.stopped else None
-    if silence and silence.also_for_ansible:
+    unreachable = detect_unreachable_site(ask=True) if plan.stopped else None
+    if unreachable and unreachable.also_for_ansible:
         click.echo(output if as_json else "", nl=False)
-        stop(silence)
+        exit_unreachable(unreachable)
     click.echo(output, nl=False)
     if plan.unknown:
         click.echo(f"Log: {session.log}", err=True)

@@ -1,4 +1,4 @@
-"""`b2ct prune`: remove what b2ct made, and site.yml no longer has."""
+"""`b2ct prune`: remove leftovers, which b2ct created and site.yml no longer lists."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ import click
 from b2ct.check.report import short_list
 from b2ct.commands._options import consent_option, dry_run_option, nodes_argument
 from b2ct.commands._site import EXIT_PROBLEMS, host_pattern, site_options
-from b2ct.commands._unreachable import no_node_answers, stop
+from b2ct.commands._unreachable import detect_unreachable_site, exit_unreachable
 from b2ct.errors import B2ctError
 from b2ct.leftovers import report
 from b2ct.load import VaultOptions, read_site
@@ -78,47 +78,52 @@ def command(
         locked(loaded, vault, login, fleet.connection_to, check=dry_run, command="prune"),
         sources.connect(loaded.site, fleet) as hosts,
     ):
-        found = sources.find(hosts, fleet).keeping_data(consents)
-        if found.unknown and (silence := no_node_answers()):
+        search_result = sources.find(hosts, fleet).keeping_data(consents)
+        if search_result.unknown and (unreachable := detect_unreachable_site()):
             if as_json:
-                _print_json(found, (), (), {})
-            stop(silence)
+                _print_json(search_result, (), (), {})
+            exit_unreachable(unreachable)
         if not as_json:
-            click.echo(report.text(found.leftovers, found.unknown, advice=False), nl=False)
-        due = _due(found, consents)
+            click.echo(
+                report.text(search_result.leftovers, search_result.unknown, advice=False), nl=False
+            )
+        to_remove = _removable_leftovers(search_result, consents)
         errors: dict[Leftover, str] = {}
-        if due and not dry_run:
+        if to_remove and not dry_run:
             if not consent:
-                _ask(due, as_json=as_json)
-            errors = _remove(hosts, fleet, found, due)
-            found = sources.find(hosts, fleet).keeping_data(consents)
-        _name_silent(hosts, {one.node for one in found.unknown})
-    removed = [] if dry_run else [one for one in due if one not in errors]
+                _confirm_removal(to_remove, as_json=as_json)
+            errors = _remove_leftovers(hosts, fleet, search_result, to_remove)
+            search_result = sources.find(hosts, fleet).keeping_data(consents)
+        _report_unreachable(hosts, {unsearched.node for unsearched in search_result.unknown})
+    removed = [] if dry_run else [leftover for leftover in to_remove if leftover not in errors]
     if as_json:
-        _print_json(found, due if dry_run else (), removed, errors)
+        _print_json(search_result, to_remove if dry_run else (), removed, errors)
     else:
-        _conclude(found, due if dry_run else removed, consents, dry_run=dry_run)
-    refused = any(one.blocked and one.ident in consents for one in found.leftovers)
-    if errors or refused or found.unknown:
+        _print_summary(search_result, to_remove if dry_run else removed, consents, dry_run=dry_run)
+    has_blocked_deletion = any(
+        leftover.blocked and leftover.ident in consents for leftover in search_result.leftovers
+    )
+    if errors or has_blocked_deletion or search_result.unknown:
         click.get_current_context().exit(EXIT_PROBLEMS)
 
 
 def _print_json(
-    found: Found,
+    search_result: Found,
     would_remove: Collection[Leftover],
     removed: Collection[Leftover],
     errors: Mapping[Leftover, str],
 ) -> None:
-    shown = {
-        "would_remove": [report.row(one) for one in would_remove],
-        "removed": [report.row(one) for one in removed],
-        "failed": [report.row(one) | {"error": why} for one, why in errors.items()],
-        **report.as_json(found.leftovers, found.unknown),
+    json_report = {
+        "would_remove": [report.row(leftover) for leftover in would_remove],
+        "removed": [report.row(leftover) for leftover in removed],
+        "failed": [report.row(leftover) | {"error": reason} for leftover, reason in errors.items()],
+        **report.as_json(search_result.leftovers, search_result.unknown),
     }
-    click.echo(json.dumps(shown, indent=2, ensure_ascii=False))
+    click.echo(json.dumps(json_report, indent=2, ensure_ascii=False))
 
 
-def _name_silent(hosts: RemoteHosts, names: Collection[str]) -> None:
+def _report_unreachable(hosts: RemoteHosts, names: Collection[str]) -> None:
+    """Probe the named nodes, and print the error and a hint for each unreachable one."""
     from b2ct.remote.liveness import no_answer
 
     for name, answer in hosts.run_each(dict.fromkeys(sorted(names), "true")).items():
@@ -127,58 +132,72 @@ def _name_silent(hosts: RemoteHosts, names: Collection[str]) -> None:
             click.echo(f"{error.message}; {error.hint}", err=True)
 
 
-def _due(found: Found, consents: Collection[str]) -> list[Leftover]:
-    """Return the leftovers that may be removed."""
-    names = [one.ident for one in found.leftovers]
-    for consent in consents:
-        # No error: after an interruption, the same command must work again.
-        if consent not in names:
-            hint = did_you_mean(consent, names)
-            click.echo(f"note: {consent} is not a leftover{f'; {hint}' if hint else ''}", err=True)
-    free = (one for one in found.leftovers if not one.blocked)
-    return [one for one in free if not one.data or one.ident in consents]
+def _removable_leftovers(search_result: Found, data_to_delete: Collection[str]) -> list[Leftover]:
+    """Return the unblocked leftovers that hold no data, or that ``--delete-data`` names."""
+    leftover_ids = [leftover.ident for leftover in search_result.leftovers]
+    for leftover_id in data_to_delete:
+        # Only a note, not an error: after an interruption, the same command must work again.
+        if leftover_id not in leftover_ids:
+            hint = did_you_mean(leftover_id, leftover_ids)
+            click.echo(
+                f"note: {leftover_id} is not a leftover{f'; {hint}' if hint else ''}", err=True
+            )
+    unblocked = (leftover for leftover in search_result.leftovers if not leftover.blocked)
+    return [
+        leftover for leftover in unblocked if not leftover.data or leftover.ident in data_to_delete
+    ]
 
 
-def _ask(due: Collection[Leftover], *, as_json: bool) -> None:
+def _confirm_removal(to_remove: Collection[Leftover], *, as_json: bool) -> None:
+    """Ask the admin to confirm the removal; exit if declined, and fail without a terminal."""
     if as_json or not sys.stdin.isatty():
         raise B2ctError(
             "the removal must be confirmed, but b2ct cannot ask here",
             "add --consent to remove the leftovers, or --dry-run to only see them",
         )
-    data = ", ".join(one.ident for one in due if one.data)
-    what = f", and delete the data of {data}" if data else " without data"
-    if not click.confirm(f"Remove {human_count(len(due), 'leftover')}{what}?"):
+    ids_with_data = ", ".join(leftover.ident for leftover in to_remove if leftover.data)
+    data_clause = f", and delete the data of {ids_with_data}" if ids_with_data else " without data"
+    if not click.confirm(f"Remove {human_count(len(to_remove), 'leftover')}{data_clause}?"):
         click.echo("Nothing was removed.")
         click.get_current_context().exit()
 
 
-def _remove(
-    hosts: RemoteHosts, fleet: Fleet, found: Found, due: Collection[Leftover]
+def _remove_leftovers(
+    hosts: RemoteHosts, fleet: Fleet, search_result: Found, to_remove: Collection[Leftover]
 ) -> dict[Leftover, str]:
-    """Remove leftovers; return why some could not be removed."""
+    """Remove the leftovers; return the error message for each one that failed."""
     errors = {}
-    for number, one in enumerate(due, 1):
-        click.echo(f"[{number}/{len(due)}] removing {one.ident}", err=True)
+    for position, leftover in enumerate(to_remove, 1):
+        click.echo(f"[{position}/{len(to_remove)}] removing {leftover.ident}", err=True)
         try:
-            found.leftovers[one].remove(hosts, fleet, one)
+            search_result.leftovers[leftover].remove(hosts, fleet, leftover)
         except B2ctError as error:
-            errors[one] = error.message
+            errors[leftover] = error.message
             click.echo(f"  FAILED  {error.message}", err=True)
     return errors
 
 
-def _conclude(
-    found: Found, done: Collection[Leftover], consents: Collection[str], *, dry_run: bool
+def _print_summary(
+    search_result: Found,
+    removed: Collection[Leftover],
+    data_to_delete: Collection[str],
+    *,
+    dry_run: bool,
 ) -> None:
-    for one in found.leftovers:
-        if one.data and not one.blocked and one.ident not in consents:
-            click.echo(f"Kept, because it holds data; to delete it: --delete-data {one.ident}")
-    left = [one for one in found.leftovers if not dry_run or one not in done]
-    if done or left:
+    """Print which leftovers were kept for their data, and how many were removed or remain."""
+    for leftover in search_result.leftovers:
+        if leftover.data and not leftover.blocked and leftover.ident not in data_to_delete:
+            click.echo(f"Kept, because it holds data; to delete it: --delete-data {leftover.ident}")
+    remaining = [
+        leftover for leftover in search_result.leftovers if not dry_run or leftover not in removed
+    ]
+    if removed or remaining:
         verb = "Would remove" if dry_run else "Removed"
-        click.echo(f"{verb} {human_count(len(done), 'leftover')}; {len(left)} left.")
-    if found.unknown:
-        nodes = short_list(list(dict.fromkeys(one.node for one in found.unknown)))
+        click.echo(f"{verb} {human_count(len(removed), 'leftover')}; {len(remaining)} left.")
+    if search_result.unknown:
+        nodes = short_list(
+            list(dict.fromkeys(unsearched.node for unsearched in search_result.unknown))
+        )
         click.echo(f"The leftovers of {nodes} are unknown.")
-    elif not done and not left:
+    elif not removed and not remaining:
         click.echo("There are no leftovers.")

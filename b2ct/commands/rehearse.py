@@ -1,4 +1,4 @@
-"""`b2ct rehearse`: install and configure a site's servers as virtual machines, from its own key."""
+"""`b2ct rehearse`: install, deploy and verify a site on VMs that boot its USB key."""
 
 from __future__ import annotations
 
@@ -80,72 +80,78 @@ def command(
 
     steps = _STEPS[1 : _STEPS.index(until) + 1]
     login = Login(become_password=sudo_password(ask=ask_become_pass))
-    begun = time.monotonic()
-    times: list[tuple[str, float]] = []
+    started_at = time.monotonic()
+    durations: list[tuple[str, float]] = []
 
-    def note(what: str, since: float) -> None:
-        times.append((what, time.monotonic() - since))
+    def record_duration(label: str, start_time: float) -> None:
+        durations.append((label, time.monotonic() - start_time))
 
     click.get_current_context().with_resource(lock_rehearsal(site))
     click.get_current_context().with_resource(neutral_locale())
     with ProgressPrinter(unit="%") as progress:
         lab = open_rehearsal(site, nodes, vault, deploy=bool(steps), say=say, progress=progress)
         lab.sudo_password = login.become_password
-        note("create the USB key and the servers", begun)
-        times += [(f"install {name}", taken) for name, taken in install(lab, progress).items()]
+        record_duration("create the USB key and the servers", started_at)
+        durations += [
+            (f"install {name}", seconds) for name, seconds in install(lab, progress).items()
+        ]
     with ProgressPrinter(unit="nodes") as progress:
-        since = time.monotonic()
+        step_started_at = time.monotonic()
         lab.begin(progress)
-        note("start the installed servers", since)
+        record_duration("start the installed servers", step_started_at)
     if steps:
         equip(lab)
         write_inventory(lab.folder, lab.running)
-    folder = str(lab.folder / FOLDER)
+    inventory_dir = str(lab.folder / FOLDER)
     report = lab.folder / "acceptance.html"
-    failed = ""
+    failed_step = ""
     for step in steps:
-        since = time.monotonic()
+        step_started_at = time.monotonic()
         with redirect_stdout(sys.stderr if as_json else sys.stdout):
-            good = _run(step, folder, report, vault, login)
-        note(f"b2ct {step}", since)
-        if not good:
-            failed = step
+            succeeded = _run_step(step, inventory_dir, report, vault, login)
+        record_duration(f"b2ct {step}", step_started_at)
+        if not succeeded:
+            failed_step = step
             break
-    note("all", begun)
+    record_duration("all", started_at)
     if as_json:
-        rows = [{"step": what, "seconds": round(taken, 1)} for what, taken in times]
-        result = {"steps": rows, "failed": failed or None, "inventory": folder}
+        rows = [{"step": label, "seconds": round(seconds, 1)} for label, seconds in durations]
+        result = {"steps": rows, "failed": failed_step or None, "inventory": inventory_dir}
         click.echo(json.dumps(result, indent=2))
     else:
-        click.echo(table(("step", "time"), [(what, human_time(taken)) for what, taken in times]))
-    place = shlex.quote(str(site))
-    say(f"Log in:      b2ct lab ssh {place} {lab.running.guests[0].name}")
-    say(f"Remove all:  b2ct lab down {place}")
+        click.echo(
+            table(("step", "time"), [(label, human_time(seconds)) for label, seconds in durations])
+        )
+    site_arg = shlex.quote(str(site))
+    say(f"Log in:      b2ct lab ssh {site_arg} {lab.running.guests[0].name}")
+    say(f"Remove all:  b2ct lab down {site_arg}")
     if report.exists():
         say(f"Report:      {report}")
-    if failed:
-        say(f"b2ct {failed} failed. Correct the cause, and continue: b2ct rehearse {place}")
+    if failed_step:
+        say(f"b2ct {failed_step} failed. Correct the cause, and continue: b2ct rehearse {site_arg}")
         click.get_current_context().exit(EXIT_PROBLEMS)
 
 
-def _run(step: str, folder: str, report: Path, vault: VaultOptions, login: Login) -> bool:
-    """Show the command of a step, and do what it does; return whether that succeeds."""
-    words = [step, folder]
+def _run_step(
+    step: str, inventory_dir: str, report: Path, vault: VaultOptions, login: Login
+) -> bool:
+    """Print the command line of the step (deploy or verify), run it, and return its success."""
+    argv = [step, inventory_dir]
     if step == "verify":
-        words += ["--html", str(report)]
+        argv += ["--html", str(report)]
     for vault_id in vault.ids:
-        words += ["--vault-id", vault_id]
+        argv += ["--vault-id", vault_id]
     for file in vault.password_files:
-        words += ["--vault-password-file", file]
+        argv += ["--vault-password-file", file]
     if vault.ask:
-        words.append("--ask-vault-pass")
+        argv.append("--ask-vault-pass")
     if login.become_password is not None:
-        words.append("-K")
-    say(f"\n$ {shlex.join(['b2ct', *words])}")
+        argv.append("-K")
+    say(f"\n$ {shlex.join(['b2ct', *argv])}")
     if step == "verify":
-        b2ct = click.get_current_context().find_root().command
-        return not b2ct.main(words, standalone_mode=False, obj=login)
+        root_command = click.get_current_context().find_root().command
+        return not root_command.main(argv, standalone_mode=False, obj=login)
     try:
-        return deploy(Path(folder), vault, login)
+        return deploy(Path(inventory_dir), vault, login)
     except Interrupted:
         return False

@@ -1,4 +1,4 @@
-"""`b2ct restore`: bring lost control nodes back from a backup."""
+"""`b2ct restore`: restore lost control nodes from a backup."""
 
 from __future__ import annotations
 
@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING
 import click
 
 from b2ct.commands._options import consent_option
-from b2ct.commands._site import discard_option, lost_option
-from b2ct.commands._work import checked
+from b2ct.commands._site import discard_option, lost_hypervisor_option
+from b2ct.commands._work import maintenance_with_checks
 from b2ct.text.console import ProgressPrinter
 
 if TYPE_CHECKING:
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 @click.command()
-@checked
+@maintenance_with_checks
 @click.option(
     "--backup",
     default="",
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 @click.option("--only", multiple=True, metavar="PART", help="Restore only this part. Repeatable.")
 @consent_option("Replace parts that still exist on the nodes.")
 @discard_option
-@lost_option
+@lost_hypervisor_option
 def command(
     running: RunningSite,
     *,

@@ -1,4 +1,4 @@
-"""`b2ct rotate`: replace keys that the nodes have made themselves."""
+"""`b2ct rotate`: replace the keys that are generated on the nodes."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import click
 
 from b2ct.commands._options import nodes_argument
-from b2ct.commands._work import checked
+from b2ct.commands._work import maintenance_with_checks
 
 if TYPE_CHECKING:
     from b2ct.maintain.site import RunningSite
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 @click.command()
-@checked
+@maintenance_with_checks
 @click.argument(
     "what",
     type=click.Choice(["oneadmin", "host-keys", "cluster", "pair", "batch", "serveradmin"]),
@@ -48,8 +48,10 @@ def command(running: RunningSite, *, what: str, nodes: tuple[str, ...]) -> Work:
 
     if nodes and what != "host-keys":
         raise click.UsageError("NODE is only for host-keys: all nodes share the other keys")
-    plans: dict[str, Callable[[RunningSite], Work]] = {
-        "host-keys": lambda it: rotate_ssh.host_keys(it, it.known(nodes or it.site.nodes)),
+    planners: dict[str, Callable[[RunningSite], Work]] = {
+        "host-keys": lambda running_site: rotate_ssh.host_keys(
+            running_site, running_site.known(nodes or running_site.site.nodes)
+        ),
         "oneadmin": rotate_ssh.oneadmin_key,
         "cluster": rotate.cluster_key,
         "pair": rotate.pair_keys,
@@ -57,8 +59,8 @@ def command(running: RunningSite, *, what: str, nodes: tuple[str, ...]) -> Work:
         "serveradmin": rotate_serveradmin.serveradmin_password,
     }
     job = rotate.rotation(running, what, nodes)
-    if rest := only_the_check(running, job):
-        return rest
-    work = plans[what](running)
+    if remaining_work := only_the_check(running, job):
+        return remaining_work
+    work = planners[what](running)
     work.job = job
     return work

@@ -1,4 +1,4 @@
-"""`b2ct san`: check, show and grow the disks that the hypervisors share."""
+"""`b2ct san`: check, show and grow the hypervisors' shared SAN storage."""
 
 from __future__ import annotations
 
@@ -6,8 +6,8 @@ from pathlib import Path
 
 import click
 
-from b2ct.commands._site import EXIT_PROBLEMS, show_state, site_options
-from b2ct.commands._unreachable import reported_as_stage
+from b2ct.commands._site import EXIT_PROBLEMS, print_status, site_options
+from b2ct.commands._unreachable import fail_stage_if_unreachable
 from b2ct.errors import B2ctError
 from b2ct.load import LoadedSite, VaultOptions, read_site
 from b2ct.remote.fleet import Login
@@ -40,7 +40,7 @@ def check(site: Path, *, as_json: bool, login: Login, vault: VaultOptions) -> No
     Example:
       b2ct san check torino
     """
-    _play(site, "san_check", as_json=as_json, login=login, vault=vault)
+    _run_playbook(site, "san_check", as_json=as_json, login=login, vault=vault)
 
 
 @command.command()
@@ -56,7 +56,7 @@ def grow(site: Path, *, as_json: bool, login: Login, vault: VaultOptions) -> Non
     Example:
       b2ct san grow torino
     """
-    _play(site, "storage", "--tags", "san", as_json=as_json, login=login, vault=vault)
+    _run_playbook(site, "storage", "--tags", "san", as_json=as_json, login=login, vault=vault)
 
 
 @command.command()
@@ -73,31 +73,34 @@ def status(site: Path, *, as_json: bool, login: Login, vault: VaultOptions) -> N
     from b2ct.clusters import san
     from b2ct.clusters.cluster import open_members
 
-    with open_members(_with_san(site), vault, login) as members:
+    with open_members(_read_site_with_san(site), vault, login) as members:
         report = san.query_san_status(members)
-    show_state(report, as_json=as_json, good=not report.problems)
+    print_status(report, as_json=as_json, good=not report.problems)
 
 
-def _play(
-    site: Path, name: str, *extra: str, as_json: bool, login: Login, vault: VaultOptions
+def _run_playbook(
+    site: Path, playbook: str, *extra_args: str, as_json: bool, login: Login, vault: VaultOptions
 ) -> None:
-    """Run a playbook on the members, and show its progress like a deployment's."""
+    """Run a playbook on the SAN's member nodes, with a progress display; exit 1 if it fails."""
     from b2ct.deploy.session import open_session
 
-    interrupted = "Interrupted; Ansible has ended."
+    interrupt_message = "Interrupted; Ansible has ended."
     with (
-        reported_as_stage(name),
+        fail_stage_if_unreachable(playbook),
         open_session(
-            _with_san(site), f"san-{name}", vault, login, limit="san", command="san"
+            _read_site_with_san(site), f"san-{playbook}", vault, login, limit="san", command="san"
         ) as session,
     ):
-        end = session.play(name, *extra, as_json=as_json, interrupted=interrupted)
-    if not end.good:
+        stage_end = session.play(
+            playbook, *extra_args, as_json=as_json, interrupt_message=interrupt_message
+        )
+    if not stage_end.good:
         click.echo(f"Log: {session.log}", err=True)
         click.get_current_context().exit(EXIT_PROBLEMS)
 
 
-def _with_san(site: Path) -> LoadedSite:
+def _read_site_with_san(site: Path) -> LoadedSite:
+    """Read the site; raise an error if site.yml has no ``san`` section."""
     loaded = read_site(site)
     if loaded.site.san is None:
         name = loaded.site.site.name

@@ -1,4 +1,4 @@
-"""`b2ct schema`: the JSON Schema of site.yml."""
+"""`b2ct schema`: print the JSON Schema of site.yml."""
 
 from __future__ import annotations
 

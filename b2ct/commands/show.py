@@ -1,4 +1,4 @@
-"""`b2ct show`: show a site as text, picture, web page or JSON."""
+"""`b2ct show`: show a site as text, SVG, HTML or JSON."""
 
 from __future__ import annotations
 
@@ -40,19 +40,20 @@ def command(site: Path, *, form: str | None, output: Path | None, as_json: bool)
     if as_json:
         form = "json"
     elif form is None:
-        ending = output.suffix.lstrip(".").lower() if output else ""
-        form = ending if ending in FORMATS else "text"
-    write_output(output, _write(load_site(site), form))
+        extension = output.suffix.lstrip(".").lower() if output else ""
+        form = extension if extension in FORMATS else "text"
+    write_output(output, _render(load_site(site), form))
 
 
-def _write(site: Site, form: str) -> str:
+def _render(site: Site, output_format: str) -> str:
+    """Return the site's description as text, SVG, HTML or JSON."""
     from b2ct import show
 
-    if form == "json":
+    if output_format == "json":
         return show.json_text(site)
     picture = show.picture(site)
-    if form == "svg":
+    if output_format == "svg":
         return show.svg(picture)
-    if form == "html":
+    if output_format == "html":
         return show.html(picture)
     return show.text(picture, shutil.get_terminal_size((100, 24)).columns)

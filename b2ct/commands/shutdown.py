@@ -8,7 +8,7 @@ import click
 
 from b2ct.commands._duration import Duration, time_option
 from b2ct.commands._options import consent_option
-from b2ct.commands._work import planned, power_options
+from b2ct.commands._work import maintenance_command, power_options
 from b2ct.errors import B2ctError
 
 if TYPE_CHECKING:
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 @click.command()
-@planned
+@maintenance_command
 @consent_option("Required, because all VMs and nodes are powered off, and running jobs are lost.")
 @time_option(
     "--grace", "grace_s", 5, "How long a guest may take to shut down.", Duration("minutes")
@@ -65,5 +65,5 @@ def command(
         fallback_actions.append("suspend")
     if force_off:
         fallback_actions.append("poweroff-hard")
-    patience = Patience(grace_s, fallback_actions)
-    return shutdown(running, running.known(is_off), patience, limit_s)
+    policy = Patience(grace_s, fallback_actions)
+    return shutdown(running, running.known(is_off), policy, limit_s)

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import click
 
 from b2ct.commands._options import consent_option
-from b2ct.commands._work import checked, power_options
+from b2ct.commands._work import maintenance_with_checks, power_options
 
 if TYPE_CHECKING:
     from b2ct.maintain.site import RunningSite
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 
 @click.command()
-@checked
+@maintenance_with_checks
 @power_options
 @consent_option("If a node of the HA pair is off, fence it and start the other one alone.")
 def command(

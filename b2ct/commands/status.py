@@ -1,4 +1,4 @@
-"""`b2ct status`: whether a site is well, on one screen."""
+"""`b2ct status`: show a site's health on one screen."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from pathlib import Path
 
 import click
 
-from b2ct.commands._site import show_state, site_options
+from b2ct.commands._site import print_status, site_options
 from b2ct.load import VaultOptions, read_site
 from b2ct.remote.fleet import Login
 
@@ -33,4 +33,4 @@ def command(site: Path, *, as_json: bool, login: Login, vault: VaultOptions) -> 
 
     with open_site(read_site(site), vault, login) as running:
         report = status(running)
-    show_state(report, as_json=as_json, good=not report.problems)
+    print_status(report, as_json=as_json, good=not report.problems)

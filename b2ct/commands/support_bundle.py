@@ -1,4 +1,4 @@
-"""`b2ct support-bundle`: an archive for a bug report."""
+"""`b2ct support-bundle`: write an archive for a bug report."""
 
 from __future__ import annotations
 
@@ -9,8 +9,8 @@ from pathlib import Path
 import click
 
 from b2ct.commands._options import SizeType, consent_option, nodes_argument
-from b2ct.commands._site import show, site_options
-from b2ct.commands._unreachable import no_node_answers, stop
+from b2ct.commands._site import print_report, site_options
+from b2ct.commands._unreachable import detect_unreachable_site, exit_unreachable
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, read_site
 from b2ct.remote.fleet import Login, fleet
@@ -76,15 +76,15 @@ def command(
     if os.path.lexists(file) and not consent:
         raise B2ctError(f"{file} exists", "choose another name, or add --consent")
     with (
-        atomic_output(file, mode=0o600) as part,
+        atomic_output(file, mode=0o600) as temp_file,
         open_site(loaded, vault, login) as running,
         ProgressPrinter(as_json=as_json, unit="%") as progress,
     ):
-        chosen = fleet(loaded.path, nodes, vault, login) if nodes else running.fleet
-        files, problems = gather(running, chosen.targets, progress)
+        selected_fleet = fleet(loaded.path, nodes, vault, login) if nodes else running.fleet
+        files, problems = gather(running, selected_fleet.targets, progress)
         bundle = pack(file, files, problems, max_size)
-        part.write_bytes(bundle.packed)
-    silence = no_node_answers()
-    show(bundle, as_json=as_json, good=bool(silence) or not problems)
-    if silence:
-        stop(silence)
+        temp_file.write_bytes(bundle.packed)
+    unreachable = detect_unreachable_site()
+    print_report(bundle, as_json=as_json, good=bool(unreachable) or not problems)
+    if unreachable:
+        exit_unreachable(unreachable)

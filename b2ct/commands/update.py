@@ -1,4 +1,4 @@
-"""`b2ct update`: update and restart the nodes, one after the other."""
+"""`b2ct update`: install OS updates and reboot, one node at a time."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import click
 
 from b2ct.commands._options import nodes_argument
-from b2ct.commands._work import checked, moving_options, remove_workers_option
+from b2ct.commands._work import maintenance_with_checks, migration_options, remove_workers_option
 
 if TYPE_CHECKING:
     from b2ct.maintain.evacuation.drain import Moving
@@ -16,8 +16,8 @@ if TYPE_CHECKING:
 
 
 @click.command()
-@checked
-@moving_options
+@maintenance_with_checks
+@migration_options
 @remove_workers_option
 @nodes_argument()
 def command(running: RunningSite, *, nodes: tuple[str, ...], moving: Moving) -> Work:

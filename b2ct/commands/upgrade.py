@@ -1,4 +1,4 @@
-"""`b2ct upgrade`: bring OpenNebula to the version in site.yml."""
+"""`b2ct upgrade`: upgrade OpenNebula to the version in site.yml."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import click
 
 from b2ct.commands._duration import timeout_option
-from b2ct.commands._work import checked
+from b2ct.commands._work import maintenance_with_checks
 
 if TYPE_CHECKING:
     from b2ct.maintain.site import RunningSite
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 
 @click.command()
-@checked
+@maintenance_with_checks
 @timeout_option(10, "How long to wait for VMs that are starting, migrating or being saved.")
 def command(running: RunningSite, *, limit_s: float) -> Work:
     """Upgrade OpenNebula to the latest version of the release line in site.yml.

@@ -1,4 +1,4 @@
-"""`b2ct usage`: what the virtual machines have used."""
+"""`b2ct usage`: report the resource usage of VMs (accounting)."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from pathlib import Path
 
 import click
 
-from b2ct.commands._site import show, site_options
+from b2ct.commands._site import print_report, site_options
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, read_site
 from b2ct.model.services.usage import MONTH
@@ -19,11 +19,15 @@ from b2ct.text.console import say
 _FILE = click.Path(dir_okay=False, path_type=Path)
 
 
-def _month(_: click.Context, option: click.Parameter, text: str | None) -> str:
-    first = option.name == "first"
-    month = text or ("2000" if first else "2999")
+def _parse_month(_: click.Context, option: click.Parameter, text: str | None) -> str:
+    """Return the value of ``--from`` or ``--to`` as YYYY-MM.
+
+    A year alone means its first or last month. Without a value, that end of the range is open.
+    """
+    is_range_start = option.name == "first"
+    month = text or ("2000" if is_range_start else "2999")
     if month.isdigit():
-        month += "-01" if first else "-12"
+        month += "-01" if is_range_start else "-12"
     if not re.fullmatch(MONTH, month):
         raise click.BadParameter(f"{text!r} is not a month or year; write it like 2027-03 or 2027")
     return month
@@ -37,8 +41,10 @@ def _month(_: click.Context, option: click.Parameter, text: str | None) -> str:
     multiple=True,
     help="Group the rows by this. Repeatable. Default: all three.",
 )
-@click.option("--from", "first", metavar="MONTH", callback=_month, help="First month or year.")
-@click.option("--to", "last", metavar="MONTH", callback=_month, help="Last month or year.")
+@click.option(
+    "--from", "first", metavar="MONTH", callback=_parse_month, help="First month or year."
+)
+@click.option("--to", "last", metavar="MONTH", callback=_parse_month, help="Last month or year.")
 @click.option(
     "--organisation",
     multiple=True,
@@ -71,7 +77,7 @@ def command(
       b2ct usage torino --by organisation --from 2027-01 --to 2027-03
       b2ct usage torino --from 2027 --csv usage.csv --html usage.html
     """
-    from b2ct.derived.vpn import workers_node
+    from b2ct.derived.vpn import workers_vpn_node
     from b2ct.opennebula.frontend import open_cloud
     from b2ct.opennebula.usage.page import html
     from b2ct.opennebula.usage.report import KEYS, STALE_S, fetch
@@ -91,10 +97,11 @@ def command(
         )
     with open_cloud(loaded, vault, login) as (hosts, frontend):
         report = fetch(hosts, frontend.name)
-        if workers_node(loaded.site):
+        if workers_vpn_node(loaded.site):
             try:
                 report = replace(report, abroad=use_by_month(hosts))
-            except B2ctError as error:  # the queue's node does not move with a failover
+            # the batch queue's node does not fail over, so it may be down
+            except B2ctError as error:
                 say(f"warning: other clouds are left out: {error}")
     if time.time() - report.counted.timestamp() > STALE_S:
         say(f"warning: the counting has stopped; on {frontend.name}, see journalctl -u b2ct-usage")
@@ -110,4 +117,4 @@ def command(
         write_atomically(page, html(report))
         say(f"wrote {page}")
     if as_json or not (sheet or page):
-        show(report, as_json=as_json)
+        print_report(report, as_json=as_json)

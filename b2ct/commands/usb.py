@@ -1,4 +1,4 @@
-"""`b2ct usb`: make images of install keys, inspect them, and write them to USB sticks."""
+"""`b2ct usb`: build and inspect USB installer images, and write them to USB keys."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from pathlib import Path
 import click
 
 from b2ct.commands import _complete
-from b2ct.commands._media import base_option, media_options, report_made
+from b2ct.commands._media import base_option, media_options, print_new_medium
 from b2ct.commands._options import (
     SizeType,
     consent_option,
@@ -30,7 +30,7 @@ from iso_builder.keyinspect import KeyReport, inspect_key
 from iso_builder.writer import SIZE_LIMIT, WriteResult, describe, refusals, write_image
 
 _FILE = click.Path(path_type=Path)
-_STATES = {
+_INSTALL_STATE_TEXTS = {
     "installed": "installed at {time}",
     "failed": "the installation failed at {time}",
     "started": "the installation began at {time} and did not end; boot this USB key again",
@@ -101,43 +101,43 @@ def image_command(
     from b2ct.vendor.resolve import resolve_base
 
     model = load_site(site)
-    debian_image = installs_debian(model, request) and (
+    uses_debian_image = installs_debian(model, request) and (
         source == "image" or (source is None and base is None)
     )
-    if debian_image and base:
+    if uses_debian_image and base:
         raise B2ctError(
             "--base gives an ISO that installs from a mirror, not from a system image",
             "leave out --base or --from image",
         )
     secrets = load_secrets(site, model, vault)
     with ProgressPrinter(as_json=as_json) as progress:
-        if debian_image:
-            with ProgressPrinter(as_json=as_json, unit="%") as building:
-                images = choose_images(model, request, building)
-            keys, missing = fetch_keys(model, images)
-            made = make_usb_from_image(
+        if uses_debian_image:
+            with ProgressPrinter(as_json=as_json, unit="%") as image_progress:
+                images = choose_images(model, request, image_progress)
+            keys, missing_key_notes = fetch_keys(model, images)
+            new_medium = make_usb_from_image(
                 model, secrets, request, images, output, keys=keys, size=size, progress=progress
             )
         else:
-            missing = ()
-            captured = None
+            missing_key_notes = ()
+            captured_image = None
             if source == "image":
                 from b2ct.media.captured import choose_captured
 
-                captured = choose_captured(model, request)
-            medium = resolve_base(base or choose_base(model, request, kind="usb"), progress)
-            made = make_usb_image(
+                captured_image = choose_captured(model, request)
+            base_medium = resolve_base(base or choose_base(model, request, kind="usb"), progress)
+            new_medium = make_usb_image(
                 model,
                 secrets,
                 request,
-                medium,
+                base_medium,
                 output,
-                image=captured,
+                image=captured_image,
                 size=size,
                 progress=progress,
             )
-    report_made(made, as_json=as_json)
-    for reason in missing:
+    print_new_medium(new_medium, as_json=as_json)
+    for reason in missing_key_notes:
         click.echo(f"note: {reason}", err=True)
     if not as_json:
         click.echo(f"  next: b2ct usb list; b2ct usb write {output} /dev/disk/by-id/usb-…")
@@ -161,7 +161,7 @@ def inspect_command(image: Path, *, as_json: bool) -> None:
     if as_json:
         click.echo(json.dumps(asdict(report), indent=2, default=str))
     else:
-        click.echo("\n".join(_key_lines(report)))
+        click.echo("\n".join(_inspection_lines(report)))
     if report.problems:
         count = human_count(len(report.problems), "problem")
         raise B2ctError(f"{image} has {count}", "build the USB key again")
@@ -179,9 +179,11 @@ def list_command(ctx: click.Context, *, everything: bool, as_json: bool) -> None
       b2ct usb list
       b2ct usb list --all
     """
-    devices = [d for d in list_devices(_host(ctx)) if everything or d.bus == "usb"]
+    devices = [
+        device for device in list_devices(_device_host(ctx)) if everything or device.bus == "usb"
+    ]
     if as_json:
-        click.echo(json.dumps([_device_data(device) for device in devices], indent=2))
+        click.echo(json.dumps([_device_as_json(device) for device in devices], indent=2))
         return
     if not devices:
         click.echo("no USB key is plugged in")
@@ -242,21 +244,22 @@ def write_command(
         result = write_image(
             image,
             device,
-            confirm=lambda stick: _confirmed(stick, consent),
+            confirm=lambda usb_key: _confirm_usb_key(usb_key, consent),
             progress=progress,
             dry_run=dry_run,
             size_limit=max_size * 10**9,
-            host=_host(ctx),
+            host=_device_host(ctx),
         )
     if as_json:
-        click.echo(json.dumps(_result_data(result), indent=2))
+        click.echo(json.dumps(_result_as_json(result), indent=2))
     elif dry_run:
         click.echo(f"dry run: {image} would be written to {describe(result.device)}")
     else:
-        _report(image, result)
+        _print_write_result(image, result)
 
 
-def _key_lines(report: KeyReport) -> Iterator[str]:
+def _inspection_lines(report: KeyReport) -> Iterator[str]:
+    """Yield the text report of ``b2ct usb inspect``, line by line."""
     offset = human_size(report.partition_offset)
     yield f"{report.path}: {human_size(report.size)}"
     yield f"  partition: FAT{report.fat_bits} at {offset}, label {report.label}"
@@ -264,20 +267,23 @@ def _key_lines(report: KeyReport) -> Iterator[str]:
         yield "  OEMDRV: Anaconda of EL 7 and later loads /ks.cfg from it by itself"
     yield f"  BIOS: {'boots by syslinux' if report.bios else 'does not boot'}"
     yield f"  UEFI: {'boots ' + ', '.join(report.uefi) if report.uefi else 'does not boot'}"
-    for text in report.texts:
-        matches = {True: ", as in the manifest", False: ", NOT as in the manifest", None: ""}
-        yield f"  {text.path}: SHA256 {text.sha256}{matches[text.in_manifest]}"
+    for install_file in report.texts:
+        manifest_notes = {True: ", as in the manifest", False: ", NOT as in the manifest", None: ""}
+        yield (
+            f"  {install_file.path}: SHA256"
+            f" {install_file.sha256}{manifest_notes[install_file.in_manifest]}"
+        )
     # Identical copies of the menu are shown once.
     menus: dict[tuple[tuple[str, str], ...], list[str]] = {}
     for menu in report.menus:
         menus.setdefault(menu.command_lines, []).append(menu.path)
-    for lines, paths in menus.items():
+    for command_lines, paths in menus.items():
         yield f"  menu in {', '.join(paths)}:"
-        for title, line in lines:
+        for title, line in command_lines:
             yield f"    {title}"
             yield f"      {line}"
     for result in report.results:
-        yield f"  {result.node}: {_STATES[result.state].format(time=result.time)}"
+        yield f"  {result.node}: {_INSTALL_STATE_TEXTS[result.state].format(time=result.time)}"
         yield from (f"    {line}" for line in result.message)
         if result.logs:
             yield f"    logs on the USB key: {Path(result.logs[0]).parent}"
@@ -285,17 +291,20 @@ def _key_lines(report: KeyReport) -> Iterator[str]:
         yield f"  problem: {problem}"
 
 
-def _host(ctx: click.Context) -> Host:
-    """Return the machine whose devices are listed: this one, or that of the click context."""
+def _device_host(ctx: click.Context) -> Host:
+    """Return the ``Host`` whose devices to use: the click context's, else this workstation."""
     return ctx.find_object(Host) or Host()
 
 
-def _confirmed(stick: BlockDevice, phrase: str | None) -> bool:
-    """Compare model and serial number with ``phrase``, or ask for them."""
-    if phrase is not None:
-        if phrase.split() != stick.phrase.split():
+def _confirm_usb_key(usb_key: BlockDevice, consent: str | None) -> bool:
+    """Return whether the admin confirms the USB key by its model and serial number.
+
+    ``consent`` is the value of ``--consent``; a mismatch there is an error. Without it, prompt.
+    """
+    if consent is not None:
+        if consent.split() != usb_key.phrase.split():
             raise B2ctError(
-                f"--consent says {phrase!r}, but the USB key is {stick.phrase!r}",
+                f"--consent says {consent!r}, but the USB key is {usb_key.phrase!r}",
                 "look at b2ct usb list: is it the right USB key?",
             )
         return True
@@ -303,44 +312,45 @@ def _confirmed(stick: BlockDevice, phrase: str | None) -> bool:
         raise B2ctError(
             "the USB key must be confirmed, but b2ct does not run in a terminal",
             f"add --consent with its model and serial number, as b2ct usb list shows them"
-            f" ({describe(stick)})",
+            f" ({describe(usb_key)})",
         )
-    click.echo(f"All data on this USB key will be lost:\n  {describe(stick)}", err=True)
-    if stick.partitions:
-        click.echo(f"  partitions on it: {', '.join(stick.partitions)}", err=True)
-    if noted := _noted_servers(stick.path):
+    click.echo(f"All data on this USB key will be lost:\n  {describe(usb_key)}", err=True)
+    if usb_key.partitions:
+        click.echo(f"  partitions on it: {', '.join(usb_key.partitions)}", err=True)
+    if server_count := _count_recorded_servers(usb_key.path):
         click.echo(
-            f"  servers recorded on it: {noted} (b2ct discover adds them to site.yml)", err=True
+            f"  servers recorded on it: {server_count} (b2ct discover adds them to site.yml)",
+            err=True,
         )
-    typed = click.prompt(f'Type its model and serial number, "{stick.phrase}"', err=True)
-    return typed.split() == stick.phrase.split()
+    answer = click.prompt(f'Type its model and serial number, "{usb_key.phrase}"', err=True)
+    return answer.split() == usb_key.phrase.split()
 
 
-def _noted_servers(stick: Path) -> int:
-    """Return how many servers an install key has recorded; 0 for any other stick."""
+def _count_recorded_servers(usb_key: Path) -> int:
+    """Return how many servers an installer USB key has recorded; 0 for any other USB key."""
     from b2ct.discover.sources import key_records
 
     try:
-        return len(key_records(stick))
+        return len(key_records(usb_key))
     except MediaError:
         return 0
 
 
-def _report(image: Path, result: WriteResult) -> None:
-    def rate(seconds: float) -> str:
+def _print_write_result(image: Path, result: WriteResult) -> None:
+    def time_and_speed(seconds: float) -> str:
         per_second = human_size(result.written / max(seconds, 0.001))
         return f"{human_time(seconds)} ({per_second}/s)"
 
     click.echo(f"{image} is on {describe(result.device)}")
     click.echo(
-        f"  {human_size(result.written)} written in {rate(result.write_s)},"
-        f" read back and verified in {rate(result.verify_s)}"
+        f"  {human_size(result.written)} written in {time_and_speed(result.write_s)},"
+        f" read back and verified in {time_and_speed(result.verify_s)}"
     )
     if not result.partitions_reread:
         click.echo("  unplug it and plug it in again before you use it on this workstation")
 
 
-def _device_data(device: BlockDevice) -> dict[str, object]:
+def _device_as_json(device: BlockDevice) -> dict[str, object]:
     return {
         "path": str(device.path),
         "name": str(device.stable_name) if device.stable_name else None,
@@ -356,9 +366,9 @@ def _device_data(device: BlockDevice) -> dict[str, object]:
     }
 
 
-def _result_data(result: WriteResult) -> dict[str, object]:
+def _result_as_json(result: WriteResult) -> dict[str, object]:
     return {
-        "device": _device_data(result.device),
+        "device": _device_as_json(result.device),
         "written": result.written,
         "write_s": round(result.write_s, 3),
         "verify_s": round(result.verify_s, 3),

@@ -1,4 +1,4 @@
-"""`b2ct user`: list the users of OpenNebula, shut them out, and let them in again."""
+"""`b2ct user`: list, ban and unban OpenNebula users."""
 
 from __future__ import annotations
 
@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING
 import click
 
 from b2ct.commands._duration import timeout_option
-from b2ct.commands._site import show, site_options
-from b2ct.commands._work import planned
+from b2ct.commands._site import print_report, site_options
+from b2ct.commands._work import maintenance_command
 from b2ct.load import VaultOptions, read_site
 from b2ct.remote.fleet import Login
 
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from b2ct.maintain.site import RunningSite
     from b2ct.maintain.work import Work
 
-_names = click.argument("names", nargs=-1, required=True, metavar="NAME...")
+_user_names_argument = click.argument("names", nargs=-1, required=True, metavar="NAME...")
 
 
 @click.group()
@@ -46,11 +46,11 @@ def list_users(site: Path, *, as_json: bool, login: Login, vault: VaultOptions) 
     from b2ct.opennebula.accounts import AccountList, read_accounts
 
     with open_site(read_site(site), vault, login) as running, running.oned() as oned:
-        show(AccountList(read_accounts(oned)), as_json=as_json)
+        print_report(AccountList(read_accounts(oned)), as_json=as_json)
 
 
 @command.command()
-@partial(planned, urgent=True)
+@partial(maintenance_command, urgent=True)
 @click.option("--reason", default="", help="Reason for the ban, shown by b2ct user list.")
 @click.option(
     "--stop-machines",
@@ -61,7 +61,7 @@ def list_users(site: Path, *, as_json: bool, login: Login, vault: VaultOptions) 
     "--in-advance", is_flag=True, help="Allow banning LDAP users who have never logged in."
 )
 @timeout_option(10, "How long to wait for the VMs to power off.")
-@_names
+@_user_names_argument
 def ban(
     running: RunningSite,
     *,
@@ -83,21 +83,21 @@ def ban(
     """
     from b2ct.maintain.access.ban import ban
 
-    within_s = limit_s if stop_machines else None
+    stop_timeout_s = limit_s if stop_machines else None
     dry_run = click.get_current_context().params["dry_run"]
     return ban(
         running,
         names,
         reason=reason,
         in_advance=in_advance,
-        stop_within_s=within_s,
+        stop_within_s=stop_timeout_s,
         dry_run=dry_run,
     )
 
 
 @command.command()
-@planned
-@_names
+@maintenance_command
+@_user_names_argument
 def unban(running: RunningSite, *, names: tuple[str, ...]) -> Work:
     """Lift a ban. The users' old login tokens stay invalid.
 

@@ -1,4 +1,4 @@
-"""`b2ct vault`: the ansible-vault of b2ct's own environment, which need not be on the PATH."""
+"""`b2ct vault`: run the ansible-vault in b2ct's own environment, which may not be on the PATH."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ def create(site: Path, vault: VaultOptions) -> None:
     Example:
       b2ct vault create torino
     """
-    _run("create", site, vault, "--skip-tty-check")
+    _run_ansible_vault("create", site, vault, "--skip-tty-check")
 
 
 @command.command()
@@ -60,7 +60,7 @@ def edit(site: Path, vault: VaultOptions) -> None:
     Example:
       b2ct vault edit torino
     """
-    _run("edit", site, vault)
+    _run_ansible_vault("edit", site, vault)
 
 
 @command.command()
@@ -73,7 +73,7 @@ def view(site: Path, vault: VaultOptions) -> None:
     Example:
       b2ct vault view torino
     """
-    _run("view", site, vault)
+    _run_ansible_vault("view", site, vault)
 
 
 @command.command()
@@ -86,7 +86,7 @@ def encrypt(site: Path, vault: VaultOptions) -> None:
     Example:
       b2ct vault encrypt torino
     """
-    _run("encrypt", site, vault)
+    _run_ansible_vault("encrypt", site, vault)
 
 
 @command.command()
@@ -106,59 +106,83 @@ def rekey(site: Path, new: str | None, vault: VaultOptions) -> None:
       b2ct vault rekey torino
     """
     extra_args = [f"--new-vault-password-file={new}"] if new else []
-    _run("rekey", site, vault, *extra_args)
+    _run_ansible_vault("rekey", site, vault, *extra_args)
 
 
-def _file(verb: str, site: Path) -> Path:
+def _vault_file(action: str, site: Path) -> Path:
+    """Return the vault file of ``site``; it must exist, or for ``create`` must not exist."""
     file = site / VAULT_FILE
     if site.is_file() or (site.suffix in {".yml", ".yaml"} and not site.is_dir()):
         file = site.with_name(VAULT_FILE) if site.stem == "site" else site
     if not file.parent.is_dir():
         raise B2ctError(f"there is no site {site}", "name its folder, or write one with: b2ct new")
-    if verb == "create" and file.exists():
+    if action == "create" and file.exists():
         raise B2ctError(f"{file} already exists", f"change it with: b2ct vault edit {quoted(file)}")
-    if verb != "create" and not file.exists():
+    if action != "create" and not file.exists():
         raise B2ctError(
             f"{file} does not exist", f"write it with: b2ct vault create {quoted(file)}"
         )
     return file
 
 
-def _filling_editor(file: Path) -> dict[str, str]:
-    """Return the settings for an editor that starts with the site's passwords, for its vault."""
+def _prefill_editor_env(file: Path) -> dict[str, str]:
+    """Return environment variables that make the editor start with the site's passwords.
+
+    The result is empty unless ``file`` is the vault.yml next to a site.yml.
+    """
     site_file = file.with_name(SITE_FILE)
     if file.name != VAULT_FILE or not site_file.is_file():
         return {}
-    setting = editor_setting()
+    editor_command = editor_setting()
     try:
-        editor = shlex.split(setting)
-    except ValueError:  # an open quote
-        editor = []
-    if not editor or shutil.which(editor[0]) is None:
-        raise B2ctError(f"cannot run the editor {setting!r}", "set EDITOR to one, such as nano")
-    filling = [sys.executable, "-P", "-m", "b2ct.new.vault_editor", str(site_file), *editor]
-    return dict.fromkeys(("EDITOR", "ANSIBLE_EDITOR"), shlex.join(filling))
+        editor_argv = shlex.split(editor_command)
+    except ValueError:  # an unclosed quote
+        editor_argv = []
+    if not editor_argv or shutil.which(editor_argv[0]) is None:
+        raise B2ctError(
+            f"cannot run the editor {editor_command!r}", "set EDITOR to one, such as nano"
+        )
+    wrapper_argv = [
+        sys.executable,
+        "-P",
+        "-m",
+        "b2ct.new.vault_editor",
+        str(site_file),
+        *editor_argv,
+    ]
+    return dict.fromkeys(("EDITOR", "ANSIBLE_EDITOR"), shlex.join(wrapper_argv))
 
 
-def _run(verb: str, site: Path, vault: VaultOptions, *more: str) -> None:
-    file = _file(verb, site)
-    sources = [f"--vault-id={source}" for source in vault.ids]
-    sources += [f"--vault-password-file={name}" for name in vault.password_files]
-    sources += ["--ask-vault-pass"] if vault.ask else []
+def _run_ansible_vault(action: str, site: Path, vault: VaultOptions, *extra_args: str) -> None:
+    """Run ``ansible-vault ACTION`` on the site's vault file; raise an error if it fails."""
+    file = _vault_file(action, site)
+    password_args = [f"--vault-id={source}" for source in vault.ids]
+    password_args += [f"--vault-password-file={name}" for name in vault.password_files]
+    password_args += ["--ask-vault-pass"] if vault.ask else []
     environment = os.environ | ansible_locale()
-    if verb == "create":
-        environment |= _filling_editor(file)
-    # Ansible encrypts only if it has exactly one password: so one source replaces the other.
-    if sources:
+    if action == "create":
+        environment |= _prefill_editor_env(file)
+    # Ansible encrypts only with exactly one password, so options replace the environment's file.
+    if password_args:
         environment.pop("ANSIBLE_VAULT_PASSWORD_FILE", None)
-    elif ours := environment.get(PASSWORD_FILE_VARIABLE):
-        environment["ANSIBLE_VAULT_PASSWORD_FILE"] = ours
-    argv = [sys.executable, "-P", "-m", "ansible.cli.vault", verb, *sources, *more, "--", str(file)]
-    # Ctrl-C is for Ansible and the editor. If b2ct killed Ansible, the decrypted copy would stay.
-    before = signal.signal(signal.SIGINT, lambda *_: None)
+    elif b2ct_password_file := environment.get(PASSWORD_FILE_VARIABLE):
+        environment["ANSIBLE_VAULT_PASSWORD_FILE"] = b2ct_password_file
+    argv = [
+        sys.executable,
+        "-P",
+        "-m",
+        "ansible.cli.vault",
+        action,
+        *password_args,
+        *extra_args,
+        "--",
+        str(file),
+    ]
+    # Leave Ctrl-C to Ansible and the editor. Killing Ansible would leave the decrypted copy behind.
+    old_handler = signal.signal(signal.SIGINT, lambda *_: None)
     try:
-        code = subprocess.run(argv, env=environment, check=False).returncode
+        exit_code = subprocess.run(argv, env=environment, check=False).returncode
     finally:
-        signal.signal(signal.SIGINT, before)
-    if code:
-        raise B2ctError(f"cannot {verb} {file}", "the reason is in Ansible's message above")
+        signal.signal(signal.SIGINT, old_handler)
+    if exit_code:
+        raise B2ctError(f"cannot {action} {file}", "the reason is in Ansible's message above")

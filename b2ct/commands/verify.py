@@ -17,7 +17,7 @@ from b2ct.commands._options import (
     write_output,
 )
 from b2ct.commands._site_path import SitePath
-from b2ct.commands._unreachable import needs_nodes, no_node_answers, stop
+from b2ct.commands._unreachable import detect_unreachable_site, exit_unreachable, needs_nodes
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, read_site
 from b2ct.remote.fleet import Login, plain_fleet
@@ -29,32 +29,37 @@ if TYPE_CHECKING:
 EXIT_FAILED = 1
 
 
-class _Verify(click.Command):
-    """Only here ``--json`` may name a file, so it would take a site that follows it."""
+class _VerifyCommand(click.Command):
+    """A command whose ``--json [FILE]`` option does not consume the ``SITE`` that follows it."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        """Take the word after ``--json`` for the site, unless another word is that."""
-        given = self.make_parser(ctx).parse_args(list(args))[0]
-        site = given.get("site")
-        file = given.get("json_file")
-        is_taken = isinstance(file, str) and file != "-" and "--json" in args
-        if is_taken and not _is_site(site) and (_is_site(file) or not isinstance(site, str)):
+        """Treat the argument after ``--json`` as the site, unless another argument is the site."""
+        parsed = self.make_parser(ctx).parse_args(list(args))[0]
+        site = parsed.get("site")
+        json_value = parsed.get("json_file")
+        json_has_value = isinstance(json_value, str) and json_value != "-" and "--json" in args
+        if (
+            json_has_value
+            and not _is_site(site)
+            and (_is_site(json_value) or not isinstance(site, str))
+        ):
             args.insert(args.index("--json") + 1, "-")
         return super().parse_args(ctx, args)
 
 
-def _is_site(word: object) -> bool:
+def _is_site(argument: object) -> bool:
+    """Return whether a command-line argument names an existing site or Ansible inventory."""
     from b2ct.verify.plain import inventory_file
 
-    if not isinstance(word, str):
+    if not isinstance(argument, str):
         return False
-    path = SitePath().convert(word, None, None)
+    path = SitePath().convert(argument, None, None)
     if inventory_file(path):
         return True
     return path.is_file() if path.suffix == ".yml" else (path / "site.yml").is_file()
 
 
-@click.command(cls=_Verify)
+@click.command(cls=_VerifyCommand)
 @site_argument
 @nodes_argument()
 @click.option(
@@ -156,32 +161,46 @@ def command(
         limits = verify.Limits(workers=jobs, narrow=bool(only))
         report = verify.verify(model, fleet, areas, limits, progress)
     if not inventory and any(area.name == "leftovers" for area in areas):
-        silent = {check.host for check in report.failed if check.area == verify.CONNECTION}
-        asked = tuple(target for target in fleet.targets if target.name not in silent)
-        found = sources.search(model, replace(fleet, targets=asked))
-        report = replace(report, leftovers=tuple(found.leftovers), not_searched=found.unknown)
-    unreached = [one for one in report.failed if one.name == "reachable"]
-    silence = no_node_answers(ask=True) if len(unreached) == len(fleet.targets) else None
-    _print(report, json_file, quiet=quiet, is_silent=bool(silence))
+        unreachable_names = {
+            check.host for check in report.failed if check.area == verify.CONNECTION
+        }
+        reachable_targets = tuple(
+            target for target in fleet.targets if target.name not in unreachable_names
+        )
+        search_result = sources.search(model, replace(fleet, targets=reachable_targets))
+        report = replace(
+            report, leftovers=tuple(search_result.leftovers), not_searched=search_result.unknown
+        )
+    failed_logins = [check for check in report.failed if check.name == "reachable"]
+    unreachable = (
+        detect_unreachable_site(ask=True) if len(failed_logins) == len(fleet.targets) else None
+    )
+    _print_report(report, json_file, quiet=quiet, is_unreachable=bool(unreachable))
     if junit is not None:
         write_output(junit, verify.junit(report))
     if html is not None:
         write_output(html, verify.html(report, model))
         if sign is not None:
             click.echo(f"wrote {verify.sign(html, sign)}", err=True)
-    if silence:
-        stop(silence)
+    if unreachable:
+        exit_unreachable(unreachable)
     if not report.good:
         click.get_current_context().exit(EXIT_FAILED)
 
 
-def _print(report: Report, json_file: Path | None, *, quiet: bool, is_silent: bool) -> None:
+def _print_report(
+    report: Report, json_file: Path | None, *, quiet: bool, is_unreachable: bool
+) -> None:
+    """Print the report as JSON if ``json_file`` is ``-``; else as text, and write the JSON file.
+
+    The text is omitted if no node is reachable.
+    """
     from b2ct import verify
 
     if str(json_file) == "-":
         click.echo(verify.json_text(report), nl=False)
     else:
-        if not is_silent:
+        if not is_unreachable:
             click.echo(verify.text(report, verbose=not quiet), nl=False)
         if json_file is not None:
             write_output(json_file, verify.json_text(report))

@@ -1,4 +1,4 @@
-"""`b2ct vm`: try whether the cloud starts virtual machines; import and export them."""
+"""`b2ct vm`: start a test VM, and import and export VMs."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import click
 
 from b2ct.commands._duration import timeout_option
 from b2ct.commands._options import SizeType, consent_option
-from b2ct.commands._site import show, site_options
+from b2ct.commands._site import print_report, site_options
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, read_site
 from b2ct.remote.fleet import Login
@@ -66,8 +66,8 @@ def try_(
     from b2ct.opennebula.trial.vm import try_machine
 
     loaded = read_site(site)
-    chosen = template or loaded.site.opennebula.test_template
-    if chosen is None:
+    template_name = template or loaded.site.opennebula.test_template
+    if template_name is None:
         raise B2ctError(
             "no template is given",
             "add --template NAME, or set opennebula.test_template in site.yml",
@@ -76,11 +76,13 @@ def try_(
         open_cloud(loaded, vault, login) as (hosts, frontend),
         ProgressPrinter(as_json=as_json, unit="s") as progress,
     ):
-        report = try_machine(hosts, frontend, chosen, keep=keep, limit_s=limit_s, progress=progress)
-    show(report, as_json=as_json, good=report.good)
+        report = try_machine(
+            hosts, frontend, template_name, keep=keep, limit_s=limit_s, progress=progress
+        )
+    print_report(report, as_json=as_json, good=report.good)
 
 
-_copy_timeout = timeout_option(
+_copy_timeout_option = timeout_option(
     7200, "Give up if OpenNebula takes longer than this to copy one disk.", "seconds"
 )
 
@@ -137,7 +139,7 @@ _copy_timeout = timeout_option(
 @click.option(
     "--virtio", is_flag=True, help="Use the faster virtio devices. The guest must have the drivers."
 )
-@_copy_timeout
+@_copy_timeout_option
 def import_(
     site: Path,
     files: tuple[Path, ...],
@@ -189,12 +191,12 @@ def import_(
         cpu_model=cpu_model,
     )
     with (
-        open_cloud(read_site(site), vault, login) as (hosts, front),
+        open_cloud(read_site(site), vault, login) as (hosts, frontend),
         ProgressPrinter(as_json=as_json) as progress,
-        open_transfer(hosts, front, f"import-{request.name}", limit_s, progress) as transfer,
+        open_transfer(hosts, frontend, f"import-{request.name}", limit_s, progress) as transfer,
     ):
         report = import_machine(transfer, request)
-    show(report, as_json=as_json)
+    print_report(report, as_json=as_json)
 
 
 @command.command("export")
@@ -216,7 +218,7 @@ def import_(
     help="Export only this disk. Repeatable.",
 )
 @consent_option("Replace the file if it exists.")
-@_copy_timeout
+@_copy_timeout_option
 def export(
     site: Path,
     machine: str,
@@ -247,12 +249,12 @@ def export(
     from b2ct.opennebula.oned import open_oned
 
     check_target(output, replace=consent)
-    with open_cloud(read_site(site), vault, login) as (hosts, front):
-        with open_oned(hosts, front) as oned:
-            number = id_of(find(oned.pool("one.vmpool.info"), machine, "VM"))
+    with open_cloud(read_site(site), vault, login) as (hosts, frontend):
+        with open_oned(hosts, frontend) as oned:
+            vm_id = id_of(find(oned.pool("one.vmpool.info"), machine, "VM"))
         with (
             ProgressPrinter(as_json=as_json) as progress,
-            open_transfer(hosts, front, f"export-{number}", limit_s, progress) as transfer,
+            open_transfer(hosts, frontend, f"export-{vm_id}", limit_s, progress) as transfer,
         ):
-            report = export_machine(transfer, number, output, disks)
-    show(report, as_json=as_json)
+            report = export_machine(transfer, vm_id, output, disks)
+    print_report(report, as_json=as_json)

@@ -1,4 +1,4 @@
-"""`b2ct vpn`: join the virtual machines of two sites."""
+"""`b2ct vpn`: connect the VMs of two sites over a site-to-site VPN."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from pathlib import Path
 import click
 
 from b2ct.commands._options import json_option, site_argument, vault_options
-from b2ct.commands._site import show
+from b2ct.commands._site import print_report
 from b2ct.load import VaultOptions, read_site
 
 
@@ -39,4 +39,4 @@ def handover(site: Path, *, as_json: bool, vault: VaultOptions) -> None:
     """
     from b2ct.show import vpn
 
-    show(vpn.handover(read_site(site), vault), as_json=as_json)
+    print_report(vpn.handover(read_site(site), vault), as_json=as_json)

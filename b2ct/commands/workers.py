@@ -1,4 +1,4 @@
-"""`b2ct workers`: give workers to an organisation, and check that it can start them."""
+"""`b2ct workers`: provide worker VMs to an organisation, and check that it can start them."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import click
 from b2ct.commands import _complete
 from b2ct.commands._duration import timeout_option
 from b2ct.commands._options import consent_option, json_option, site_argument, vault_options
-from b2ct.commands._site import show, site_options
+from b2ct.commands._site import print_report, site_options
 from b2ct.load import VaultOptions, read_site
 from b2ct.model import Role
 from b2ct.remote.fleet import Login
@@ -61,10 +61,11 @@ def handover(
     loaded = read_site(site)
     workers = chosen(loaded.site, names)
     access = read_access(loaded, vault, login)
-    texts = (
-        Handover(loaded.site, name, one, access, with_password) for name, one in workers.items()
+    handovers = (
+        Handover(loaded.site, name, settings, access, with_password)
+        for name, settings in workers.items()
     )
-    show(Handovers(tuple(texts)), as_json=as_json)
+    print_report(Handovers(tuple(handovers)), as_json=as_json)
 
 
 @command.command()
@@ -94,9 +95,11 @@ def probe(
     workers = chosen(loaded.site, names)
     access = read_access(loaded, vault, login)
     hosts = host_sizes(loaded, vault, login)
-    HEARD.clear()  # the probe itself needs no ssh
-    found = Probes(tuple(probe(access, name, one, hosts) for name, one in workers.items()))
-    show(found, as_json=as_json, good=found.good)
+    HEARD.clear()  # ssh failures do not count: the probe itself needs no ssh
+    report = Probes(
+        tuple(probe(access, name, settings, hosts) for name, settings in workers.items())
+    )
+    print_report(report, as_json=as_json, good=report.good)
 
 
 @command.command("send-image")
@@ -148,10 +151,12 @@ def send_image(
     if url and listen:
         raise click.UsageError("with --url nothing is served; leave out --listen")
     loaded = read_site(site)
-    other = open_other(loaded, cloud, vault)
+    remote_cloud = open_other(loaded, cloud, vault)
     with ProgressPrinter(as_json=as_json) as progress:
-        sent = send(loaded.site, other, Source(url, listen, datastore, consent), limit_s, progress)
-    show(sent, as_json=as_json)
+        report = send(
+            loaded.site, remote_cloud, Source(url, listen, datastore, consent), limit_s, progress
+        )
+    print_report(report, as_json=as_json)
 
 
 @command.command()
@@ -191,7 +196,7 @@ def check(
         open_cloud(loaded, vault, login, Role.CACHE) as (hosts, frontend),
         ProgressPrinter(as_json=as_json, unit="s") as progress,
     ):
-        found = SoftwareChecks(
+        report = SoftwareChecks(
             {name: check_workers(hosts, frontend, name, limit_s, progress) for name in workers}
         )
-    show(found, as_json=as_json, good=found.good)
+    print_report(report, as_json=as_json, good=report.good)

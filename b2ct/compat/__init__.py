@@ -1,1 +1,1 @@
-"""The names of earlier releases, which keep working."""
+"""Backward compatibility: names from earlier releases that still work."""

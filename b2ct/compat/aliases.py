@@ -10,25 +10,27 @@ from b2ct.compat.old_names import Kind, old_names
 _Data = TypeVar("_Data")
 
 
-def with_old_keys(command: str, data: _Data) -> _Data:
-    """Add the old keys to a command's report, which is changed, and return it."""
-    for row in old_names(Kind.JSON_KEY):
-        name, _, path = row.within.partition(":")
-        if name != command:
+def with_old_keys(command: str, report: _Data) -> _Data:
+    """Add the JSON keys of earlier releases to a command's report, in place, and return it."""
+    for old_name in old_names(Kind.JSON_KEY):
+        command_name, _, path = old_name.within.partition(":")
+        if command_name != command:
             continue
-        for one in _objects(data, path.split(".") if path else []):
-            if row.new in one:
-                value = one[row.new]
-                one[row.old] = value if row.equals is None else value == row.equals
-    return data
+        for json_object in _objects_at_path(report, path.split(".") if path else []):
+            if old_name.new in json_object:
+                value = json_object[old_name.new]
+                json_object[old_name.old] = (
+                    value if old_name.equals is None else value == old_name.equals
+                )
+    return report
 
 
-def _objects(data: Any, path: Sequence[str]) -> Iterator[dict[str, Any]]:  # noqa: ANN401 - JSON
-    """Iterate over the objects at a path, in which ``*`` is each item of a list or an object."""
+def _objects_at_path(data: Any, path: Sequence[str]) -> Iterator[dict[str, Any]]:  # noqa: ANN401 - JSON
+    """Yield the JSON objects at a key path; ``*`` matches every item of a list or an object."""
     if not path:
         yield data
     elif path[0] == "*":
-        for part in data.values() if isinstance(data, Mapping) else data:
-            yield from _objects(part, path[1:])
+        for child in data.values() if isinstance(data, Mapping) else data:
+            yield from _objects_at_path(child, path[1:])
     elif path[0] in data:
-        yield from _objects(data[path[0]], path[1:])
+        yield from _objects_at_path(data[path[0]], path[1:])

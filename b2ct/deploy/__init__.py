@@ -1,1 +1,1 @@
-"""`b2ct deploy` and `b2ct plan`: the stages of a site through ansible-playbook."""
+"""`b2ct deploy` and `b2ct plan`: run a site's stages with ansible-playbook."""

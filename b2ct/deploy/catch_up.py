@@ -1,8 +1,9 @@
-"""Make up for the reloads that a failed or killed run has left out.
+"""Trigger the service reloads that a failed or killed run has missed.
 
-Ansible reloads a service only in the run that changes its file. So in the next run a task counts
-as changed once more if the unfinished run has written its file: its handlers and the tasks that
-look at its result then do what they would have done.
+Ansible reloads a service only in the run that changes its file. So in the next run, a task is
+reported as changed again if the unfinished run wrote its file. Its handlers, and the tasks that
+test its result, then run as they would have.
+
 See docs/reference/deployment.md, Unchanged roles.
 """
 
@@ -16,10 +17,10 @@ from pathlib import Path
 from typing import Any, Final
 
 from b2ct.deploy import ansible_patches
-from b2ct.deploy.on_host import Unfinished
+from b2ct.deploy.on_host import UnfinishedStage
 
-#: The modules that write the files that they name; others only look at them.
-WRITING: Final = frozenset(
+#: The modules that write the file named in their arguments; other modules only read it.
+FILE_WRITING_MODULES: Final = frozenset(
     {
         *("blockinfile", "copy", "file", "lineinfile", "replace", "template"),
         *("config_file", "network_stage", "node_program", "oned_conf", "openpgp_key"),
@@ -28,34 +29,41 @@ WRITING: Final = frozenset(
 )
 
 
-def counts_as_changed(hosts: Mapping[str, Unfinished], host: str, task: Any) -> bool:  # noqa: ANN401 - Ansible has no types
-    """Whether a task may have changed something on a host in the unfinished run.
+def counts_as_changed(
+    unfinished_by_host: Mapping[str, UnfinishedStage], host: str, task: Any
+) -> bool:  # noqa: ANN401 - Ansible has no types
+    """Return whether a task may have changed something on a host in the unfinished run.
 
-    Without evidence only handlers are repeated, because each of them may run at any time.
+    Where no record of written files can tell, only tasks that notify a handler count, because a
+    handler is safe to run at any time.
     """
     from ansible.playbook.handler import Handler
 
-    unfinished = hosts.get(host)
+    unfinished = unfinished_by_host.get(host)
     role = task._role.get_name().rpartition(".")[2] if task._role else ""
     if unfinished is None or isinstance(task, Handler) or role in unfinished["finished"]:
         return False
-    if task.action.rpartition(".")[2] not in WRITING:
+    if task.action.rpartition(".")[2] not in FILE_WRITING_MODULES:
         return bool(task.notify)
     path = str(task.args.get("dest") or task.args.get("path") or "")
-    # The callback plugin sees a path before it is expanded, and so knows only how it starts.
-    start, is_template, _ = path.partition("{{")
-    prefix = start if is_template else f"{path.rstrip('/')}/"
+    # The callback plugin sees a path before templating, so only its literal start is known.
+    literal_part, is_template, _ = path.partition("{{")
+    prefix = literal_part if is_template else f"{path.rstrip('/')}/"
     is_written = any(file == path or file.startswith(prefix) for file in unfinished["written"])
-    if start.startswith(tuple(f"{top}/" for top in unfinished["watched"])):
+    if literal_part.startswith(tuple(f"{watched_dir}/" for watched_dir in unfinished["watched"])):
         return is_written
     return bool(task.notify or (is_template and is_written))
 
 
-def install(record: Path) -> None:
-    """Let the Ansible of this process report such tasks as changed.
+def install(unfinished_file: Path) -> None:
+    """Patch Ansible in this process to repeat the "changed" results of an unfinished run.
 
-    :param record: a JSON file with what is unfinished on each host; usually nothing.
+    ``unfinished_file`` is a JSON file with each host's unfinished work; usually there is none.
     """
-    hosts = json.loads(record.read_bytes())
-    if hosts and not ansible_patches.mark_changed(partial(counts_as_changed, hosts)):
-        os.environ["B2CT_CATCH_UP"] = str(record)  # for the callback plugin b2ct.cloud.catch_up
+    unfinished_by_host = json.loads(unfinished_file.read_bytes())
+    if unfinished_by_host and not ansible_patches.mark_changed(
+        partial(counts_as_changed, unfinished_by_host)
+    ):
+        os.environ["B2CT_CATCH_UP"] = str(
+            unfinished_file
+        )  # for the callback plugin b2ct.cloud.catch_up

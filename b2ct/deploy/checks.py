@@ -1,7 +1,8 @@
-"""The checks of `b2ct verify` in a deployment.
+"""Run the checks of `b2ct verify` during a deployment.
 
-A failed check makes its roles run. They may not fix it, so it is asked again at the end. No role
-can fix the failure of an outside party, or a limit that is reached: these are only noted.
+A failed check makes its roles run. They may not fix it, so the check is repeated at the end. No
+role can fix an outage of an external service, or an exhausted limit: such failures only produce a
+note.
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from b2ct.deploy.receipts import CHECK_FAILS, Due
+from b2ct.deploy.receipts import CHECK_FAILS, DueRoles
 from b2ct.deploy.run import Failure
 from b2ct.load import LoadedSite
 from b2ct.remote.fleet import Fleet
@@ -23,18 +24,19 @@ if TYPE_CHECKING:
     from b2ct.verify.areas import Area
 
 #: How long a service that a role has just started may take to pass its check.
-PATIENCE_S: float = 60.0
-PAUSE_S: float = 5.0
-#: An area that takes twice as long as all others of its host: its halves run beside them.
-_SLOW: Final = "opennebula_frontend"
+RECHECK_TIMEOUT_S: float = 60.0
+RECHECK_INTERVAL_S: float = 5.0
+#: This area takes twice as long as all other areas of its host together, so it is split into two
+#: halves that run in parallel with them.
+_SLOW_AREA: Final = "opennebula_frontend"
 
 
-class Checks:
-    """The checks of one deployment.
+class DeployChecks:
+    """The checks of one deployment: they select the roles to run, and are repeated at the end.
 
-    :param unreachable: hypervisors. A check that fails because of them runs no role.
-    :param note: gets the host of such a check, and a message.
-    :param ignored: the checks that the admin has overridden.
+    ``unreachable`` names the unreachable hypervisors. A check that fails because of them runs no
+    role; ``note`` is called with its host and a message instead. ``ignored`` are the checks that
+    the admin has overridden with ``--ignore-check``.
     """
 
     def __init__(
@@ -48,127 +50,144 @@ class Checks:
         self._loaded = loaded
         self._fleet = fleet
         self._unreachable = unreachable
-        self._note = note
+        self._add_note = note
         self._ignored = ignored
         self._areas: dict[str, Area] = {}
-        #: The areas that were asked on each host.
-        self._asked: dict[str, set[str]] = {}
-        #: The checks that have failed at the beginning, by host and role.
-        self._failed: dict[tuple[str, str], list[Check]] = {}
+        #: The names of the areas that were checked on each host.
+        self._areas_by_host: dict[str, set[str]] = {}
+        #: The checks that failed before the roles ran, by host and role.
+        self._initial_failures: dict[tuple[str, str], list[Check]] = {}
 
     def failed(
-        self, sockets: Path | None, roles: Mapping[str, Collection[str]]
+        self, sockets: Path | None, roles_by_host: Mapping[str, Collection[str]]
     ) -> Mapping[tuple[str, str], str]:
-        """Check some roles of each host; return the title of a failed check by host and role."""
+        """Run the checks of each host's roles; map (host, role) to a failed check's title."""
         from b2ct import verify
 
-        self._areas = {it.name: it for it in verify.find_areas(self._loaded.path.parent, ())}
-        asked = {
-            host: {name for name, area in self._areas.items() if {*area.roles} & {*mine}}
-            for host, mine in roles.items()
+        self._areas = {area.name: area for area in verify.find_areas(self._loaded.path.parent, ())}
+        areas_by_host = {
+            host: {name for name, area in self._areas.items() if {*area.roles} & {*host_roles}}
+            for host, host_roles in roles_by_host.items()
         }
-        self._asked |= {host: self._asked.get(host, set()) | mine for host, mine in asked.items()}
-        found: dict[tuple[str, str], list[Check]] = {}
-        for check in self._run(asked, sockets):
+        self._areas_by_host |= {
+            host: self._areas_by_host.get(host, set()) | area_names
+            for host, area_names in areas_by_host.items()
+        }
+        failures: dict[tuple[str, str], list[Check]] = {}
+        for check in self._run_areas(areas_by_host, sockets):
             if self._needs_unreachable_host(check):
-                self._note(check.host, f"a check does not pass yet: {check.title}: {check.detail}")
+                self._add_note(
+                    check.host, f"a check does not pass yet: {check.title}: {check.detail}"
+                )
                 continue
-            if excuse := self._excuse(check):
-                self._note(check.host, f"a check fails ({excuse}): {check.summary}")
+            if exemption := self._exemption_reason(check):
+                self._add_note(check.host, f"a check fails ({exemption}): {check.summary}")
                 continue
-            # A host that stops answering is in no area.
+            # The failure for a host that became unreachable belongs to no area.
             area = self._areas.get(check.area)
-            checked_roles = {*roles[check.host]}
+            checked_roles = {*roles_by_host[check.host]}
             repair_roles = checked_roles & {*area.menders(check.name)} if area else checked_roles
             for role in repair_roles:
-                found.setdefault((check.host, role), []).append(check)
-        self._failed |= found
-        return {key: checks[0].title for key, checks in found.items()}
+                failures.setdefault((check.host, role), []).append(check)
+        self._initial_failures |= failures
+        return {host_and_role: checks[0].title for host_and_role, checks in failures.items()}
 
-    def again(
-        self, due: Due, without: Collection[str], *, all_stages: bool
+    def recheck(
+        self, due: DueRoles, skipped_hosts: Collection[str], *, all_stages: bool
     ) -> tuple[list[Failure], list[Failure]]:
-        """Ask the checks again that have made roles run, except on the hosts ``without``.
+        """Repeat the checks that made roles run, except on ``skipped_hosts``.
 
-        :return: those that still fail; and apart from them those that this run cannot make pass.
+        Return two lists: the checks that still fail, and the checks that this run cannot make pass.
+        Only a run of ``all_stages`` waits for failing checks, and reports any in the first list.
         """
-        stages = {
-            _key(check): role.stage
+        stage_by_check = {
+            _check_key(check): role.stage
             for role, hosts in due.items()
-            for host, why in hosts.items()
-            if why.startswith(CHECK_FAILS) and host not in without
-            for check in self._failed[host, role.name]
+            for host, reason in hosts.items()
+            if reason.startswith(CHECK_FAILS) and host not in skipped_hosts
+            for check in self._initial_failures[host, role.name]
         }
-        if not stages:
+        if not stage_by_check:
             return [], []
         say("Repeating the checks that have failed.")
-        end = time.monotonic() + PATIENCE_S
-        failed = self._still_failed(stages)
-        while urgent := [one for one in failed if all_stages and not self._can_wait(one)]:
-            if time.monotonic() >= end:
+        deadline = time.monotonic() + RECHECK_TIMEOUT_S
+        failed = self._still_failed(stage_by_check)
+        while must_pass := [
+            check for check in failed if all_stages and not self._may_still_fail(check)
+        ]:
+            if time.monotonic() >= deadline:
                 break
-            say(f"  waiting up to {human_time(end - time.monotonic())}: {urgent[0].title}")
-            time.sleep(PAUSE_S)
-            failed = self._still_failed(stages)
+            say(f"  waiting up to {human_time(deadline - time.monotonic())}: {must_pass[0].title}")
+            time.sleep(RECHECK_INTERVAL_S)
+            failed = self._still_failed(stage_by_check)
 
-        def failure(check: Check, words: str) -> Failure:
-            stage = stages.get(_key(check)) or next(reversed(stages.values()))
-            message = f"a check {words}: {check.summary}"
+        def as_failure(check: Check, verdict: str) -> Failure:
+            stage = stage_by_check.get(_check_key(check)) or next(reversed(stage_by_check.values()))
+            message = f"a check {verdict}: {check.summary}"
             return Failure(stage, check.host, check.title, message)
 
-        later = [failure(one, "does not pass yet") for one in failed if one not in urgent]
-        return [failure(one, "still fails") for one in urgent], later
+        deferred = [
+            as_failure(check, "does not pass yet") for check in failed if check not in must_pass
+        ]
+        return [as_failure(check, "still fails") for check in must_pass], deferred
 
-    def _still_failed(self, keys: Collection[tuple[str, str, str]]) -> list[Check]:
-        """Return those of some checks that fail, and the hosts that cannot be checked."""
-        asked: dict[str, set[str]] = {}
-        for host, area, _ in keys:
-            names = {area} if area in self._areas else self._asked[host]
-            asked[host] = asked.get(host, set()) | names
-        # New connections: the run may have changed the network.
-        failed = self._run(asked)
-        return [one for one in failed if _key(one) in keys or one.area not in self._areas]
+    def _still_failed(self, check_keys: Collection[tuple[str, str, str]]) -> list[Check]:
+        """Rerun the given checks; return those that fail, and failures to reach a host."""
+        areas_by_host: dict[str, set[str]] = {}
+        for host, area, _ in check_keys:
+            area_names = {area} if area in self._areas else self._areas_by_host[host]
+            areas_by_host[host] = areas_by_host.get(host, set()) | area_names
+        # Use new connections, because the run may have changed the network.
+        failed = self._run_areas(areas_by_host)
+        return [
+            check
+            for check in failed
+            if _check_key(check) in check_keys or check.area not in self._areas
+        ]
 
-    def _excuse(self, check: Check) -> str:
+    def _exemption_reason(self, check: Check) -> str:
+        """Return why a failed check should only produce a note; empty if it counts."""
         from b2ct.verify.gate import excuse
 
         return excuse(check, self._ignored)
 
     def _needs_unreachable_host(self, check: Check) -> bool:
-        """Whether a check fails for a hypervisor that is down, which no role can fix."""
+        """Return whether a check fails because a hypervisor is down, which no role can fix."""
         area = self._areas.get(check.area)
         if area is None or check.name.partition("[")[0] not in area.of_hypervisors:
             return False
-        named = self._loaded.site.nodes.keys() & re.findall(r"[\w-]+", check.detail)
-        if named:
-            return named.issubset(self._unreachable)
+        mentioned_nodes = self._loaded.site.nodes.keys() & re.findall(r"[\w-]+", check.detail)
+        if mentioned_nodes:
+            return mentioned_nodes.issubset(self._unreachable)
         groups = (self._fleet.groups.get(group, ()) for group in area.groups if group != "all")
         return any(name in members for members in groups for name in self._unreachable)
 
-    def _can_wait(self, check: Check) -> bool:
-        """Whether a check may fail although the run has done all that it can."""
+    def _may_still_fail(self, check: Check) -> bool:
+        """Return whether a check may still fail after this run has done all that it can."""
         area = self._areas.get(check.area)
         if area is None:
             return False
-        if self._excuse(check) or check.is_among(area.later):
+        if self._exemption_reason(check) or check.is_among(area.later):
             return True
-        limited = len(self._fleet.targets) < len(self._loaded.site.nodes)
-        return limited and check.is_among(area.of_others)
+        is_partial_run = len(self._fleet.targets) < len(self._loaded.site.nodes)
+        return is_partial_run and check.is_among(area.of_others)
 
-    def _run(self, asked: Mapping[str, set[str]], sockets: Path | None = None) -> Sequence[Check]:
-        """Run some areas on each host, and return the failed checks."""
+    def _run_areas(
+        self, areas_by_host: Mapping[str, set[str]], sockets: Path | None = None
+    ) -> Sequence[Check]:
+        """Run the named check areas on each host, and return the failed checks."""
         from b2ct.verify.engine import Limits, run_areas
         from b2ct.verify.model import Outcome
 
         plan = []
         for target in self._fleet.targets:
-            area_names = asked.get(target.name, ())
+            area_names = areas_by_host.get(target.name, ())
             host_areas = [
                 area
                 for area in self._areas.values()
                 if area.name in area_names and area.concerns(target.groups)
             ]
-            slow_areas = tuple(area for area in host_areas if area.name == _SLOW)
+            slow_areas = tuple(area for area in host_areas if area.name == _SLOW_AREA)
             other_areas = tuple(area for area in host_areas if area not in slow_areas)
             # The slow area is listed twice, once for each of its halves.
             batches = slow_areas, slow_areas, other_areas
@@ -179,5 +198,5 @@ class Checks:
         return [check for check in checks if check.outcome is Outcome.FAILED]
 
 
-def _key(check: Check) -> tuple[str, str, str]:
+def _check_key(check: Check) -> tuple[str, str, str]:
     return check.host, check.area, check.name

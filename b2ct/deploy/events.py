@@ -23,13 +23,13 @@ class Status(StrEnum):
 
     @property
     def bad(self) -> bool:
-        """Whether Ansible runs no further task on the host."""
+        """Whether the task failed or was unreachable, so that Ansible drops the host."""
         return self in {Status.FAILED, Status.UNREACHABLE}
 
 
 @dataclass(frozen=True)
 class Task:
-    """A task or handler, without its contents."""
+    """The name and metadata of a task or handler."""
 
     name: str
     role: str = ""
@@ -43,7 +43,7 @@ class Task:
 
 @dataclass(frozen=True)
 class Diff:
-    """One file or object before and after."""
+    """The state of one file or object before and after a change."""
 
     before: str = ""
     after: str = ""
@@ -53,29 +53,29 @@ class Diff:
 
 @dataclass(frozen=True)
 class Item:
-    """What a task does to one item; a loop has several. ``arguments`` are those of the module."""
+    """The module arguments and diffs of one loop item, or of a task without a loop."""
 
     arguments: Mapping[str, Any] = field(default_factory=dict)
     diffs: tuple[Diff, ...] = ()
 
 
 @dataclass(frozen=True)
-class PlayBegun:
-    """A play begins."""
+class PlayStarted:
+    """A play has started."""
 
     name: str
 
 
 @dataclass(frozen=True)
-class TaskBegun:
-    """A task begins, on all hosts of the play."""
+class TaskStarted:
+    """A task has started, for all hosts of the play."""
 
     task: Task
 
 
 @dataclass(frozen=True)
-class HostBegun:
-    """A host begins the task with this name, and may still skip it."""
+class HostStarted:
+    """A host has started the named task, and may still skip it."""
 
     host: str
     task: str
@@ -102,43 +102,43 @@ class Result:
     hidden: bool = False
     #: The paths among the task's arguments.
     paths: tuple[str, ...] = ()
-    #: The task ran on another host: if it is unreachable, that one is.
+    #: The task was delegated, so "unreachable" refers to the delegate, not to ``host``.
     delegated: bool = False
-    #: The task went on without another host, which did not answer.
+    #: The task needed another host, which was unreachable, and continued without it.
     missed: bool = False
     warnings: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
 class ReadOutside:
-    """A playbook of the site's own has read something that its receipts do not cover."""
+    """A custom playbook of the site has read a file or lookup that its receipts do not cover."""
 
     what: str
 
 
 @dataclass(frozen=True)
 class Recap:
-    """A playbook has ended. On the ``sound`` hosts, each failure was rescued or ignored."""
+    """A playbook has ended. On ``succeeded_hosts``, any failure was rescued or ignored."""
 
-    sound: frozenset[str]
+    succeeded_hosts: frozenset[str]
 
 
 @dataclass(frozen=True)
 class Waiting:
-    """A task tells what it is waiting for."""
+    """A running task reports what it is waiting for."""
 
     message: str
 
 
 @dataclass(frozen=True)
 class StillRunning:
-    """Ansible has reported nothing for some seconds, so a task is at work."""
+    """Ansible has reported nothing for some seconds, which means that a task is running."""
 
 
 Event = (
-    PlayBegun
-    | TaskBegun
-    | HostBegun
+    PlayStarted
+    | TaskStarted
+    | HostStarted
     | Notified
     | Result
     | ReadOutside
@@ -148,17 +148,17 @@ Event = (
 )
 
 
-def parse(line: str) -> Event | None:
-    """Return the event of a line; None for other lines."""
+def parse_event(line: str) -> Event | None:
+    """Parse a JSON line from the callback plugin; return None if it is not a known event."""
     try:
         data = json.loads(line)
     except ValueError:
         return None
     kind = data.get("event") if isinstance(data, dict) else None
     if kind in {"play", "outside"}:
-        return PlayBegun(data["name"]) if kind == "play" else ReadOutside(data["what"])
+        return PlayStarted(data["name"]) if kind == "play" else ReadOutside(data["what"])
     if kind == "start":
-        return HostBegun(data["host"], data["task"])
+        return HostStarted(data["host"], data["task"])
     if kind == "stats":
         succeeded = (
             host
@@ -166,24 +166,27 @@ def parse(line: str) -> Event | None:
             if not stats["failures"] + stats["unreachable"]
         )
         return Recap(frozenset(succeeded))
-    return _of_task(kind, data) if kind in {"task", "notify", "result"} else None
+    return _parse_task_event(kind, data) if kind in {"task", "notify", "result"} else None
 
 
-def _of_task(kind: str, data: Mapping[str, Any]) -> Event:
-    task = _made(Task, data, name=data["task"], module=data["module"].rpartition(".")[2])
+def _parse_task_event(kind: str, data: Mapping[str, Any]) -> Event:
+    """Build the event for a JSON object whose kind is ``task``, ``notify`` or ``result``."""
+    task = _from_json(Task, data, name=data["task"], module=data["module"].rpartition(".")[2])
     if kind == "task":
-        return TaskBegun(task)
+        return TaskStarted(task)
     if kind == "notify":
         return Notified(data["host"], task)
     items = tuple(
-        _made(Item, item, diffs=tuple(_made(Diff, diff) for diff in item.get("diff", ())))
+        _from_json(Item, item, diffs=tuple(_from_json(Diff, diff) for diff in item.get("diff", ())))
         for item in data.get("items", ())
     )
-    return _made(Result, data, task=task, status=Status(data["status"]), items=items)
+    return _from_json(Result, data, task=task, status=Status(data["status"]), items=items)
 
 
-def _made(kind: type[_Kind], data: Mapping[str, Any], **others: object) -> _Kind:
-    """Return an object whose fields have the values of the same names, or the ``others``."""
-    known = {name: data[name] for name in kind.__annotations__ if name in data}
-    frozen = {name: tuple(one) for name, one in known.items() if isinstance(one, list)}
-    return kind(**known | frozen | others)
+def _from_json(cls: type[_Kind], data: Mapping[str, Any], **overrides: object) -> _Kind:
+    """Build a dataclass from the matching keys of ``data``, with lists turned into tuples."""
+    field_values = {name: data[name] for name in cls.__annotations__ if name in data}
+    as_tuples = {
+        name: tuple(value) for name, value in field_values.items() if isinstance(value, list)
+    }
+    return cls(**field_values | as_tuples | overrides)

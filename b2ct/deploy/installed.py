@@ -1,4 +1,4 @@
-"""Refuse to work on nodes whose OpenNebula is not that of site.yml."""
+"""Refuse to deploy to nodes whose OpenNebula release line differs from the one in site.yml."""
 
 from __future__ import annotations
 
@@ -12,33 +12,40 @@ from b2ct.data import role_program
 from b2ct.errors import B2ctError
 from b2ct.remote.hosts import RemoteHosts
 
-#: Tells the roles that they need not ask, as they do in a playbook that runs without b2ct.
-#: Ansible would fork to evaluate the variable, which it does not for a skipped tag.
-CHECKED: Final = (
+#: Makes the roles skip their own release line check, which they need when run without b2ct. The tag
+#: is skipped too, because Ansible would otherwise fork just to evaluate the variable.
+SKIP_LINE_CHECK_ARGS: Final = (
     *("--extra-vars", '{"opennebula_repository_check_line": false}'),
     *("--skip-tags", "check_release_line"),
 )
-_REFUSED: Final = 3
+_EXIT_WRONG_LINE: Final = 3
 
 
-def question(*line: str) -> str:
-    """Return the command that prints a node's version; or compares it with a release line."""
-    name = "installed.sh"
-    return shlex.join(["sh", "-c", role_program("opennebula_repository", name), name, *line])
+def version_command(*release_line: str) -> str:
+    """Return the command that prints a node's OpenNebula version, or checks its release line."""
+    script_name = "installed.sh"
+    return shlex.join(
+        ["sh", "-c", role_program("opennebula_repository", script_name), script_name, *release_line]
+    )
 
 
-def refuse_other_line(hosts: RemoteHosts, names: Iterable[str], line: str, folder: object) -> None:
-    """Ask those of some nodes that answer.
+def refuse_wrong_release_line(
+    hosts: RemoteHosts, names: Iterable[str], release_line: str, site_folder: object
+) -> None:
+    """Check the OpenNebula release line on the named nodes; unreachable nodes are ignored.
 
-    :raises B2ctError: the site in ``folder`` needs `b2ct upgrade`.
+    :raises B2ctError: a node has another line, so the site needs `b2ct upgrade`.
     """
-    script = question(line)
-    found = defaultdict(list)
-    for name, answer in hosts.run_each(dict.fromkeys(names, script)).items():
-        if answer.code == _REFUSED:
-            found[answer.text].append(name)
-    if found:
+    script = version_command(release_line)
+    nodes_by_message = defaultdict(list)
+    for name, result in hosts.run_each(dict.fromkeys(names, script)).items():
+        if result.code == _EXIT_WRONG_LINE:
+            nodes_by_message[result.text].append(name)
+    if nodes_by_message:
         raise B2ctError(
-            "; ".join(f"{short_list(nodes)}: {why}" for why, nodes in found.items()),
-            f"run: {shlex.join(['b2ct', 'upgrade', str(folder)])}; or set opennebula.version back",
+            "; ".join(
+                f"{short_list(nodes)}: {message}" for message, nodes in nodes_by_message.items()
+            ),
+            f"run: {shlex.join(['b2ct', 'upgrade', str(site_folder)])}; or set"
+            " opennebula.version back",
         )

@@ -1,9 +1,9 @@
-"""A lock on a folder; :mod:`b2ct.deploy.site_lock` builds on it, and adds the nodes.
+"""The lock on a site's directory. :mod:`b2ct.deploy.site_lock` extends it to the nodes.
 
-The lock is a file beside site.yml, held with flock(2): the kernel releases it when the process
-ends, however it ends. The file is opened for writing, because NFS passes only such locks on to the
-server: so it works for all users and machines that share the folder. The file names the process
-that holds the lock.
+The lock is a file next to site.yml, held with flock(2): the kernel releases it when the process
+ends, for whatever reason. The file is opened for writing, because NFS passes only such locks on to
+the server. So the lock works for all users and workstations that share the directory. The file's
+content identifies the process that holds the lock.
 """
 
 from __future__ import annotations
@@ -25,15 +25,15 @@ from typing import Final
 
 from b2ct.errors import B2ctError
 
-_FILE: Final = ".b2ct-lock"
+_LOCK_FILE: Final = ".b2ct-lock"
 _MAX_BYTES: Final = 1 << 14
-#: A folder in which this user can make no file.
-_NOT_WRITABLE: Final = frozenset({errno.EACCES, errno.EPERM, errno.EROFS})
+#: The errors which mean that this user cannot create a file in a directory.
+_NOT_WRITABLE_ERRNOS: Final = frozenset({errno.EACCES, errno.EPERM, errno.EROFS})
 
 
 @dataclass(frozen=True)
 class Holder:
-    """The process that changes the nodes of a site."""
+    """The process that holds a site's lock."""
 
     user: str
     host: str
@@ -46,75 +46,79 @@ class Holder:
         return f"{self.user} since {since} (process {self.process} on {self.host}: {self.command})"
 
     def as_json(self) -> str:
-        """Return it as one line, which :func:`parse` reads."""
+        """Return the holder as one line of JSON, which :func:`parse_holder` reads."""
         return json.dumps({**asdict(self), "since": self.since.isoformat()})
 
 
-class TakenError(B2ctError):
+class LockTakenError(B2ctError):
     """Another run has the lock."""
 
     holder: Holder | None = None
 
 
-def refusal(other: Holder | None, hint: str) -> B2ctError:
-    """Return the error for a run that does not get the lock."""
-    error = TakenError(
-        "another run is changing the nodes of this site" + (f": {other}" if other else ""), hint
+def lock_taken_error(lock_holder: Holder | None, hint: str) -> B2ctError:
+    """Return the error for a run that cannot get the lock because another run holds it."""
+    error = LockTakenError(
+        "another run is changing the nodes of this site"
+        + (f": {lock_holder}" if lock_holder else ""),
+        hint,
     )
-    error.holder = other
+    error.holder = lock_holder
     return error
 
 
 @contextlib.contextmanager
 def hold(folder: Path, fallback: Path, suffix: str = "") -> Iterator[None]:
-    """Hold the lock of a site until the block ends.
+    """Hold the lock file in a site's directory until the block ends.
 
-    :param folder: the site's folder.
-    :param fallback: the folder for the lock of a user who may not write into the site's.
-    :param suffix: of the file's name, for a second lock of the same site.
-    :raises B2ctError: another run holds the lock, or the file system has none.
+    If the user cannot write to ``folder``, the file is created in ``fallback``. ``suffix`` is
+    appended to the file name, to take a second lock on the same site.
+
+    :raises B2ctError: another run holds the lock, or the file system does not support locks.
     """
     while True:
-        path, handle = _opened(folder, fallback, _FILE + suffix)
+        path, fd = _open_lock_file(folder, fallback, _LOCK_FILE + suffix)
         with contextlib.ExitStack() as stack:
-            stack.callback(os.close, handle)
-            _lock(path, handle)
-            if not _is_still(path, handle):
-                continue  # its last holder removed it after it was opened here
+            stack.callback(os.close, fd)
+            _flock_or_fail(path, fd)
+            if not _is_same_file(path, fd):
+                continue  # the previous holder deleted the file after we opened it
             try:
-                os.truncate(handle, 0)
-                os.pwrite(handle, f"{this_process().as_json()}\n".encode(), 0)
-                os.fsync(handle)
+                os.truncate(fd, 0)
+                os.pwrite(fd, f"{this_process().as_json()}\n".encode(), 0)
+                os.fsync(fd)
                 yield
                 return
             finally:
-                # Before the lock is released: otherwise another run could lock the file first.
+                # Delete the file while still holding the lock, or another run could lock it first.
                 with contextlib.suppress(OSError):
                     path.unlink()
 
 
 def holder(folder: Path) -> Holder | None:
-    """Return the process that is changing the nodes of a site, or None."""
+    """Return the process that holds the lock file in a site's directory, or None."""
     try:
-        handle = os.open(folder / _FILE, os.O_RDONLY | os.O_CLOEXEC | os.O_NOFOLLOW)
+        fd = os.open(folder / _LOCK_FILE, os.O_RDONLY | os.O_CLOEXEC | os.O_NOFOLLOW)
     except OSError:
         return None
     try:
-        fcntl.flock(handle, fcntl.LOCK_SH | fcntl.LOCK_NB)
+        fcntl.flock(fd, fcntl.LOCK_SH | fcntl.LOCK_NB)
     except BlockingIOError:
-        return _read(handle)
+        return _read_holder(fd)
     except OSError:
         return None
     finally:
-        os.close(handle)
-    return None  # a run that was killed left the file
+        os.close(fd)
+    return None  # not locked: a killed run left the file behind
 
 
-def _lock(path: Path, handle: int) -> None:
+def _flock_or_fail(path: Path, fd: int) -> None:
     try:
-        fcntl.flock(handle, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except BlockingIOError:
-        raise refusal(_read(handle), "wait until it has ended, or end it with Ctrl-C") from None
+        raise lock_taken_error(
+            _read_holder(fd), "wait until it has ended, or end it with Ctrl-C"
+        ) from None
     except OSError as error:
         raise B2ctError(
             f"cannot lock {path}: {error.strerror}",
@@ -122,60 +126,62 @@ def _lock(path: Path, handle: int) -> None:
         ) from None
 
 
-def _opened(folder: Path, fallback: Path, name: str) -> tuple[Path, int]:
-    for place in (folder, fallback):
-        path = place / name
+def _open_lock_file(folder: Path, fallback: Path, name: str) -> tuple[Path, int]:
+    """Open or create the lock file, in ``fallback`` if need be; return path and descriptor."""
+    for directory in (folder, fallback):
+        path = directory / name
         try:
-            handle = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600)
+            fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600)
         except OSError as error:
-            if place == folder and error.errno in _NOT_WRITABLE:
+            if directory == folder and error.errno in _NOT_WRITABLE_ERRNOS:
                 continue
             raise B2ctError(
                 f"cannot write {path}: {error.strerror}", "check the folder's permissions"
             ) from None
         # Another user must be able to lock the file that a killed run has left.
         with contextlib.suppress(PermissionError):
-            os.fchmod(handle, 0o666)
-        return path, handle
+            os.fchmod(fd, 0o666)
+        return path, fd
     raise AssertionError("the fallback either opens or raises")
 
 
-def _is_still(path: Path, handle: int) -> bool:
+def _is_same_file(path: Path, fd: int) -> bool:
+    """Return whether ``path`` still refers to the open file ``fd``."""
     try:
-        return os.path.samestat(path.stat(), os.fstat(handle))
+        return os.path.samestat(path.stat(), os.fstat(fd))
     except FileNotFoundError:
         return False
 
 
 def this_process() -> Holder:
-    """Return this process as the holder of a lock that it takes now."""
-    number = os.getuid()
+    """Return a ``Holder`` that describes this process, with the current time."""
+    uid = os.getuid()
     try:
-        user = os.environ.get("SUDO_USER") or pwd.getpwuid(number).pw_name
+        user = os.environ.get("SUDO_USER") or pwd.getpwuid(uid).pw_name
     except KeyError:
-        user = str(number)
+        user = str(uid)
     command = shlex.join([Path(sys.argv[0]).name, *sys.argv[1:]])
     return Holder(user, socket.gethostname(), os.getpid(), datetime.now(UTC), command)
 
 
-def _read(handle: int) -> Holder | None:
+def _read_holder(fd: int) -> Holder | None:
     try:
-        return parse(os.pread(handle, _MAX_BYTES, 0))
+        return parse_holder(os.pread(fd, _MAX_BYTES, 0))
     except OSError:
         return None
 
 
-def parse(text: str | bytes) -> Holder | None:
-    """Return the holder that a text names; None if it is empty or damaged."""
+def parse_holder(text: str | bytes) -> Holder | None:
+    """Parse a ``Holder`` from JSON; return None if the text is empty or damaged."""
     try:
         data = json.loads(text)
-        texts = {key: _printable(data[key]) for key in ("user", "host", "command")}
+        text_fields = {key: _printable(data[key]) for key in ("user", "host", "command")}
         since = datetime.fromisoformat(data["since"])
-        return Holder(process=int(data["process"]), since=since, **texts)
+        return Holder(process=int(data["process"]), since=since, **text_fields)
     except (ValueError, KeyError, TypeError):
         return None
 
 
 def _printable(text: str) -> str:
-    """Return a text without control characters: any user may have written the file."""
-    return "".join(letter for letter in str(text) if letter.isprintable())[:200]
+    """Remove control characters and limit the length: any user can write the lock file."""
+    return "".join(char for char in str(text) if char.isprintable())[:200]

@@ -1,9 +1,12 @@
-"""The program that takes the lock on the nodes, renews it, and releases it.
+"""The lock agent: a program that takes, renews and releases the site lock on the nodes.
 
-It is a process of its own, with its own session: after Ctrl-Z Ansible goes on, and so must the
-lock; after ``kill -9`` of b2ct it still releases it. It imports only the standard library, to start
-quickly. :mod:`b2ct.deploy.site_lock` writes a :class:`Request` to it, as a line of JSON, and reads
-a verdict. A second verdict means that the lock is lost. Any further input, or its end, releases it.
+It is a separate process with its own session. After Ctrl-Z Ansible keeps running, so the lock must
+still be renewed; after ``kill -9`` of b2ct, the agent still releases it. It imports only the
+standard library, to start quickly.
+
+:mod:`b2ct.deploy.site_lock` writes a :class:`Request` to it, as a line of JSON, and reads a
+verdict. A second verdict means that the lock is lost. Any further input, or end of file, releases
+the lock.
 """
 
 from __future__ import annotations
@@ -23,25 +26,31 @@ from pathlib import Path
 from typing import Any, Final, TypedDict
 
 #: Runs on a node, as root, with the lock's file as argument.
-ON_NODE: Final = Path(__file__).with_name("lock_on_node.sh").read_text("utf-8")
-_MARK: Final = "b2ct-lock"
-#: To repeat such a login could lock the account.
+NODE_SCRIPT: Final = Path(__file__).with_name("lock_on_node.sh").read_text("utf-8")
+_LINE_PREFIX: Final = "b2ct-lock"
+#: Errors after which a login is not retried, because that could lock the account.
 _REFUSED_LOGIN: Final = re.compile(r"sudo|Sorry, try again|Permission denied|Host key|Too many")
-#: What ssh says after its reason.
-_LAST_WORDS: Final = ("Disconnected from", "kex_exchange", "stdio forw", "Connection closed by UNK")
-#: How long a login, a later answer and the answer to a release may take.
-_LOGIN_S = 120.0
-_ANSWER_S = 15.0
-_RELEASE_S = 2.0
-#: How long slower nodes are waited for when most have answered, and all when the lock is only read.
+#: Lines that ssh prints after the line with the actual cause of a failure.
+_SSH_TRAILER_LINES: Final = (
+    "Disconnected from",
+    "kex_exchange",
+    "stdio forw",
+    "Connection closed by UNK",
+)
+#: Timeouts for a login, for the reply to a request, and for the reply to a release.
+_LOGIN_TIMEOUT_S = 120.0
+_REPLY_TIMEOUT_S = 15.0
+_RELEASE_TIMEOUT_S = 2.0
+#: How long to wait for slow nodes once a majority has replied, and how long to wait in total if the
+#: lock is only queried.
 _GRACE_S = 0.3
-_LOOK_S = 3.0
-_TICK_S: Final = 0.05
+_QUERY_TIMEOUT_S = 3.0
+_POLL_INTERVAL_S: Final = 0.05
 _RETRY_S: Final = 1.0
 
 
 class Node(TypedDict):
-    """The command that starts :data:`ON_NODE`, and what sudo reads first."""
+    """The ssh command that runs :data:`NODE_SCRIPT` on a node; ``typed`` is the input for sudo."""
 
     name: str
     argv: list[str]
@@ -49,9 +58,10 @@ class Node(TypedDict):
 
 
 class Request(TypedDict):
-    """``spares`` are asked if none of the ``nodes`` answers. Without ``owner``, only look.
+    """A request to take the lock on ``nodes``, or only to query it if ``owner`` is empty.
 
-    A lock of the same ``owner`` is taken over: the caller knows that its run has ended.
+    ``spares`` are used if none of the ``nodes`` replies. A lock with the same ``owner`` is taken
+    over, because the caller knows that the run which took it has ended.
     """
 
     nodes: list[Node]
@@ -62,32 +72,33 @@ class Request(TypedDict):
 
 
 def _now() -> float:
-    """Return a time that goes on while this machine is suspended."""
+    """Return a monotonic time that keeps counting while this workstation is suspended."""
     return time.clock_gettime(time.CLOCK_BOOTTIME)
 
 
-class _Link:
-    """The connection to one node, made again whenever it breaks."""
+class _NodeLink:
+    """The ssh connection to the lock script on one node; it is reopened whenever it breaks."""
 
     def __init__(self, node: Node) -> None:
         self.node = node
-        #: ``granted``, ``free``, ``other``, ``failed``; empty before the first answer.
+        #: The last reply: ``granted``, ``free``, ``other`` or ``failed``; empty before the first.
         self.answer = ""
         self.details = ""
         self.was_granted = False
         self.process: subprocess.Popen[bytes] | None = None
         self.ready = False
-        #: How many requests it has not answered yet.
+        #: The number of requests without a reply yet.
         self.pending = 0
-        #: When to connect, to renew, or to give up waiting.
-        self.due = 0.0
-        self._rest = b""
-        self._last = ""
+        #: When to reconnect, to renew the lock, or to give up waiting for a reply.
+        self.next_action_at = 0.0
+        self._partial_line = b""
+        self._last_message = ""
 
     def connect(self) -> None:
-        self._rest = b""
-        self._last = ""
-        self.due = _now() + _LOGIN_S
+        """Start ssh with the lock script, and send the input that sudo needs."""
+        self._partial_line = b""
+        self._last_message = ""
+        self.next_action_at = _now() + _LOGIN_TIMEOUT_S
         try:
             self.process = subprocess.Popen(
                 self.node["argv"],
@@ -101,10 +112,11 @@ class _Link:
         else:
             self._write(self.node["typed"])
 
-    def ask(self, request: str) -> None:
+    def send_request(self, request: str) -> None:
+        """Send a request to the lock script, and set the deadline for its reply."""
         self.pending += 1
-        self.due = _now() + _ANSWER_S
-        self._write(f"{_MARK} {request}\n")
+        self.next_action_at = _now() + _REPLY_TIMEOUT_S
+        self._write(f"{_LINE_PREFIX} {request}\n")
 
     def _write(self, text: str) -> None:
         assert self.process is not None
@@ -118,40 +130,42 @@ class _Link:
         return self.process.stdout.fileno()
 
     def read(self, renew_s: float) -> None:
-        part = os.read(self.fileno(), 1 << 16)
-        *lines, self._rest = (self._rest + part).split(b"\n")
-        for line in (raw.decode(errors="replace").strip() for raw in lines):
-            mark, _, rest = line.partition(" ")
-            if mark != _MARK:
-                if line and not (self._last and line.startswith(_LAST_WORDS)):
-                    self._last = line
-            elif rest == "ready":
+        """Process the node's output: record replies, and fail the link if the login has ended."""
+        chunk = os.read(self.fileno(), 1 << 16)
+        *lines, self._partial_line = (self._partial_line + chunk).split(b"\n")
+        for line in (raw_line.decode(errors="replace").strip() for raw_line in lines):
+            prefix, _, reply = line.partition(" ")
+            if prefix != _LINE_PREFIX:
+                if line and not (self._last_message and line.startswith(_SSH_TRAILER_LINES)):
+                    self._last_message = line
+            elif reply == "ready":
                 self.ready = True
-                self.due = 0.0
+                self.next_action_at = 0.0
             else:
-                self.answer, _, self.details = rest.partition(" ")
+                self.answer, _, self.details = reply.partition(" ")
                 self.was_granted |= self.answer == "granted"
                 self.pending -= 1
-                self.due = _now() + renew_s
-        # sudo waits for another password.
-        if not part or self._last.startswith("Sorry, try again"):
-            self.fail(self._last or "the connection was closed")
+                self.next_action_at = _now() + renew_s
+        # After "Sorry, try again", sudo would wait forever for another password.
+        if not chunk or self._last_message.startswith("Sorry, try again"):
+            self.fail(self._last_message or "the connection was closed")
 
-    def fail(self, why: str) -> None:
+    def fail(self, reason: str) -> None:
+        """Close the link, record the reason, and schedule a retry unless login was refused."""
         self.close()
         if self.answer != "other":
             self.answer = "failed"
-            self.details = why
-        hopeless = not self.was_granted and _REFUSED_LOGIN.search(why)
-        if hopeless:
-            self.due = float("inf")
+            self.details = reason
+        is_login_refused = not self.was_granted and _REFUSED_LOGIN.search(reason)
+        if is_login_refused:
+            self.next_action_at = float("inf")
         else:
             retry_delay_s = _RETRY_S if self.was_granted else 5 * _RETRY_S
-            self.due = _now() + retry_delay_s
+            self.next_action_at = _now() + retry_delay_s
 
     def close(self) -> None:
         if self.process is not None:
-            # At the end of the block its pipes are closed, which ends what sudo has started.
+            # Leaving the block closes the pipes, which ends the script that sudo started.
             with self.process, contextlib.suppress(PermissionError):
                 self.process.kill()
         self.process = None
@@ -159,114 +173,128 @@ class _Link:
         self.pending = 0
 
 
-class _Keeper:
+class _LockAgent:
+    """Takes the lock on a majority of the nodes, renews it, and releases it."""
+
     def __init__(self, request: Request) -> None:
         self._request = request
-        self._links = [_Link(node) for node in request["nodes"]]
+        self._links = [_NodeLink(node) for node in request["nodes"]]
         self._token = uuid.uuid4().hex
-        self._begun = _now()
+        self._started_at = _now()
         self._state = "trying"
         self._renew_s = request["lease_s"] / 12
 
     def verdicts(self) -> Iterator[dict[str, Any]]:
-        """Yield whether the lock is taken, and later whether it is lost."""
-        verdict = self._decide()
+        """Yield the outcome of taking the lock, and a second verdict if it is later lost."""
+        verdict = self._acquire()
         if verdict and verdict["is"] == "held":
             self._state = "running"
             for link in self._links:
                 if link.ready:
-                    self._ask(link)
+                    self._send_request(link)
             yield verdict
-            verdict = self._keep()
+            verdict = self._renew_until_lost()
         if verdict:
             self.release()
             yield verdict
 
-    def _decide(self) -> dict[str, Any] | None:  # noqa: PLR0911 - one for each outcome
-        """Take the lock or look at it; None if b2ct does not wait for that any more.
+    def _acquire(self) -> dict[str, Any] | None:  # noqa: PLR0911 - one for each outcome
+        """Take or query the lock, and return the verdict; None if b2ct has stopped waiting.
 
-        Of two runs that begin together, at most one gets most of the nodes. With fewer, a run
-        begins only if all the others have failed to answer.
+        If two runs start together, at most one gets a majority of the nodes. Without a majority, a
+        run proceeds only if the connections to all remaining nodes have failed.
         """
-        looks = not self._request["owner"]
+        is_query = not self._request["owner"]
         spares = self._request["spares"]
-        enough = float("inf")
-        while self._step():
-            if other := self._other("running"):
-                return other
-            good = [link.answer in {"granted", "free"} for link in self._links]
+        grace_deadline = float("inf")
+        while self._poll():
+            if foreign := self._foreign_lock("running"):
+                return foreign
+            approvals = [link.answer in {"granted", "free"} for link in self._links]
             # The first node breaks a tie.
-            votes = sum(good)
-            most = 2 * votes > len(good) or (2 * votes == len(good) and good[0])
-            if most:
-                enough = min(enough, _now() + _GRACE_S)
-            waits = not all(link.answer for link in self._links)
-            if looks:
-                if not waits or _now() > min(enough, self._begun + _LOOK_S):
+            votes = sum(approvals)
+            has_majority = 2 * votes > len(approvals) or (
+                2 * votes == len(approvals) and approvals[0]
+            )
+            if has_majority:
+                grace_deadline = min(grace_deadline, _now() + _GRACE_S)
+            is_waiting = not all(link.answer for link in self._links)
+            if is_query:
+                if not is_waiting or _now() > min(
+                    grace_deadline, self._started_at + _QUERY_TIMEOUT_S
+                ):
                     return {"is": "free"}
-            elif most and (not waits or _now() > enough):
+            elif has_majority and (not is_waiting or _now() > grace_deadline):
                 return {"is": "held"}
-            elif waits:
+            elif is_waiting:
                 continue
-            elif other := self._other("trying"):
-                return other
-            elif any(good):
+            elif foreign := self._foreign_lock("trying"):
+                return foreign
+            elif any(approvals):
                 return {"is": "held"}
             elif spares:
-                self._links += [_Link(node) for node in spares]
+                self._links += [_NodeLink(node) for node in spares]
                 spares = []
             else:
-                first = self._links[0]
-                return {"is": "held", "nowhere": f"{first.node['name']}: {first.details}"}
+                first_link = self._links[0]
+                return {"is": "held", "nowhere": f"{first_link.node['name']}: {first_link.details}"}
         return None
 
-    def _keep(self) -> dict[str, Any] | None:
-        """Renew the lock until it is lost; None when the run has ended.
+    def _renew_until_lost(self) -> dict[str, Any] | None:
+        """Renew the lock; return a verdict if it is lost, or None when the run has ended.
 
-        Nodes that do not answer do not end it: the run itself may have cut their network or power.
+        Unreachable nodes do not lose the lock: the run itself may have cut their network or power.
         """
-        last = _now()
-        while self._step():
-            if other := self._other("running"):
-                return other
-            if _now() - last > self._request["lease_s"] - self._renew_s:
+        last_poll_at = _now()
+        while self._poll():
+            if foreign := self._foreign_lock("running"):
+                return foreign
+            if _now() - last_poll_at > self._request["lease_s"] - self._renew_s:
                 return {"is": "expired"}
-            last = _now()
+            last_poll_at = _now()
         return None
 
-    def _other(self, state: str) -> dict[str, Any] | None:
+    def _foreign_lock(self, state: str) -> dict[str, Any] | None:
+        """Return the verdict ``other`` if a node reports another run's lock in this state."""
         for link in self._links:
             if link.answer == "other" and link.details.startswith(state):
                 # The details are "STATE AGE LEFT HOLDER"; the holder may be missing.
-                _, age, left, who = (*link.details.split(" ", 3), "")[:4]
-                return {"is": "other", "age_s": int(age), "left_s": int(left), "who": who}
+                _, age_s, remaining_s, holder = (*link.details.split(" ", 3), "")[:4]
+                return {
+                    "is": "other",
+                    "age_s": int(age_s),
+                    "left_s": int(remaining_s),
+                    "who": holder,
+                }
         return None
 
-    def _step(self) -> bool:
-        """Do what is due, and read answers; return whether b2ct still needs this program."""
+    def _poll(self) -> bool:
+        """Service the links that are due and read replies; return False once b2ct is done."""
         for link in self._links:
-            if _now() < link.due:
+            if _now() < link.next_action_at:
                 continue
             if link.process is None:
                 link.connect()
             elif link.ready and not link.pending:
-                self._ask(link)
+                self._send_request(link)
             else:
                 link.fail("no answer")
-        return self._read(sys.stdin)
+        return self._read_replies(sys.stdin)
 
-    def _read(self, *others: Any) -> bool:  # noqa: ANN401 - anything that select takes
+    def _read_replies(self, *extra_files: Any) -> bool:  # noqa: ANN401 - anything that select takes
+        """Wait briefly and read the nodes' replies; return False if an extra file is readable."""
         links = [link for link in self._links if link.process]
-        readable = select.select([*links, *others], [], [], _TICK_S)[0]
+        readable = select.select([*links, *extra_files], [], [], _POLL_INTERVAL_S)[0]
         for link in links:
             if link in readable:
                 link.read(self._renew_s)
-        return not any(other in readable for other in others)
+        return not any(file in readable for file in extra_files)
 
-    def _ask(self, link: _Link, verb: str = "") -> None:
+    def _send_request(self, link: _NodeLink, verb: str = "") -> None:
+        """Send ``verb`` to a node; by default ``look``, ``renew`` or ``take``, as required."""
         owner = self._request["owner"]
         lease_s = self._request["lease_s"]
-        who = self._request["who"]
+        holder = self._request["who"]
         if not verb:
             if not owner:
                 verb = "look"
@@ -274,38 +302,40 @@ class _Keeper:
                 verb = "renew"
             else:
                 verb = "take"
-        age_s = int(_now() - self._begun)
-        link.ask(f"{verb} {self._token} {owner or '-'} {self._state} {lease_s} {age_s} {who}")
+        age_s = int(_now() - self._started_at)
+        link.send_request(
+            f"{verb} {self._token} {owner or '-'} {self._state} {lease_s} {age_s} {holder}"
+        )
 
     def release(self) -> None:
-        """Release the lock on the nodes that answer; on the others it expires."""
-        asked = [link for link in self._links if link.ready and self._request["owner"]]
-        for link in asked:
-            self._ask(link, "release")
-        end = _now() + _RELEASE_S
-        while any(link.pending for link in asked) and _now() < end:
-            self._read()
-        # The site's other lock may need this login for its own release: ssh waits for that.
-        for process in [link.process for link in asked if link.process]:
+        """Release the lock on the reachable nodes; on the other nodes it expires."""
+        ready_links = [link for link in self._links if link.ready and self._request["owner"]]
+        for link in ready_links:
+            self._send_request(link, "release")
+        deadline = _now() + _RELEASE_TIMEOUT_S
+        while any(link.pending for link in ready_links) and _now() < deadline:
+            self._read_replies()
+        # Let ssh end by itself: the site's second lock may share this connection for its release.
+        for process in [link.process for link in ready_links if link.process]:
             with contextlib.suppress(subprocess.TimeoutExpired):
-                process.communicate(timeout=max(end - _now(), 0))
+                process.communicate(timeout=max(deadline - _now(), 0))
         for link in self._links:
             link.close()
 
 
 def main() -> None:
-    """Serve one request."""
-    # What ends b2ct must leave this program the time to release the lock.
-    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
-        signal.signal(number, lambda *_: None)
+    """Read one request from stdin, and write the verdicts to stdout."""
+    # Ignore the signals that end b2ct, so that this program has time to release the lock.
+    for signal_number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+        signal.signal(signal_number, lambda *_: None)
     if line := sys.stdin.readline():
-        keeper = _Keeper(json.loads(line))
+        agent = _LockAgent(json.loads(line))
         try:
-            for verdict in keeper.verdicts():
+            for verdict in agent.verdicts():
                 with contextlib.suppress(BrokenPipeError):
                     os.write(sys.stdout.fileno(), f"{json.dumps(verdict)}\n".encode())
         finally:
-            keeper.release()
+            agent.release()
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""Mitogen: one Python stays on each host, in place of several calls of ssh for each task."""
+"""Mitogen support: one Python process stays on each host, instead of several ssh calls per task."""
 
 from __future__ import annotations
 
@@ -7,9 +7,9 @@ from collections.abc import Collection
 from importlib import resources
 from typing import Final
 
-#: What must work on every host before a run relies on Mitogen; it changes nothing. Mitogen cannot
-#: start a module again in another Python, as apt and dnf do if theirs lacks their library.
-_TRIAL: Final = """\
+#: A read-only playbook that must pass on every host before a run relies on Mitogen. Mitogen cannot
+#: respawn a module in another Python, which apt and dnf do if their library is missing.
+_PROBE_PLAYBOOK: Final = """\
 - name: Try Mitogen
   hosts: HOSTS
   become: true
@@ -28,19 +28,19 @@ _TRIAL: Final = """\
 """
 
 
-def trial(hosts: Collection[str]) -> str:
-    """Return the playbook that fails if Mitogen cannot be used on one of some hosts."""
-    return _TRIAL.replace("HOSTS", json.dumps(sorted(hosts)))
+def probe_playbook(hosts: Collection[str]) -> str:
+    """Return a playbook that fails if Mitogen does not work on one of the hosts."""
+    return _PROBE_PLAYBOOK.replace("HOSTS", json.dumps(sorted(hosts)))
 
 
-def settings() -> dict[str, str]:
-    """Return the environment in which Ansible uses Mitogen."""
+def mitogen_environment() -> dict[str, str]:
+    """Return the environment variables that make Ansible use Mitogen."""
     package = resources.files("ansible_mitogen")
     return {
         "ANSIBLE_STRATEGY": "mitogen_linear",
         "ANSIBLE_STRATEGY_PLUGINS": str(package / "plugins" / "strategy"),
-        # At lower levels it logs the arguments of modules, those of no_log tasks included.
+        # At lower levels Mitogen logs module arguments, even those of no_log tasks.
         "MITOGEN_LOG_LEVEL": "warning",
-        # It has 32 threads, of which one runs at a time; glibc would keep a heap for each.
+        # Mitogen has 32 threads, but only one runs at a time; glibc would keep a heap for each.
         "MALLOC_ARENA_MAX": "1",
     }

@@ -1,7 +1,7 @@
-"""The part of the receipts that runs on a host, as root, with the Python that Ansible uses there.
+"""Read and write role receipts on a host. Runs there as root, with the Python that Ansible uses.
 
-It takes a request as a JSON object in its argument, and prints the answer as one.
-:mod:`b2ct.deploy.receipts` sends this file and its requests.
+The argument is a request as a JSON object, and the reply is printed as JSON.
+:mod:`b2ct.deploy.receipts` sends this file and the requests.
 """
 
 from __future__ import annotations
@@ -19,75 +19,93 @@ from typing import Any, TypedDict
 
 Receipts = dict[str, dict[str, Any]]
 
-#: A text, because b2ct 0.2.0 looks into every value of the file, and fails at a number.
+#: A string, because b2ct 0.2.0 inspects every value in the file, and fails on a number.
 FORMAT = "1"
 
 
-class Unfinished(TypedDict):
-    """What a run that did not end has done in a stage."""
+class UnfinishedStage(TypedDict):
+    """What a failed or killed run did on a host during a stage."""
 
-    #: The folders of which it is known, and the files in them that were written or removed.
+    #: The watched directories, and the files in them that the run wrote or removed.
     watched: list[str]
     written: list[str]
-    #: The roles that have nothing to make up for.
+    #: The roles that ran to their end, and so have no missed reloads.
     finished: list[str]
 
 
-def answer(request: dict[str, Any]) -> dict[str, Any]:
-    """Carry out a request; ``file`` is where the receipts are, ``do`` is read, look or write.
+def handle_request(request: dict[str, Any]) -> dict[str, Any]:
+    """Execute a request: ``do`` is read, look or write, and ``file`` holds the receipts.
 
-    A write can end one stage, with ``receipts`` or ``unmark``, and begin the ``roles`` of another.
-    If a newer b2ct has written the file, nothing is changed, and the answer is its ``format``.
+    A write can end one stage, with ``receipts`` or ``unmark``, and start the ``roles`` of the next.
+    A look is a write that changes nothing. If a newer b2ct wrote the file, nothing is changed, and
+    the reply only gives the file's ``format``.
     """
-    file = Path(request["file"])
+    receipts_file = Path(request["file"])
     roles = request.get("roles", [])
-    before = file.with_name(f"{file.stem}-before-{request.get('stage')}.json")
+    snapshot_file = receipts_file.with_name(
+        f"{receipts_file.stem}-before-{request.get('stage')}.json"
+    )
     with ExitStack() as stack:
         if request["do"] == "write":
-            file.parent.mkdir(parents=True, exist_ok=True)
-            folder = os.open(file.parent, os.O_RDONLY)
-            stack.callback(os.close, folder)
-            # Another run may have lost the site's lock without having noticed it yet.
-            fcntl.flock(folder, fcntl.LOCK_EX)
-        receipts = read(file)
-        mark = {"run": request["run"]}
+            receipts_file.parent.mkdir(parents=True, exist_ok=True)
+            folder_fd = os.open(receipts_file.parent, os.O_RDONLY)
+            stack.callback(os.close, folder_fd)
+            # Another run may have lost the site lock, and not noticed that yet.
+            fcntl.flock(folder_fd, fcntl.LOCK_EX)
+        receipts = read_json(receipts_file)
+        in_progress_mark = {"run": request["run"]}
         if str(version := receipts.pop("format", FORMAT)) != FORMAT:
             return {"format": version}
         if request["do"] == "read":
             used = used_roles(receipts, request.get("traces", {}))
-            return {**about_host(), "receipts": checked(receipts), "used": used}
+            return {**host_fingerprint(), "receipts": summarise_receipts(receipts), "used": used}
         for role in request.get("unmark", ()):
             receipts.pop(role, None)
-        for role, (hashed, paths) in request.get("receipts", {}).items():
-            # If another run has begun this role since, nobody knows what it has left.
-            if receipts.pop(role, None) == mark and hashed:
-                files = {path: state(path) for path in paths}
-                receipts[role] = {"hash": hashed, "files": files, "time": time.time()}
-        found = unfinished(receipts, before, roles)
+        for role, (role_hash, paths) in request.get("receipts", {}).items():
+            # Write no receipt if another run has started this role since: its outcome is unknown.
+            if receipts.pop(role, None) == in_progress_mark and role_hash:
+                files = {path: file_state(path) for path in paths}
+                receipts[role] = {"hash": role_hash, "files": files, "time": time.time()}
+        unfinished_work = unfinished_stage(receipts, snapshot_file, roles)
         if request["do"] == "write":
-            if roles and found is None:
-                write(before, {top: files_in(top) for top in request["watched"]})
-            write(file, {"format": FORMAT, **receipts, **dict.fromkeys(roles, mark)})
-            os.fsync(folder)
-    return {"unfinished": found}
+            if roles and unfinished_work is None:
+                write_json(
+                    snapshot_file,
+                    {directory: snapshot_tree(directory) for directory in request["watched"]},
+                )
+            write_json(
+                receipts_file,
+                {"format": FORMAT, **receipts, **dict.fromkeys(roles, in_progress_mark)},
+            )
+            os.fsync(folder_fd)
+    return {"unfinished": unfinished_work}
 
 
-def unfinished(receipts: Receipts, snapshot: Path, roles: list[str]) -> Unfinished | None:
-    """Return what was written since the first run that began one of the roles and did not end."""
+def unfinished_stage(
+    receipts: Receipts, snapshot: Path, roles: list[str]
+) -> UnfinishedStage | None:
+    """Return the files changed since the first unfinished run of one of the roles started.
+
+    The result is None if none of the roles has an in-progress mark.
+    """
     finished = [role for role in roles if "run" not in receipts.get(role, {})]
     if finished == roles:
         return None
-    before = read(snapshot)
+    old_snapshot = read_json(snapshot)
     written = []
-    for top, then in before.items():
-        now = files_in(top)
-        written += [path for path in {*then, *now} if then.get(path) != now.get(path)]
-    names = [role.rpartition("/")[2] for role in finished]
-    return {"watched": list(before), "written": sorted(written), "finished": names}
+    for directory, old_states in old_snapshot.items():
+        new_states = snapshot_tree(directory)
+        written += [
+            path
+            for path in {*old_states, *new_states}
+            if old_states.get(path) != new_states.get(path)
+        ]
+    finished_names = [role.rpartition("/")[2] for role in finished]
+    return {"watched": list(old_snapshot), "written": sorted(written), "finished": finished_names}
 
 
 def used_roles(receipts: Receipts, traces: dict[str, list[str]]) -> list[str]:
-    """Return the roles that have left one of their traces here, or have not run to their end."""
+    """Return the roles that are unfinished, or whose ``traces`` (file globs) exist here."""
     return [
         role
         for role, patterns in traces.items()
@@ -95,36 +113,46 @@ def used_roles(receipts: Receipts, traces: dict[str, list[str]]) -> list[str]:
     ]
 
 
-def files_in(top: str) -> dict[str, Any]:
-    """Return the state of everything below a folder. Times would mislead when the clock is set."""
-    paths = (f"{at}/{name}" for at, folders, files in os.walk(top) for name in (*folders, *files))
-    return {path: state(path) for path in paths}
+def snapshot_tree(directory: str) -> dict[str, Any]:
+    """Return the state of every path below a directory, for a later comparison.
+
+    Comparing file times with the run's start would be wrong if the clock is set meanwhile.
+    """
+    paths = (
+        f"{parent}/{name}"
+        for parent, folders, files in os.walk(directory)
+        for name in (*folders, *files)
+    )
+    return {path: file_state(path) for path in paths}
 
 
-def about_host() -> dict[str, Any]:
-    """Return what other hosts know this one by, and what else roles find out about a system."""
-    keys = sorted(Path("/etc/ssh").glob("ssh_host_*_key.pub"))
-    sizes = {}
-    for line in text("/etc/fstab").splitlines():
+def host_fingerprint() -> dict[str, Any]:
+    """Return the host's identity (ID, ssh keys) and system (OS, CPU type, mount sizes)."""
+    host_key_files = sorted(Path("/etc/ssh").glob("ssh_host_*_key.pub"))
+    filesystem_sizes = {}
+    for line in read_or_empty("/etc/fstab").splitlines():
         fields = line.partition("#")[0].split()
         if len(fields) > 1 and os.path.ismount(fields[1]):
             mount_point = fields[1]
-            found = os.statvfs(mount_point)
-            sizes[mount_point] = found.f_blocks * found.f_frsize
+            fs_stat = os.statvfs(mount_point)
+            filesystem_sizes[mount_point] = fs_stat.f_blocks * fs_stat.f_frsize
     return {
-        "identity": [text("/etc/machine-id"), *(text(key) for key in keys)],
-        "system": [text("/etc/os-release"), os.uname().machine, sizes],
+        "identity": [
+            read_or_empty("/etc/machine-id"),
+            *(read_or_empty(key) for key in host_key_files),
+        ],
+        "system": [read_or_empty("/etc/os-release"), os.uname().machine, filesystem_sizes],
     }
 
 
-def checked(receipts: Receipts) -> Receipts:
-    """Return each receipt with its files' names, and the first that is not as the role left it."""
+def summarise_receipts(receipts: Receipts) -> Receipts:
+    """Return each receipt's hash, time and paths, and the first path that has changed since."""
     summaries = {}
     for role, receipt in receipts.items():
         if "hash" not in receipt:
             continue  # an in-progress mark
         files = receipt["files"]
-        changed_paths = (path for path, recorded in files.items() if state(path) != recorded)
+        changed_paths = (path for path, recorded in files.items() if file_state(path) != recorded)
         summaries[role] = {
             "hash": receipt["hash"],
             "time": receipt.get("time", 0),
@@ -134,46 +162,46 @@ def checked(receipts: Receipts) -> Receipts:
     return summaries
 
 
-def state(path: str) -> list[int] | None:
-    """Return what changes with a file; None if there is none. Its content could be a secret."""
+def file_state(path: str) -> list[int] | None:
+    """Return metadata that reveals changes, not content, which may be secret; None if absent."""
     try:
-        found = os.lstat(os.path.expanduser(path))  # noqa: PTH111 - Path takes most of the time
+        info = os.lstat(os.path.expanduser(path))  # noqa: PTH111 - Path takes most of the time
     except OSError:
         return None
-    owner = [found.st_mode, found.st_uid, found.st_gid]
-    if stat.S_ISDIR(found.st_mode):
-        return owner
-    return [*owner, found.st_ino, found.st_size, found.st_ctime_ns]
+    mode_and_owner = [info.st_mode, info.st_uid, info.st_gid]
+    if stat.S_ISDIR(info.st_mode):
+        return mode_and_owner
+    return [*mode_and_owner, info.st_ino, info.st_size, info.st_ctime_ns]
 
 
-def text(path: str | Path) -> str:
-    """Return the content of a file; an empty text if there is none."""
+def read_or_empty(path: str | Path) -> str:
+    """Return a file's content, or an empty string if it cannot be read."""
     try:
         return Path(path).read_text(encoding="utf-8")
     except OSError:
         return ""
 
 
-def read(file: Path) -> Receipts:
-    """Return what a file has; nothing if it is damaged."""
+def read_json(file: Path) -> Receipts:
+    """Return the JSON object in a file; an empty one if the file is missing or damaged."""
     try:
-        receipts = json.loads(text(file) or "{}")
+        content = json.loads(read_or_empty(file) or "{}")
     except ValueError:
         return {}
-    return receipts if isinstance(receipts, dict) else {}
+    return content if isinstance(content, dict) else {}
 
 
-def write(file: Path, receipts: dict[str, Any]) -> None:
-    """Replace the receipts, so that they are whole after a power failure, too."""
-    part = file.with_suffix(".part")
-    handle = os.open(part, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
-    with os.fdopen(handle, "w", encoding="utf-8") as stream:
-        stream.write(json.dumps(receipts))
+def write_json(file: Path, content: dict[str, Any]) -> None:
+    """Replace a JSON file atomically, so that it is intact even after a power failure."""
+    temp_file = file.with_suffix(".part")
+    fd = os.open(temp_file, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
+    with os.fdopen(fd, "w", encoding="utf-8") as stream:
+        stream.write(json.dumps(content))
         stream.flush()
         os.fsync(stream.fileno())
-    part.replace(file)
+    temp_file.replace(file)
 
 
 def main() -> None:
-    """Print the answer to the request."""
-    print(json.dumps(answer(json.loads(sys.argv[1]))))
+    """Handle the request in the first argument, and print the reply as JSON."""
+    print(json.dumps(handle_request(json.loads(sys.argv[1]))))

@@ -1,7 +1,7 @@
-"""What the playbooks of a site's own depend on.
+"""Track the inputs of a site's custom playbooks.
 
-They declare nothing, and can include and read anything. So their receipts cover the whole folder
-of the site, and a run that has read anything else on this machine gets none.
+These playbooks declare no inputs, and can include and read anything. So their receipts cover the
+site's whole directory, and a run that reads anything else on this workstation gets no receipt.
 """
 
 from __future__ import annotations
@@ -17,13 +17,15 @@ from typing import Final
 
 from b2ct.deploy import ansible_patches
 
-#: The variable of the environment with the site's folder, which lets Ansible watch its reading.
-WATCH: Final = "B2CT_WATCH_FOLDER"
-_IGNORED: Final = frozenset({".git", ".hg", ".svn", "__pycache__", ".b2ct-lock", ".b2ct-lock-work"})
-#: Of a larger file, such as a medium, the time of change stands for the content.
-_LARGE: Final = 8 << 20
-#: Lookups whose result follows from their arguments, from variables, or from files that are seen.
-_PURE: Final = frozenset(
+#: The environment variable with the site's directory. If it is set, Ansible's reads are tracked.
+WATCH_ENV_VAR: Final = "B2CT_WATCH_FOLDER"
+_IGNORED_NAMES: Final = frozenset(
+    {".git", ".hg", ".svn", "__pycache__", ".b2ct-lock", ".b2ct-lock-work"}
+)
+#: For a larger file, such as an ISO, the modification time is hashed instead of the content.
+_MAX_HASHED_BYTES: Final = 8 << 20
+#: Lookups whose result depends only on their arguments, on variables, or on tracked files.
+_PURE_LOOKUPS: Final = frozenset(
     {
         *("dict", "file", "first_found", "indexed_items", "inventory_hostnames", "items", "list"),
         *("nested", "sequence", "subelements", "template", "together", "varnames", "vars"),
@@ -33,62 +35,75 @@ _PURE: Final = frozenset(
 
 
 def folder_digest(folder: Path) -> str:
-    """Return a hash of the files in a folder, also of those behind links."""
+    """Return a hash of all files below a directory, following symbolic links."""
     digest = hashlib.sha256()
-    for file in _files(folder, set()):
+    for file in _walk_files(folder, set()):
         digest.update(os.fsencode(f"{file.relative_to(folder)}\0"))
         with contextlib.suppress(OSError):  # Ansible cannot read it either
-            found = file.stat()
-            large = found.st_size > _LARGE
-            digest.update(f"{found.st_size} {found.st_mode & 0o100}\0".encode())
-            digest.update(str(found.st_mtime_ns).encode() if large else file.read_bytes())
+            info = file.stat()
+            is_large = info.st_size > _MAX_HASHED_BYTES
+            digest.update(f"{info.st_size} {info.st_mode & 0o100}\0".encode())
+            digest.update(str(info.st_mtime_ns).encode() if is_large else file.read_bytes())
     return digest.hexdigest()
 
 
-def _files(folder: Path, seen: set[Path]) -> Iterator[Path]:
-    if folder.resolve() in seen or (folder / "pyvenv.cfg").exists():
+def _walk_files(folder: Path, visited: set[Path]) -> Iterator[Path]:
+    """Yield the files below a directory in order; skip link loops, VCS data and virtualenvs."""
+    if folder.resolve() in visited or (folder / "pyvenv.cfg").exists():
         return
-    seen.add(folder.resolve())
+    visited.add(folder.resolve())
     with contextlib.suppress(PermissionError):
-        for path in sorted(one for one in folder.iterdir() if one.name not in _IGNORED):
+        for path in sorted(entry for entry in folder.iterdir() if entry.name not in _IGNORED_NAMES):
             if path.is_dir():
-                yield from _files(path, seen)
+                yield from _walk_files(path, visited)
             elif path.is_file():
                 yield path
 
 
-def watch(folder: str, covered: Sequence[str]) -> None:
-    """Let the Ansible of this process report what it reads outside of a folder, as events.
+def report_outside_reads(folder: str, also_allowed: Sequence[str]) -> None:
+    """Make Ansible in this process emit an event for each input outside ``folder``.
 
-    ``covered`` are further folders that need no report.
+    Reads from the directories in ``also_allowed``, and from Ansible's own, are not reported.
     """
     ansible = import_module("ansible")
-    tops = [
+    allowed_dirs = [
         folder,
-        *covered,
+        *also_allowed,
         *ansible.__path__,
         import_module("ansible.constants").DEFAULT_LOCAL_TMP,
     ]
-    known = {form(Path(top)) for top in tops for form in (Path.resolve, _normal)}
-    events = int(os.environ["B2CT_EVENTS_FD"])
+    allowed_roots = {
+        normalise(Path(directory))
+        for directory in allowed_dirs
+        for normalise in (Path.resolve, _normalised_path)
+    }
+    events_fd = int(os.environ["B2CT_EVENTS_FD"])
 
-    def report(what: str) -> None:
+    def report(description: str) -> None:
         with contextlib.suppress(OSError):
-            os.write(events, json.dumps({"event": "outside", "what": what}).encode() + b"\n")
+            os.write(
+                events_fd, json.dumps({"event": "outside", "what": description}).encode() + b"\n"
+            )
 
-    def file(path: object) -> None:
+    def on_file(path: object) -> None:
+        """Report a file that Ansible has read, unless it is in an allowed directory."""
         if isinstance(path, str | bytes):
-            name = _normal(Path(os.fsdecode(path)))
-            if known.isdisjoint([name, *name.parents]):
-                report(str(name))
+            normalised = _normalised_path(Path(os.fsdecode(path)))
+            if allowed_roots.isdisjoint([normalised, *normalised.parents]):
+                report(str(normalised))
 
-    def lookup(name: str) -> None:
-        if name.removeprefix("ansible.builtin.").removeprefix("ansible.legacy.") not in _PURE:
+    def on_lookup(name: str) -> None:
+        """Report a lookup whose result may depend on something that is not tracked."""
+        if (
+            name.removeprefix("ansible.builtin.").removeprefix("ansible.legacy.")
+            not in _PURE_LOOKUPS
+        ):
             report(f"the lookup {name}")
 
-    if not ansible_patches.watch_reads(file, lookup):
+    if not ansible_patches.watch_reads(on_file, on_lookup):
         report("files that b2ct cannot track with this release of ansible-core")
 
 
-def _normal(path: Path) -> Path:
+def _normalised_path(path: Path) -> Path:
+    """Return the absolute path without ``..``, but do not resolve symbolic links."""
     return Path(os.path.normpath(path.absolute()))

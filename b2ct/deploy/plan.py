@@ -9,15 +9,15 @@ from enum import IntEnum
 from typing import TextIO
 
 from b2ct.changes.report import ChangedSetting
-from b2ct.deploy.description import SERVICES, WITH_ENTRIES, describe
+from b2ct.deploy.description import MULTI_OBJECT_MODULES, SERVICE_MODULES, describe
 from b2ct.deploy.events import Diff, Event, Item, Notified, Result, Status, Task
 from b2ct.deploy.run import Failure, Outcome, StageEnd
-from b2ct.deploy.view import Lines, Live
+from b2ct.deploy.view import LineView, LiveView
 from b2ct.leftovers import model as leftover
 
 
 class Risk(IntEnum):
-    """What a change can cost, from nothing to data."""
+    """The worst possible impact of a change, in ascending order: from none to data loss."""
 
     NONE = 0
     RESTART = 1
@@ -30,11 +30,13 @@ class Risk(IntEnum):
         return self.name.lower()
 
 
-#: The risk of a module, for tasks without a tag ``risk_…``.
-_NETWORKING = frozenset({"nmcli", "network_apply", "firewalld", "iptables", "nftables", "hostname"})
+#: These sets give a task's risk by its module, if the task has no ``risk_…`` tag.
+_NETWORK_MODULES = frozenset(
+    {"nmcli", "network_apply", "firewalld", "iptables", "nftables", "hostname"}
+)
 #: Pacemaker restarts a resource whose parameters change.
-_RESTARTING = frozenset({"reboot", "pacemaker_configuration"})
-_DATA = frozenset(
+_RESTART_MODULES = frozenset({"reboot", "pacemaker_configuration"})
+_DATA_MODULES = frozenset(
     {
         *("filesystem", "parted", "lvg", "lvol", "mdadm", "mysql_db", "mysql_user"),
         *("drbd", "luks_device", "gluster_volume", "san_volume", "sbd_disks"),
@@ -44,7 +46,7 @@ _DATA = frozenset(
 
 @dataclass(frozen=True)
 class Change:
-    """One change on one host. ``handlers`` are those that it notifies."""
+    """One planned change on one host. ``handlers`` names the handlers that it notifies."""
 
     host: str
     stage: str
@@ -59,7 +61,7 @@ class Change:
 
 @dataclass(frozen=True)
 class Unknown:
-    """Why the rest of a stage cannot be foreseen on a host; on all hosts if ``host`` is empty."""
+    """A failure that leaves the rest of a stage unplanned; on all hosts if ``host`` is empty."""
 
     host: str
     stage: str
@@ -69,35 +71,36 @@ class Unknown:
 
 @dataclass(frozen=True)
 class Plan:
-    """All changes of all hosts, in order. ``stopped`` names the stage that ended the plan early."""
+    """The changes on all hosts, in order. ``stopped`` names the stage that ended the plan early."""
 
     hosts: tuple[str, ...]
     changes: tuple[Change, ...]
     unknown: tuple[Unknown, ...]
     stopped: str = ""
-    #: What a deployment would go on without; also in ``unknown`` if it is about one of ``hosts``.
+    #: The nodes and work that a deployment would skip. Entries for ``hosts`` are also in
+    #: ``unknown``.
     unfinished: tuple[Unknown, ...] = ()
     leftovers: tuple[leftover.Leftover, ...] = ()
     not_searched: tuple[leftover.Unknown, ...] = ()
     notes: tuple[str, ...] = ()
-    #: The changed settings that a deployment refuses, or applies only with a consent.
+    #: The changed settings that a deployment refuses, or applies only with ``--consent``.
     settings: tuple[ChangedSetting, ...] = ()
 
-    def of(self, host: str) -> tuple[Change, ...]:
+    def changes_of(self, host: str) -> tuple[Change, ...]:
         """Return the changes of one host."""
         return tuple(change for change in self.changes if change.host == host)
 
     def risk(self, host: str | None = None) -> Risk:
         """Return the highest risk of a host, or of all hosts."""
-        found = self.changes if host is None else self.of(host)
-        risks = [change.risk for change in found]
+        changes = self.changes if host is None else self.changes_of(host)
+        risks = [change.risk for change in changes]
         if host is None:
-            risks += [Risk[changed.risk.upper()] for changed in self.settings]
+            risks += [Risk[setting.risk.upper()] for setting in self.settings]
         return max(risks, default=Risk.NONE)
 
 
-class Planner(Live):
-    """Collect the changes that the stages report, and show only their progress."""
+class Planner(LiveView):
+    """A view that collects the changes from a check-mode run, and displays only its progress."""
 
     def __init__(self, stream: TextIO, stages: tuple[str, ...]) -> None:
         super().__init__(stream, stages)
@@ -106,15 +109,15 @@ class Planner(Live):
         self._notes: tuple[str, ...] = ()
 
     def show_begin(self) -> None:
-        """Begin a stage, or begin it again: drawn at a terminal, elsewhere as one line."""
+        """Show that a stage starts, and discard the results of an earlier attempt at it."""
         self._results = [(stage, result) for stage, result in self._results if stage != self.now]
         if self.stream.isatty():
             self._draw(force=True)
         else:
-            Lines.line(self, f"{self.now}: stage {self.number} of {len(self.stages)}")
+            LineView.line(self, f"{self.now}: stage {self.stage_number} of {len(self.stages)}")
 
     def show(self, event: Event) -> None:
-        """Keep what is a change."""
+        """Record changes and notified handlers, and redraw the progress at a terminal."""
         if isinstance(event, Notified) and event.handler not in self._handlers:
             self._handlers.append(event.handler)
         elif isinstance(event, Result) and not event.task.handler and _is_change(event):
@@ -122,8 +125,8 @@ class Planner(Live):
         if self.stream.isatty():
             self._draw(force=False)
 
-    def ended(self, end: StageEnd) -> None:
-        """Leave nothing on the screen."""
+    def ended(self, stage_end: StageEnd) -> None:
+        """Erase the progress display, without printing a summary of the stage."""
         self.close()
 
     def notes(self, notes: Sequence[str]) -> None:
@@ -131,27 +134,28 @@ class Planner(Live):
         self._notes = tuple(notes)
 
     def abandon(self) -> None:
-        """Show the notes now, because there will be no plan."""
+        """Print the collected notes now, because no plan will be printed."""
         super().notes(self._notes)
 
     def plan(self, hosts: tuple[str, ...], outcome: Outcome) -> Plan:
-        """Return the plan of a run; a failure ends what can be foreseen of its host."""
+        """Return the plan from the collected results; each failure becomes a gap in it."""
         changes = tuple(
             change for stage, result in self._results for change in self._changes(stage, result)
         )
         failures = [failure for end in outcome.ends for failure in end.failures]
         failures += [failure for failure in outcome.unfinished if failure.host in hosts]
-        unknown = _unknown(failures)
-        unfinished = _unknown(outcome.unfinished)
+        unknown = _as_plan_gaps(failures)
+        unfinished = _as_plan_gaps(outcome.unfinished)
         plan = Plan(hosts, changes, unknown, outcome.stopped, unfinished)
         return replace(plan, notes=self._notes, settings=outcome.settings)
 
     def _changes(self, stage: str, result: Result) -> Iterator[Change]:
+        """Yield a change for each item of a result, with the risk of its task and handlers."""
         task = result.task
         notified = [handler for handler in self._handlers if _notifies(task, handler)]
         risk = max([risk_of(task), *(risk_of(handler) for handler in notified)])
         certain = result.status is Status.CHANGED
-        for item in _items(result):
+        for item in _changed_items(result):
             yield Change(
                 host=result.host,
                 stage=stage,
@@ -165,30 +169,35 @@ class Planner(Live):
             )
 
 
-def _items(result: Result) -> Sequence[Item]:
-    """Return the items of a loop, or one for each object that a module with entries changes."""
+def _changed_items(result: Result) -> Sequence[Item]:
+    """Return a result's loop items; for a multi-object module, one item per changed object."""
     if result.status is Status.SKIPPED:
         return (Item(),)
     diffs = [diff for item in result.items for diff in item.diffs if diff.after_header]
-    if diffs and result.task.module in WITH_ENTRIES:
+    if diffs and result.task.module in MULTI_OBJECT_MODULES:
         return [Item(diffs=(diff,)) for diff in diffs]
     return result.items or (Item(),)
 
 
-def _unknown(failures: Iterable[Failure]) -> tuple[Unknown, ...]:
-    return tuple(Unknown(one.host, one.stage, one.task, one.message) for one in failures)
+def _as_plan_gaps(failures: Iterable[Failure]) -> tuple[Unknown, ...]:
+    return tuple(
+        Unknown(failure.host, failure.stage, failure.task, failure.message) for failure in failures
+    )
 
 
 def risk_of(task: Task) -> Risk:
     """Return the risk of a task: by its tags ``risk_…``, else by its role, module and arguments."""
-    if tagged := [risk for risk in Risk if f"risk_{risk.word}" in map(str.lower, task.tags)]:
-        return max(tagged)
-    if task.module in _DATA:
+    if tagged_risks := [risk for risk in Risk if f"risk_{risk.word}" in map(str.lower, task.tags)]:
+        return max(tagged_risks)
+    if task.module in _DATA_MODULES:
         return Risk.DATA
-    if task.module in _NETWORKING or task.role == "network":
+    if task.module in _NETWORK_MODULES or task.role == "network":
         return Risk.NETWORK
-    stops = task.module in SERVICES and task.arguments.get("state") in {"restarted", "stopped"}
-    return Risk.RESTART if stops or task.module in _RESTARTING else Risk.NONE
+    interrupts_service = task.module in SERVICE_MODULES and task.arguments.get("state") in {
+        "restarted",
+        "stopped",
+    }
+    return Risk.RESTART if interrupts_service or task.module in _RESTART_MODULES else Risk.NONE
 
 
 def diff_text(diff: Diff) -> str:
@@ -201,8 +210,8 @@ def diff_text(diff: Diff) -> str:
 
 
 def _is_change(result: Result) -> bool:
-    """Whether a result is a change, or a command that check mode skipped."""
-    # ansible-core 2.22 gives the same reason for skipping this wait.
+    """Return whether a result is a change, or a command that check mode skipped."""
+    # ansible-core 2.22 also skips this module with a "check mode" message, but it only waits.
     if result.task.module == "wait_for_connection":
         return False
     skipped = result.status is Status.SKIPPED and "check mode" in result.message
@@ -210,6 +219,7 @@ def _is_change(result: Result) -> bool:
 
 
 def _notifies(task: Task, handler: Task) -> bool:
-    # A handler's own name may carry its role: "role : name".
+    """Return whether a task notifies a handler, by the handler's name or a ``listen`` topic."""
+    # A handler's name may have its role as a prefix: "role : name".
     names = {handler.name, handler.name.rpartition(" : ")[2], *handler.listen}
     return not names.isdisjoint(task.notify)

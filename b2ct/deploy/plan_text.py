@@ -1,4 +1,4 @@
-"""Print a plan as text or as JSON."""
+"""Format a deployment plan as text or as JSON."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from b2ct.deploy.plan import Change, Plan, Risk
 from b2ct.leftovers import report
 from b2ct.text.console import human_count
 
-_MEANING = {
+_RISK_EXPLANATIONS = {
     Risk.NONE: "no service is interrupted",
     Risk.RESTART: "services restart",
     Risk.NETWORK: "connections may be cut",
@@ -22,17 +22,19 @@ _MEANING = {
 
 
 def text(plan: Plan, *, diffs: bool = False) -> str:
-    """Return a plan as text, host by host; with the diffs of files if ``diffs``."""
-    # After an early end, a host without changes may still have some: leave it out.
-    hosts = [host for host in plan.hosts if plan.of(host) or not plan.stopped]
-    lines = [line for host in hosts for line in _host(plan, host, diffs=diffs)]
-    lines += [f"Not planned: {one.host}: {one.message.strip()}" for one in plan.unfinished]
+    """Return a plan as text, host by host; include file diffs if ``diffs`` is true."""
+    # If the plan ended early, omit hosts without changes: later stages may still change them.
+    hosts = [host for host in plan.hosts if plan.changes_of(host) or not plan.stopped]
+    lines = [line for host in hosts for line in _host_lines(plan, host, diffs=diffs)]
+    lines += [
+        f"Not planned: {skipped.host}: {skipped.message.strip()}" for skipped in plan.unfinished
+    ]
     lines += [f"note: {note}" for note in plan.notes]
-    lines += [f"{changed.problem}  [{changed.risk}]" for changed in plan.settings]
-    if any(changed.is_fixed for changed in plan.settings):
-        return "\n".join([*lines, f"A deployment is refused. {_highest_risk(plan)}"]) + "\n"
+    lines += [f"{setting.problem}  [{setting.risk}]" for setting in plan.settings]
+    if any(setting.is_fixed for setting in plan.settings):
+        return "\n".join([*lines, f"A deployment is refused. {_risk_sentence(plan)}"]) + "\n"
     if plan.stopped:
-        return "\n".join([*lines, *_stopped(plan)]) + "\n"
+        return "\n".join([*lines, *_early_end_lines(plan)]) + "\n"
     for unknown in plan.unknown:
         if not unknown.host:
             lines += [
@@ -46,88 +48,94 @@ def text(plan: Plan, *, diffs: bool = False) -> str:
 
 def summary(plan: Plan) -> str:
     """Return a summary of the plan in one line."""
-    sure = sum(change.certain for change in plan.changes)
-    unsure = len(plan.changes) - sure
-    touched = {change.host for change in plan.changes if change.certain}
-    hosts = human_count(len(plan.hosts), "host")
+    certain_count = sum(change.certain for change in plan.changes)
+    uncertain_count = len(plan.changes) - certain_count
+    changed_hosts = {change.host for change in plan.changes if change.certain}
+    host_count = human_count(len(plan.hosts), "host")
     if not plan.changes and not plan.unknown:
-        return f"Nothing to change on {hosts}."
-    parts = [f"{human_count(sure, 'change')} on {len(touched)} of {hosts}"]
-    if unsure:
-        parts.append(f"{human_count(unsure, 'command')} whose effect only a real run shows")
+        return f"Nothing to change on {host_count}."
+    parts = [f"{human_count(certain_count, 'change')} on {len(changed_hosts)} of {host_count}"]
+    if uncertain_count:
+        parts.append(
+            f"{human_count(uncertain_count, 'command')} whose effect only a real run shows"
+        )
     if plan.unknown:
         parts.append(f"{len(plan.unknown)} that cannot be foreseen")
     if not plan.changes:
         return f"{'; '.join(parts)}."
-    return f"{'; '.join(parts)}. {_highest_risk(plan)}"
+    return f"{'; '.join(parts)}. {_risk_sentence(plan)}"
 
 
-def _highest_risk(plan: Plan) -> str:
+def _risk_sentence(plan: Plan) -> str:
     risk = plan.risk()
-    return f"Highest risk: {risk.word} ({_MEANING[risk]})."
+    return f"Highest risk: {risk.word} ({_RISK_EXPLANATIONS[risk]})."
 
 
-def _stopped(plan: Plan) -> Iterator[str]:
-    """Iterate over the lines that explain why the plan ended early, and what to do."""
+def _early_end_lines(plan: Plan) -> Iterator[str]:
+    """Yield the lines that explain why the plan ended early, and what to do."""
     yield f"The plan ends at the stage {plan.stopped}, as a deployment would:"
-    for found in plan.unknown:
-        if found.stage == plan.stopped and found not in plan.unfinished:
+    for gap in plan.unknown:
+        if gap.stage == plan.stopped and gap not in plan.unfinished:
             # The precheck's report names the nodes itself.
-            where = f"{found.host}: " if found.host and found.stage != PRECHECK else ""
-            yield indent(f"{where}{found.message.strip()}", "  ")
+            host_prefix = f"{gap.host}: " if gap.host and gap.stage != PRECHECK else ""
+            yield indent(f"{host_prefix}{gap.message.strip()}", "  ")
     yield "Fix this and run the plan again, or leave out a node: b2ct plan SITE 'all:!NODE'"
 
 
 def json_text(plan: Plan) -> str:
-    """Write a plan as JSON."""
-    shown = {
+    """Return a plan as JSON text."""
+    document = {
         "stopped": plan.stopped or None,
         "risk": None if plan.stopped and not plan.settings else plan.risk().word,
-        "settings": [asdict(changed) for changed in plan.settings],
+        "settings": [asdict(setting) for setting in plan.settings],
         "hosts": [
             {
                 "host": host,
                 "risk": None if plan.stopped else plan.risk(host).word,
-                "changes": [_row(change) for change in plan.of(host)],
-                "unknown": [asdict(found) for found in plan.unknown if found.host == host],
+                "changes": [_change_as_json(change) for change in plan.changes_of(host)],
+                "unknown": [asdict(gap) for gap in plan.unknown if gap.host == host],
             }
             for host in plan.hosts
         ],
-        "unknown": [asdict(found) for found in plan.unknown if not found.host],
+        "unknown": [asdict(gap) for gap in plan.unknown if not gap.host],
         "notes": plan.notes,
         **report.as_json(plan.leftovers, plan.not_searched),
     }
-    return json.dumps(with_old_keys("plan", shown), indent=2, ensure_ascii=False) + "\n"
+    return json.dumps(with_old_keys("plan", document), indent=2, ensure_ascii=False) + "\n"
 
 
-def _row(change: Change) -> dict[str, object]:
+def _change_as_json(change: Change) -> dict[str, object]:
     row = asdict(change) | {"risk": change.risk.word}
     del row["host"]
     return row
 
 
-def _host(plan: Plan, host: str, *, diffs: bool) -> Iterator[str]:
-    changes = plan.of(host)
-    unknown = [found for found in plan.unknown if found.host == host]
+def _host_lines(plan: Plan, host: str, *, diffs: bool) -> Iterator[str]:
+    """Yield one host's part of the plan: its changes by stage, and what cannot be foreseen."""
+    changes = plan.changes_of(host)
+    unknown = [gap for gap in plan.unknown if gap.host == host]
     if not changes and not unknown:
         yield f"{host}: nothing to change"
-    unknown = [found for found in unknown if found not in plan.unfinished]
+    unknown = [gap for gap in unknown if gap not in plan.unfinished]
     if not changes and not unknown:
         return
     risk = plan.risk(host)
-    sure = sum(change.certain for change in changes)
-    yield f"{host}: {human_count(sure, 'change')}, risk {risk.word} ({_MEANING[risk]})"
+    certain_count = sum(change.certain for change in changes)
+    yield (
+        f"{host}: {human_count(certain_count, 'change')}, risk {risk.word}"
+        f" ({_RISK_EXPLANATIONS[risk]})"
+    )
     stage = ""
     for change in changes:
         if change.stage != stage:
             stage = change.stage
             yield f"  {stage}"
-        then = f", then {', '.join(change.handlers)}" if change.handlers else ""
-        tag = f"  [{change.risk.word}]" if change.risk else ""
-        yield f"    {change.description}{then}{tag}"
+        handlers_note = f", then {', '.join(change.handlers)}" if change.handlers else ""
+        risk_tag = f"  [{change.risk.word}]" if change.risk else ""
+        yield f"    {change.description}{handlers_note}{risk_tag}"
         if diffs and change.diff:
             yield indent(change.diff, "      | ", lambda _: True)
-    for found in unknown:
-        why = f"{found.task!r} fails in check mode"
-        yield f"  {found.stage}: the rest cannot be foreseen, because {why}:"
-        yield indent(found.message.strip(), "      ")
+    for gap in unknown:
+        reason = f"{gap.task!r} fails in check mode"
+        yield f"  {gap.stage}: the rest cannot be foreseen, because {reason}:"
+        yield indent(gap.message.strip(), "      ")

@@ -1,7 +1,7 @@
-"""Find the roles that need not run, because nothing that they depend on has changed.
+"""Find the roles that can be skipped, because none of their inputs has changed.
 
-Each host keeps a receipt of every role that has run there without failure.
-docs/reference/deployment.md, Unchanged roles, tells what is in it, and when a role runs again.
+Each host keeps a receipt for every role that has run there successfully.
+docs/reference/deployment.md, Unchanged roles, describes its contents, and when a role runs again.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from b2ct.collection.roles import Feature, role_declaration, role_inputs, role_v
 from b2ct.collection.stages import AFTER_STAGE, OWN_ROLE, PRECHECK, STAGES, StageRole, stage_roles
 from b2ct.data import collection_folder
 from b2ct.deploy import on_host
-from b2ct.deploy.playbook import FORKS
+from b2ct.deploy.playbook import MAX_FORKS
 from b2ct.documents.leaves import leaves
 from b2ct.errors import B2ctError
 from b2ct.inventory import LOCAL_FILES
@@ -37,537 +37,672 @@ from b2ct.remote.hosts import ANSWER_S, CommandResult, RemoteHosts
 from iso_builder.formats import refuse_newer
 
 #: Where a host keeps its receipts.
-FILE: Final = "/var/lib/b2ct/receipts.json"
+RECEIPTS_FILE: Final = "/var/lib/b2ct/receipts.json"
 
-#: Where the files are whose change makes a role reload something.
-WATCHED: Final = ("/etc", "/usr/libexec/b2ct", "/usr/local/sbin", "/var/lib/one/.ssh")
+#: The directories with the files whose change makes a role reload a service.
+WATCHED_DIRS: Final = ("/etc", "/usr/libexec/b2ct", "/usr/local/sbin", "/var/lib/one/.ssh")
 
-#: Why a role runs on a host, besides repairs.
+#: The reasons why a role runs on a host, other than repairs.
 NEW: Final = "it has not run there, or not to its end"
 CHANGED: Final = "its settings, b2ct or the node changed"
-SILENT: Final = "the node does not answer"
-FACTS: Final = "its settings depend on facts about the node"
-OTHERS: Final = "it depends on nodes that are not in this run"
-FOLLOWS: Final = "it depends on a role that repairs something"
+UNREACHABLE: Final = "the node does not answer"
+NEEDS_FACTS: Final = "its settings depend on facts about the node"
+NEEDS_OTHER_HOSTS: Final = "it depends on nodes that are not in this run"
+FOLLOWS_REPAIR: Final = "it depends on a role that repairs something"
 TOGETHER: Final = "it runs on all of its nodes together"
 UNDECLARED: Final = "it has no meta/b2ct.yml, or Ansible takes it from another collection"
-LAST: Final = "it comes after roles that run"
-_NO_REPAIR: Final = frozenset({NEW, CHANGED, SILENT, FACTS, OTHERS, FOLLOWS, TOGETHER, UNDECLARED})
-#: The beginning of the reason for which only some files of a role's tasks run; they follow it.
-STEPS: Final = "only its steps "
-#: The beginning of the reason for a repair after a failed check.
+AFTER_OTHER_ROLES: Final = "it comes after roles that run"
+_NON_REPAIR_REASONS: Final = frozenset(
+    {
+        NEW,
+        CHANGED,
+        UNREACHABLE,
+        NEEDS_FACTS,
+        NEEDS_OTHER_HOSTS,
+        FOLLOWS_REPAIR,
+        TOGETHER,
+        UNDECLARED,
+    }
+)
+#: Prefix of the reason for running only some task files (steps) of a role; their names follow.
+STEPS_PREFIX: Final = "only its steps "
+#: Prefix of the reason for a repair after a failed check.
 CHECK_FAILS: Final = "a check fails"
 
-#: The hosts on which a role may depend: two groups, and all but the hypervisors that do not run it.
+#: The sets of hosts that a role can depend on: two inventory groups, and "near", which is all hosts
+#: except the hypervisors that do not run the role.
 _ALL: Final = "all"
 _CONTROL: Final = "control"
-_NEAR: Final = "near"
+_NEARBY_HOSTS: Final = "near"
 
-#: The variables by which other hosts know a host.
-_NAMES: Final = frozenset({"ansible_host", "b2ct_fqdn"})
+#: The variables with a host's address and name, which other hosts use.
+_HOST_NAME_VARIABLES: Final = frozenset({"ansible_host", "b2ct_fqdn"})
 
-#: Time limit for the removal of receipts: a busy host must not fail a stage.
-_BEGIN_S: Final = 600.0
+#: Timeout for marking the roles of a stage as started. Long, so that a busy host does not fail it.
+_BEGIN_TIMEOUT_S: Final = 600.0
 
-#: Hosts that are named; of more only the number is told.
-_SHOWN_HOSTS: Final = 4
+#: A message names at most this many hosts, and only counts the rest.
+_MAX_LISTED_HOSTS: Final = 4
 
-#: The hosts on which each role runs, with the reasons.
-Due = Mapping[StageRole, Mapping[str, str]]
-#: Takes names of roles by host; returns the title of a failed check by host and role.
+#: For each role, the hosts on which it must run, each with the reason.
+DueRoles = Mapping[StageRole, Mapping[str, str]]
+#: Takes role names by host; returns the title of a failed check for each (host, role).
 FailedChecks = Callable[[Mapping[str, Collection[str]]], Mapping[tuple[str, str], str]]
 
 
 class Receipts:
-    """The receipts on the hosts of a run.
+    """The receipts on the hosts of a run: decides which roles are due, and records their runs.
 
-    :param key: the key of their hashes, from :func:`key_from`.
-    :param own: the hash of the site's folder, for its own playbooks.
+    ``key`` is the HMAC key for the receipts' hashes, from :func:`derive_hash_key`. ``site_digest``
+    is the hash of the site's directory, on which the site's custom playbooks depend.
     """
 
-    def __init__(self, remote: RemoteHosts, fleet: Fleet, key: bytes, own: str = "") -> None:
+    def __init__(
+        self, remote: RemoteHosts, fleet: Fleet, key: bytes, site_digest: str = ""
+    ) -> None:
         self._remote = remote
         self._fleet = fleet
         self._key = key
-        self._own = own
-        self._run = uuid4().hex
+        self._site_digest = site_digest
+        self._run_id = uuid4().hex
         self._targets = {target.name: target for target in fleet.targets}
-        self._local = fleet.targets[0].variables.get(LOCAL_FILES, {}) if fleet.targets else {}
-        self._local_values = list(leaves(self._local))
-        #: Hashes that many hosts need, so that the work does not grow with the square of the site.
-        self._of_shared: dict[int, str] = {}
-        self._of_members: dict[StageRole, str | None] = {}
-        self._of_others: dict[tuple[str, StageRole], tuple[str, str] | None] = {}
-        #: The stage that :meth:`finish` has begun on some hosts, and their answers.
-        self._early: tuple[Due, dict[str, dict[str, Any]]] = {}, {}
-        self._features = _features()
+        self._local_files = fleet.targets[0].variables.get(LOCAL_FILES, {}) if fleet.targets else {}
+        self._local_values = list(leaves(self._local_files))
+        #: Caches of hashes that many hosts need, so that the work is not quadratic in the site's
+        #: size.
+        self._shared_value_hashes: dict[int, str] = {}
+        self._member_hashes: dict[StageRole, str | None] = {}
+        self._peer_hash_cache: dict[tuple[str, StageRole], tuple[str, str] | None] = {}
+        #: The next stage's roles, which :meth:`finish` has already marked, and the hosts' replies.
+        self._prestarted: tuple[DueRoles, dict[str, dict[str, Any]]] = {}, {}
+        self._features = _role_features()
         traces = {str(role): feature.traces for role, feature in self._features.items()}
         requests = {name: {"traces": traces} for name in self._targets}
-        self._answers, failures = self._ask("read", requests)
-        #: The hypervisors that are not control nodes, too.
+        self._replies, failures = self._send_requests("read", requests)
+        #: The hypervisors that are not also control nodes.
         self._hypervisors = {*fleet.groups.get("hypervisor", ())}
         self._hypervisors -= {*fleet.groups.get(_CONTROL, ())}
-        #: Those of them that this run cannot connect to.
+        #: The hypervisors among these that this run cannot connect to.
         self.unreachable_hypervisors = frozenset(
             name for name in self._hypervisors & failures.keys() if failures[name].error
         )
-        #: The hosts that are not in this run, gave no receipts, or were left out later.
-        self.absent = {*fleet.groups.get(_ALL, ())} - self._answers.keys()
-        self._all_there = True
+        #: The hosts that are not in this run, returned no receipts, or were excluded later.
+        self.absent = {*fleet.groups.get(_ALL, ())} - self._replies.keys()
+        self._no_host_missed = True
 
     @property
     def answering(self) -> Collection[str]:
         """The hosts whose receipts could be read."""
-        return self._answers.keys()
+        return self._replies.keys()
 
-    def every(self, stages: Iterable[str]) -> Due:
-        """Return all roles of some stages, except for features where they have never been."""
+    def all_roles(self, stages: Iterable[str]) -> DueRoles:
+        """Return all roles of the stages, except on hosts that never had their feature."""
         roles = [role for stage in stages for role in stage_roles(stage)]
         for role in roles:
-            _source(role.name)  # a wrong declaration is refused before anything runs
+            _role_profile(role.name)  # rejects an invalid meta/b2ct.yml before anything runs
         return {
-            role: {name: "" for name in self.members(role) if not self._never_had(name, role)}
+            role: {
+                host: "" for host in self.members(role) if not self._is_unused_feature(host, role)
+            }
             for role in roles
         }
 
-    def _never_had(self, name: str, role: StageRole) -> bool:
+    def _is_unused_feature(self, host: str, role: StageRole) -> bool:
+        """Return whether a role's optional feature is off on a host, and left no trace there."""
         feature = self._features.get(role)
-        target = self._targets[name]
-        if feature is None or name not in self._answers:
+        target = self._targets[host]
+        if feature is None or host not in self._replies:
             return False
         if target.reads_facts or any(switch in target.unknown for switch in feature.switches):
             return False
         defaults = role_variables(role.name, "defaults/main")
         values = (target.variables.get(switch, defaults[switch]) for switch in feature.switches)
         is_off = all(value in (False, []) for value in values)
-        return is_off and str(role) not in self._answers[name]["used"]
+        return is_off and str(role) not in self._replies[host]["used"]
 
     def due(
         self,
         stages: Iterable[str],
         failed_checks: FailedChecks,
         prepare: Callable[[Collection[str]], object] = set,
-    ) -> Due:
-        """Return the roles of some stages that must run, and the precheck of their hosts.
+    ) -> DueRoles:
+        """Return the roles of the stages that must run, plus the precheck on their hosts.
 
-        :param prepare: is called before the checks, with the hosts that have work in any case.
+        A role is due if its inputs have changed or one of its checks fails. Before the checks run,
+        ``prepare`` is called with the hosts that have work in any case.
         """
         changed_roles: dict[StageRole, dict[str, str]] = {}
-        for stage_role, role_hosts in self.every(stages).items():
+        for stage_role, role_hosts in self.all_roles(stages).items():
             changed_roles[stage_role] = {
-                name: why for name in role_hosts if (why := self._difference(stage_role, name))
+                host: reason
+                for host in role_hosts
+                if (reason := self._reason_to_run(stage_role, host))
             }
-        certain_roles = self._with_others(changed_roles, {})
-        if busy := {name for hosts in certain_roles.values() for name in hosts}:
-            prepare(busy & self._answers.keys())
-        fitting = self._hosts_roles(
+        certain_roles = self._add_dependent_roles(changed_roles, {})
+        if busy_hosts := {host for hosts in certain_roles.values() for host in hosts}:
+            prepare(busy_hosts & self._replies.keys())
+        unchanged_roles = self._role_names_by_host(
             {role: set(self.members(role)) - hosts.keys() for role, hosts in changed_roles.items()}
         )
-        return self._with_others(changed_roles, failed_checks(fitting))
+        return self._add_dependent_roles(changed_roles, failed_checks(unchanged_roles))
 
-    def after_steps(self, ran: Due, failed_checks: FailedChecks) -> Due:
-        """Return what must run because a check fails of a role of which only steps have run.
+    def after_steps(self, ran: DueRoles, failed_checks: FailedChecks) -> DueRoles:
+        """Check the roles that ran only some steps; return the roles that are then due.
 
-        Before the steps, its checks would have failed for what the steps were about to do.
+        Their checks cannot run earlier: they would fail on the changes that the steps were about to
+        make.
         """
-        stepped = {
-            role: [host for host, reason in reason_by_host.items() if steps(reason)]
+        hosts_with_steps = {
+            role: [host for host, reason in reason_by_host.items() if step_files(reason)]
             for role, reason_by_host in ran.items()
         }
-        failed = failed_checks(self._hosts_roles(stepped)) if any(stepped.values()) else {}
-        return self._with_others({role: {} for role in ran}, failed)
+        failed = (
+            failed_checks(self._role_names_by_host(hosts_with_steps))
+            if any(hosts_with_steps.values())
+            else {}
+        )
+        return self._add_dependent_roles({role: {} for role in ran}, failed)
 
-    def after_precheck(self, due: Due, left_out: Collection[str]) -> Due:
-        """Add what must run together with a hypervisor that Ansible has reached after all."""
+    def after_precheck(self, due: DueRoles, left_out: Collection[str]) -> DueRoles:
+        """Update the due roles if the precheck reached a hypervisor that b2ct could not.
+
+        Roles that run on all their hosts together may then become due on the other hosts.
+        """
         if self.unreachable_hypervisors.issubset(left_out):
             return due
         self.unreachable_hypervisors = self.unreachable_hypervisors.intersection(left_out)
-        later = {role: hosts for role, hosts in due.items() if role.stage != PRECHECK}
-        return {**due, **self._with_others(later, {})}
+        later_roles = {role: hosts for role, hosts in due.items() if role.stage != PRECHECK}
+        return {**due, **self._add_dependent_roles(later_roles, {})}
 
-    def _hosts_roles(self, hosts: Mapping[StageRole, Collection[str]]) -> dict[str, set[str]]:
-        return {name: {it.name for it in hosts if name in hosts[it]} for name in self._answers}
-
-    def _with_others(self, own: Due, failed: Mapping[tuple[str, str], str]) -> Due:
-        """Add the roles whose checks have failed, and those that must run with the others."""
-        due = {
-            role: {name: why for name, why in hosts.items() if not steps(why)}
-            for role, hosts in own.items()
+    def _role_names_by_host(
+        self, hosts_by_role: Mapping[StageRole, Collection[str]]
+    ) -> dict[str, set[str]]:
+        """Invert ``hosts_by_role`` into the role names of each host that has replied."""
+        return {
+            host: {role.name for role in hosts_by_role if host in hosts_by_role[role]}
+            for host in self._replies
         }
-        for role in own:
-            source = _source(role.name)
+
+    def _add_dependent_roles(
+        self, changed_roles: DueRoles, failed_checks: Mapping[tuple[str, str], str]
+    ) -> DueRoles:
+        """Return the changed roles, plus the roles that have to run for other reasons.
+
+        These are: a check has failed; an earlier role in the stage repairs something; the role
+        belongs to the last stage; or it runs on all its hosts together. Hosts with any work also
+        get the precheck.
+        """
+        due = {
+            role: {host: reason for host, reason in hosts.items() if not step_files(reason)}
+            for role, hosts in changed_roles.items()
+        }
+        for role in changed_roles:
+            profile = _role_profile(role.name)
             members = self.members(role)
             failures = {
-                name: f"{CHECK_FAILS}: {failed[name, role.name]}"
-                for name in members
-                if (name, role.name) in failed
+                host: f"{CHECK_FAILS}: {failed_checks[host, role.name]}"
+                for host in members
+                if (host, role.name) in failed_checks
             }
             due[role] = failures | due[role]
-            follows_repair = source.others and any(
-                earlier.stage == role.stage
-                and earlier.play < role.play
-                and not _NO_REPAIR.issuperset(due[earlier].values())
-                for earlier in own
+            follows_repair = profile.others and any(
+                other_role.stage == role.stage
+                and other_role.play < role.play
+                and not _NON_REPAIR_REASONS.issuperset(due[other_role].values())
+                for other_role in changed_roles
             )
             if follows_repair:
-                due[role] = dict.fromkeys(members, FOLLOWS) | due[role]
-            if role.stage == AFTER_STAGE and any([*due.values(), *own.values()]):
-                due[role] = dict.fromkeys(members, LAST) | due[role]
-            if source.together and due[role].keys() - self.unreachable_hypervisors:
+                due[role] = dict.fromkeys(members, FOLLOWS_REPAIR) | due[role]
+            if role.stage == AFTER_STAGE and any([*due.values(), *changed_roles.values()]):
+                due[role] = dict.fromkeys(members, AFTER_OTHER_ROLES) | due[role]
+            if profile.together and due[role].keys() - self.unreachable_hypervisors:
                 due[role] = dict.fromkeys(members, TOGETHER) | due[role]
-        for role in own:
+        for role in changed_roles:
             if role.stage == PRECHECK:
-                busy_hosts = {name for hosts in due.values() for name in hosts}
-                precheck_hosts = {name: "" for name in self.members(role) if name in busy_hosts}
+                busy_hosts = {host for hosts in due.values() for host in hosts}
+                precheck_hosts = {host: "" for host in self.members(role) if host in busy_hosts}
                 due[role] = precheck_hosts | due[role]
-        return {role: {**own[role], **due[role]} for role in own}
+        return {role: {**changed_roles[role], **due[role]} for role in changed_roles}
 
     def begin(
-        self, due: Due, *, check: bool = False
-    ) -> tuple[Mapping[str, on_host.Unfinished], Mapping[str, str]]:
-        """Replace the receipts of a stage's roles that are about to run by a mark.
+        self, due: DueRoles, *, check: bool = False
+    ) -> tuple[Mapping[str, on_host.UnfinishedStage], Mapping[str, str]]:
+        """Replace the receipts of the roles about to run with an in-progress mark.
 
-        :param check: change nothing.
-        :return: what earlier runs have left unfinished, by host; and the hosts that did not
-            answer, with the reasons.
+        Return two mappings by host: the work that earlier runs left unfinished, and the error of
+        each unreachable host. With ``check``, nothing is changed and no errors are returned.
         """
-        prestarted_roles, prestarted_replies = self._early
-        early = prestarted_replies if prestarted_roles == due else {}
-        self._early = {}, {}
-        missing = {
-            host: request for host, request in self._beginning(due).items() if host not in early
+        prestarted_roles, prestarted_replies = self._prestarted
+        early_replies = prestarted_replies if prestarted_roles == due else {}
+        self._prestarted = {}, {}
+        requests = {
+            host: request
+            for host, request in self._begin_requests(due).items()
+            if host not in early_replies
         }
-        answers, failures = self._ask("look" if check else "write", missing, _BEGIN_S)
+        replies, failures = self._send_requests(
+            "look" if check else "write", requests, _BEGIN_TIMEOUT_S
+        )
         unreachable = {host: failure.reason for host, failure in failures.items()}
         unfinished = {
             host: reply["unfinished"]
-            for host, reply in (early | answers).items()
+            for host, reply in (early_replies | replies).items()
             if reply["unfinished"]
         }
         return unfinished, {} if check else unreachable
 
     def finish(
         self,
-        due: Due,
+        due: DueRoles,
         files: Mapping[tuple[str, str], Collection[str]],
-        following: Due,
+        next_stage: DueRoles,
         incomplete: Collection[str] = (),
     ) -> None:
-        """Write the receipts of roles that have run without failure.
+        """Write the receipts of the roles that have run successfully.
 
-        A role without a receipt runs again: a host that does not answer now needs no error.
+        An unreachable host is not an error here: a role without a receipt simply runs again.
 
-        :param files: the paths of the files that a role manages, by host and role.
-        :param following: the next stage. It begins in the same call, on the hosts that need one.
-        :param incomplete: the names of roles that have left work undone for an absent host.
+        ``files`` are the paths that each role manages, by host and role. The roles in
+        ``next_stage`` are marked as started in the same request, on the hosts that get one.
+        ``incomplete`` names the roles that skipped work because a host was absent.
         """
-        complete = {role for role in due if self._had_its_hosts(role, incomplete)}
+        complete_roles = {role for role in due if self._ran_with_needed_hosts(role, incomplete)}
 
-        def hashed(role: StageRole, name: str) -> str | None:
-            return self._hash(role, name) if role in complete else None
+        def receipt_hash(role: StageRole, host: str) -> str | None:
+            return self._receipt_hash(role, host) if role in complete_roles else None
 
-        def paths(role: StageRole, name: str) -> set[str]:
-            before = self._answers[name]["receipts"].get(str(role), {})
-            kept = before["paths"] if steps(due[role][name]) else ()
-            return {*kept, *files.get((name, role.name), ())}
+        def managed_paths(role: StageRole, host: str) -> set[str]:
+            """Return the files that a role wrote, plus its earlier ones if only steps ran."""
+            old_receipt = self._replies[host]["receipts"].get(str(role), {})
+            kept_paths = old_receipt["paths"] if step_files(due[role][host]) else ()
+            return {*kept_paths, *files.get((host, role.name), ())}
 
-        beginning = self._beginning(following)
+        begin_requests = self._begin_requests(next_stage)
         requests = {}
-        for host_name, roles in self._by_host(due).items():
+        for host_name, roles in self._due_roles_by_host(due).items():
             new_receipts = {
-                str(role): [hashed(role, host_name), sorted(paths(role, host_name))]
+                str(role): [receipt_hash(role, host_name), sorted(managed_paths(role, host_name))]
                 for role in roles
             }
-            requests[host_name] = {**beginning.get(host_name, {}), "receipts": new_receipts}
-        replies, _ = self._ask("write", requests)
-        self._early = following, replies
+            requests[host_name] = {**begin_requests.get(host_name, {}), "receipts": new_receipts}
+        replies, _ = self._send_requests("write", requests)
+        self._prestarted = next_stage, replies
 
-    def unmark(self, due: Due) -> None:
-        """Remove the marks of roles that have nothing to make up for, although the stage failed."""
-        by_host = self._by_host(due).items()
-        self._ask("write", {name: {"unmark": list(map(str, roles))} for name, roles in by_host})
+    def unmark(self, due: DueRoles) -> None:
+        """Remove the in-progress marks of roles that have no missed reloads to catch up on."""
+        by_host = self._due_roles_by_host(due).items()
+        self._send_requests(
+            "write", {host: {"unmark": list(map(str, roles))} for host, roles in by_host}
+        )
 
     def last_run(self, stage: str) -> datetime:
-        """Return when a role of a stage last ran, by the hosts' clocks; now, if it has no work."""
+        """Return when a role of the stage last ran, by the hosts' clocks; now if none has."""
         times = [
-            answer["receipts"][str(role)]["time"]
+            reply["receipts"][str(role)]["time"]
             for role in stage_roles(stage)
-            for answer in self._answers.values()
-            if str(role) in answer["receipts"]
+            for reply in self._replies.values()
+            if str(role) in reply["receipts"]
         ]
         return datetime.fromtimestamp(max(times), UTC) if times else datetime.now(UTC)
 
-    def miss_a_host(self) -> None:
-        """Write no more receipts of roles that depend on other hosts: any may be missing."""
-        self._all_there = False
+    def mark_host_missed(self) -> None:
+        """Record that some host was missed; roles that depend on others then get no receipt."""
+        self._no_host_missed = False
 
     def members(self, role: StageRole) -> list[str]:
         """Return the hosts of this run that the play of a role selects."""
         return [name for name in self._fleet.matching(role.pattern) if name in self._targets]
 
-    def _had_its_hosts(self, role: StageRole, incomplete: Collection[str]) -> bool:
-        """Whether a role has run with all the hosts that it needs outside of its steps."""
-        which = _source(role.name).others
-        if not which:
+    def _ran_with_needed_hosts(self, role: StageRole, incomplete: Collection[str]) -> bool:
+        """Return whether all hosts that a role depends on, apart from its steps, were present."""
+        host_scope = _role_profile(role.name).others
+        if not host_scope:
             return True
-        is_complete = self._all_there and role.name not in incomplete
-        return is_complete and self.absent.isdisjoint(self._needed(role, which))
+        is_complete = self._no_host_missed and role.name not in incomplete
+        return is_complete and self.absent.isdisjoint(self._needed_hosts(role, host_scope))
 
-    def _needed(self, role: StageRole, which: str) -> set[str]:
-        if which != _NEAR:
-            return {*self._fleet.groups.get(which, ())}
-        near = {*self._fleet.groups.get(_ALL, ())} - self._hypervisors
-        return near.union(self._fleet.matching(role.pattern))
+    def _needed_hosts(self, role: StageRole, host_scope: str) -> set[str]:
+        """Return the hosts that a role depends on; ``host_scope`` is all, control or near."""
+        if host_scope != _NEARBY_HOSTS:
+            return {*self._fleet.groups.get(host_scope, ())}
+        non_hypervisors = {*self._fleet.groups.get(_ALL, ())} - self._hypervisors
+        return non_hypervisors.union(self._fleet.matching(role.pattern))
 
-    def _others(self, role: StageRole, which: str) -> tuple[str, str] | None:
-        """Hash what some hosts know each other by, and their groups; None if one is missing."""
-        key = (which, role)
+    def _peer_hashes(self, role: StageRole, host_scope: str) -> tuple[str, str] | None:
+        """Return two hashes of the hosts a role depends on; None if one of them is missing.
+
+        The first hash covers their identities, names and addresses; the second their group
+        memberships.
+        """
+        cache_key = (host_scope, role)
         groups = self._fleet.groups
-        if key not in self._of_others:
-            names = identified = self._needed(role, which)
-            if which == _NEAR and _source(role.name).together:
-                # A replaced member's own receipt makes the role due on all, so it may be down now.
-                identified = names - self._hypervisors
-            self._of_others[key] = None
-            if names <= self._targets.keys() and identified <= self._answers.keys():
-                identities = {it: self._answers[it]["identity"] for it in identified}
-                known = {it: [identities.get(it), self._values(it, _NAMES)] for it in names}
-                among = {group: sorted(names.intersection(groups[group])) for group in groups}
-                self._of_others[key] = self._keyed(known), self._keyed(among)
-        return self._of_others[key]
+        if cache_key not in self._peer_hash_cache:
+            needed_hosts = identity_hosts = self._needed_hosts(role, host_scope)
+            if host_scope == _NEARBY_HOSTS and _role_profile(role.name).together:
+                # Ignore hypervisors' identities, so that one may be down: if it is replaced, its
+                # own missing receipt makes the role due on all members.
+                identity_hosts = needed_hosts - self._hypervisors
+            self._peer_hash_cache[cache_key] = None
+            if needed_hosts <= self._targets.keys() and identity_hosts <= self._replies.keys():
+                identities = {host: self._replies[host]["identity"] for host in identity_hosts}
+                peer_details = {
+                    host: [identities.get(host), self._variable_values(host, _HOST_NAME_VARIABLES)]
+                    for host in needed_hosts
+                }
+                members_by_group = {
+                    group: sorted(needed_hosts.intersection(groups[group])) for group in groups
+                }
+                self._peer_hash_cache[cache_key] = (
+                    self._hmac(peer_details),
+                    self._hmac(members_by_group),
+                )
+        return self._peer_hash_cache[cache_key]
 
-    def _by_host(self, due: Due) -> dict[str, list[StageRole]]:
-        """Return the roles that are due on each host that has answered and has any."""
-        found = {name: [role for role in due if name in due[role]] for name in self._answers}
-        return {name: roles for name, roles in found.items() if roles}
+    def _due_roles_by_host(self, due: DueRoles) -> dict[str, list[StageRole]]:
+        """Return the due roles of each host that has replied; omit hosts without any."""
+        roles_by_host = {
+            host: [role for role in due if host in due[role]] for host in self._replies
+        }
+        return {host: roles for host, roles in roles_by_host.items() if roles}
 
-    def _beginning(self, due: Due) -> dict[str, dict[str, Any]]:
-        """Return the requests that begin a stage, by host."""
+    def _begin_requests(self, due: DueRoles) -> dict[str, dict[str, Any]]:
+        """Return, by host, the request that marks a stage's due roles as started."""
         return {
-            name: {
+            host: {
                 "stage": roles[0].stage,
                 "roles": list(map(str, roles)),
-                "watched": () if roles[-1].stage == PRECHECK else WATCHED,
+                "watched": () if roles[-1].stage == PRECHECK else WATCHED_DIRS,
             }
-            for name, roles in self._by_host(due).items()
+            for host, roles in self._due_roles_by_host(due).items()
         }
 
-    def _difference(self, role: StageRole, name: str) -> str:
-        if name not in self._answers:
-            return SILENT
-        receipt = self._answers[name]["receipts"].get(str(role))
-        if receipt is None or not _source(role.name).hash:
-            return NEW if _source(role.name).hash else UNDECLARED
-        source = _source(role.name)
-        expected = self._main_hash(role, name)
-        if expected is None:
-            return OTHERS if source.others and not self._others(role, source.others) else FACTS
-        if not hmac.compare_digest(receipt["hash"][: len(expected)], expected):
+    def _reason_to_run(self, role: StageRole, host: str) -> str:
+        """Return why a role must run on a host; empty if its receipt is still valid."""
+        if host not in self._replies:
+            return UNREACHABLE
+        receipt = self._replies[host]["receipts"].get(str(role))
+        if receipt is None or not _role_profile(role.name).hash:
+            return NEW if _role_profile(role.name).hash else UNDECLARED
+        profile = _role_profile(role.name)
+        expected_hash = self._main_hash(role, host)
+        if expected_hash is None:
+            return (
+                NEEDS_OTHER_HOSTS
+                if profile.others and not self._peer_hashes(role, profile.others)
+                else NEEDS_FACTS
+            )
+        if not hmac.compare_digest(receipt["hash"][: len(expected_hash)], expected_hash):
             return CHANGED
         if receipt["changed"]:
             return f"{receipt['changed']} is not as it left it"
-        had = receipt["hash"][len(expected) :]
-        files = [file for file in source.steps if self._step_hash(role, name, file) not in had]
-        return STEPS + " ".join(files) if files else ""
+        recorded_step_hashes = receipt["hash"][len(expected_hash) :]
+        changed_steps = [
+            file
+            for file in profile.steps
+            if self._step_hash(role, host, file) not in recorded_step_hashes
+        ]
+        return STEPS_PREFIX + " ".join(changed_steps) if changed_steps else ""
 
-    def _hash(self, role: StageRole, name: str) -> str | None:
-        """Hash everything on which a role depends on a host; None if that is not known."""
-        main = self._main_hash(role, name)
-        files = _source(role.name).steps
-        return main and main + "".join(self._step_hash(role, name, file) for file in files)
+    def _receipt_hash(self, role: StageRole, host: str) -> str | None:
+        """Return the hash of all of a role's inputs on a host; None if some are unknown."""
+        main_hash = self._main_hash(role, host)
+        step_inputs = _role_profile(role.name).steps
+        return main_hash and main_hash + "".join(
+            self._step_hash(role, host, file) for file in step_inputs
+        )
 
-    def _step_hash(self, role: StageRole, name: str, file: str) -> str:
-        """Hash what only one file of a role's tasks applies. What is not known never fits."""
-        source = _source(role.name)
-        values = self._values(name, source.steps[file])
-        if source.others:
-            peer_hashes = self._others(role, _ALL)
+    def _step_hash(self, role: StageRole, host: str, file: str) -> str:
+        """Hash the inputs of one task file of a role; unknown inputs never match a receipt."""
+        profile = _role_profile(role.name)
+        values = self._variable_values(host, profile.steps[file])
+        if profile.others:
+            peer_hashes = self._peer_hashes(role, _ALL)
             peers_hash = peer_hashes[0] if peer_hashes and not self.absent else None
         else:
             peers_hash = ""
         # No later run has this run's ID, so the step runs again.
-        salt = self._run if None in (values, peers_hash) else ""
-        return self._keyed([file, values, peers_hash, salt])
+        salt = self._run_id if None in (values, peers_hash) else ""
+        return self._hmac([file, values, peers_hash, salt])
 
-    def _main_hash(self, role: StageRole, name: str) -> str | None:
-        source = _source(role.name)
-        if role.name == OWN_ROLE and role not in self._of_members:
-            everything = {host: self._all_values(host) for host in self.members(role)}
-            self._of_members[role] = self._keyed([self._own, everything])
-        if source.together and role not in self._of_members:
-            each = {member: self._values(member, source.inputs) for member in self.members(role)}
-            self._of_members[role] = None if None in each.values() else self._keyed(each)
-        values = self._of_members[role] if source.together else self._values(name, source.inputs)
-        others = self._others(role, source.others) if source.others else ("", "")
-        if values is None or not source.hash or others is None:
+    def _main_hash(self, role: StageRole, host_name: str) -> str | None:
+        """Hash a role's inputs on a host, apart from its steps; None if some are unknown."""
+        profile = _role_profile(role.name)
+        if role.name == OWN_ROLE and role not in self._member_hashes:
+            all_values = {host: self._all_variable_values(host) for host in self.members(role)}
+            self._member_hashes[role] = self._hmac([self._site_digest, all_values])
+        if profile.together and role not in self._member_hashes:
+            values_by_member = {
+                member: self._variable_values(member, profile.inputs)
+                for member in self.members(role)
+            }
+            self._member_hashes[role] = (
+                None if None in values_by_member.values() else self._hmac(values_by_member)
+            )
+        values = (
+            self._member_hashes[role]
+            if profile.together
+            else self._variable_values(host_name, profile.inputs)
+        )
+        peer_hashes = self._peer_hashes(role, profile.others) if profile.others else ("", "")
+        if values is None or not profile.hash or peer_hashes is None:
             return None
-        peer_identities, peer_groups = others
-        answer = self._answers[name]
-        host_details = [name, answer["system"], answer["identity"], peer_identities]
-        if "groups" in source.inputs:
-            host_details.append([peer_groups, self._targets[name].groups])
-        # A workstation's system for the role follows the hash: without one, any receipt's fits.
-        system: str = self._local.get(f"roles/{role.name}", {}).get("sha256", "")
-        return self._keyed([str(role), _release(), source.hash, host_details, values]) + system
+        peer_identities, peer_groups = peer_hashes
+        reply = self._replies[host_name]
+        host_details = [host_name, reply["system"], reply["identity"], peer_identities]
+        if "groups" in profile.inputs:
+            host_details.append([peer_groups, self._targets[host_name].groups])
+        # Append the checksum of the system archive that this workstation built for the role. Hashes
+        # are compared by prefix, so a workstation without an archive accepts any.
+        archive_hash: str = self._local_files.get(f"roles/{role.name}", {}).get("sha256", "")
+        return (
+            self._hmac([str(role), _release_fingerprint(), profile.hash, host_details, values])
+            + archive_hash
+        )
 
-    def _keyed(self, content: object) -> str:
+    def _hmac(self, content: object) -> str:
+        """Return the HMAC-SHA256 of a value's JSON form."""
         text = json.dumps(content, sort_keys=True)
         return hmac.new(self._key, text.encode(), hashlib.sha256).hexdigest()
 
-    def _values(self, name: str, names: frozenset[str]) -> object:
-        """Return a host's variables with these names; None if one needs a running playbook."""
-        target = self._targets[name]
-        if target.unknown & names:
+    def _variable_values(self, host: str, variable_names: frozenset[str]) -> object:
+        """Return the named variables of a host; None if one is known only in a playbook run."""
+        target = self._targets[host]
+        if target.unknown & variable_names:
             return None
-        # An empty text is the default of those that only some workstations set.
-        given = target.variables
-        return self._short({key: given[key] for key in names & given.keys() if given[key] != ""})
+        # Skip empty strings: that is the default of variables that only some workstations set.
+        variables = target.variables
+        return self._condense(
+            {
+                key: variables[key]
+                for key in variable_names & variables.keys()
+                if variables[key] != ""
+            }
+        )
 
-    def _all_values(self, name: str) -> object:
-        """Return a host's variables and secrets, without those of a workstation or a login.
+    def _all_variable_values(self, host: str) -> object:
+        """Return a host's variables and secrets, except workstation and login settings.
 
-        The files of the site's folder stand for the variables that need a running playbook.
+        Variables that only a playbook run can evaluate are covered by the hash of the site's
+        directory.
         """
-        target = self._targets[name]
-        names = (key for key in target.variables if not key.startswith(("ansible_", "__b2ct")))
-        return [self._values(name, frozenset(names) - {SITE_FILE}), target.secrets]
+        target = self._targets[host]
+        variable_names = (
+            key for key in target.variables if not key.startswith(("ansible_", "__b2ct"))
+        )
+        return [
+            self._variable_values(host, frozenset(variable_names) - {SITE_FILE}),
+            target.secrets,
+        ]
 
-    def _short(self, value: object) -> object:
-        """Return a value with a hash in place of each long part that other hosts have too.
+    def _condense(self, value: object) -> object:
+        """Return a value with each large part that hosts share replaced by its cached hash.
 
-        The parts from this workstation are left out: receipts hold for every admin.
+        Parts specific to this workstation are dropped, so that receipts are valid for every admin.
         """
         if isinstance(value, Shared):
-            if id(value.whole) not in self._of_shared:
-                self._of_shared[id(value.whole)] = self._keyed(value.whole)
-            return [self._of_shared[id(value.whole)], value.without]
+            if id(value.whole) not in self._shared_value_hashes:
+                self._shared_value_hashes[id(value.whole)] = self._hmac(value.whole)
+            return [self._shared_value_hashes[id(value.whole)], value.without]
         if isinstance(value, dict):
-            local = self._local_values
-            return {key: self._short(part) for key, part in value.items() if part not in local}
-        return [self._short(part) for part in value] if isinstance(value, list) else value
+            local_values = self._local_values
+            return {
+                key: self._condense(item) for key, item in value.items() if item not in local_values
+            }
+        return [self._condense(item) for item in value] if isinstance(value, list) else value
 
-    def _ask(
-        self, do: str, requests: Mapping[str, Mapping[str, Any]], timeout_s: float = ANSWER_S
+    def _send_requests(
+        self, action: str, requests: Mapping[str, Mapping[str, Any]], timeout_s: float = ANSWER_S
     ) -> tuple[dict[str, dict[str, Any]], dict[str, CommandResult]]:
-        """Return the answers to requests by host, and why the other hosts gave none."""
+        """Run ``on_host`` with each host's request; return the replies and the failures."""
         commands = {}
-        source = script_of(Path(on_host.__file__))
-        for name, request in requests.items():
-            python = str(self._targets[name].variables.get("ansible_python_interpreter", ""))
+        script = script_of(Path(on_host.__file__))
+        for host, request in requests.items():
+            python = str(self._targets[host].variables.get("ansible_python_interpreter", ""))
             program = python if python.startswith("/") else "python3"
-            text = json.dumps({"file": FILE, "do": do, "run": self._run, **request})
+            request_json = json.dumps(
+                {"file": RECEIPTS_FILE, "do": action, "run": self._run_id, **request}
+            )
             # With -I and -S, Python starts without searching for other packages.
-            commands[name] = shlex.join([program, "-ISc", source, text])
-        # Beside Ansible's own connections, so many that stay open would take too much memory.
-        remote = self._remote.passing() if do != "read" and len(commands) > FORKS else self._remote
+            commands[host] = shlex.join([program, "-ISc", script, request_json])
+        # Keep no new connections open on a large run: with Ansible's own they would use too much
+        # memory.
+        remote = (
+            self._remote.passing()
+            if action != "read" and len(commands) > MAX_FORKS
+            else self._remote
+        )
         results = remote.run_each(commands, timeout_s)
-        answers = {name: json.loads(done.text) for name, done in results.items() if not done.code}
-        for name, answer in answers.items():
-            refuse_newer(answer, f"{FILE} on {name}", B2ctError)
-        return answers, {name: done for name, done in results.items() if done.code}
+        replies = {
+            host: json.loads(result.text) for host, result in results.items() if not result.code
+        }
+        for host, reply in replies.items():
+            refuse_newer(reply, f"{RECEIPTS_FILE} on {host}", B2ctError)
+        return replies, {host: result for host, result in results.items() if result.code}
 
 
-def steps(why: str) -> list[str]:
-    """Return the files of tasks that run for a reason; none if the whole role does."""
-    return why.removeprefix(STEPS).split() if why.startswith(STEPS) else []
+def step_files(reason: str) -> list[str]:
+    """Return the task files that a reason names; an empty list if the whole role runs."""
+    return reason.removeprefix(STEPS_PREFIX).split() if reason.startswith(STEPS_PREFIX) else []
 
 
-def is_whole(due: Mapping[str, str], hosts: Collection[str]) -> bool:
-    """Whether all of a role is due on just these hosts."""
-    return due.keys() == {*hosts} and not any(map(steps, due.values()))
+def is_fully_due(reason_by_host: Mapping[str, str], hosts: Collection[str]) -> bool:
+    """Return whether a role is due in full (not only some steps) on exactly these hosts."""
+    return reason_by_host.keys() == {*hosts} and not any(map(step_files, reason_by_host.values()))
 
 
-def reasons(due: Due, every: Due) -> list[str]:
-    """Return in words which roles run, and why; nothing if that is all of them."""
-    if all(is_whole(due[role], hosts) for role, hosts in every.items()):
+def explain_due_roles(due: DueRoles, all_roles: DueRoles) -> list[str]:
+    """Return lines that say which roles run where, and why; none if all roles run in full."""
+    if all(is_fully_due(due[role], hosts) for role, hosts in all_roles.items()):
         return []
     lines = []
     for role, hosts in due.items():
-        for why in dict.fromkeys(filter(None, hosts.values())):
-            names = [name for name, other in hosts.items() if other == why]
-            more = [f"and {len(names) - _SHOWN_HOSTS} more"] if len(names) > _SHOWN_HOSTS else []
-            where = ", ".join([*names[:_SHOWN_HOSTS], *more])
-            lines.append(f"{role.stage}: {role.name} runs on {where}: {why}")
-    others = "All other roles" if lines else "All roles"
-    return [*lines, f"{others} are left out, because nothing has changed; --full runs them, too."]
+        for reason in dict.fromkeys(filter(None, hosts.values())):
+            names = [name for name, host_reason in hosts.items() if host_reason == reason]
+            remainder = (
+                [f"and {len(names) - _MAX_LISTED_HOSTS} more"]
+                if len(names) > _MAX_LISTED_HOSTS
+                else []
+            )
+            host_list = ", ".join([*names[:_MAX_LISTED_HOSTS], *remainder])
+            lines.append(f"{role.stage}: {role.name} runs on {host_list}: {reason}")
+    skipped_subject = "All other roles" if lines else "All roles"
+    return [
+        *lines,
+        f"{skipped_subject} are left out, because nothing has changed; --full runs them, too.",
+    ]
 
 
 @dataclass(frozen=True)
-class _Source:
-    """A role together with those that it includes. Without a ``hash`` it gets no receipt."""
+class _RoleProfile:
+    """The code hash, inputs and host dependencies of a role and the roles that it includes.
+
+    A role with an empty ``hash`` gets no receipt.
+    """
 
     hash: str = ""
     inputs: frozenset[str] = frozenset()
     together: bool = False
-    #: The other hosts that it depends on, beside its steps; those depend on all.
+    #: The hosts that the role depends on (all, control, near or empty). Its steps then depend on
+    #: all.
     others: str = ""
-    #: Files of its tasks, with the inputs that only they read. Those are not among ``inputs``.
+    #: The role's step files, each with the variables that only it reads; ``inputs`` omits those.
     steps: Mapping[str, frozenset[str]] = field(default_factory=dict)
 
 
 @cache
-def _source(role: str) -> _Source:
-    if role == OWN_ROLE:  # they may use the roles of b2ct
-        ours = "" if _is_overridden() else _digest(collection_folder("roles"))
-        return _Source(ours, together=True, others=_ALL)
+def _role_profile(role: str) -> _RoleProfile:
+    """Build a role's profile from its meta/b2ct.yml and those of the roles that it includes."""
+    if role == OWN_ROLE:  # custom playbooks may use any role of b2ct
+        all_roles_hash = (
+            "" if _is_collection_shadowed() else _folder_digest(collection_folder("roles"))
+        )
+        return _RoleProfile(all_roles_hash, together=True, others=_ALL)
     roles = [role]
-    hosts = set()
-    for name in roles:  # it grows
+    host_modes = set()
+    for name in roles:  # the list grows as included roles are found
         declared = role_declaration(name)
-        if declared is None or _is_overridden():
-            return _Source()
-        hosts.add(declared.hosts)
-        roles += [other for other in declared.includes if other not in roles]
-    own = role_declaration(role)
-    assert own is not None
-    parts = {file: frozenset(names) for file, names in own.steps.items()}
-    # A role that deals with all hosts in a step does not need them otherwise.
-    if "others" in hosts and not parts:
+        if declared is None or _is_collection_shadowed():
+            return _RoleProfile()
+        host_modes.add(declared.hosts)
+        roles += [included for included in declared.includes if included not in roles]
+    own_declaration = role_declaration(role)
+    assert own_declaration is not None
+    step_inputs = {file: frozenset(names) for file, names in own_declaration.steps.items()}
+    # A role with steps handles the other hosts there, so the rest of it does not need all hosts.
+    if "others" in host_modes and not step_inputs:
         required_hosts = _ALL
-    elif own.hosts == _CONTROL:
+    elif own_declaration.hosts == _CONTROL:
         required_hosts = _CONTROL
-    elif hosts != {"alone"}:
-        required_hosts = _NEAR
+    elif host_modes != {"alone"}:
+        required_hosts = _NEARBY_HOSTS
     else:
         required_hosts = ""
-    return _Source(
-        hash="".join(_digest(collection_folder("roles") / name) for name in roles),
-        inputs=frozenset[str]().union(*map(role_inputs, roles)).difference(*parts.values()),
-        together="together" in hosts,
+    return _RoleProfile(
+        hash="".join(_folder_digest(collection_folder("roles") / name) for name in roles),
+        inputs=frozenset[str]().union(*map(role_inputs, roles)).difference(*step_inputs.values()),
+        together="together" in host_modes,
         others=required_hosts,
-        steps=parts,
+        steps=step_inputs,
     )
 
 
-def _features() -> dict[StageRole, Feature]:
-    """Return the roles that declare a feature; another collection's copy may do more."""
-    if _is_overridden():
+def _role_features() -> dict[StageRole, Feature]:
+    """Return the optional feature of each role that declares one.
+
+    Return none if another copy of the collection is in use, because its roles may do more.
+    """
+    if _is_collection_shadowed():
         return {}
-    declared = {
+    declarations = {
         role: role_declaration(role.name) for stage in STAGES for role in stage_roles(stage)
     }
-    return {role: found.feature for role, found in declared.items() if found and found.feature}
+    return {
+        role: role_meta.feature
+        for role, role_meta in declarations.items()
+        if role_meta and role_meta.feature
+    }
 
 
-def _is_overridden() -> bool:
-    """Whether Ansible finds another copy of the collection first, as in ~/.ansible/collections."""
-    first = next(iter(import_module("ansible_collections.b2ct.cloud").__path__))
-    return Path(first, "plugins").resolve() != collection_folder("plugins").resolve()
+def _is_collection_shadowed() -> bool:
+    """Return whether Ansible finds another copy of the collection first, as in ~/.ansible."""
+    first_path = next(iter(import_module("ansible_collections.b2ct.cloud").__path__))
+    return Path(first_path, "plugins").resolve() != collection_folder("plugins").resolve()
 
 
 @cache
-def _release() -> list[str]:
+def _release_fingerprint() -> list[str]:
     """Return the versions of b2ct and Ansible, and hashes of the code and data that roles use."""
     from ansible.release import __version__ as ansible_version
 
     return [
-        *(__version__, ansible_version, _digest(TABLE.parent, TABLE.name)),
-        _digest(Path(inspect.getfile(on_host)).parents[1], "*.py"),
-        *(_digest(collection_folder(name)) for name in ("playbooks", "plugins")),
+        *(__version__, ansible_version, _folder_digest(TABLE.parent, TABLE.name)),
+        _folder_digest(Path(inspect.getfile(on_host)).parents[1], "*.py"),
+        *(_folder_digest(collection_folder(name)) for name in ("playbooks", "plugins")),
     ]
 
 
-def _digest(folder: Path, pattern: str = "*") -> str:
+def _folder_digest(folder: Path, pattern: str = "*") -> str:
+    """Return the SHA256 of the names and contents of the matching files below a directory."""
     digest = hashlib.sha256()
     for file in sorted(folder.rglob(pattern)):
         if file.is_file() and file.parent.name != "__pycache__":
@@ -575,12 +710,12 @@ def _digest(folder: Path, pattern: str = "*") -> str:
     return digest.hexdigest()
 
 
-def key_from(passwords: Iterable[bytes], site: str) -> bytes:
-    """Return the key for the hashes of a site, which contain secrets of its vault.
+def derive_hash_key(passwords: Iterable[bytes], site_name: str) -> bytes:
+    """Derive the HMAC key for a site's receipts from its vault passwords.
 
-    Without the vault's passwords nobody can try out which secret fits to a hash, and to try out
-    those is as slow as scrypt.
+    The hashed inputs include vault secrets. Without the vault passwords, nobody can test a guessed
+    secret against a hash, and scrypt makes guessing those passwords slow.
     """
     return hashlib.scrypt(
-        b"\0".join(sorted(set(passwords))), salt=f"b2ct {site}".encode(), n=1 << 14, r=8, p=1
+        b"\0".join(sorted(set(passwords))), salt=f"b2ct {site_name}".encode(), n=1 << 14, r=8, p=1
     )

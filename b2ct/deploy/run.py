@@ -1,7 +1,7 @@
-"""Run the stages of a site one after the other, until one fails.
+"""Run the stages of a site in order, until one fails.
 
-A node that the others do not need is left out when it does not answer. Tasks can also say, by a
-tag, that the run is to go on although something is not done.
+An unreachable node is excluded from the run if the other nodes do not need it. With a tag, a task
+can also report unfinished work without stopping the run.
 """
 
 from __future__ import annotations
@@ -16,10 +16,10 @@ from typing import IO, TYPE_CHECKING, Final
 from b2ct.collection import stages
 from b2ct.collection.stages import OWN_ROLE, PRECHECK
 from b2ct.deploy import mitogen, playbook
-from b2ct.deploy.catch_up import WRITING
-from b2ct.deploy.events import Event, PlayBegun, ReadOutside, Recap, Result, Status, TaskBegun
-from b2ct.deploy.on_host import Unfinished
-from b2ct.deploy.receipts import Due, Receipts, is_whole, steps
+from b2ct.deploy.catch_up import FILE_WRITING_MODULES
+from b2ct.deploy.events import Event, PlayStarted, ReadOutside, Recap, Result, Status, TaskStarted
+from b2ct.deploy.on_host import UnfinishedStage
+from b2ct.deploy.receipts import DueRoles, Receipts, is_fully_due, step_files
 from b2ct.node.ssh_errors import explain
 from b2ct.text.console import say
 from b2ct.text.redact import Redactor
@@ -28,20 +28,20 @@ if TYPE_CHECKING:
     from b2ct.changes.report import ChangedSetting
     from b2ct.leftovers.sources import Found
 
-#: Ansible's code for a run that a Ctrl-C ended.
-_INTERRUPTED: Final = 99
-#: In Ansible's message, ssh's standard error follows these words.
+#: Ansible's exit code after Ctrl-C.
+_EXIT_INTERRUPTED: Final = 99
+#: In Ansible's error message, ssh's stderr follows this prefix.
 _SSH_FAILED: Final = "Failed to connect to the host via ssh: "
-#: The tag of a task after whose change the connections to its host may be dead.
-_NETWORK: Final = "risk_network"
-#: The tag of a task whose failure leaves its node out of the rest of the run.
-_LEAVES_OUT: Final = "leaves_out"
+#: The tag of a task whose change may break the open connections to its host.
+_NETWORK_TAG: Final = "risk_network"
+#: The tag of a task whose failure excludes its node from the rest of the run.
+_LEAVES_OUT_TAG: Final = "leaves_out"
 #: The tag of a task that reports what remains to be done, in lines such as ``NODE: why``.
-_UNFINISHED: Final = "unfinished"
+_UNFINISHED_TAG: Final = "unfinished"
 #: The tag of a task whose message is a note, like the warning of a module.
-_NOTE: Final = "note"
-#: On so many hosts, Mitogen is tried while the checks run. More would take too much memory then.
-_BESIDE_CHECKS: Final = 5
+_NOTE_TAG: Final = "note"
+#: On up to this many hosts, Mitogen is probed while the checks run; more would use too much memory.
+_MAX_EARLY_PROBE_HOSTS: Final = 5
 
 
 @dataclass(frozen=True)
@@ -52,57 +52,57 @@ class Failure:
     host: str
     task: str
     message: str
-    #: The host did not answer: later stages could not reach it either.
+    #: The host was unreachable, so later stages could not reach it either.
     unreachable: bool = False
-    #: It concerns this host alone: the others can go on.
-    alone: bool = False
+    #: The failure affects only this host, so the other hosts can continue.
+    is_host_only: bool = False
 
 
 @dataclass(frozen=True)
 class StageEnd:
-    """How a stage ended. There was nothing to do in a ``skipped`` one."""
+    """The result of a stage. A ``skipped`` stage had nothing to do."""
 
     stage: str
     seconds: float
     failures: tuple[Failure, ...] = ()
     skipped: bool = False
-    #: What the stage went on without: nodes that are left out from now on, and parts of its work.
+    #: The nodes that are excluded from now on, and the work that the stage left undone.
     unfinished: tuple[Failure, ...] = ()
-    #: When a skipped stage last had something to do.
+    #: For a skipped stage: when one of its roles last ran.
     done_before: datetime | None = None
 
     @property
     def good(self) -> bool:
-        """Whether the next stage may follow."""
+        """Whether the stage had no failures, so that the next stage may run."""
         return not self.failures
 
 
 @dataclass(frozen=True)
 class Outcome:
-    """How some stages ended. ``stopped`` names the one that ended the run early, if one did."""
+    """The result of a run of stages. ``stopped`` names the stage that ended it early, if any."""
 
     ends: tuple[StageEnd, ...]
     stopped: str = ""
-    #: The checks that have made roles run, and still fail.
+    #: The checks that made roles run, and still fail afterwards.
     checks: tuple[Failure, ...] = ()
-    #: What site.yml no longer has, if that was searched for.
+    #: The objects that site.yml no longer lists; None if the run did not search for them.
     leftovers: Found | None = None
-    #: The changed settings that are not safe.
+    #: The changed settings that are disruptive, or fixed while in use.
     settings: tuple[ChangedSetting, ...] = ()
 
     @property
     def unfinished(self) -> list[Failure]:
-        """What the stages went on without, or have not mended."""
-        return [*(one for end in self.ends for one in end.unfinished), *self.checks]
+        """The excluded nodes and undone work of all stages, and the checks that still fail."""
+        return [*(failure for end in self.ends for failure in end.unfinished), *self.checks]
 
     @property
-    def silent(self) -> set[str]:
-        """The hosts that were left out because they did not answer."""
-        return {one.host for one in self.unfinished if one.unreachable}
+    def unreachable_hosts(self) -> set[str]:
+        """The hosts that were excluded from the run because they were unreachable."""
+        return {failure.host for failure in self.unfinished if failure.unreachable}
 
 
 class View:
-    """Shows the progress of a run; this one shows nothing."""
+    """The base class of progress displays; it displays nothing itself."""
 
     def stage(self, stage: str) -> None:
         """Show that a stage begins."""
@@ -110,7 +110,7 @@ class View:
     def event(self, event: Event) -> None:
         """Show an event of the stage."""
 
-    def ended(self, end: StageEnd) -> None:
+    def ended(self, stage_end: StageEnd) -> None:
         """Show how the stage ended."""
 
     def checked(self, failed: Sequence[Failure]) -> None:
@@ -124,44 +124,44 @@ class View:
 
 
 @dataclass
-class Runner:
-    """Runs stages with the same call of Ansible.
+class StageRunner:
+    """Runs stages with one set of ansible-playbook options, reusing the Ansible process.
 
-    With ``receipts`` only the roles run that are ``due``. ``hosts`` are those that the call
-    selects; it goes on without the ``optional`` ones among them that do not answer.
+    With ``receipts``, only the ``due`` roles run. ``hosts`` are the selected hosts; the run
+    continues without those that are ``optional`` and unreachable.
     """
 
-    call: playbook.Call
+    call: playbook.PlaybookOptions
     log: IO[str]
     redact: Redactor
     view: View
     receipts: Receipts | None = None
-    due: Due = field(default_factory=dict)
+    due: DueRoles = field(default_factory=dict)
     hosts: tuple[str, ...] = ()
     optional: frozenset[str] = frozenset()
-    #: The playbooks of the stages that are the site's own.
-    own: Mapping[str, Sequence[Path]] = field(default_factory=dict)
-    #: Divides the plays of a large site.
+    #: The site's custom playbooks, by stage.
+    custom_playbooks: Mapping[str, Sequence[Path]] = field(default_factory=dict)
+    #: Splits the plays of a large site into waves of hosts.
     waves: Callable[[Path | str], Path | str] = lambda plays: plays
     _changed_network: bool = False
-    _ahead: Sequence[str] = ()
-    _left_out: frozenset[str] = frozenset()
-    _ansible: playbook.Ansible | None = None
-    #: The hosts on which Mitogen is tried before the precheck, and all on which it was tried.
-    _first: frozenset[str] = frozenset()
-    _tried: frozenset[str] = frozenset()
-    #: Whether that first trial has begun already, beside the checks.
-    _trying: bool = False
-    #: The hosts of each note.
+    _remaining_stages: Sequence[str] = ()
+    _excluded_hosts: frozenset[str] = frozenset()
+    _ansible: playbook.AnsibleProcess | None = None
+    #: The hosts on which to probe Mitogen before the precheck, and all hosts probed so far.
+    _early_probe_hosts: frozenset[str] = frozenset()
+    _probed_hosts: frozenset[str] = frozenset()
+    #: Whether that early probe is already running, in parallel with the checks.
+    _early_probe_started: bool = False
+    #: For each note's text, the hosts that it applies to.
     _notes: dict[str, set[str]] = field(default_factory=dict)
 
     @property
     def notes(self) -> list[str]:
-        """What the admin should know of the run so far; each text once, with its hosts."""
+        """The notes collected for the admin so far; each text once, prefixed with its hosts."""
         return [f"{', '.join(sorted(hosts))}: {text}" for text, hosts in self._notes.items()]
 
-    def usable(self, sockets: Path) -> Path | None:
-        """Return a folder of connections from before the run, unless they may be dead."""
+    def reusable_sockets(self, sockets: Path) -> Path | None:
+        """Return the ssh socket directory, or None if a network change may have broken it."""
         return None if self._changed_network else sockets
 
     def note(self, host: str, text: str) -> None:
@@ -169,19 +169,19 @@ class Runner:
         self._notes.setdefault(" ".join(text.split()), set()).add(host)
 
     def start(self) -> None:
-        """Let Ansible start while b2ct asks the hosts; :meth:`close` ends it."""
-        self._ansible = playbook.Ansible(self.call)
+        """Start Ansible early, while b2ct still queries the hosts; :meth:`close` ends it."""
+        self._ansible = playbook.AnsibleProcess(self.call)
 
     def prepare(self, hosts: Collection[str]) -> None:
-        """Start Ansible for some hosts that have let b2ct in; :meth:`close` ends it."""
-        # The site's own playbooks may install what Mitogen needs.
-        if self.call.mitogen and stages.BEFORE_STAGE not in self.own:
-            self._first = frozenset(hosts)
+        """Start Ansible, and schedule the Mitogen probe on hosts that b2ct has reached."""
+        # Do not probe early if a custom playbook runs first: it may install what Mitogen needs.
+        if self.call.mitogen and stages.BEFORE_STAGE not in self.custom_playbooks:
+            self._early_probe_hosts = frozenset(hosts)
         if self._ansible:
             return
-        self._trying = 0 < len(self._first) <= _BESIDE_CHECKS
-        first = mitogen.trial(self._first) if self._trying else ""
-        self._ansible = playbook.Ansible(self.call, first=first)
+        self._early_probe_started = 0 < len(self._early_probe_hosts) <= _MAX_EARLY_PROBE_HOSTS
+        probe = mitogen.probe_playbook(self._early_probe_hosts) if self._early_probe_started else ""
+        self._ansible = playbook.AnsibleProcess(self.call, first=probe)
 
     def close(self) -> None:
         """End Ansible."""
@@ -189,204 +189,264 @@ class Runner:
             self._ansible.close()
         self._ansible = None
 
-    def run(self, names: Sequence[str]) -> Outcome:
+    def run(self, stage_names: Sequence[str]) -> Outcome:
         """Run stages until one fails.
 
-        A task that fails in check mode may succeed in a real run. So that mode goes on, except
-        after a failed precheck and without a needed host.
+        A task that fails in check mode may succeed in a real run. So check mode continues after a
+        failure, unless the precheck failed or a required host is unreachable.
         """
-        ends: list[StageEnd] = []
-        for stage in names:
-            self._ahead = names[len(ends) + 1 :]
-            ends.append(self.stage(stage))
-            certain = stage == PRECHECK or not self.call.check
-            if any(certain or one.unreachable for one in ends[-1].failures):
-                return Outcome(tuple(ends), stage)
-        return Outcome(tuple(ends))
+        stage_ends: list[StageEnd] = []
+        for stage in stage_names:
+            self._remaining_stages = stage_names[len(stage_ends) + 1 :]
+            stage_ends.append(self.stage(stage))
+            is_failure_real = stage == PRECHECK or not self.call.check
+            if any(is_failure_real or failure.unreachable for failure in stage_ends[-1].failures):
+                return Outcome(tuple(stage_ends), stage)
+        return Outcome(tuple(stage_ends))
 
     def stage(self, stage: str) -> StageEnd:
-        """Run one stage, and report its progress to the view."""
+        """Run one stage, report its progress to the view, and write its receipts.
+
+        If an optional node fails and ends the playbook early, the stage is repeated without that
+        node.
+        """
         if self._nothing_due(stage):
-            done = self.receipts.last_run(stage) if self.receipts else None
-            end = StageEnd(stage, 0.0, skipped=True, done_before=done)
-            self.view.ended(end)
-            return end
-        begun = time.monotonic()
+            last_run_at = self.receipts.last_run(stage) if self.receipts else None
+            stage_end = StageEnd(stage, 0.0, skipped=True, done_before=last_run_at)
+            self.view.ended(stage_end)
+            return stage_end
+        started_at = time.monotonic()
         receipts = None if self.call.check else self.receipts
         unfinished: list[Failure] = []
         while True:
             self.view.stage(stage)
-            before: Mapping[str, Unfinished] = {}
-            silent: Mapping[str, str] = {}
+            earlier_unfinished: Mapping[str, UnfinishedStage] = {}
+            unreachable: Mapping[str, str] = {}
             if self.receipts:
-                before, silent = self.receipts.begin(self._due(stage), check=self.call.check)
-            if self._first:
-                first = self._first
-                self._first = frozenset()
-                self._try_mitogen(first, begun=self._trying)
-            if not (silent or stage == PRECHECK or stage in self.own) and self._untried():
-                self._try_mitogen(self._untried())
+                earlier_unfinished, unreachable = self.receipts.begin(
+                    self._due_in_stage(stage), check=self.call.check
+                )
+            if self._early_probe_hosts:
+                probe_hosts = self._early_probe_hosts
+                self._early_probe_hosts = frozenset()
+                self._probe_mitogen(probe_hosts, already_started=self._early_probe_started)
+            if (
+                not (unreachable or stage == PRECHECK or stage in self.custom_playbooks)
+                and self._unprobed_hosts()
+            ):
+                self._probe_mitogen(self._unprobed_hosts())
             failed = [
-                Failure(stage, host, "Remove the receipts", why, unreachable=True, alone=True)
-                for host, why in silent.items()
+                Failure(
+                    stage, host, "Remove the receipts", reason, unreachable=True, is_host_only=True
+                )
+                for host, reason in unreachable.items()
             ]
-            played = _Played(stage, failed) if failed else self._play(stage, before)
-            left = self._leave_out(played.failed)
-            unfinished += [*left, *played.unfinished]
-            failed = [one for one in played.failed if one not in left]
+            playbook_run = (
+                _PlaybookRun(stage, failed)
+                if failed
+                else self._play_stage(stage, earlier_unfinished)
+            )
+            excluded = self._exclude_failed_hosts(playbook_run.failed)
+            unfinished += [*excluded, *playbook_run.unfinished]
+            failed = [failure for failure in playbook_run.failed if failure not in excluded]
             if receipts:
-                receipts.absent |= self._left_out
-                if not played.lacks_only(receipts.absent):
-                    receipts.miss_a_host()
+                receipts.absent |= self._excluded_hosts
+                if not playbook_run.is_explained_by(receipts.absent):
+                    receipts.mark_host_missed()
             if receipts and failed:
-                receipts.unmark(played.settled(self._due(stage), before))
-            # If the loss of a node has ended the playbook for the others, they need it again.
-            if failed or not left or played.whole or self._nothing_due(stage):
+                receipts.unmark(
+                    playbook_run.settled_roles(self._due_in_stage(stage), earlier_unfinished)
+                )
+            # Repeat the stage only if an excluded node ended the playbook early for the others.
+            if failed or not excluded or playbook_run.ran_to_end or self._nothing_due(stage):
                 break
         if self.receipts and stage == PRECHECK:
-            self.due = self.receipts.after_precheck(self.due, self._left_out)
-        if receipts and not failed and played.outside:
-            receipts.unmark(self._due(stage))
-            say(f"note: the stage {stage} runs each time, because it reads {played.outside}")
+            self.due = self.receipts.after_precheck(self.due, self._excluded_hosts)
+        if receipts and not failed and playbook_run.outside_read:
+            receipts.unmark(self._due_in_stage(stage))
+            say(
+                f"note: the stage {stage} runs each time, because it reads"
+                f" {playbook_run.outside_read}"
+            )
         elif receipts and not failed:
-            following = self._due(self._following())
-            receipts.finish(self._due(stage), played.paths, following, played.incomplete)
-        seconds = time.monotonic() - begun
-        once = tuple(dict.fromkeys(unfinished))
-        end = StageEnd(stage, seconds, tuple(dict.fromkeys(failed)), unfinished=once)
-        self.view.ended(end)
-        return end
+            next_stage_roles = self._due_in_stage(self._next_busy_stage())
+            receipts.finish(
+                self._due_in_stage(stage),
+                playbook_run.paths,
+                next_stage_roles,
+                playbook_run.incomplete,
+            )
+        seconds = time.monotonic() - started_at
+        unique_unfinished = tuple(dict.fromkeys(unfinished))
+        stage_end = StageEnd(
+            stage, seconds, tuple(dict.fromkeys(failed)), unfinished=unique_unfinished
+        )
+        self.view.ended(stage_end)
+        return stage_end
 
-    def _untried(self) -> set[str]:
-        """Return the hosts that have something to do, and on which Mitogen may not work."""
-        busy = set(self.hosts or ["all"]) - self._idle(self.due)
-        return busy - self._tried if self.call.mitogen else set()
+    def _unprobed_hosts(self) -> set[str]:
+        """Return the hosts that have work, and on which Mitogen has not been probed yet."""
+        busy_hosts = set(self.hosts or ["all"]) - self._idle_hosts(self.due)
+        return busy_hosts - self._probed_hosts if self.call.mitogen else set()
 
-    def _try_mitogen(self, hosts: Collection[str], *, begun: bool = False) -> None:
-        """Go on with plain ssh unless Mitogen works on some hosts."""
-        self._tried = self._tried.union(hosts)
-        played = _Played("")
-        ended = self._run(None if begun else self.waves(mitogen.trial(hosts)), played.add)
-        if ended.code:
-            why = [f"{one.host}: {one.message}" for one in played.failed]
-            why += [line for line in ended.last if "ERROR" in line] or ["the log says why"]
-            self.view.close()  # its next drawing would erase the note
-            say(f"note: plain ssh is used, because Mitogen fails: {why[0]}")
+    def _probe_mitogen(self, hosts: Collection[str], *, already_started: bool = False) -> None:
+        """Probe Mitogen on the hosts; if it fails on any, use plain ssh from now on."""
+        self._probed_hosts = self._probed_hosts.union(hosts)
+        playbook_run = _PlaybookRun("")
+        result = self._run_playbook(
+            None if already_started else self.waves(mitogen.probe_playbook(hosts)), playbook_run.add
+        )
+        if result.code:
+            reasons = [f"{failure.host}: {failure.message}" for failure in playbook_run.failed]
+            reasons += [line for line in result.last_lines if "ERROR" in line] or [
+                "the log says why"
+            ]
+            self.view.close()  # the next redraw would erase the note
+            say(f"note: plain ssh is used, because Mitogen fails: {reasons[0]}")
             self.call = replace(self.call, mitogen=False)
 
-    def _run(self, plays: Path | str | None, on_event: playbook.OnEvent) -> playbook.Ended:
-        ansible = self._ansible = self._ansible or playbook.Ansible(self.call)
-        ended = ansible.run(plays, self.log, self.redact, on_event)
-        if not ansible.waits:
+    def _run_playbook(
+        self, plays: Path | str | None, on_event: playbook.OnEvent
+    ) -> playbook.PlaybookExit:
+        """Run a playbook, starting Ansible if needed; raise KeyboardInterrupt after Ctrl-C."""
+        ansible = self._ansible = self._ansible or playbook.AnsibleProcess(self.call)
+        result = ansible.run(plays, self.log, self.redact, on_event)
+        if not ansible.accepts_playbooks:
             self.close()
-        if ended.code == _INTERRUPTED:
+        if result.code == _EXIT_INTERRUPTED:
             raise KeyboardInterrupt
-        return ended
+        return result
 
-    def _idle(self, due: Due) -> set[str]:
-        """Return the hosts that are left out, or for which no role is due."""
-        busy = {name for hosts in due.values() for name in hosts} or set(self.hosts)
-        return set(self.hosts) - (busy - self._left_out)
+    def _idle_hosts(self, due: DueRoles) -> set[str]:
+        """Return the hosts that are excluded, or on which no role is due."""
+        busy_hosts = {name for hosts in due.values() for name in hosts} or set(self.hosts)
+        return set(self.hosts) - (busy_hosts - self._excluded_hosts)
 
-    def _due(self, stage: str) -> Due:
+    def _due_in_stage(self, stage: str) -> DueRoles:
+        """Return the due roles of one stage, without the excluded hosts."""
         return {
-            role: {name: why for name, why in hosts.items() if name not in self._left_out}
+            role: {
+                name: reason for name, reason in hosts.items() if name not in self._excluded_hosts
+            }
             for role, hosts in self.due.items()
             if role.stage == stage
         }
 
-    def _following(self) -> str:
-        """Return the next stage that has something to do, if there is one."""
-        return next((name for name in self._ahead if not self._nothing_due(name)), "")
+    def _next_busy_stage(self) -> str:
+        """Return the name of the next stage that has work; empty if there is none."""
+        return next((name for name in self._remaining_stages if not self._nothing_due(name)), "")
 
     def _nothing_due(self, stage: str) -> bool:
-        due = self._due(stage)
+        due = self._due_in_stage(stage)
         return bool(due) and not any(due.values())
 
-    def _leave_out(self, failed: list[Failure]) -> list[Failure]:
-        """Leave out the nodes that the run can go on without, and return their failures."""
-        left = [one for one in failed if one.alone and one.host in self.optional]
-        names = self._left_out | {one.host for one in left}
-        if names.issuperset(self.hosts):
-            return []
-        self._left_out = names
-        return left
+    def _exclude_failed_hosts(self, failures: list[Failure]) -> list[Failure]:
+        """Exclude the optional hosts that failed from the run, and return their failures.
 
-    def _play(self, stage: str, before: Mapping[str, Unfinished]) -> _Played:
-        """Run the playbook of a stage."""
-        played = _Played(stage, roles=frozenset(role.name for role in self._due(stage)))
+        No host is excluded if that would leave none.
+        """
+        excluded = [
+            failure
+            for failure in failures
+            if failure.is_host_only and failure.host in self.optional
+        ]
+        excluded_hosts = self._excluded_hosts | {failure.host for failure in excluded}
+        if excluded_hosts.issuperset(self.hosts):
+            return []
+        self._excluded_hosts = excluded_hosts
+        return excluded
+
+    def _play_stage(
+        self, stage: str, earlier_unfinished: Mapping[str, UnfinishedStage]
+    ) -> _PlaybookRun:
+        """Run a stage's playbook once, and return what happened."""
+        playbook_run = _PlaybookRun(
+            stage, roles=frozenset(role.name for role in self._due_in_stage(stage))
+        )
 
         def on_event(event: Event) -> None:
-            played.add(event)
+            """Record an event, collect its notes and warnings, and pass it on to the view."""
+            playbook_run.add(event)
             if isinstance(event, Result):
-                is_note = _NOTE in event.task.tags and event.status is Status.OK
+                is_note = _NOTE_TAG in event.task.tags and event.status is Status.OK
                 for text in filter(None, (*event.warnings, event.message if is_note else "")):
                     self.note(event.host, text)
             if not isinstance(event, ReadOutside | Recap):
                 self.view.event(event)
 
-        own = self.own.get(stage)
+        custom_files = self.custom_playbooks.get(stage)
         plays = (
-            stages.playbook_importing(own)
-            if own
-            else self.waves(self._reduced(stage, self._due(stage)))
+            stages.playbook_importing(custom_files)
+            if custom_files
+            else self.waves(self._playbook_for_due_roles(stage, self._due_in_stage(stage)))
         )
-        if self.call.mitogen and not (own or self._untried()):
+        if self.call.mitogen and not (custom_files or self._unprobed_hosts()):
             plays = stages.with_mitogen(plays)
-        if before or own:
+        if earlier_unfinished or custom_files:
             self.close()
-            self._ansible = playbook.Ansible(self._own_call() if own else self.call, before)
-        ended = self._run(plays, on_event)
-        self._changed_network |= played.changed_network
-        if before or own or played.changed_network:
+            self._ansible = playbook.AnsibleProcess(
+                self._custom_playbook_options() if custom_files else self.call, earlier_unfinished
+            )
+        result = self._run_playbook(plays, on_event)
+        self._changed_network |= playbook_run.changed_network
+        if earlier_unfinished or custom_files or playbook_run.changed_network:
             self.close()
-        if not ended.code:
-            # Also after meta: clear_host_errors, which the recap does not show.
-            played.failed.clear()
-        elif not played.failed:
-            output = "\n".join(ended.last[-6:])
-            message = output or f"ansible-playbook ended with code {ended.code}"
-            played.failed.append(Failure(stage, "", "", message))
-        if not own:
-            played.whole = stage == PRECHECK or stages.ran_all_plays(plays, played.plays)
-        return played
+        if not result.code:
+            # Exit code 0 means no failures, even after meta: clear_host_errors, which the recap
+            # omits.
+            playbook_run.failed.clear()
+        elif not playbook_run.failed:
+            output = "\n".join(result.last_lines[-6:])
+            message = output or f"ansible-playbook ended with code {result.code}"
+            playbook_run.failed.append(Failure(stage, "", "", message))
+        if not custom_files:
+            playbook_run.ran_to_end = stage == PRECHECK or stages.ran_all_plays(
+                plays, playbook_run.play_count
+            )
+        return playbook_run
 
-    def _own_call(self) -> playbook.Call:
-        """Return the call for the site's playbooks.
+    def _custom_playbook_options(self) -> playbook.PlaybookOptions:
+        """Return the ansible-playbook options for the site's custom playbooks.
 
-        They get an Ansible of their own, so that their facts do not override variables of b2ct's
-        roles; and plain ssh, for which they are written.
+        They run in a separate Ansible process, so that their facts do not override the variables of
+        b2ct's roles. They use plain ssh, for which they are written.
         """
         limit = self.call.limit
-        if self._left_out:
-            hosts = [name for name in self.hosts if name not in self._left_out]
+        if self._excluded_hosts:
+            hosts = [name for name in self.hosts if name not in self._excluded_hosts]
             limit = ",".join(hosts if limit else [*hosts, "localhost"])
         return replace(self.call, limit=limit, mitogen=False, watch=True, inject_facts=True)
 
-    def _reduced(self, stage: str, due: Due) -> Path | str:
-        """Return the playbook of a stage, or one with the roles and hosts that are due."""
+    def _playbook_for_due_roles(self, stage: str, due: DueRoles) -> Path | str:
+        """Return the stage's playbook, reduced to the roles and hosts that are due."""
         members = {role: self.receipts.members(role) for role in due} if self.receipts else {}
-        if all(is_whole(due[role], {*hosts} - self._left_out) for role, hosts in members.items()):
+        if all(
+            is_fully_due(due[role], {*hosts} - self._excluded_hosts)
+            for role, hosts in members.items()
+        ):
             has_guard = any(map(stages.is_guard, stages.read_plays(stages.playbook(stage))))
-            # Ansible would load their roles, and each fork would have to copy the memory for them.
-            empty = {role.play for role, hosts in members.items() if not hosts}
-            if not (self._left_out or has_guard or empty):
+            # Omit plays without hosts: Ansible would load their roles, and each fork copy that
+            # memory.
+            empty_plays = {role.play for role, hosts in members.items() if not hosts}
+            if not (self._excluded_hosts or has_guard or empty_plays):
                 return stages.playbook(stage)
-            return stages.restricted_playbook(stage, self._left_out, empty=empty)
+            return stages.restricted_playbook(stage, self._excluded_hosts, empty=empty_plays)
         full_role_hosts = {
-            role.name: [host for host, reason in reason_by_host.items() if not steps(reason)]
+            role.name: [host for host, reason in reason_by_host.items() if not step_files(reason)]
             for role, reason_by_host in due.items()
         }
-        stepping: dict[tuple[str, str], list[str]] = {}
+        hosts_by_step: dict[tuple[str, str], list[str]] = {}
         for role in due:
-            for name, why in due[role].items():
-                for file in steps(why):
-                    stepping.setdefault((role.name, file), []).append(name)
-        return stages.restricted_playbook(stage, self._idle(due), full_role_hosts, stepping)
+            for host_name, reason in due[role].items():
+                for file in step_files(reason):
+                    hosts_by_step.setdefault((role.name, file), []).append(host_name)
+        return stages.restricted_playbook(
+            stage, self._idle_hosts(due), full_role_hosts, hosts_by_step
+        )
 
 
 @dataclass
-class _Played:
+class _PlaybookRun:
     """What happened in one run of a stage's playbook."""
 
     stage: str
@@ -395,90 +455,103 @@ class _Played:
     #: The files that the stage's ``roles`` have written, by host and role.
     paths: dict[tuple[str, str], set[str]] = field(default_factory=dict)
     roles: frozenset[str] = frozenset()
-    #: The last of them that has run, by host.
-    _role: dict[str, str] = field(default_factory=dict)
-    #: How many plays began.
-    plays: int = 0
-    #: A task went on without a host that it asked.
+    #: For each host, the last of these roles that ran a task there.
+    _current_role: dict[str, str] = field(default_factory=dict)
+    #: How many plays have started.
+    play_count: int = 0
+    #: A task continued without another host that it needed.
     missed: bool = False
-    #: The roles of such tasks, and of those that report unfinished work.
+    #: The roles with such a task, or with a task that reports unfinished work.
     incomplete: set[str] = field(default_factory=set)
     changed_network: bool = False
-    #: The first thing that was read although no receipt covers it.
-    outside: str = ""
+    #: The first file or lookup read that no receipt covers.
+    outside_read: str = ""
     #: Every task ran on the hosts that did not fail.
-    whole: bool = False
-    #: For each role that began, the number of its last play.
-    _begun: dict[str, int] = field(default_factory=dict)
-    #: The roles of which a task has ended, with its host.
-    _ran: set[tuple[str, str]] = field(default_factory=set)
-    #: For each host that failed, the number of that play.
-    _failed_in: dict[str, int] = field(default_factory=dict)
+    ran_to_end: bool = False
+    #: For each role that started, the number of its last play.
+    _last_play_of_role: dict[str, int] = field(default_factory=dict)
+    #: The (role, host) pairs for which a task has ended.
+    _roles_with_results: set[tuple[str, str]] = field(default_factory=set)
+    #: For each host that failed, the number of the play in which it failed.
+    _failed_in_play: dict[str, int] = field(default_factory=dict)
 
-    def lacks_only(self, absent: Collection[str]) -> bool:
-        """Whether some absent hosts explain all that was left undone."""
+    def is_explained_by(self, absent: Collection[str]) -> bool:
+        """Return whether the ``absent`` hosts account for all work that was left undone."""
         if self.missed and not absent:
             return False
         return all(failure.host in absent for failure in self.unfinished)
 
-    def settled(self, due: Due, before: Mapping[str, Unfinished]) -> Due:
-        """Return the roles that owe no reload although the stage has failed, with their hosts."""
+    def settled_roles(
+        self, due: DueRoles, earlier_unfinished: Mapping[str, UnfinishedStage]
+    ) -> DueRoles:
+        """Return the roles and hosts that have no missed reloads, although the stage failed."""
 
-        def owes_nothing(role: str, host: str) -> bool:
-            if role in self._begun and self._begun[role] >= self._failed_in.get(host, self.plays):
+        def has_no_missed_reload(role: str, host: str) -> bool:
+            """Return whether a role has no pending handlers from this or an earlier run."""
+            if role in self._last_play_of_role and self._last_play_of_role[
+                role
+            ] >= self._failed_in_play.get(host, self.play_count):
                 return False
-            if (role, host) in self._ran:
+            if (role, host) in self._roles_with_results:
                 return True
-            return host not in before or role in before[host]["finished"]
+            return host not in earlier_unfinished or role in earlier_unfinished[host]["finished"]
 
         return {
-            role: {host: why for host, why in hosts.items() if owes_nothing(role.name, host)}
+            role: {
+                host: reason
+                for host, reason in hosts.items()
+                if has_no_missed_reload(role.name, host)
+            }
             for role, hosts in due.items()
         }
 
     def add(self, event: Event) -> None:
-        """Take note of an event."""
-        if isinstance(event, PlayBegun):
-            self.plays += 1
-        own = self.stage in stages.OWN_STAGES
+        """Update this record with an event from Ansible."""
+        if isinstance(event, PlayStarted):
+            self.play_count += 1
+        is_custom_stage = self.stage in stages.OWN_STAGES
         if isinstance(event, ReadOutside):
-            self.outside = self.outside or event.what
+            self.outside_read = self.outside_read or event.what
         if isinstance(event, Recap):
-            self.failed = [one for one in self.failed if one.host not in event.sound]
-        if isinstance(event, TaskBegun):
-            self._begun[OWN_ROLE if own else event.task.role] = self.plays
+            self.failed = [
+                failure for failure in self.failed if failure.host not in event.succeeded_hosts
+            ]
+        if isinstance(event, TaskStarted):
+            self._last_play_of_role[OWN_ROLE if is_custom_stage else event.task.role] = (
+                self.play_count
+            )
         if isinstance(event, Result):
-            self._add_result(event, is_custom_stage=own)
+            self._add_result(event, is_custom_stage=is_custom_stage)
 
     def _add_result(self, event: Result, *, is_custom_stage: bool) -> None:
         """Record a task's result: its role, the files it wrote, and failed or unfinished work."""
         task = event.task
         # An included role counts as the role that includes it.
         if is_custom_stage or task.role in self.roles:
-            self._role[event.host] = OWN_ROLE if is_custom_stage else task.role
-            self._ran.add((self._role[event.host], event.host))
+            self._current_role[event.host] = OWN_ROLE if is_custom_stage else task.role
+            self._roles_with_results.add((self._current_role[event.host], event.host))
         if is_custom_stage and task.module == "synchronize":
-            self.outside = self.outside or "files with rsync"
-        if task.module in WRITING:
-            role = self._role.get(event.host, "")
+            self.outside_read = self.outside_read or "files with rsync"
+        if task.module in FILE_WRITING_MODULES:
+            role = self._current_role.get(event.host, "")
             self.paths.setdefault((event.host, role), set()).update(event.paths)
         if event.missed:
             self.missed = True
             self.incomplete.add(task.role)
-        if event.status is Status.CHANGED and _NETWORK in task.tags:
+        if event.status is Status.CHANGED and _NETWORK_TAG in task.tags:
             self.changed_network = True
         if event.status.bad:
-            self._failed_in.setdefault(event.host, self.plays)
+            self._failed_in_play.setdefault(event.host, self.play_count)
             message = event.message or ("its output is hidden (no_log)" if event.hidden else "")
             unreachable = event.status is Status.UNREACHABLE
             if unreachable and _SSH_FAILED in message and self.stage != PRECHECK:
                 ssh_errors = message.partition(_SSH_FAILED)[2]
                 message = _SSH_FAILED + explain(ssh_errors, "ssh ADDRESS")
-            host_only = not event.delegated if unreachable else _LEAVES_OUT in task.tags
+            host_only = not event.delegated if unreachable else _LEAVES_OUT_TAG in task.tags
             self.failed.append(
                 Failure(self.stage, event.host, task.name, message, unreachable, host_only)
             )
-        elif _UNFINISHED in task.tags and event.status is Status.OK:
+        elif _UNFINISHED_TAG in task.tags and event.status is Status.OK:
             for line in event.message.splitlines():
                 self.incomplete.add(task.role)
                 host, _, reason = line.partition(": ")

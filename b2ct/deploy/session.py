@@ -19,10 +19,10 @@ from b2ct.changes.compare import find_unsafe_changes
 from b2ct.changes.report import ChangedSetting, refuse_unsafe_changes, setting_location
 from b2ct.collection.stages import PRECHECK, STAGES, select_stages
 from b2ct.deploy import installed, lock, playbook, site_lock, state, unfinished
-from b2ct.deploy.checks import Checks
+from b2ct.deploy.checks import DeployChecks
 from b2ct.deploy.own_playbooks import folder_digest
-from b2ct.deploy.receipts import CHECK_FAILS, Receipts, key_from, reasons
-from b2ct.deploy.run import Outcome, Runner, StageEnd, View
+from b2ct.deploy.receipts import CHECK_FAILS, Receipts, derive_hash_key, explain_due_roles
+from b2ct.deploy.run import Outcome, StageEnd, StageRunner, View
 from b2ct.deploy.view import view as view_for
 from b2ct.deploy.waves import Waves
 from b2ct.errors import B2ctError, Interrupted, Problem, ProblemsError
@@ -41,112 +41,127 @@ from b2ct.system.process import contained
 from b2ct.text.console import ProgressPrinter, say
 from b2ct.text.redact import Redactor
 
-#: The commands of an emergency, and those that keep none of them out: they read or wait for hours.
-_URGENT = frozenset({"evacuate", "node drain", "ha switch", "shutdown", "startup"})
-_PATIENT = ("backup", "disk replace")
-_OF_PATIENT = re.compile(rf"\S+ ({'|'.join(_PATIENT)})( |$)")
+#: Emergency commands, and the commands that must not block them: these only read, or wait for
+#: hours.
+_URGENT_COMMANDS = frozenset({"evacuate", "node drain", "ha switch", "shutdown", "startup"})
+_LONG_RUNNING_COMMANDS = ("backup", "disk replace")
+_LONG_RUNNING_PATTERN = re.compile(rf"\S+ ({'|'.join(_LONG_RUNNING_COMMANDS)})( |$)")
 #: The playbooks that change nothing.
-_READ_ONLY = frozenset({"san_check"})
-#: These apply no setting, but rely on the fixed ones to find the data.
-_NEED_NO_CONSENT = frozenset({"database_restore"})
-#: Tells the precheck that the run can go on even if all the nodes that it sees are unreachable.
-_OTHERS_ANSWER = ("--extra-vars", '{"__b2ct_others_answer": true}')
+_READ_ONLY_PLAYBOOKS = frozenset({"san_check"})
+#: These playbooks apply no settings; they only rely on the fixed settings to find the data.
+_NO_CONSENT_PLAYBOOKS = frozenset({"database_restore"})
+#: Tells the precheck that the run can continue even if all nodes in its play are unreachable.
+_OTHERS_REACHABLE_ARGS = ("--extra-vars", '{"__b2ct_others_answer": true}')
 
 
 @dataclass(frozen=True)
 class Session:
-    """Runs playbooks on some hosts of a site.
+    """Runs playbooks on the selected hosts of a site.
 
-    After Ctrl-C, its methods print ``interrupted`` and the log's path, and raise ``Interrupted``.
+    After Ctrl-C, its methods print ``interrupt_message`` and the log's path, and raise
+    ``Interrupted``.
     """
 
     loaded: LoadedSite
     selected: SelectedHosts
-    call: playbook.Call
+    call: playbook.PlaybookOptions
     redact: Redactor
     log: Path
     _stream: IO[str]
-    #: Whether it is a step of other work, which has the lock.
+    #: Whether the session is a step of a larger operation, which already holds the site lock.
     held: bool = False
-    #: Gets the notes of each run instead of the view, if that work shows them at its own end.
+    #: If set, collects the notes instead of the view, for the larger operation to show at its end.
     notes: list[str] | None = None
-    #: Whether that work is a restore, which fills empty nodes.
+    #: Whether the larger operation is a restore, which fills empty nodes.
     restoring: bool = False
     #: The checks whose failures the admin has overridden.
     ignored: Collection[str] = ()
 
     def play(
-        self, name: str, *extra: str, as_json: bool, interrupted: str, hosts: Sequence[str] = ()
+        self,
+        playbook_name: str,
+        *extra_args: str,
+        as_json: bool,
+        interrupt_message: str,
+        hosts: Sequence[str] = (),
     ) -> StageEnd:
-        """Run a playbook of the collection without receipts, shown like a stage.
+        """Run a playbook of the collection without receipts, and display it like a stage.
 
-        :param extra: arguments for ansible-playbook.
-        :param hosts: only these of the session's hosts.
+        ``extra_args`` are passed to ansible-playbook. ``hosts`` limits the run to a subset of the
+        session's hosts.
+
         :raises ProblemsError: a changed setting is refused; no node was changed.
         """
         assert set(hosts) <= set(self.selected.hosts), "their secrets would get into the log"
-        if name not in _READ_ONLY:
-            self.compare_settings(consent=name in _NEED_NO_CONSENT)
-        call = replace(self.call, extra=extra, limit=",".join(hosts) or self.call.limit)
-        shown = view_for(sys.stdout, (name,), as_json=as_json)
-        with self._runner(call, shown, interrupted) as runner:
-            return runner.stage(name)
+        if playbook_name not in _READ_ONLY_PLAYBOOKS:
+            self.compare_settings(consent=playbook_name in _NO_CONSENT_PLAYBOOKS)
+        options = replace(self.call, extra=extra_args, limit=",".join(hosts) or self.call.limit)
+        progress_view = view_for(sys.stdout, (playbook_name,), as_json=as_json)
+        with self._runner(options, progress_view, interrupt_message) as runner:
+            return runner.stage(playbook_name)
 
     def stages(
         self,
-        names: Sequence[str],
+        stage_names: Sequence[str],
         view: View,
         *,
         full: bool,
-        interrupted: str,
+        interrupt_message: str,
         leftovers: bool = False,
         consent: bool = False,
     ) -> Outcome:
-        """Run the roles of some stages that are due, and say why; with ``full`` all of them.
+        """Run the due roles of the stages and print why each runs; with ``full``, run all.
 
-        :param leftovers: search for them after the last stage.
-        :param consent: apply disruptive changes.
+        With ``leftovers``, search for leftovers after the last stage. With ``consent``, also apply
+        disruptive changes.
+
         :raises ProblemsError: a changed setting is refused; no node was changed.
         """
-        with socket_folder() as sockets, self._runner(self.call, view, interrupted) as runner:
+        with socket_folder() as sockets, self._runner(self.call, view, interrupt_message) as runner:
             runner.hosts = self.selected.hosts
-            runner.own = self.loaded.site.site.playbooks.stages
+            runner.custom_playbooks = self.loaded.site.site.playbooks.stages
             runner.optional = frozenset(runner.hosts) - {*self.loaded.site.with_role(Role.CONTROL)}
             checks = None
-            if set(names) != {PRECHECK} and not (full and self.call.check):
-                checks = self._read_receipts(runner, names, sockets, full=full)
+            if set(stage_names) != {PRECHECK} and not (full and self.call.check):
+                checks = self._read_receipts(runner, stage_names, sockets, full=full)
             has_work = not runner.receipts or any(runner.due.values())
             settings = self.compare_settings(sockets, consent=consent) if has_work else ()
-            if any(changed.is_fixed for changed in settings):
+            if any(setting.is_fixed for setting in settings):
                 return Outcome((), PRECHECK, settings=settings)
-            outcome = replace(runner.run(names), settings=settings)
+            outcome = replace(runner.run(stage_names), settings=settings)
             if outcome.stopped:
                 return outcome
             if checks and runner.receipts and not self.call.check:
-                outcome = _repaired(runner, runner.receipts, checks, outcome, sockets)
-            # Other work has steps left after its deployment, and ends with checks of its own.
+                outcome = _repair_after_steps(runner, runner.receipts, checks, outcome, sockets)
+            # A larger operation has steps left after its deployment, and runs its own checks at its
+            # end.
             if checks and not (outcome.stopped or self.call.check or self.held):
-                behind = {one.host for one in outcome.unfinished}
-                whole = {*names} >= {*STAGES}
-                failed, later = checks.again(runner.due, behind, all_stages=whole)
-                for one in later:
-                    runner.note(one.host, one.message)
+                unfinished_hosts = {failure.host for failure in outcome.unfinished}
+                runs_all_stages = {*stage_names} >= {*STAGES}
+                failed, deferred = checks.recheck(
+                    runner.due, unfinished_hosts, all_stages=runs_all_stages
+                )
+                for failure in deferred:
+                    runner.note(failure.host, failure.message)
                 if failed:
                     view.checked(failed)
                 outcome = replace(outcome, checks=tuple(failed))
             if leftovers and not outcome.stopped:
-                shared = runner.usable(sockets)
-                found = search_selected(self.loaded.site, self.selected, outcome.silent, shared)
-                outcome = replace(outcome, leftovers=found)
+                open_sockets = runner.reusable_sockets(sockets)
+                search_result = search_selected(
+                    self.loaded.site, self.selected, outcome.unreachable_hosts, open_sockets
+                )
+                outcome = replace(outcome, leftovers=search_result)
             return outcome
 
     def compare_settings(
         self, sockets: Path | None = None, *, consent: bool = False
     ) -> tuple[ChangedSetting, ...]:
-        """Compare the site with what is deployed. Whatever writes settings must call this first.
+        """Return the settings that differ from those deployed; call before writing any.
 
-        :param sockets: those of the connections that the caller has just tried.
-        :raises ProblemsError: a change is refused; in check mode it is only returned.
+        ``sockets`` is the ssh socket directory of connections that the caller has just tried.
+
+        :raises ProblemsError: a change is refused. In check mode it is only returned.
         """
         unreachable = {name for name in self.selected.hosts if sockets and HEARD.get(name)}
         with contextlib.nullcontext(sockets) if sockets else socket_folder() as folder:
@@ -163,81 +178,102 @@ class Session:
         return settings
 
     def _read_receipts(
-        self, runner: Runner, names: Sequence[str], sockets: Path, *, full: bool
-    ) -> Checks | None:
-        """Tell the runner what is due; return the checks that were asked for that."""
+        self, runner: StageRunner, stage_names: Sequence[str], sockets: Path, *, full: bool
+    ) -> DeployChecks | None:
+        """Read the receipts, and set the runner's due roles; return the checks used, if any."""
         try:
             fleet = self.selected.fleet()
         except B2ctError as error:
-            # Ansible may reach hosts that b2ct itself does not.
+            # Not an error: Ansible may be able to reach hosts that b2ct itself cannot.
             say(f"note: every role runs: {error.message}")
             return None
         if not full:
             say("Looking for what has changed since the last run.")
         runner.call = replace(
             runner.call,
-            extra=(*runner.call.extra, *installed.CHECKED),
+            extra=(*runner.call.extra, *installed.SKIP_LINE_CHECK_ARGS),
             inject_facts=any(target.reads_facts for target in fleet.targets),
         )
         if full:
             runner.start()
         site = self.loaded.site
         runner.waves = Waves(fleet)
-        remote = RemoteHosts(site, {one.name: one.connection for one in fleet.targets}, sockets)
-        key = key_from((password for _, password in self.selected.vault), site.site.name)
-        own = folder_digest(self.loaded.path.parent) if runner.own.keys() & set(names) else ""
-        runner.receipts = Receipts(remote, fleet, key, own)
+        remote = RemoteHosts(
+            site, {target.name: target.connection for target in fleet.targets}, sockets
+        )
+        hash_key = derive_hash_key(
+            (password for _, password in self.selected.vault), site.site.name
+        )
+        site_digest = (
+            folder_digest(self.loaded.path.parent)
+            if runner.custom_playbooks.keys() & set(stage_names)
+            else ""
+        )
+        runner.receipts = Receipts(remote, fleet, hash_key, site_digest)
         self._refuse_unfinished(remote, runner.receipts.answering)
-        runner.due = every = runner.receipts.every(names)
+        runner.due = all_roles = runner.receipts.all_roles(stage_names)
         if full:
-            busy = {name for hosts in every.values() for name in hosts}
-            runner.prepare(busy.intersection(runner.receipts.answering))
+            busy_hosts = {name for hosts in all_roles.values() for name in hosts}
+            runner.prepare(busy_hosts.intersection(runner.receipts.answering))
             return None
         if runner.receipts.answering:
-            runner.call = replace(runner.call, extra=(*runner.call.extra, *_OTHERS_ANSWER))
+            runner.call = replace(runner.call, extra=(*runner.call.extra, *_OTHERS_REACHABLE_ARGS))
         unreachable = runner.receipts.unreachable_hypervisors
-        checks = Checks(self.loaded, fleet, unreachable, runner.note, self.ignored)
-        runner.due = runner.receipts.due(names, partial(checks.failed, sockets), runner.prepare)
-        for line in reasons(runner.due, every):
+        checks = DeployChecks(self.loaded, fleet, unreachable, runner.note, self.ignored)
+        runner.due = runner.receipts.due(
+            stage_names, partial(checks.failed, sockets), runner.prepare
+        )
+        for line in explain_due_roles(runner.due, all_roles):
             say(line)
         return checks
 
     def _refuse_unfinished(self, remote: RemoteHosts, answering: Collection[str]) -> None:
-        """Also ask the control nodes outside of the run: a new node must get their release line."""
+        """Refuse to deploy during an unfinished operation, or to another release line.
+
+        Control nodes outside the run are queried too, because a new node must get their OpenNebula
+        release line.
+        """
         site = self.loaded.site
-        known = dict(remote.connections)
-        names = [
+        node_connections = dict(remote.connections)
+        nodes_to_check = [
             name for name in site.with_role(Role.CONTROL, Role.HYPERVISOR) if name in answering
         ]
-        outside = []
-        for name in {*site.with_role(Role.CONTROL)} - known.keys():
+        unselected_controls = []
+        for name in {*site.with_role(Role.CONTROL)} - node_connections.keys():
             with contextlib.suppress(B2ctError):
-                known[name] = self.selected.connection_to(name)
-                outside.append(name)
-        if names:
-            names += outside
-        hosts = replace(remote, connections=known)
+                node_connections[name] = self.selected.connection_to(name)
+                unselected_controls.append(name)
+        if nodes_to_check:
+            nodes_to_check += unselected_controls
+        hosts = replace(remote, connections=node_connections)
         folder = self.loaded.path.parent
         if not self.held:
-            record = Record(hosts).read({*answering, *names})
-            if unfinished.in_the_way(record, "deploy"):
-                # A node that was down has an old copy.
-                unfinished.refuse(record.read({*answering, *outside}), "deploy", folder)
+            record = Record(hosts).read({*answering, *nodes_to_check})
+            if unfinished.blocking_entries(record, "deploy"):
+                # Read again with more nodes: a node that was down has an outdated copy of the
+                # record.
+                unfinished.refuse_if_blocked(
+                    record.read({*answering, *unselected_controls}), "deploy", folder
+                )
         try:
-            installed.refuse_other_line(hosts, names, site.opennebula.version, folder)
+            installed.refuse_wrong_release_line(
+                hosts, nodes_to_check, site.opennebula.version, folder
+            )
         except B2ctError as error:
             where = setting_location(self.loaded, "opennebula", "version")
             raise B2ctError(f"{where}: {error.message}", error.hint) from None
 
     @contextlib.contextmanager
-    def _runner(self, call: playbook.Call, view: View, interrupted: str) -> Iterator[Runner]:
-        """Return a runner, and leave none of its processes and nothing of its view behind."""
-        runner = Runner(call, self._stream, self.redact, view)
+    def _runner(
+        self, options: playbook.PlaybookOptions, view: View, interrupt_message: str
+    ) -> Iterator[StageRunner]:
+        """Yield a runner; afterwards end its processes, erase its display and pass on notes."""
+        runner = StageRunner(options, self._stream, self.redact, view)
         try:
             with contextlib.closing(view), contained(), contextlib.closing(runner):
                 yield runner
         except KeyboardInterrupt:
-            say(f"{interrupted}\nLog: {self.log}")
+            say(f"{interrupt_message}\nLog: {self.log}")
             raise Interrupted from None
         finally:
             if self.notes is not None:
@@ -246,45 +282,48 @@ class Session:
                 view.notes(runner.notes)
 
 
-def _repaired(
-    runner: Runner, receipts: Receipts, checks: Checks, outcome: Outcome, sockets: Path
+def _repair_after_steps(
+    runner: StageRunner, receipts: Receipts, checks: DeployChecks, outcome: Outcome, sockets: Path
 ) -> Outcome:
-    """Run all of a role whose checks fail after only its steps have run."""
-    behind = {one.host for one in outcome.unfinished}
-    ran = {
-        role: {name: why for name, why in hosts.items() if name not in behind}
+    """Fully run each role whose checks fail after only its steps ran; return the new outcome."""
+    unfinished_hosts = {failure.host for failure in outcome.unfinished}
+    ran_roles = {
+        role: {name: reason for name, reason in hosts.items() if name not in unfinished_hosts}
         for role, hosts in runner.due.items()
     }
-    due = receipts.after_steps(ran, partial(checks.failed, runner.usable(sockets)))
-    names = [*dict.fromkeys(role.stage for role in due if due[role])]
-    if not names:
+    due = receipts.after_steps(ran_roles, partial(checks.failed, runner.reusable_sockets(sockets)))
+    stage_names = [*dict.fromkeys(role.stage for role in due if due[role])]
+    if not stage_names:
         return outcome
     # Omit the last line, which says that the other roles are unchanged.
-    for line in reasons(due, receipts.every(names))[:-1]:
+    for line in explain_due_roles(due, receipts.all_roles(stage_names))[:-1]:
         say(line)
     runner.due = due
-    repairs = runner.run(names)
-    runner.due = {role: {**due[role], **_repairs(ran[role])} for role in due}
-    return Outcome(outcome.ends + repairs.ends, repairs.stopped)
+    repair_outcome = runner.run(stage_names)
+    runner.due = {role: {**due[role], **_check_failure_reasons(ran_roles[role])} for role in due}
+    return Outcome(outcome.ends + repair_outcome.ends, repair_outcome.stopped)
 
 
-def _repairs(hosts: Mapping[str, str]) -> dict[str, str]:
-    return {name: why for name, why in hosts.items() if why.startswith(CHECK_FAILS)}
+def _check_failure_reasons(reason_by_host: Mapping[str, str]) -> dict[str, str]:
+    """Return only the hosts on which a role is due because of a failed check."""
+    return {
+        host: reason for host, reason in reason_by_host.items() if reason.startswith(CHECK_FAILS)
+    }
 
 
 def stages_of(site: Site, names: Collection[str]) -> tuple[str, ...]:
-    """Return the named stages of a site, or all; refuse a playbook of its own that cannot start."""
-    own = site.site.playbooks.stages
-    chosen = select_stages(names, own)
-    for file in (file for stage in chosen for file in own.get(stage, ())):
+    """Return the named stages, or all of them; refuse a custom playbook that cannot start."""
+    custom_playbooks = site.site.playbooks.stages
+    selected_stages = select_stages(names, custom_playbooks)
+    for file in (file for stage in selected_stages for file in custom_playbooks.get(stage, ())):
         check_playbook(file)
-    return chosen
+    return selected_stages
 
 
 @contextlib.contextmanager
 def open_session(
     loaded: LoadedSite,
-    what: str,
+    log_prefix: str,
     vault: VaultOptions,
     login: Login,
     *,
@@ -295,28 +334,27 @@ def open_session(
     held: bool = False,
     command: str = "",
 ) -> Iterator[Session]:
-    """Lock a site, and read everything that a run needs: errors are raised before it begins.
+    """Lock a site and prepare a session, so that input errors are raised before the run.
 
-    :param what: the beginning of the log's name.
-    :param check: use Ansible's check mode, which needs no lock.
-    :param images: download the site's cloud images, if a control node is among the hosts.
-    :param held: the caller has the lock.
-    :param command: see :func:`locked`.
+    ``log_prefix`` starts the name of the log file. ``check`` selects Ansible's check mode, which
+    needs no lock. With ``images``, missing cloud images are downloaded if a control node is among
+    the hosts. ``held`` means that the caller already holds the lock. For ``command``, see
+    :func:`locked`.
     """
     selected = select_hosts(loaded.path, limit, vault, login)
-    # A deployment reads the record later, through the connections that it needs anyway.
-    guard = locked(
+    # A deployment reads the record of unfinished operations later, over its own connections.
+    site_lock_context = locked(
         loaded, vault, login, selected.connection_to, check=check, command=command, by_ansible=True
     )
-    with contextlib.nullcontext() if held else guard:
+    with contextlib.nullcontext() if held else site_lock_context:
         if images and set(selected.hosts) & set(loaded.site.with_role(Role.CONTROL)):
-            missing = missing_images(loaded.site, lambda: images_in_cloud(loaded, vault, login))
-            if missing:
-                _fetch_images(loaded, missing)
-                # The inventory names the files.
+            missing_ids = missing_images(loaded.site, lambda: images_in_cloud(loaded, vault, login))
+            if missing_ids:
+                _fetch_images(loaded, missing_ids)
+                # Read the inventory again, because it contains the paths of the images.
                 selected = select_hosts(loaded.path, limit, vault, login)
-        folder = state.state_folder(loaded.path, loaded.site.site.name)
-        call = playbook.Call(
+        state_dir = state.state_folder(loaded.path, loaded.site.site.name)
+        options = playbook.PlaybookOptions(
             inventory=loaded.path.absolute(),
             limit=limit,
             check=check,
@@ -328,9 +366,9 @@ def open_session(
             forks=playbook.forks_for(len(selected.hosts)),
         )
         redact = Redactor([*selected.secrets, login.become_password or ""])
-        log, stream = state.open_log(folder, what)
+        log, stream = state.open_log(state_dir, log_prefix)
         with stream:
-            yield Session(loaded, selected, call, redact, log, stream, held)
+            yield Session(loaded, selected, options, redact, log, stream, held)
 
 
 @contextlib.contextmanager
@@ -345,13 +383,15 @@ def locked(
     reads_record: bool = True,
     by_ansible: bool = False,
 ) -> Iterator[None]:
-    """Lock a site against other runs, in its folder and on its nodes, until the block ends.
+    """Lock a site against other runs, in its directory and on its nodes, for the block.
 
-    :param connection_to: saves reading the inventory again.
-    :param check: the block changes nothing: only warn of another run.
-    :param command: its name in :mod:`b2ct.deploy.unfinished`, whose table may refuse it.
-    :param reads_record: False if the caller asks that table itself.
-    :param by_ansible: the block runs playbooks, so it is refused if ssh reaches no node.
+    ``connection_to`` avoids reading the inventory again. With ``check``, the block changes nothing,
+    so no lock is taken and another run only causes a warning.
+
+    ``command`` is looked up in :mod:`b2ct.deploy.unfinished`, and refused if an unfinished
+    operation blocks it; pass ``reads_record=False`` if the caller does that itself. ``by_ansible``
+    means that the block runs playbooks, so it is refused if ssh reaches no node.
+
     :raises B2ctError: another run holds the lock; or it was lost, which interrupts the block.
     """
     connection_to = connection_to or connections(loaded.path, vault, login)
@@ -359,70 +399,78 @@ def locked(
         warn_of_other_run(loaded, connection_to)
         yield
         return
-    folder = state.state_folder(loaded.path, loaded.site.site.name)
+    state_dir = state.state_folder(loaded.path, loaded.site.site.name)
     with socket_folder() as sockets, contextlib.ExitStack() as stack:
 
-        def take(suffix: str = "") -> str:
-            stack.enter_context(lock.hold(loaded.path.parent, folder, suffix))
-            on_nodes = site_lock.hold(loaded.site, connection_to, folder, suffix, sockets)
-            return stack.enter_context(on_nodes)
+        def take_lock(suffix: str = "") -> str:
+            """Take a lock in the directory and on the nodes; return why no node holds it, if so."""
+            stack.enter_context(lock.hold(loaded.path.parent, state_dir, suffix))
+            node_lock = site_lock.hold(loaded.site, connection_to, state_dir, suffix, sockets)
+            return stack.enter_context(node_lock)
 
-        if command not in _PATIENT:
-            take("-work")  # all that an emergency beside a backup has
+        if command not in _LONG_RUNNING_COMMANDS:
+            take_lock("-work")  # the only lock that an urgent command holds during a backup
         try:
-            why = take()
-        except lock.TakenError as error:
+            no_lock_reason = take_lock()
+        except lock.LockTakenError as error:
             may_run_beside = (
-                command in _URGENT and error.holder and _OF_PATIENT.match(error.holder.command)
+                command in _URGENT_COMMANDS
+                and error.holder
+                and _LONG_RUNNING_PATTERN.match(error.holder.command)
             )
             if not may_run_beside:
                 raise
             say(f"note: this cannot wait, so it runs beside: {error.holder}")
-            why = ""
-        # The nodes of a site that is shut down are meant to be silent.
-        if why and command != "startup":
-            _without_lock(loaded.site, connection_to, why, by_ansible=by_ansible)
-        if command and reads_record and command not in unfinished.ALWAYS:
-            with _reachable(loaded.site, connection_to) as hosts:
-                unfinished.refuse(Record(hosts).read(), command, loaded.path.parent)
-        HEARD.clear()  # so that another error of the block is not taken for the nodes' silence
+            no_lock_reason = ""
+        # Before a startup, the nodes are expected to be unreachable.
+        if no_lock_reason and command != "startup":
+            _warn_of_missing_lock(loaded.site, connection_to, no_lock_reason, by_ansible=by_ansible)
+        if command and reads_record and command not in unfinished.ALWAYS_ALLOWED:
+            with _open_all_nodes(loaded.site, connection_to) as hosts:
+                unfinished.refuse_if_blocked(Record(hosts).read(), command, loaded.path.parent)
+        HEARD.clear()  # so that other errors in the block are not reported as unreachable nodes
         yield
 
 
-def name_unfinished(loaded: LoadedSite, connection_to: site_lock.ConnectionTo) -> None:
-    """Warn of the unfinished work that any node knows of; refuse nothing."""
-    with _reachable(loaded.site, connection_to) as hosts:
+def warn_of_unfinished_work(loaded: LoadedSite, connection_to: site_lock.ConnectionTo) -> None:
+    """Print a note on each unfinished operation that an installation would put at risk."""
+    with _open_all_nodes(loaded.site, connection_to) as hosts:
         try:
             record = Record(hosts).read()
-            notes = unfinished.at_risk(record, loaded.path.parent)
+            notes = unfinished.reinstall_warnings(record, loaded.path.parent)
         except B2ctError as error:
             notes = [f"unfinished operations are unknown: {error.message}"]
-    HEARD.clear()  # so that a later error is not taken for the nodes' silence
+    HEARD.clear()  # so that a later error is not reported as unreachable nodes
     for note in notes:
         say(f"note: {note}")
 
 
-def _without_lock(
-    site: Site, connection_to: site_lock.ConnectionTo, why: str, *, by_ansible: bool
+def _warn_of_missing_lock(
+    site: Site, connection_to: site_lock.ConnectionTo, reason: str, *, by_ansible: bool
 ) -> None:
-    """Warn of a run that no node knows of. Where none answers, that is all there is to say."""
-    with _reachable(site, connection_to) as hosts:
-        silence = silence_of(hosts, {})
-    if silence and by_ansible and silence.also_for_ansible:
-        raise B2ctError(silence.message, silence.hint)
-    if not silence or by_ansible:
-        say(f"note: no node keeps the lock of the site: {why}")
+    """Warn that the run has no site lock; fail if Ansible cannot reach any node either.
+
+    A command that does not use Ansible gets no warning if all nodes are unreachable: it reports
+    that itself.
+    """
+    with _open_all_nodes(site, connection_to) as hosts:
+        unreachable = silence_of(hosts, {})
+    if unreachable and by_ansible and unreachable.also_for_ansible:
+        raise B2ctError(unreachable.message, unreachable.hint)
+    if not unreachable or by_ansible:
+        say(f"note: no node keeps the lock of the site: {reason}")
         say("  a run from another copy of the site's folder is not kept out")
 
 
 @contextlib.contextmanager
-def _reachable(site: Site, connection_to: site_lock.ConnectionTo) -> Iterator[RemoteHosts]:
-    known = {}
+def _open_all_nodes(site: Site, connection_to: site_lock.ConnectionTo) -> Iterator[RemoteHosts]:
+    """Yield ``RemoteHosts`` for all nodes of the site that b2ct can connect to by itself."""
+    node_connections = {}
     for name in site.nodes:
-        with contextlib.suppress(B2ctError):  # only Ansible can reach it
-            known[name] = connection_to(name)
+        with contextlib.suppress(B2ctError):  # only Ansible can reach this node
+            node_connections[name] = connection_to(name)
     with socket_folder() as sockets:
-        yield RemoteHosts(site, known, sockets)
+        yield RemoteHosts(site, node_connections, sockets)
 
 
 def warn_of_other_run(loaded: LoadedSite, connection_to: site_lock.ConnectionTo) -> None:
@@ -432,15 +480,15 @@ def warn_of_other_run(loaded: LoadedSite, connection_to: site_lock.ConnectionTo)
         say("  this report may soon be outdated")
 
 
-def _fetch_images(loaded: LoadedSite, idents: Collection[str]) -> None:
+def _fetch_images(loaded: LoadedSite, image_ids: Collection[str]) -> None:
     """Download cloud images.
 
     :raises ProblemsError: with every image that cannot be downloaded.
     """
     problems: list[Problem] = []
-    for ident in idents:
-        if ident == WORKER_IMAGE:
-            # No error: OpenNebula may have it, and be down. The stage asks it again.
+    for image_id in image_ids:
+        if image_id == WORKER_IMAGE:
+            # Not an error: OpenNebula may have the image but be down. The stage checks again.
             say(
                 "note: OpenNebula needs the image for workers, which is not built yet\n"
                 "  build it, and deploy again:"
@@ -449,10 +497,10 @@ def _fetch_images(loaded: LoadedSite, idents: Collection[str]) -> None:
             continue
         try:
             with ProgressPrinter() as progress:
-                fetch_image(loaded.site, ident, progress)
+                fetch_image(loaded.site, image_id, progress)
         except ProblemsError as error:
             problems += error.problems
         except B2ctError as error:
-            problems.append(Problem(ident, 0, error.message, error.hint))
+            problems.append(Problem(image_id, 0, error.message, error.hint))
     if problems:
         raise ProblemsError(problems)

@@ -1,7 +1,7 @@
-"""The lock of a site on its nodes, which holds for every admin and every copy of its folder.
+"""The site lock on the nodes, which applies to every admin and every copy of the site.
 
-Up to three nodes keep it, as a lease that :mod:`b2ct.deploy.lock_keeper` renews.
-docs/reference/deployment.md, The site lock, tells what an admin sees of it.
+Up to three nodes store it, as a lease that :mod:`b2ct.deploy.lock_agent` renews.
+docs/reference/deployment.md, The site lock, describes it from the admin's point of view.
 """
 
 from __future__ import annotations
@@ -30,11 +30,11 @@ from b2ct.model import Role, Site
 from b2ct.remote.connection import Connection, NodeBackend
 from b2ct.text import debug
 
-#: Where a node keeps the lock. Tests, whose nodes are one machine, set ``B2CT_LOCK_FILE``.
-FILE: Final = "/run/b2ct-lock"
-#: For how long a lock holds that is not renewed.
+#: The lock file on a node. Tests, whose nodes share one host, set ``B2CT_LOCK_FILE`` instead.
+NODE_LOCK_FILE: Final = "/run/b2ct-lock"
+#: How long the lock stays valid without being renewed.
 LEASE_S: Final = 60
-_KEEPERS: Final = 3
+_LOCK_NODE_COUNT: Final = 3
 
 #: Returns the connection to a node; raises B2ctError for one that only Ansible can reach.
 ConnectionTo = Callable[[str], Connection]
@@ -44,88 +44,96 @@ ConnectionTo = Callable[[str], Connection]
 def hold(
     site: Site,
     connection_to: ConnectionTo,
-    state: Path,
+    state_dir: Path,
     suffix: str = "",
     sockets: Path | None = None,
 ) -> Iterator[str]:
-    """Hold the lock on the nodes until the block ends; only in the main thread.
+    """Hold the lock on the nodes until the block ends; call this only in the main thread.
 
-    If the lock is lost, the block is interrupted as by Ctrl-C.
+    Yield the reason why no node stores the lock, or an empty string if one does. If the lock is
+    lost, the block is interrupted as if by Ctrl-C.
 
-    :param state: this user's folder for this copy of the site. The caller holds the copy's
-        :func:`b2ct.deploy.lock.hold`, so a lock that was taken from it belongs to no living run.
-    :param suffix: of the file's name, for a second lock of the same site.
-    :param sockets: a folder for both locks. The one without a suffix uses the logins of the other,
-        which must be held longer; where there is none, it logs in by itself.
-    :return: why no node keeps the lock, if none does.
+    ``state_dir`` is this user's state directory for this copy of the site. The caller holds the
+    copy's :func:`b2ct.deploy.lock.hold`, so any earlier lock taken from this copy is stale.
+
+    ``suffix`` is appended to the file name, to take a second lock on the same site. Both locks
+    share the ssh socket directory ``sockets``. The lock without a suffix reuses the connections of
+    the other, which must be held longer; if there are none, it logs in by itself.
+
     :raises B2ctError: another run holds the lock, or it was lost.
     """
-    nodes, why_not = _nodes(site, connection_to, None, suffix, sockets)
+    nodes, no_lock_reason = _lock_nodes(site, connection_to, None, suffix, sockets)
     if not nodes:
-        yield why_not
+        yield no_lock_reason
         return
-    with _keeper(nodes, _owner(state)) as keeper:
-        verdict = _verdict(keeper)
+    with _run_agent(nodes, _owner_id(state_dir)) as agent:
+        verdict = _read_verdict(agent)
         if verdict["is"] == "other":
-            raise lock.refusal(
-                _holder(verdict),
+            raise lock.lock_taken_error(
+                _holder_from_verdict(verdict),
                 "wait until it has ended; if its workstation is gone, the lock ends by itself in"
                 f" {verdict['left_s']} s",
             )
         if verdict["is"] != "held":
             raise B2ctError("cannot lock the site: the program that keeps the lock has ended")
-        with _interrupted_by(keeper):
+        with _interrupt_on_lock_loss(agent):
             yield verdict.get("nowhere", "")
 
 
 def holder(site: Site, connection_to: ConnectionTo) -> lock.Holder | None:
     """Return the run that holds the lock on the nodes, or None."""
-    nodes, _ = _nodes(site, connection_to, _KEEPERS)
+    nodes, _ = _lock_nodes(site, connection_to, _LOCK_NODE_COUNT)
     if not nodes:
         return None
-    with _keeper(nodes, "") as keeper:
-        return _holder(_verdict(keeper))
+    with _run_agent(nodes, "") as agent:
+        return _holder_from_verdict(_read_verdict(agent))
 
 
-def _nodes(
+def _lock_nodes(
     site: Site,
     connection_to: ConnectionTo,
-    count: int | None = None,
+    max_nodes: int | None = None,
     suffix: str = "",
     sockets: Path | None = None,
 ) -> tuple[list[lock_agent.Node], str]:
-    """Return the nodes that b2ct can reach itself, control nodes first, and why one is missing.
+    """Return the nodes that can store the lock, and the reason why a node is missing.
 
-    Their order depends on neither ``--limit`` nor the order in site.yml.
+    These are the nodes that b2ct can connect to by itself, control nodes first. Their order depends
+    on neither ``--limit`` nor the order in site.yml.
     """
-    control = site.with_role(Role.CONTROL)
-    file = os.environ.get("B2CT_LOCK_FILE") or FILE
-    command = f"set -- {shlex.quote(file + suffix)}\n{lock_agent.ON_NODE}"
+    control_nodes = site.with_role(Role.CONTROL)
+    lock_file = os.environ.get("B2CT_LOCK_FILE") or NODE_LOCK_FILE
+    command = f"set -- {shlex.quote(lock_file + suffix)}\n{lock_agent.NODE_SCRIPT}"
     nodes: list[lock_agent.Node] = []
-    why_not = "the site has no nodes"
-    for name in sorted(site.nodes, key=lambda name: (name not in control, name)):
+    no_lock_reason = "the site has no nodes"
+    for name in sorted(site.nodes, key=lambda name: (name not in control_nodes, name)):
         try:
             connection = connection_to(name)
         except B2ctError as error:
-            why_not = error.message
+            no_lock_reason = error.message
             continue
-        # ssh takes the first value of an option.
-        own = ("-o", f"ControlMaster={'auto' if suffix else 'no'}", "-o", "ControlPersist=no")
-        connection = replace(connection, options=(*own, *connection.options))
-        argv, typed = NodeBackend(connection, sockets, 0).call(command)
-        nodes.append({"name": name, "argv": argv, "typed": (typed or b"").decode()})
-        if len(nodes) == count:
+        # ssh uses the first value of an option, so these must come first.
+        control_options = (
+            "-o",
+            f"ControlMaster={'auto' if suffix else 'no'}",
+            "-o",
+            "ControlPersist=no",
+        )
+        connection = replace(connection, options=(*control_options, *connection.options))
+        argv, stdin = NodeBackend(connection, sockets, 0).call(command)
+        nodes.append({"name": name, "argv": argv, "typed": (stdin or b"").decode()})
+        if len(nodes) == max_nodes:
             break
-    return nodes, why_not
+    return nodes, no_lock_reason
 
 
-def _owner(state: Path) -> str:
-    """Return what tells this user's copy of the site on this machine from all others."""
-    file = state / "lock-owner"
+def _owner_id(state_dir: Path) -> str:
+    """Return an ID that is unique to this user, this workstation and this copy of the site."""
+    file = state_dir / "lock-owner"
     try:
         if not file.exists() or not file.read_bytes():
             file.write_text(uuid.uuid4().hex, encoding="ascii")
-        # Several machines may share a home.
+        # Include the host name, because several workstations may share a home directory.
         return hashlib.sha256(file.read_bytes() + socket.gethostname().encode()).hexdigest()[:32]
     except OSError as error:
         raise B2ctError(
@@ -134,15 +142,16 @@ def _owner(state: Path) -> str:
 
 
 @contextlib.contextmanager
-def _keeper(nodes: list[lock_agent.Node], owner: str) -> Iterator[subprocess.Popen[bytes]]:
+def _run_agent(nodes: list[lock_agent.Node], owner: str) -> Iterator[subprocess.Popen[bytes]]:
+    """Start the lock agent with its request; after the block, make it release the lock."""
     request = lock_agent.Request(
-        nodes=nodes[:_KEEPERS],
-        spares=nodes[_KEEPERS:],
+        nodes=nodes[:_LOCK_NODE_COUNT],
+        spares=nodes[_LOCK_NODE_COUNT:],
         owner=owner,
         who=lock.this_process().as_json(),
         lease_s=LEASE_S,
     )
-    names = ", ".join(node["name"] for node in nodes[:_KEEPERS])
+    names = ", ".join(node["name"] for node in nodes[:_LOCK_NODE_COUNT])
     with (
         debug.timed("ssh", names, "site lock"),
         subprocess.Popen(
@@ -151,47 +160,51 @@ def _keeper(nodes: list[lock_agent.Node], owner: str) -> Iterator[subprocess.Pop
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             start_new_session=True,
-        ) as keeper,
+        ) as agent,
     ):
-        assert keeper.stdin is not None
+        assert agent.stdin is not None
         try:
-            keeper.stdin.write(f"{json.dumps(request)}\n".encode())
-            yield keeper
+            agent.stdin.write(f"{json.dumps(request)}\n".encode())
+            yield agent
         finally:
-            # To close the pipe is not enough: a forked process may have it, too.
+            # Closing the pipe is not enough, because a forked process may also hold it open.
             with contextlib.suppress(BrokenPipeError):
-                keeper.stdin.write(b"\n")
-            keeper.wait()
+                agent.stdin.write(b"\n")
+            agent.wait()
 
 
-def _verdict(keeper: subprocess.Popen[bytes]) -> dict[str, Any]:
-    assert keeper.stdout is not None
-    verdict: dict[str, Any] = json.loads(keeper.stdout.readline() or '{"is": "ended"}')
+def _read_verdict(agent: subprocess.Popen[bytes]) -> dict[str, Any]:
+    """Read the lock agent's next verdict; ``ended`` if the agent has exited."""
+    assert agent.stdout is not None
+    verdict: dict[str, Any] = json.loads(agent.stdout.readline() or '{"is": "ended"}')
     return verdict
 
 
-def _holder(verdict: dict[str, Any]) -> lock.Holder | None:
-    """Return the holder that a verdict names, with its beginning by this machine's clock."""
-    other = lock.parse(verdict.get("who", ""))
-    return other and replace(other, since=datetime.now(UTC) - timedelta(seconds=verdict["age_s"]))
+def _holder_from_verdict(verdict: dict[str, Any]) -> lock.Holder | None:
+    """Return the holder named in a verdict, with its start time by this workstation's clock."""
+    lock_holder = lock.parse_holder(verdict.get("who", ""))
+    return lock_holder and replace(
+        lock_holder, since=datetime.now(UTC) - timedelta(seconds=verdict["age_s"])
+    )
 
 
 @contextlib.contextmanager
-def _interrupted_by(keeper: subprocess.Popen[bytes]) -> Iterator[None]:
-    """Interrupt the block when the keeper writes or ends: the kernel sends SIGIO for both."""
-    assert keeper.stdout is not None
-    pipe = keeper.stdout
-    lost = False
+def _interrupt_on_lock_loss(agent: subprocess.Popen[bytes]) -> Iterator[None]:
+    """Interrupt the block if the lock agent writes or exits; both raise SIGIO."""
+    assert agent.stdout is not None
+    pipe = agent.stdout
+    is_lost = False
 
     def interrupt(*_: object) -> None:
-        nonlocal lost
-        if callable(former):  # that of a lock that was taken before
-            former(signal.SIGIO, None)
-        if not lost and select.select([pipe], [], [], 0)[0]:
-            lost = True
+        """Handle SIGIO: raise KeyboardInterrupt once if the agent's pipe is readable."""
+        nonlocal is_lost
+        if callable(previous_handler):  # the handler of a lock that was taken earlier
+            previous_handler(signal.SIGIO, None)
+        if not is_lost and select.select([pipe], [], [], 0)[0]:
+            is_lost = True
             raise KeyboardInterrupt
 
-    former = signal.getsignal(signal.SIGIO)
+    previous_handler = signal.getsignal(signal.SIGIO)
     flags = fcntl.fcntl(pipe, fcntl.F_GETFL)
     signal.signal(signal.SIGIO, interrupt)
     try:
@@ -201,14 +214,18 @@ def _interrupted_by(keeper: subprocess.Popen[bytes]) -> Iterator[None]:
         yield
     finally:
         fcntl.fcntl(pipe, fcntl.F_SETFL, flags)
-        signal.signal(signal.SIGIO, former)
-        if lost:
-            raise _loss(_verdict(keeper)) from None
+        signal.signal(signal.SIGIO, previous_handler)
+        if is_lost:
+            raise _lock_lost_error(_read_verdict(agent)) from None
 
 
-def _loss(verdict: dict[str, Any]) -> B2ctError:
+def _lock_lost_error(verdict: dict[str, Any]) -> B2ctError:
+    """Return the error that explains why this run has lost the site lock."""
     why = {
-        "other": f"another run has taken it: {_holder(verdict) or 'its holder is not known'}",
+        "other": (
+            "another run has taken it:"
+            f" {_holder_from_verdict(verdict) or 'its holder is not known'}"
+        ),
         "expired": "it expired while this workstation was suspended",
         "ended": "the program that keeps it was ended",
     }[verdict["is"]]

@@ -1,4 +1,4 @@
-"""The folder of a site below ``$XDG_STATE_HOME/b2ct`` (``~/.local/state/b2ct``), with its logs."""
+"""A site's state directory and logs, below ``$XDG_STATE_HOME/b2ct`` (``~/.local/state/b2ct``)."""
 
 from __future__ import annotations
 
@@ -13,11 +13,11 @@ from b2ct.errors import B2ctError
 _LOGS_KEPT: Final = 30
 
 
-def state_folder(file: Path, site: str) -> Path:
-    """Return the folder of a site's logs; create it, readable by its owner only."""
-    base = os.environ.get("XDG_STATE_HOME") or str(Path.home() / ".local" / "state")
-    place = hashlib.sha256(str(file.resolve()).encode()).hexdigest()[:8]
-    folder = Path(base) / "b2ct" / f"{site}-{place}"
+def state_folder(site_file: Path, site_name: str) -> Path:
+    """Return a site's state directory, creating it with access for its owner only."""
+    state_home = os.environ.get("XDG_STATE_HOME") or str(Path.home() / ".local" / "state")
+    path_hash = hashlib.sha256(str(site_file.resolve()).encode()).hexdigest()[:8]
+    folder = Path(state_home) / "b2ct" / f"{site_name}-{path_hash}"
     try:
         folder.mkdir(parents=True, exist_ok=True)
         folder.chmod(0o700)
@@ -29,12 +29,12 @@ def state_folder(file: Path, site: str) -> Path:
     return folder
 
 
-def open_log(folder: Path, what: str) -> tuple[Path, IO[str]]:
-    """Open a new log file, readable by its owner only, and delete the oldest ones."""
-    for old in sorted(folder.glob(f"{what}-*.log"))[: -_LOGS_KEPT + 1]:
-        old.unlink(missing_ok=True)
-    name = f"{what}-{datetime.now().astimezone():%Y%m%d-%H%M%S}-{os.getpid()}"
-    earlier = len([*folder.glob(f"{name}*")])  # a process may run twice in a second
-    path = folder / (f"{name}_{earlier}.log" if earlier else f"{name}.log")
+def open_log(folder: Path, prefix: str) -> tuple[Path, IO[str]]:
+    """Delete the oldest logs, and open a new private one; return its path and stream."""
+    for old_log in sorted(folder.glob(f"{prefix}-*.log"))[: -_LOGS_KEPT + 1]:
+        old_log.unlink(missing_ok=True)
+    name = f"{prefix}-{datetime.now().astimezone():%Y%m%d-%H%M%S}-{os.getpid()}"
+    same_name_count = len([*folder.glob(f"{name}*")])  # a process may start two runs in one second
+    path = folder / (f"{name}_{same_name_count}.log" if same_name_count else f"{name}.log")
     descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW, 0o600)
     return path, os.fdopen(descriptor, "w", encoding="utf-8")

@@ -1,4 +1,7 @@
-"""What may run beside which unfinished work. See docs/reference/unfinished-operations.md."""
+"""Decide which commands may run while another operation is unfinished.
+
+See docs/reference/unfinished-operations.md.
+"""
 
 from __future__ import annotations
 
@@ -12,104 +15,125 @@ from b2ct.model import Site
 from b2ct.remote.old_marks import HARMLESS
 from b2ct.remote.record import Entry, Record
 
-#: Repairs of the hardware, and what a power cut needs.
-ALWAYS: Final = frozenset(
+#: Commands that are never blocked: hardware repairs, and those needed around a power cut.
+ALWAYS_ALLOWED: Final = frozenset(
     {"give-up", "install", "disk replace", "ha switch", "shutdown", "startup"}
 )
-_RESTORES: Final = frozenset({"restore", "database restore"})
-_HOSTS: Final = frozenset({"node drain", "node resume", "node remove", "evacuate", "user unban"})
-#: These keep nothing on a node's disk that they need to finish.
-_KEEP_NOTHING: Final = frozenset({"shutdown", "startup", "node drain", "node resume", "evacuate"})
-#: All that takes no redundancy away, and needs none.
-_DAILY: Final = _RESTORES | _HOSTS | {"backup", "deploy", "prune", "san"}
-_EVERY: Final = _DAILY | {"update", "upgrade", "rotate", "ha drill", "fence test"}
-#: Unfinished work, and what may run beside it apart from :data:`ALWAYS` and its own command.
-BESIDE: Final[Mapping[str, frozenset[str]]] = {
+_RESTORE_COMMANDS: Final = frozenset({"restore", "database restore"})
+_HOST_COMMANDS: Final = frozenset(
+    {"node drain", "node resume", "node remove", "evacuate", "user unban"}
+)
+#: These commands need no data on a node's disk in order to finish.
+_STATELESS_COMMANDS: Final = frozenset(
+    {"shutdown", "startup", "node drain", "node resume", "evacuate"}
+)
+#: The commands that neither reduce redundancy nor depend on it.
+_ROUTINE_COMMANDS: Final = _RESTORE_COMMANDS | _HOST_COMMANDS | {"backup", "deploy", "prune", "san"}
+_BLOCKABLE_COMMANDS: Final = _ROUTINE_COMMANDS | {
+    "update",
+    "upgrade",
+    "rotate",
+    "ha drill",
+    "fence test",
+}
+#: For each unfinished operation, the commands that may run meanwhile, in addition to
+#: :data:`ALWAYS_ALLOWED` and the operation's own command.
+ALLOWED_DURING: Final[Mapping[str, frozenset[str]]] = {
     "restore": frozenset(),
-    "database restore": _RESTORES,
+    "database restore": _RESTORE_COMMANDS,
     "upgrade": frozenset(),
     "shutdown": frozenset({"backup"}),
-    "startup": _RESTORES | _HOSTS | {"backup"},
-    "update": _DAILY,
-    "rotate": _DAILY,
-    # Its deployment needs the nodes to have the release line of site.yml.
-    "node remove": _DAILY | {"update", "upgrade", "rotate"},
-    "node drain": _EVERY,
-    "node resume": _EVERY,
-    "evacuate": _EVERY,
+    "startup": _RESTORE_COMMANDS | _HOST_COMMANDS | {"backup"},
+    "update": _ROUTINE_COMMANDS,
+    "rotate": _ROUTINE_COMMANDS,
+    # Finishing a removal deploys the site, which needs the nodes on the release line of site.yml.
+    "node remove": _ROUTINE_COMMANDS | {"update", "upgrade", "rotate"},
+    "node drain": _BLOCKABLE_COMMANDS,
+    "node resume": _BLOCKABLE_COMMANDS,
+    "evacuate": _BLOCKABLE_COMMANDS,
 }
-COMMANDS: Final = ALWAYS | _EVERY
+COMMANDS: Final = ALWAYS_ALLOWED | _BLOCKABLE_COMMANDS
 
 
-def in_the_way(record: Record, command: str) -> list[Entry]:
-    """Return the unfinished work that a command must wait for, the most pressing first."""
+def blocking_entries(record: Record, command: str) -> list[Entry]:
+    """Return the unfinished operations that block a command, the most urgent first."""
     assert command in COMMANDS, command
-    entries = [one for one in record.entries.values() if HARMLESS not in one.facts]
-    # Otherwise two pieces of work could wait for each other. No restore or upgrade waits for hosts.
-    goes_on = command not in _HOSTS and any(one.command == command for one in entries)
+    entries = [entry for entry in record.entries.values() if HARMLESS not in entry.facts]
+    # A command may resume its own operation, or two operations could block each other. Host
+    # commands are exempt, because they never block a restore or upgrade.
+    resumes_own_work = command not in _HOST_COMMANDS and any(
+        entry.command == command for entry in entries
+    )
 
-    def keeps_out(one: Entry) -> bool:
-        if command in ALWAYS or (goes_on and one.command != "shutdown"):
+    def blocks_command(entry: Entry) -> bool:
+        """Return whether this unfinished operation blocks the command."""
+        if command in ALWAYS_ALLOWED or (resumes_own_work and entry.command != "shutdown"):
             return False
-        is_of_node = one.command in {"update", "startup"} and one.subject
-        if is_of_node and one.subject not in record.answering:
+        is_about_one_node = entry.command in {"update", "startup"} and entry.subject
+        if is_about_one_node and entry.subject not in record.answering:
             return False
-        return command not in BESIDE.get(one.command, ())
+        return command not in ALLOWED_DURING.get(entry.command, ())
 
-    return in_order([one for one in entries if keeps_out(one)])
-
-
-def in_order(entries: list[Entry]) -> list[Entry]:
-    """Return work in the order in which it can be ended."""
-    order = ["shutdown", *BESIDE]
-    return sorted(entries, key=lambda one: order.index(one.command) if one.command in order else 0)
+    return in_finishing_order([entry for entry in entries if blocks_command(entry)])
 
 
-def reminders(record: Record, folder: object) -> list[str]:
-    """Return notes on the unfinished work that a shutdown or a startup leaves as it is."""
-    entries = in_order(list(record.entries.values()))
-    others = (entry for entry in entries if entry.command not in {"shutdown", "startup"})
-    return [f"{entry}; once the site is up, run: {entry.ending(folder)}" for entry in others]
+def in_finishing_order(entries: list[Entry]) -> list[Entry]:
+    """Sort unfinished operations into the order in which they can be finished."""
+    order = ["shutdown", *ALLOWED_DURING]
+    return sorted(
+        entries, key=lambda entry: order.index(entry.command) if entry.command in order else 0
+    )
 
 
-def at_risk(record: Record, folder: object) -> list[str]:
-    """Return notes on the unfinished work that an installation can make impossible to finish."""
+def reminders(record: Record, site_folder: object) -> list[str]:
+    """Return a note on each unfinished operation other than a shutdown or startup."""
+    entries = in_finishing_order(list(record.entries.values()))
+    other_entries = (entry for entry in entries if entry.command not in {"shutdown", "startup"})
+    return [
+        f"{entry}; once the site is up, run: {entry.ending(site_folder)}" for entry in other_entries
+    ]
+
+
+def reinstall_warnings(record: Record, site_folder: object) -> list[str]:
+    """Return a note on each unfinished operation that reinstalling a node could ruin."""
     entries = [
         entry
         for entry in record.entries.values()
-        if HARMLESS not in entry.facts and entry.command not in _KEEP_NOTHING
+        if HARMLESS not in entry.facts and entry.command not in _STATELESS_COMMANDS
     ]
     return [
         f"{entry}; an installation erases what that keeps on a node, such as an upgrade's way"
-        f" back; if you can, first run: {entry.ending(folder)}"
-        for entry in in_order(entries)
+        f" back; if you can, first run: {entry.ending(site_folder)}"
+        for entry in in_finishing_order(entries)
     ]
 
 
 def can_give_up(entry: Entry, site: Site) -> bool:
-    """Whether the record shows that `b2ct give-up` would accept. In doubt it is not offered."""
+    """Return whether the record shows that `b2ct give-up` would accept; False if in doubt."""
     facts = entry.facts
     shared_keys = {"cluster": site.cluster, "pair": site.ha, "batch": batch_node(site)}
-    has_replaced = facts.get("replaced") or "database" in facts.get("written", "").split()
-    answers = {
+    has_replaced_data = facts.get("replaced") or "database" in facts.get("written", "").split()
+    allowed_by_command = {
         "update": "installing" not in facts,
         "upgrade": "opened" not in facts,
-        "restore": not has_replaced and ("living" in facts or "choice" not in facts),
+        "restore": not has_replaced_data and ("living" in facts or "choice" not in facts),
         "node remove": entry.subject in site.nodes,
         "rotate": entry.subject != "serveradmin" and not shared_keys.get(entry.subject),
     }
-    return answers.get(entry.command, entry.command in {"startup", *_HOSTS})
+    return allowed_by_command.get(entry.command, entry.command in {"startup", *_HOST_COMMANDS})
 
 
-def remedy(entries: list[Entry], site: Site, folder: object) -> str:
-    """Return the hint for a command that some work is in the way of."""
+def remedy(entries: list[Entry], site: Site, site_folder: object) -> str:
+    """Return the hint on how to finish, or give up, the first of the blocking operations."""
     entry = entries[0]
-    giving_up = shlex.join(["b2ct", "give-up", str(folder), *entry.name.split()])
-    other = f"; or: {giving_up}" if can_give_up(entry, site) else ""
-    return f"run: {entry.ending(folder)}{other}"
+    give_up_command = shlex.join(["b2ct", "give-up", str(site_folder), *entry.name.split()])
+    alternative = f"; or: {give_up_command}" if can_give_up(entry, site) else ""
+    return f"run: {entry.ending(site_folder)}{alternative}"
 
 
-def refuse(record: Record, command: str, folder: object) -> None:
-    """Refuse a command on the site in ``folder``, if unfinished work is in its way."""
-    if entries := in_the_way(record, command):
-        raise B2ctError("; ".join(map(str, entries)), remedy(entries, record.hosts.site, folder))
+def refuse_if_blocked(record: Record, command: str, site_folder: object) -> None:
+    """Raise an error if an unfinished operation blocks the command."""
+    if entries := blocking_entries(record, command):
+        raise B2ctError(
+            "; ".join(map(str, entries)), remedy(entries, record.hosts.site, site_folder)
+        )

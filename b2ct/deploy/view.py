@@ -12,111 +12,129 @@ from datetime import UTC, datetime
 from textwrap import indent
 from typing import Any, Final, TextIO
 
-from b2ct.deploy.events import Event, HostBegun, Result, Status, StillRunning, TaskBegun, Waiting
+from b2ct.deploy.events import (
+    Event,
+    HostStarted,
+    Result,
+    Status,
+    StillRunning,
+    TaskStarted,
+    Waiting,
+)
 from b2ct.deploy.run import Failure, StageEnd, View
 from b2ct.text import debug
 from b2ct.text.console import human_time, say
 
 #: Name of the task that Ansible adds to each role.
-_OF_ANSIBLE: Final = "Validating arguments against arg spec"
-_INTERVAL_S: Final = 0.15
-_MARKS = {Status.CHANGED: "changed", Status.FAILED: "FAILED", Status.UNREACHABLE: "NOT REACHABLE"}
+_ARG_SPEC_TASK: Final = "Validating arguments against arg spec"
+_REDRAW_INTERVAL_S: Final = 0.15
+_STATUS_LABELS = {
+    Status.CHANGED: "changed",
+    Status.FAILED: "FAILED",
+    Status.UNREACHABLE: "NOT REACHABLE",
+}
 
 
 @dataclass
-class _Host:
+class _HostProgress:
+    """One host's task counts, total task time and last task in the current stage."""
+
     counts: Counter[Status] = field(default_factory=Counter)
     seconds: float = 0.0
-    last: str = ""
+    last_task: str = ""
 
     @property
-    def bad(self) -> bool:
+    def has_failed(self) -> bool:
         return bool(self.counts[Status.FAILED] or self.counts[Status.UNREACHABLE])
 
     def summary(self) -> str:
+        """Return the task counts as text, such as ``12 ok, 3 changed``."""
         parts = [f"{self.counts[Status.OK] + self.counts[Status.CHANGED]} ok"]
-        for status, label in _MARKS.items():
+        for status, label in _STATUS_LABELS.items():
             if self.counts[status]:
                 parts.append(f"{self.counts[status]} {label.lower()}")
         return ", ".join(parts)
 
 
-class Lines(View):
-    """One line an event, for logs and pipes."""
+class LineView(View):
+    """A progress display that prints one line per event, for logs and pipes."""
 
     def __init__(self, stream: TextIO, stages: tuple[str, ...]) -> None:
         self.stream = stream
         self.stages = stages
         self.now = ""
-        self.number = 0
+        self.stage_number = 0
         #: The last task that was announced.
         self.task = ""
-        self.begun = 0.0
-        self.hosts: dict[str, _Host] = {}
-        #: The task that each host has begun, until its result comes.
-        self._current: dict[str, str] = {}
-        #: The tasks that have begun, but that Ansible may skip on all hosts.
+        self.stage_started_at = 0.0
+        self.hosts: dict[str, _HostProgress] = {}
+        #: For each host, the task that it has started and that has no result yet.
+        self._running_tasks: dict[str, str] = {}
+        #: The tasks that have started, but are not shown yet because Ansible may skip them on all
+        #: hosts.
         self._unannounced: set[str] = set()
 
     def stage(self, stage: str) -> None:
-        """Begin a stage."""
+        """Reset the counters for a new stage, and show that it starts."""
         self.now = stage
         self.task = ""
-        self.begun = time.monotonic()
+        self.stage_started_at = time.monotonic()
         self.hosts = {}
-        self._current.clear()
-        self.number = self.stages.index(stage) + 1
+        self._running_tasks.clear()
+        self.stage_number = self.stages.index(stage) + 1
         self.show_begin()
 
     def event(self, event: Event) -> None:
         """Count an event, and show it."""
-        if isinstance(event, TaskBegun):
+        if isinstance(event, TaskStarted):
             self._unannounced.add(event.task.name)
-        elif isinstance(event, HostBegun):
-            self._current[event.host] = event.task
+        elif isinstance(event, HostStarted):
+            self._running_tasks[event.host] = event.task
         elif isinstance(event, StillRunning):
-            self._announce(*self._current.values())
+            self._announce(*self._running_tasks.values())
         elif isinstance(event, Waiting):
-            self._announce(*self._current.values())
+            self._announce(*self._running_tasks.values())
             self.line(f"{self.now}: {event.message}")
         elif isinstance(event, Result):
             self._count(event)
         self.show(event)
 
     def _count(self, result: Result) -> None:
-        host = self.hosts.setdefault(result.host, _Host())
+        """Add a result to its host's counters, and announce the task unless it was skipped."""
+        host = self.hosts.setdefault(result.host, _HostProgress())
         host.counts[result.status] += 1
         host.seconds += result.seconds
-        self._current.pop(result.host, None)
+        self._running_tasks.pop(result.host, None)
         if result.status is not Status.SKIPPED:
-            host.last = result.task.name
+            host.last_task = result.task.name
             self._announce(result.task.name)
 
-    def _announce(self, *names: str) -> None:
-        for name in names:
-            if name in self._unannounced and not name.startswith(_OF_ANSIBLE):
+    def _announce(self, *task_names: str) -> None:
+        """Show each of the tasks that is not shown yet, except Ansible's argument validation."""
+        for name in task_names:
+            if name in self._unannounced and not name.startswith(_ARG_SPEC_TASK):
                 self._unannounced.remove(name)
                 self.task = name
                 self.show_task()
 
     def show_begin(self) -> None:
         """Show that a stage begins."""
-        self.line(f"{self.now}: stage {self.number} of {len(self.stages)} begins")
+        self.line(f"{self.now}: stage {self.stage_number} of {len(self.stages)} begins")
 
     def show_task(self) -> None:
         """Show that a task runs."""
         self.line(f"{self.now}: {self.task}")
 
     def show(self, event: Event) -> None:
-        """Show what changed and what failed."""
-        if isinstance(event, Result) and event.status in _MARKS:
-            took = f" ({human_time(event.seconds)})" if event.seconds >= 1 else ""
-            label = _MARKS[event.status]
-            self.line(f"{self.now}: {event.host}: {label}: {event.task.name}{took}")
+        """Print a line for a result that is changed, failed or unreachable."""
+        if isinstance(event, Result) and event.status in _STATUS_LABELS:
+            duration = f" ({human_time(event.seconds)})" if event.seconds >= 1 else ""
+            label = _STATUS_LABELS[event.status]
+            self.line(f"{self.now}: {event.host}: {label}: {event.task.name}{duration}")
 
-    def ended(self, end: StageEnd) -> None:
+    def ended(self, stage_end: StageEnd) -> None:
         """Show how a stage ended, host by host."""
-        for line in end_lines(end, self.hosts):
+        for line in stage_summary_lines(stage_end, self.hosts):
             self.line(line)
 
     def notes(self, notes: Sequence[str]) -> None:
@@ -125,27 +143,27 @@ class Lines(View):
             print(f"note: {note}", file=self.stream, flush=True)
 
     def line(self, text: str) -> None:
-        """Write a line with the time of day."""
+        """Print a line, prefixed with the time of day."""
         print(f"{datetime.now(UTC).astimezone():%H:%M:%S} {text}", file=self.stream, flush=True)
 
 
-class Live(Lines):
-    """The stages and the hosts of the running one, redrawn in place."""
+class LiveView(LineView):
+    """A terminal display of the current stage and its hosts, redrawn in place."""
 
-    _drawn = 0
-    _at = 0.0
+    _drawn_line_count = 0
+    _last_drawn_at = 0.0
 
     def show_begin(self) -> None:
         """Draw the new stage."""
         self._draw(force=True)
 
     def show_task(self) -> None:
-        """Leave it to the next drawing."""
+        """Do nothing: the next redraw shows the task."""
 
     def show(self, event: Event) -> None:
         """Redraw, but not too often; failures stay on the screen."""
         if isinstance(event, Result) and event.status.bad:
-            self.line(f"  {event.host}: {_MARKS[event.status]}: {event.task.name}")
+            self.line(f"  {event.host}: {_STATUS_LABELS[event.status]}: {event.task.name}")
         self._draw(force=False)
 
     def line(self, text: str) -> None:
@@ -155,32 +173,37 @@ class Live(Lines):
 
     def close(self) -> None:
         """Remove the progress display from the terminal."""
-        if self._drawn:
-            self.stream.write(f"\x1b[{self._drawn}A\x1b[J")
-            self._drawn = 0
+        if self._drawn_line_count:
+            self.stream.write(f"\x1b[{self._drawn_line_count}A\x1b[J")
+            self._drawn_line_count = 0
         self.stream.flush()
 
     def _draw(self, *, force: bool) -> None:
+        """Redraw the display; unless forced, skip that if the last redraw was very recent."""
         now = time.monotonic()
-        if not force and now - self._at < _INTERVAL_S:
+        if not force and now - self._last_drawn_at < _REDRAW_INTERVAL_S:
             return
-        self._at = now
+        self._last_drawn_at = now
         width, height = shutil.get_terminal_size((100, 24))
         self.close()
-        lines = self._lines(now, max(height - 3, 3))
+        lines = self._display_lines(now, max(height - 3, 3))
         print(*(line[: width - 1] for line in lines), sep="\n", file=self.stream, flush=True)
-        self._drawn = len(lines)
+        self._drawn_line_count = len(lines)
 
-    def _lines(self, now: float, room: int) -> list[str]:
-        head = f"[{self.number}/{len(self.stages)}] {self.now}  {human_time(now - self.begun)}"
-        lines = [f"{head}  {self.task}"]
-        names = sorted(self.hosts, key=lambda name: (not self.hosts[name].bad, name))
-        broad = max((len(name) for name in names), default=0)
-        for name in names[:room]:
+    def _display_lines(self, now: float, max_host_lines: int) -> list[str]:
+        """Return the header line and one line per host, with failed hosts first."""
+        header = (
+            f"[{self.stage_number}/{len(self.stages)}] {self.now} "
+            f" {human_time(now - self.stage_started_at)}"
+        )
+        lines = [f"{header}  {self.task}"]
+        names = sorted(self.hosts, key=lambda name: (not self.hosts[name].has_failed, name))
+        name_width = max((len(name) for name in names), default=0)
+        for name in names[:max_host_lines]:
             host = self.hosts[name]
-            lines.append(f"      {name:<{broad}}  {host.summary()}  · {host.last}")
-        if len(names) > room:
-            lines.append(f"      and {len(names) - room} more")
+            lines.append(f"      {name:<{name_width}}  {host.summary()}  · {host.last_task}")
+        if len(names) > max_host_lines:
+            lines.append(f"      and {len(names) - max_host_lines} more")
         return lines
 
 
@@ -189,21 +212,21 @@ class Json(View):
 
     def __init__(self, stream: TextIO) -> None:
         self._stream = stream
-        self._now = ""
+        self._current_stage = ""
 
     def stage(self, stage: str) -> None:
-        """Begin a stage."""
-        self._now = stage
+        """Print the event for the start of a stage."""
+        self._current_stage = stage
         self._write(event="stage", stage=stage)
 
     def event(self, event: Event) -> None:
-        """Print the result of a task."""
+        """Print a task's result as JSON; a waiting message goes to stderr instead."""
         if isinstance(event, Waiting):
             say(event.message)
         elif isinstance(event, Result):
             self._write(
                 event="result",
-                stage=self._now,
+                stage=self._current_stage,
                 host=event.host,
                 task=event.task.name,
                 role=event.task.role,
@@ -211,22 +234,23 @@ class Json(View):
                 seconds=event.seconds,
             )
 
-    def ended(self, end: StageEnd) -> None:
-        """End a stage."""
+    def ended(self, stage_end: StageEnd) -> None:
+        """Print the event for the end of a stage, with its failures."""
         self._write(
             event="end",
-            stage=end.stage,
-            seconds=round(end.seconds, 3),
-            good=end.good,
-            skipped=end.skipped,
-            done_before=end.done_before and end.done_before.isoformat(timespec="seconds"),
-            failures=_rows(end.failures),
-            unfinished=_rows(end.unfinished),
+            stage=stage_end.stage,
+            seconds=round(stage_end.seconds, 3),
+            good=stage_end.good,
+            skipped=stage_end.skipped,
+            done_before=stage_end.done_before
+            and stage_end.done_before.isoformat(timespec="seconds"),
+            failures=_failures_as_json(stage_end.failures),
+            unfinished=_failures_as_json(stage_end.unfinished),
         )
 
     def checked(self, failed: Sequence[Failure]) -> None:
         """Print the checks that still fail."""
-        self._write(event="checks", unfinished=_rows(failed))
+        self._write(event="checks", unfinished=_failures_as_json(failed))
 
     def notes(self, notes: Sequence[str]) -> None:
         """Print the notes of the run."""
@@ -236,32 +260,39 @@ class Json(View):
         print(json.dumps(data, ensure_ascii=False), file=self._stream, flush=True)
 
 
-def _rows(failures: Sequence[Failure]) -> list[dict[str, str]]:
-    return [{"host": one.host, "task": one.task, "message": one.message} for one in failures]
+def _failures_as_json(failures: Sequence[Failure]) -> list[dict[str, str]]:
+    return [
+        {"host": failure.host, "task": failure.task, "message": failure.message}
+        for failure in failures
+    ]
 
 
-def end_lines(end: StageEnd, hosts: dict[str, _Host]) -> list[str]:
+def stage_summary_lines(stage_end: StageEnd, hosts: dict[str, _HostProgress]) -> list[str]:
     """Return the lines that show how a stage ended: its time, its hosts, and each failure."""
-    if end.skipped:
-        return [f"{end.stage}: nothing to do"]
-    idle = ", nothing to do" if end.good and not hosts else ""
-    lines = [f"{end.stage}: {'done' if end.good else 'FAILED'} in {human_time(end.seconds)}{idle}"]
-    broad = max((len(name) for name in hosts), default=0)
+    if stage_end.skipped:
+        return [f"{stage_end.stage}: nothing to do"]
+    idle_note = ", nothing to do" if stage_end.good and not hosts else ""
+    lines = [
+        f"{stage_end.stage}: {'done' if stage_end.good else 'FAILED'} in"
+        f" {human_time(stage_end.seconds)}{idle_note}"
+    ]
+    name_width = max((len(name) for name in hosts), default=0)
     lines += [
-        f"  {name:<{broad}}  {host.summary()}  ({human_time(host.seconds)})"
+        f"  {name:<{name_width}}  {host.summary()}  ({human_time(host.seconds)})"
         for name, host in sorted(hosts.items())
     ]
-    for failed in end.failures:
-        where = f"{failed.host}: {failed.task}" if failed.host else "Ansible"
-        lines += [f"  FAILED  {where}", indent(failed.message.strip(), "          ")]
-    for one in end.unfinished:
-        lines += [f"  NOT DONE  {one.host}", indent(one.message.strip(), "          ")]
+    for failed in stage_end.failures:
+        location = f"{failed.host}: {failed.task}" if failed.host else "Ansible"
+        lines += [f"  FAILED  {location}", indent(failed.message.strip(), "          ")]
+    for failure in stage_end.unfinished:
+        lines += [f"  NOT DONE  {failure.host}", indent(failure.message.strip(), "          ")]
     return lines
 
 
 def view(stream: TextIO, stages: tuple[str, ...], *, as_json: bool) -> View:
-    """Return the view that fits the stream: JSON, live, or lines."""
+    """Return the progress display for the stream: JSON, live at a terminal, or plain lines."""
     if as_json:
         return Json(stream)
-    is_live = stream.isatty() and not debug.is_enabled()  # it would overwrite the debug log
-    return Live(stream, stages) if is_live else Lines(stream, stages)
+    # the live view would overwrite the debug log
+    is_live = stream.isatty() and not debug.is_enabled()
+    return LiveView(stream, stages) if is_live else LineView(stream, stages)

@@ -1,4 +1,4 @@
-"""Divide the plays of a large site, so that the controller's memory does not grow with it."""
+"""Split the plays of a large site into waves, to limit the memory use of Ansible's controller."""
 
 from __future__ import annotations
 
@@ -16,48 +16,56 @@ from b2ct.model import Role
 from b2ct.remote.fleet import Fleet
 from b2ct.remote.hosts import AT_ONCE
 
-_CLOSE: Final = {"name": "Close the connections", "ansible.builtin.meta": "reset_connection"}
+_CLOSE_CONNECTIONS_TASK: Final = {
+    "name": "Close the connections",
+    "ansible.builtin.meta": "reset_connection",
+}
 
 
 @dataclass(frozen=True)
 class Waves:
-    """Gives each play at most ``size`` hosts of a fleet, and closes their connections after it."""
+    """Splits plays into waves of at most ``size`` hosts, and closes connections after each."""
 
     fleet: Fleet
     size: int = AT_ONCE
 
     def __call__(self, plays: Path | str) -> Path | str:
-        """Return a playbook that does the same."""
+        """Return an equivalent playbook with large plays split; unchanged for a small site."""
         if len(self.fleet.targets) <= self.size:
             return plays
-        divided = [part for play in stages.read_plays(plays) for part in self._parts(play)]
-        return yaml.safe_dump(divided, sort_keys=False)
+        split_plays = [wave for play in stages.read_plays(plays) for wave in self._split_play(play)]
+        return yaml.safe_dump(split_plays, sort_keys=False)
 
-    def _parts(self, play: dict[str, Any]) -> Iterator[dict[str, Any]]:
-        hosts = self._hosts(play["hosts"])
-        count = math.ceil(len(hosts) / self.size)
-        if count <= 1:
+    def _split_play(self, play: dict[str, Any]) -> Iterator[dict[str, Any]]:
+        """Yield one play per wave, or the play itself if it is small or cannot be split."""
+        hosts = self._hosts_of_play(play["hosts"])
+        wave_count = math.ceil(len(hosts) / self.size)
+        if wave_count <= 1:
             yield play
             return
-        play = {**play, "post_tasks": [*play.get("post_tasks", ()), _CLOSE]}
-        # The precheck is among the first kind: it compares all hosts, and reports on all.
-        if play.get("any_errors_fatal") or _together(stages.role_names(play)):
+        play = {**play, "post_tasks": [*play.get("post_tasks", ()), _CLOSE_CONNECTIONS_TASK]}
+        # The precheck sets any_errors_fatal: it compares all hosts, and reports on all of them.
+        if play.get("any_errors_fatal") or _needs_all_hosts_at_once(stages.role_names(play)):
             yield play
             return
-        for number in range(count):
-            start = number * len(hosts) // count
-            stop = (number + 1) * len(hosts) // count
-            names = hosts[start:stop]
-            name = f"{play['name']} (wave {number + 1} of {count})"
-            yield {**play, "name": name, "hosts": ",".join(names)}
+        for wave_index in range(wave_count):
+            start = wave_index * len(hosts) // wave_count
+            stop = (wave_index + 1) * len(hosts) // wave_count
+            wave_hosts = hosts[start:stop]
+            name = f"{play['name']} (wave {wave_index + 1} of {wave_count})"
+            yield {**play, "name": name, "hosts": ",".join(wave_hosts)}
 
-    def _hosts(self, pattern: str | list[str]) -> list[str]:
-        """Return the hosts of a play. Control nodes come first: others get certificates there."""
+    def _hosts_of_play(self, pattern: str | list[str]) -> list[str]:
+        """Return a play's hosts; control nodes first, as they issue the others' certificates."""
         matching = {*self.fleet.matching(pattern)}
-        chosen = [one for one in self.fleet.targets if one.name in matching]
-        return [one.name for one in sorted(chosen, key=lambda one: Role.CONTROL not in one.groups)]
+        targets = [target for target in self.fleet.targets if target.name in matching]
+        return [
+            target.name
+            for target in sorted(targets, key=lambda target: Role.CONTROL not in target.groups)
+        ]
 
 
-def _together(roles: Collection[str]) -> bool:
-    declared = map(role_declaration, roles)
-    return any(one is None or one.hosts == "together" for one in declared)
+def _needs_all_hosts_at_once(roles: Collection[str]) -> bool:
+    """Return whether any role must run on all its hosts together, or has no declaration."""
+    declarations = map(role_declaration, roles)
+    return any(role_meta is None or role_meta.hosts == "together" for role_meta in declarations)

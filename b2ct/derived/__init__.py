@@ -1,1 +1,1 @@
-"""What follows from several sections of a site, for its rules, its media and its roles."""
+"""Values derived from several sections of site.yml, for validation, install media and roles."""

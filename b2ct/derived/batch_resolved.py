@@ -9,11 +9,15 @@ from b2ct.model.types import Role
 
 def batch_workers(site: Site) -> dict[str, Workers]:
     """Return the workers that Slurm starts."""
-    return {name: one for name, one in site.workers.items() if one.started_by is StartedBy.SLURM}
+    return {
+        name: workers
+        for name, workers in site.workers.items()
+        if workers.started_by is StartedBy.SLURM
+    }
 
 
 def batch_node(site: Site) -> str | None:
-    """Return the node that runs the controller; None if Slurm starts no workers."""
+    """Return the node that runs the Slurm controller; None if Slurm starts no workers."""
     if not batch_workers(site):
         return None
     return site.batch.node or next(iter(site.with_role(Role.CONTROL)), None)

@@ -1,4 +1,4 @@
-"""One of OpenNebula's datastores, with everything that site.yml leaves out filled in."""
+"""An OpenNebula datastore, with the defaults filled in for everything that site.yml omits."""
 
 from __future__ import annotations
 
@@ -15,48 +15,48 @@ class Datastore:
     type: DatastoreType
     ds_mad: str | None
     tm_mad: str
-    #: site.yml names no transfer driver for it.
+    #: True if site.yml sets no transfer driver (``tm_mad``) for the datastore.
     keeps_tm_mad: bool
     clusters: tuple[str, ...]
-    #: Its settings, with the attributes that follow from the sections ``ceph`` and ``san``.
+    #: The datastore's settings, plus the attributes derived from the ``ceph`` and ``san`` sections.
     section: CloudDatastore
-    #: Its ID in a new OpenNebula.
+    #: The ID that the datastore gets in a new OpenNebula installation.
     number: int
     folder: str
-    #: The hypervisors of its clusters.
+    #: The hypervisors in the datastore's clusters.
     hosts: tuple[str, ...]
-    #: The section ``san`` has decided the transfer driver.
+    #: True if the ``san`` section determined the transfer driver.
     follows_san: bool = False
-    #: It is on NFS, and has got the transfer driver of its system datastore.
+    #: True if the datastore is on NFS, and took the transfer driver of its system datastore.
     follows_nfs: bool = False
-    #: The names of the attributes that follow from the section ``san``.
+    #: The names of the attributes derived from the ``san`` section.
     san_attributes: tuple[str, ...] = ()
 
     @property
     def bridges(self) -> list[str]:
-        """The hosts that OpenNebula uses to reach the storage; none if the front-end does."""
+        """The hosts through which OpenNebula reaches the storage; empty for the front-end."""
         return str(self.section.attributes.get("BRIDGE_LIST", "")).split()
 
     @property
     def mounts_nfs(self) -> bool:
-        """Whether OpenNebula itself mounts an NFS export at its folder."""
+        """Whether OpenNebula itself mounts an NFS export on the datastore's directory."""
         return self.is_enabled("NFS_AUTO_ENABLE")
 
     @property
     def has_image_files(self) -> bool:
-        """Whether it stores disk images as files."""
+        """Whether the datastore holds disk images as files."""
         return self.type is DatastoreType.IMAGE and self.ds_mad == "fs"
 
     @property
     def has_volumes(self) -> bool:
-        """Whether it stores logical volumes. The images of ``fs_lvm`` drivers are files."""
+        """Whether the datastore holds logical volumes. ``fs_lvm`` images are files instead."""
         return self.tm_mad == "lvm" or (self.tm_mad in LVM and self.type is DatastoreType.SYSTEM)
 
     @property
     def volume_group(self) -> str:
-        """The name that the LVM drivers derive from its ID."""
+        """The volume group name that the LVM drivers derive from the datastore's ID."""
         return f"vg-one-{self.number}"
 
     def is_enabled(self, attribute: str) -> bool:
-        """Return whether an attribute is YES."""
+        """Return whether a datastore attribute is set to YES or TRUE."""
         return str(self.section.attributes.get(attribute)).upper() in ("YES", "TRUE")

@@ -1,4 +1,4 @@
-"""Where a node keeps the disks of virtual machines."""
+"""The directories and mount points in which a node stores VM disks."""
 
 from __future__ import annotations
 
@@ -6,102 +6,116 @@ from collections.abc import Mapping
 from pathlib import PurePosixPath
 from typing import Final
 
-from b2ct.derived.once import once
+from b2ct.derived.once import cache_per_site
 from b2ct.model import Role, Site, VolumePurpose
 from b2ct.model.clusters.san import SanDriver
 from b2ct.model.paths import DATASTORES
 
-#: Folders with files of the system: b2ct does not give them to OpenNebula.
-_OF_SYSTEM: Final = ("/boot", "/home", "/opt", "/root", "/tmp", "/usr", "/var")  # noqa: S108 - names
+#: Directories with operating system files, which b2ct never hands over to OpenNebula.
+_SYSTEM_DIRS: Final = ("/boot", "/home", "/opt", "/root", "/tmp", "/usr", "/var")  # noqa: S108 - names
 
 
-def location(site: Site) -> str:
-    """Return the folder in which OpenNebula has a folder for each datastore."""
+def datastore_location(site: Site) -> str:
+    """Return ``DATASTORE_LOCATION``, the directory with one subdirectory per datastore."""
     return str(PurePosixPath(str(site.opennebula.settings.get("DATASTORE_LOCATION", DATASTORES))))
 
 
-def inside(path: str, folder: str) -> bool:
-    """Return whether a path is a folder, or below it."""
+def is_inside(path: str, folder: str) -> bool:
+    """Return whether ``path`` is ``folder`` or lies below it."""
     return PurePosixPath(path).is_relative_to(folder)
 
 
-def nested(one: str, other: str) -> bool:
-    """Return whether one of two folders holds the other."""
-    return inside(one, other) or inside(other, one)
+def paths_overlap(first: str, second: str) -> bool:
+    """Return whether two directories are the same, or one contains the other."""
+    return is_inside(first, second) or is_inside(second, first)
 
 
-@once
+@cache_per_site
 def nfs_mounts(site: Site) -> Mapping[str, Mapping[str, str]]:
-    """Return the mount points of the section ``nfs``, by node and by the name of the entry."""
-    found: dict[str, dict[str, str]] = {name: {} for name in site.nodes}
-    for name, one in site.nfs.items():
-        for node in one.nodes or site.with_role(Role.CONTROL, Role.HYPERVISOR):
-            found.get(node, {})[name] = one.mount or location(site)
-    return found
+    """Return the mount points from the ``nfs`` section, by node and by entry name."""
+    mounts: dict[str, dict[str, str]] = {node_name: {} for node_name in site.nodes}
+    for entry_name, export in site.nfs.items():
+        for node in export.nodes or site.with_role(Role.CONTROL, Role.HYPERVISOR):
+            mounts.get(node, {})[entry_name] = export.mount or datastore_location(site)
+    return mounts
 
 
-def gfs2_mounts(site: Site, name: str) -> list[str]:
-    """Return the mount point of the SAN's file system, if a node has it."""
-    if site.san and site.san.driver is SanDriver.GFS2 and name in site.cluster_nodes:
+def gfs2_mounts(site: Site, node_name: str) -> list[str]:
+    """Return a list with the SAN's GFS2 mount point if the node mounts it; else empty."""
+    if site.san and site.san.driver is SanDriver.GFS2 and node_name in site.cluster_nodes:
         return [site.san.filesystem.mount]
     return []
 
 
-def replicated_mounts(site: Site, name: str) -> list[str]:
-    """Return the mount points that a node has while it is the active one of the failover pair."""
-    if site.ha and name in site.ha_nodes:
+def replicated_mounts(site: Site, node_name: str) -> list[str]:
+    """Return the mount points that a node has while it is the active node of the HA pair."""
+    if site.ha and node_name in site.ha_nodes:
         return [volume.mount for volume in site.ha.volumes.values()]
     return []
 
 
-def holding_mount(site: Site, name: str) -> str:
-    """Return the mount point of the node's volume on which OpenNebula's folder is."""
-    mounts = (volume.mount for volume in site.resolved[name].volumes.values() if volume.mount)
-    return max((one for one in mounts if inside(location(site), one)), key=len, default="")
+def datastore_root_mount(site: Site, node_name: str) -> str:
+    """Return the mount point of the node's volume that contains ``DATASTORE_LOCATION``."""
+    mounts = (volume.mount for volume in site.resolved[node_name].volumes.values() if volume.mount)
+    return max(
+        (mount for mount in mounts if is_inside(datastore_location(site), mount)),
+        key=len,
+        default="",
+    )
 
 
-def volumes_elsewhere(site: Site, name: str) -> dict[str, str]:
-    """Return the mount points of a node's volumes for datastores outside OpenNebula's folder."""
-    place = location(site)
-    volumes = site.resolved[name].volumes
-    mounts = {key: volume.mount for key, volume in volumes.items() if volume.mount}
-    holder = holding_mount(site, name)
+def outside_volume_mounts(site: Site, node_name: str) -> dict[str, str]:
+    """Return, by name, the mounts of datastore volumes outside ``DATASTORE_LOCATION``."""
+    datastore_root = datastore_location(site)
+    volumes = site.resolved[node_name].volumes
+    mounts = {volume_name: volume.mount for volume_name, volume in volumes.items() if volume.mount}
+    root_mount = datastore_root_mount(site, node_name)
     return {
-        key: mount
-        for key, mount in mounts.items()
-        if volumes[key].purpose is VolumePurpose.DATASTORE
-        and mount != holder
-        and not inside(mount, place)
+        volume_name: mount
+        for volume_name, mount in mounts.items()
+        if volumes[volume_name].purpose is VolumePurpose.DATASTORE
+        and mount != root_mount
+        and not is_inside(mount, datastore_root)
     }
 
 
-def linked_volume(site: Site, name: str) -> str | None:
-    """Return the mount point of the volume to which a node's folder of datastores is a link.
+def linked_volume(site: Site, node_name: str) -> str | None:
+    """Return the mount point to which a node's ``DATASTORE_LOCATION`` is a symbolic link.
 
-    None unless that volume is the only storage that the node has for datastores.
+    Return None unless that volume is the node's only storage for datastores.
     """
-    place = location(site)
-    volumes = site.resolved[name].volumes.values()
-    elsewhere = list(volumes_elsewhere(site, name).values())
-    if len(elsewhere) != 1 or sum(one.purpose is VolumePurpose.DATASTORE for one in volumes) > 1:
+    datastore_root = datastore_location(site)
+    volumes = site.resolved[node_name].volumes.values()
+    outside_mounts = list(outside_volume_mounts(site, node_name).values())
+    if (
+        len(outside_mounts) != 1
+        or sum(volume.purpose is VolumePurpose.DATASTORE for volume in volumes) > 1
+    ):
         return None
-    shared = [*nfs_mounts(site)[name].values(), *gfs2_mounts(site, name)]
-    taken = any(nested(one, place) for one in (*shared, *replicated_mounts(site, name)))
-    below = any(one.mount and inside(one.mount, place) for one in volumes)
-    return None if taken or below else elsewhere[0]
+    shared_mounts = [*nfs_mounts(site)[node_name].values(), *gfs2_mounts(site, node_name)]
+    overlaps_shared = any(
+        paths_overlap(mount, datastore_root)
+        for mount in (*shared_mounts, *replicated_mounts(site, node_name))
+    )
+    has_volume_below = any(
+        volume.mount and is_inside(volume.mount, datastore_root) for volume in volumes
+    )
+    return None if overlaps_shared or has_volume_below else outside_mounts[0]
 
 
-def folders(site: Site, name: str) -> list[str]:
-    """Return the folders of a node that hold nothing but datastores, or are meant for them."""
-    place = location(site)
+def datastore_dirs(site: Site, node_name: str) -> list[str]:
+    """Return the directories of a node that are dedicated to datastores."""
+    datastore_root = datastore_location(site)
     mounts = [
         volume.mount
-        for volume in site.resolved[name].volumes.values()
+        for volume in site.resolved[node_name].volumes.values()
         if volume.mount and volume.purpose is VolumePurpose.DATASTORE
     ]
-    others = []
-    for mount in (*mounts, *gfs2_mounts(site, name)):
-        is_system = mount in {"/", "/srv"} or any(inside(mount, folder) for folder in _OF_SYSTEM)
-        if inside(mount, place) or not is_system:
-            others.append(mount)
-    return list(dict.fromkeys([place, *others]))
+    extra_dirs = []
+    for mount in (*mounts, *gfs2_mounts(site, node_name)):
+        is_system = mount in {"/", "/srv"} or any(
+            is_inside(mount, folder) for folder in _SYSTEM_DIRS
+        )
+        if is_inside(mount, datastore_root) or not is_system:
+            extra_dirs.append(mount)
+    return list(dict.fromkeys([datastore_root, *extra_dirs]))

@@ -8,8 +8,8 @@ from itertools import count
 from typing import Any, Final
 
 from b2ct.derived.datastore import Datastore
-from b2ct.derived.datastore_folders import location
-from b2ct.derived.once import once
+from b2ct.derived.datastore_folders import datastore_location
+from b2ct.derived.once import cache_per_site
 from b2ct.derived.san_datastores import has_nfs, with_san
 from b2ct.model.clusters.ceph import CONFIGURATION, OWN_ACCESS
 from b2ct.model.opennebula.cloud import CloudDatastore, DatastoreType
@@ -17,8 +17,8 @@ from b2ct.model.site import Site
 from b2ct.model.types import Role
 from b2ct.node.storage_drivers import BLOCK_ONLY, SHARED_FOLDER
 
-#: What oned creates at its first start (its DatastorePool).
-BUILT_IN: Final = {
+#: The datastores that oned creates at its first start (see its DatastorePool).
+BUILT_IN_DATASTORES: Final = {
     "system": DatastoreType.SYSTEM,
     "default": DatastoreType.IMAGE,
     "files": DatastoreType.FILE,
@@ -26,30 +26,34 @@ BUILT_IN: Final = {
 #: The cluster of each host, datastore and network that is created without one.
 DEFAULT_CLUSTER: Final = "default"
 BACKUP_DRIVERS: Final = ("restic", "rsync", "interactive")
-#: By the vendor's pages on storage, each of these is both the datastore and the transfer driver.
+#: According to OpenNebula's storage guides, each of these is both datastore and transfer driver.
 PAIRED_DRIVERS: Final = ("ceph", "dev", "iscsi_libvirt", "lvm", "netapp", "purefa", "virtiofs")
 #: The transfer driver of a backup datastore.
 NO_DRIVER: Final = "-"
-_FIRST_OWN_ID: Final = 100
+_FIRST_CUSTOM_ID: Final = 100
 
 
-@once
+@cache_per_site
 def datastores(site: Site) -> dict[str, Datastore]:
     """Return all datastores by name, the built-in ones first."""
-    sections = dict.fromkeys(BUILT_IN, CloudDatastore.model_validate({}))
-    own = [name for name in site.opennebula.datastores if name not in BUILT_IN]
-    numbers = dict(zip(BUILT_IN, count())) | dict(zip(own, count(_FIRST_OWN_ID)))
+    sections = dict.fromkeys(BUILT_IN_DATASTORES, CloudDatastore.model_validate({}))
+    custom_names = [name for name in site.opennebula.datastores if name not in BUILT_IN_DATASTORES]
+    datastore_ids = dict(zip(BUILT_IN_DATASTORES, count())) | dict(
+        zip(custom_names, count(_FIRST_CUSTOM_ID))
+    )
     declared = {
-        name: _resolved(site, name, section, numbers[name])
+        name: _resolve_datastore(site, name, section, datastore_ids[name])
         for name, section in (sections | site.opennebula.datastores).items()
     }
     stores = with_san(site, declared)
-    stores = {name: _with_nfs(site, store, stores.values()) for name, store in stores.items()}
-    return {name: _with_staging(site, name, store) for name, store in stores.items()}
+    stores = {
+        name: _with_nfs_driver(site, store, stores.values()) for name, store in stores.items()
+    }
+    return {name: _with_staging_dir(site, name, store) for name, store in stores.items()}
 
 
-def _drivers_beside(store: Datastore, stores: Iterable[Datastore]) -> set[str]:
-    """Return the drivers of the system datastores in a datastore's clusters."""
+def _cluster_system_drivers(store: Datastore, stores: Iterable[Datastore]) -> set[str]:
+    """Return the transfer drivers of the system datastores in a datastore's clusters."""
     return {
         other.tm_mad
         for other in stores
@@ -57,115 +61,138 @@ def _drivers_beside(store: Datastore, stores: Iterable[Datastore]) -> set[str]:
     }
 
 
-def _with_nfs(site: Site, store: Datastore, stores: Iterable[Datastore]) -> Datastore:
-    """Give images on NFS the driver of their shared system datastore, if no other takes them."""
+def _with_nfs_driver(site: Site, store: Datastore, stores: Iterable[Datastore]) -> Datastore:
+    """Give an image datastore on NFS the transfer driver of its shared system datastore.
+
+    A driver from site.yml or the SAN is kept, as is one that a system datastore also uses.
+    """
     if not store.has_image_files or not store.keeps_tm_mad or store.follows_san:
         return store
-    systems = _drivers_beside(store, stores)
-    shared = systems.intersection(SHARED_FOLDER)
-    if not shared or store.tm_mad in systems:
+    system_tm_mads = _cluster_system_drivers(store, stores)
+    shared_tm_mads = system_tm_mads.intersection(SHARED_FOLDER)
+    if not shared_tm_mads or store.tm_mad in system_tm_mads:
         return store
     nodes = (*store.hosts, *site.with_role(Role.CONTROL))
     if store.mounts_nfs or all(has_nfs(site, node, store) for node in nodes):
-        return replace(store, tm_mad=min(shared), follows_nfs=True)
+        return replace(store, tm_mad=min(shared_tm_mads), follows_nfs=True)
     return store
 
 
-def _with_staging(site: Site, name: str, store: Datastore) -> Datastore:
-    """Let imports pass through a hypervisor's datastore volume, and not its small /var/tmp."""
+def _with_staging_dir(site: Site, name: str, store: Datastore) -> Datastore:
+    """Stage image imports on a hypervisor's datastore volume, not in its small /var/tmp."""
     is_ceph = store.ds_mad == "ceph" and name in ceph_datastores(site)
-    stages = store.has_image_files or is_ceph or store.ds_mad == "lvm"
-    if not stages or not store.bridges:
+    uses_staging = store.has_image_files or is_ceph or store.ds_mad == "lvm"
+    if not uses_staging or not store.bridges:
         return store
     if not set(store.bridges) <= set(site.with_role(Role.HYPERVISOR)):
         return store
-    attributes = {"STAGING_DIR": location(site)} | store.section.attributes
+    attributes = {"STAGING_DIR": datastore_location(site)} | store.section.attributes
     return replace(store, section=store.section.model_copy(update={"attributes": attributes}))
 
 
 def excluded_system_drivers(site: Site, name: str) -> list[str]:
     """Return the drivers of the system datastores that ``COMPATIBLE_SYS_DS`` should leave out.
 
-    Only datastores of files get that list: oned never migrates a VM whose disks have lists with
-    nothing in common, so a second one would pin each VM with an attached Ceph disk to its host.
+    Only file-based datastores get that list. oned never migrates a VM whose disks have disjoint
+    lists, so a list on a Ceph datastore too would pin each VM with an attached Ceph disk to its
+    host.
     """
     stores = datastores(site)
     store = stores[name]
     if not store.has_image_files or "COMPATIBLE_SYS_DS" in store.section.attributes:
         return []
-    unfit = _drivers_beside(store, stores.values()).intersection(BLOCK_ONLY)
-    return sorted(unfit.difference(system_drivers(site, store), _forced_drivers(site, name)))
+    block_only_drivers = _cluster_system_drivers(store, stores.values()).intersection(BLOCK_ONLY)
+    return sorted(
+        block_only_drivers.difference(
+            compatible_system_drivers(site, store), _forced_drivers(site, name)
+        )
+    )
 
 
 def _forced_drivers(site: Site, name: str) -> set[str]:
     """Return the values of ``TM_MAD_SYSTEM`` in the templates that use a datastore's images."""
-    images = [key for key, image in site.opennebula.images.items() if image.datastore == name]
-    forced = set()
+    images = [
+        image_name
+        for image_name, image in site.opennebula.images.items()
+        if image.datastore == name
+    ]
+    drivers = set()
     for template in site.opennebula.templates.values():
-        if not _images_of(template.attributes).isdisjoint(images):
-            forced.add(str(template.attributes.get("TM_MAD_SYSTEM", "")).strip())
-    return forced
+        if not _image_names(template.attributes).isdisjoint(images):
+            drivers.add(str(template.attributes.get("TM_MAD_SYSTEM", "")).strip())
+    return drivers
 
 
-def _images_of(template: Mapping[str, Any]) -> set[str]:
-    written = template.get("DISK")
-    disks = written if isinstance(written, list) else [written]
+def _image_names(template: Mapping[str, Any]) -> set[str]:
+    """Return the names of the images in a VM template's ``DISK`` attributes."""
+    disk_attribute = template.get("DISK")
+    disks = disk_attribute if isinstance(disk_attribute, list) else [disk_attribute]
     return {str(disk.get("IMAGE")) for disk in disks if isinstance(disk, dict)}
 
 
 def required_system_drivers(site: Site, template: Mapping[str, Any]) -> list[str]:
-    """Return the system drivers that fit a template's Ceph or LVM images, if there are others."""
+    """Return the system datastore drivers that suit a template's Ceph or LVM images.
+
+    The list is empty if all available drivers suit them, or if the template makes its own choice.
+    """
     if template.keys() & {"TM_MAD_SYSTEM", "SCHED_DS_REQUIREMENTS"}:
         return []
     stores = datastores(site)
-    images = map(site.opennebula.images.get, _images_of(template))
-    names = {image.datastore for image in images if image and image.has_known_datastore}
-    sources = [store for name, store in stores.items() if name in names]
-    if not any(store.tm_mad in BLOCK_ONLY for store in sources):
+    images = map(site.opennebula.images.get, _image_names(template))
+    datastore_names = {image.datastore for image in images if image and image.has_known_datastore}
+    image_stores = [store for name, store in stores.items() if name in datastore_names]
+    if not any(store.tm_mad in BLOCK_ONLY for store in image_stores):
         return []
-    offered = _drivers_beside(sources[0], stores.values())
-    fitting = offered.intersection(*(system_drivers(site, store) for store in sources))
-    return [] if fitting == offered else sorted(fitting)
+    available = _cluster_system_drivers(image_stores[0], stores.values())
+    compatible = available.intersection(
+        *(compatible_system_drivers(site, store) for store in image_stores)
+    )
+    return [] if compatible == available else sorted(compatible)
 
 
 def cluster_of(site: Site, host: str) -> str:
-    """Return the cluster that a first deployment puts a hypervisor into."""
+    """Return the OpenNebula cluster that a first deployment puts a hypervisor into."""
     settings = site.opennebula.hosts.get(host)
     return (settings.cluster if settings else None) or DEFAULT_CLUSTER
 
 
-def _resolved(site: Site, name: str, section: CloudDatastore, number: int) -> Datastore:
-    usual = DatastoreType.BACKUP if section.ds_mad in BACKUP_DRIVERS else DatastoreType.IMAGE
+def _resolve_datastore(
+    site: Site, name: str, section: CloudDatastore, datastore_id: int
+) -> Datastore:
+    """Return a datastore with defaults for its type, drivers, clusters and directory."""
+    default_type = DatastoreType.BACKUP if section.ds_mad in BACKUP_DRIVERS else DatastoreType.IMAGE
     # oned never changes the type of datastore 0.
-    kind = (section.type if name != "system" else None) or BUILT_IN.get(name, usual)
-    ds_mad = section.ds_mad or ("fs" if name in BUILT_IN else None)
-    if kind is DatastoreType.SYSTEM:
+    store_type = (section.type if name != "system" else None) or BUILT_IN_DATASTORES.get(
+        name, default_type
+    )
+    ds_mad = section.ds_mad or ("fs" if name in BUILT_IN_DATASTORES else None)
+    if store_type is DatastoreType.SYSTEM:
         ds_mad = None
     tm_mad = section.tm_mad or (ds_mad if ds_mad in PAIRED_DRIVERS else None)
-    if kind is DatastoreType.BACKUP:
+    if store_type is DatastoreType.BACKUP:
         tm_mad = NO_DRIVER
-    if derived := ceph_datastores(site).get(name):
-        section = section.model_copy(update={"attributes": derived})
+    if ceph_attributes := ceph_datastores(site).get(name):
+        section = section.model_copy(update={"attributes": ceph_attributes})
     clusters = (DEFAULT_CLUSTER,) if section.clusters is None else section.clusters
     hypervisors = site.with_role(Role.HYPERVISOR)
     return Datastore(
-        type=kind,
+        type=store_type,
         ds_mad=ds_mad,
         tm_mad=tm_mad or site.opennebula.line.default_tm_mad,
         keeps_tm_mad=tm_mad is None,
         clusters=clusters,
         section=section,
-        number=number,
-        folder=f"{location(site)}/{number}",
+        number=datastore_id,
+        folder=f"{datastore_location(site)}/{datastore_id}",
         hosts=tuple(host for host in hypervisors if cluster_of(site, host) in clusters),
     )
 
 
 def ceph_datastores(site: Site) -> dict[str, dict[str, Any]]:
-    """Return all attributes of the datastores that use the cluster of the section ``ceph``."""
+    """Return, by name, the attributes of the datastores that use the ``ceph`` section."""
     if site.ceph is None:
         return {}
-    derived = {
+    ceph_defaults = {
         "DISK_TYPE": "RBD",
         "POOL_NAME": site.ceph.pool,
         "BRIDGE_LIST": " ".join(site.with_role(Role.HYPERVISOR)),
@@ -175,23 +202,23 @@ def ceph_datastores(site: Site) -> dict[str, dict[str, Any]]:
         "CEPH_CONF": CONFIGURATION,
     }
     return {
-        name: derived | section.attributes
+        name: ceph_defaults | section.attributes
         for name, section in site.opennebula.datastores.items()
         if (section.tm_mad or section.ds_mad) == "ceph"
         and section.attributes.keys().isdisjoint(OWN_ACCESS)
     }
 
 
-def system_drivers(site: Site, store: Datastore) -> tuple[str, ...]:
-    """Return the transfer drivers of the system datastores that can take a datastore's images.
+def compatible_system_drivers(site: Site, store: Datastore) -> tuple[str, ...]:
+    """Return the transfer drivers of system datastores that can run a datastore's images.
 
     oned accepts the same driver, and those for which the datastore has attributes such as
     ``CLONE_TARGET_SSH`` (its VirtualMachineDisks::check_tm_mad). Most of these come from oned.conf.
     """
-    own = [
+    clone_target_drivers = [
         key.removeprefix("CLONE_TARGET_").lower()
         for key in store.section.attributes
         if key.startswith("CLONE_TARGET_")
     ]
-    modes = site.opennebula.line.tm_mads.get(store.tm_mad, "").split()
-    return tuple(dict.fromkeys((store.tm_mad, *modes, *own)))
+    configured_drivers = site.opennebula.line.tm_mads.get(store.tm_mad, "").split()
+    return tuple(dict.fromkeys((store.tm_mad, *configured_drivers, *clone_target_drivers)))

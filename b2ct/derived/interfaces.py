@@ -1,7 +1,6 @@
-"""The network devices of a node, in the order in which they stand on each other.
+"""The network interfaces of a node, in dependency order: NICs, bonds, VLANs, bridges.
 
-The same plan is written as NetworkManager keyfiles, as ifcfg files or as Debian's interfaces:
-cards first, then bonds, VLANs and bridges.
+The same list is rendered as NetworkManager keyfiles, as ifcfg files or as Debian's interfaces file.
 """
 
 from __future__ import annotations
@@ -19,25 +18,25 @@ from b2ct.model.networks.network import InfinibandMode, Route
 from b2ct.model.resolved import vlan_name
 from b2ct.node.network_drivers import BRIDGING
 
-#: Names of connections must not change from one rendering to the next.
-_NAMESPACE: Final = uuid.uuid5(uuid.NAMESPACE_DNS, "b2ct")
+#: A fixed namespace, because connection UUIDs must not change from one rendering to the next.
+_UUID_NAMESPACE: Final = uuid.uuid5(uuid.NAMESPACE_DNS, "b2ct")
 
 
 class Layer(StrEnum):
-    """What kind of device an interface is."""
+    """The type of a network interface."""
 
-    CARD = "card"
+    NIC = "card"
     BOND = "bond"
     VLAN = "vlan"
     BRIDGE = "bridge"
 
 
 @dataclass(frozen=True)
-class Ip:
-    """The addresses of one interface.
+class IpConfig:
+    """The IP configuration of one interface.
 
-    ``default4`` and ``default6`` say whether the default route may run over it; a gateway is
-    given only then. ``ipv6`` with an address and no gateway believes router advertisements.
+    ``default4`` and ``default6`` say whether the default route may use the interface; only then is
+    a gateway set. With an ``ipv6`` address and no gateway, router advertisements are accepted.
     """
 
     ipv4: IPv4Interface | Literal["dhcp"] | None
@@ -59,17 +58,17 @@ class Ip:
 class Interface:
     """One network device of the installed node.
 
-    ``controller`` is the name of the bond or bridge that it is a port of, ``parent`` the name of
-    the device that carries a VLAN, ``vlan`` its tag. ``mac`` is known for cards only, and not
-    always. ``options`` are those of a bond that site.yml sets. ``uplink``: it carries VLANs, and
-    OpenNebula puts the device itself into a bridge.
+    ``controller`` names the bond or bridge that the interface is a port of. For a VLAN, ``parent``
+    names the underlying device and ``vlan`` is the tag. ``mac`` is set only for NICs, and only if
+    known. ``options`` are the bond options from site.yml. ``uplink`` means that the device carries
+    VLANs, and that OpenNebula also puts the device itself into a bridge.
     """
 
     name: str
     layer: Layer
     uuid: str
     mtu: int
-    ip: Ip | None = None
+    ip: IpConfig | None = None
     controller: str | None = None
     mac: str | None = None
     mode: BondMode | None = None
@@ -81,8 +80,8 @@ class Interface:
 
 
 def connection_uuid(*names: str) -> str:
-    """Return the same UUID for the same interface of the same node each time."""
-    return str(uuid.uuid5(_NAMESPACE, "/".join(names)))
+    """Return a stable UUID for a connection, derived from names such as node and interface."""
+    return str(uuid.uuid5(_UUID_NAMESPACE, "/".join(names)))
 
 
 def install_links(node: ResolvedNode) -> tuple[Link, ...]:
@@ -96,102 +95,117 @@ def install_links(node: ResolvedNode) -> tuple[Link, ...]:
 
 
 def name_servers(site: Site, versions: Container[int]) -> tuple[IPv4Address | IPv6Address, ...]:
-    """Return the site's name servers that have an address of these IP versions.
+    """Return the site's DNS servers whose address has one of these IP versions.
 
-    NetworkManager refuses a connection that names a server of a version that it does not speak.
+    NetworkManager refuses a connection with a DNS server of an IP version that the connection does
+    not use.
     """
     return tuple(server for server in site.site.dns.servers if server.version in versions)
 
 
-def naming_link(site: Site, links: Iterable[Link | None]) -> Link | None:
-    """Return the first link that can name one of the site's name servers."""
+def link_for_dns(site: Site, links: Iterable[Link | None]) -> Link | None:
+    """Return the first link that shares an IP version with one of the site's DNS servers."""
     return next((link for link in links if link and name_servers(site, link.ip_versions)), None)
 
 
-def link_ip(site: Site, node: ResolvedNode, link: Link) -> Ip | None:
-    """Return the addresses of one link, None if it has none."""
+def link_ip_config(site: Site, node: ResolvedNode, link: Link) -> IpConfig | None:
+    """Return the IP configuration of a link; None if the link has no address."""
     if link.ipv4 is None and link.ipv6 is None:
         return None
-    net4 = link.network.ipv4
-    net6 = link.network.ipv6
+    ipv4_network = link.network.ipv4
+    ipv6_network = link.network.ipv6
     default4 = link is node.default_link
     default6 = link is node.default_link6
-    named = naming_link(
+    dns_link = link_for_dns(
         site, (node.default_link, node.default_link6, node.service_link, *node.links)
     )
-    return Ip(
+    return IpConfig(
         ipv4=link.ipv4,
-        gateway4=net4.gateway if default4 and net4 and link.ipv4 != "dhcp" else None,
+        gateway4=ipv4_network.gateway
+        if default4 and ipv4_network and link.ipv4 != "dhcp"
+        else None,
         default4=default4,
         ipv6=link.ipv6,
-        gateway6=net6.gateway if default6 and net6 and link.ipv6 != "auto" else None,
+        gateway6=ipv6_network.gateway
+        if default6 and ipv6_network and link.ipv6 != "auto"
+        else None,
         default6=default6,
-        dns=name_servers(site, link.ip_versions) if link is named else (),
-        search=site.site.search_domains if link is named else (),
+        dns=name_servers(site, link.ip_versions) if link is dns_link else (),
+        search=site.site.search_domains if link is dns_link else (),
         routes=link.routes,
     )
 
 
 def interfaces(site: Site, node: ResolvedNode) -> tuple[Interface, ...]:
-    """Return every device of ``node`` that a network needs.
+    """Return all interfaces that a node's networks need: NICs, bonds, VLANs, then bridges.
 
-    Raises :class:`B2ctError` for what no system can set up: two untagged networks on one
-    device, or two devices of one name.
+    :raises B2ctError: a device has two untagged networks, or two devices have the same name.
     """
     devices = list(dict.fromkeys(link.device for link in node.links))
-    mtu = {
+    mtu_by_device = {
         device: max(link.network.mtu for link in node.links if link.device == device)
         for device in devices
     }
     devices += node.trunks
-    mtu |= node.trunks
-    uplinks = _uplinks(site, node)
+    mtu_by_device |= node.trunks
+    uplinks = _uplink_devices(site, node)
 
-    def new(name: str, layer: Layer, mtu: int) -> Interface:
+    def new_interface(name: str, layer: Layer, mtu: int) -> Interface:
         return Interface(name, layer, connection_uuid(site.site.domain, node.name, name), mtu)
 
-    def bare(interface: Interface) -> Interface:
+    def with_untagged_network(interface: Interface) -> Interface:
+        """Attach the device's untagged network, if any, and mark it if it is an uplink."""
         if interface.name in uplinks:
             interface = replace(interface, uplink=True)
-        return _with_untagged(interface, _untagged(node, interface.name), site, node)
+        return _attach_link(interface, _untagged_link(node, interface.name), site, node)
 
-    cards: list[Interface] = []
+    nics: list[Interface] = []
     bonds: list[Interface] = []
     for device in devices:
         bond = node.bonds.get(device)
         if bond is None:
-            card = replace(new(device, Layer.CARD, mtu[device]), mac=node.macs.get(device))
-            cards.append(bare(card))
+            nic = replace(
+                new_interface(device, Layer.NIC, mtu_by_device[device]), mac=node.macs.get(device)
+            )
+            nics.append(with_untagged_network(nic))
             continue
         for member in bond.members:
-            card = new(member, Layer.CARD, mtu[device])
-            cards.append(replace(card, mac=node.macs.get(member), controller=device))
-        joined = replace(new(device, Layer.BOND, mtu[device]), mode=bond.mode, options=bond.options)
-        bonds.append(bare(joined))
+            nic = new_interface(member, Layer.NIC, mtu_by_device[device])
+            nics.append(replace(nic, mac=node.macs.get(member), controller=device))
+        bond_interface = replace(
+            new_interface(device, Layer.BOND, mtu_by_device[device]),
+            mode=bond.mode,
+            options=bond.options,
+        )
+        bonds.append(with_untagged_network(bond_interface))
     vlans: list[Interface] = []
     bridges: list[Interface] = []
     for link in node.links:
         if link.vlan is not None:
-            tagged = new(vlan_name(link.device, link.vlan), Layer.VLAN, link.network.mtu)
-            tagged = replace(tagged, vlan=link.vlan, parent=link.device)
-            vlans.append(_with_untagged(tagged, link, site, node))
+            vlan_interface = new_interface(
+                vlan_name(link.device, link.vlan), Layer.VLAN, link.network.mtu
+            )
+            vlan_interface = replace(vlan_interface, vlan=link.vlan, parent=link.device)
+            vlans.append(_attach_link(vlan_interface, link, site, node))
         if link.bridge:
-            bridge = new(link.bridge, Layer.BRIDGE, link.network.mtu)
-            bridges.append(replace(bridge, ip=link_ip(site, node, link)))
-    devices_in_order = (*cards, *bonds, *vlans, *bridges)
-    _refuse_doubles(node, [device.name for device in devices_in_order])
+            bridge = new_interface(link.bridge, Layer.BRIDGE, link.network.mtu)
+            bridges.append(replace(bridge, ip=link_ip_config(site, node, link)))
+    devices_in_order = (*nics, *bonds, *vlans, *bridges)
+    _refuse_duplicates(node, [device.name for device in devices_in_order])
     return devices_in_order
 
 
-def _uplinks(site: Site, node: ResolvedNode) -> set[str]:
+def _uplink_devices(site: Site, node: ResolvedNode) -> set[str]:
+    """Return a hypervisor's devices that carry VLANs, and that OpenNebula also bridges."""
     if Role.HYPERVISOR not in node.roles:
         return set()
     networks = site.opennebula.virtual_networks.values()
-    bridged = {network.text("PHYDEV") for network in networks if network.vn_mad in BRIDGING}
-    return {link.device for link in node.links if link.vlan and link.device in bridged}
+    bridged_devices = {network.text("PHYDEV") for network in networks if network.vn_mad in BRIDGING}
+    return {link.device for link in node.links if link.vlan and link.device in bridged_devices}
 
 
-def _untagged(node: ResolvedNode, device: str) -> Link | None:
+def _untagged_link(node: ResolvedNode, device: str) -> Link | None:
+    """Return the untagged link on a device, or None; fail if there are several."""
     links = [link for link in node.links if link.device == device and link.vlan is None]
     if len(links) > 1:
         names = " and ".join(link.network_name for link in links)
@@ -202,24 +216,26 @@ def _untagged(node: ResolvedNode, device: str) -> Link | None:
     return links[0] if links else None
 
 
-def _with_untagged(
+def _attach_link(
     interface: Interface, link: Link | None, site: Site, node: ResolvedNode
 ) -> Interface:
-    """Let a device carry the addresses of ``link``, or be a port of its bridge."""
+    """Return the interface with the addresses of ``link``, or as a port of its bridge."""
     if link is None:
         return interface
     if link.bridge:
         return replace(interface, controller=link.bridge)
     infiniband = link.network.infiniband
     return replace(
-        interface, ip=link_ip(site, node, link), infiniband=infiniband.mode if infiniband else None
+        interface,
+        ip=link_ip_config(site, node, link),
+        infiniband=infiniband.mode if infiniband else None,
     )
 
 
-def _refuse_doubles(node: ResolvedNode, names: Sequence[str]) -> None:
-    twice = sorted({name for name in names if names.count(name) > 1})
-    if twice:
+def _refuse_duplicates(node: ResolvedNode, names: Sequence[str]) -> None:
+    duplicates = sorted({name for name in names if names.count(name) > 1})
+    if duplicates:
         raise B2ctError(
-            f"{node.name}: {', '.join(twice)} would be set up twice",
+            f"{node.name}: {', '.join(duplicates)} would be set up twice",
             "use each NIC in one bond or network, and each bridge for one network",
         )

@@ -1,4 +1,4 @@
-"""The service addresses of ``lvs`` with everything filled in, for checks and variables."""
+"""The load-balanced services of the ``lvs`` section, with defaults, for checks and variables."""
 
 from __future__ import annotations
 
@@ -14,11 +14,12 @@ from b2ct.model.resolved import ResolvedNode
 from b2ct.model.site import Site
 from b2ct.model.types import Role
 
-#: Firewall marks by which the directors' kernels know the services, from this one on. Below
-#: 2**31: ipvsadm writes larger ones as negative numbers.
+#: The firewall mark of the first service; the directors' kernels identify services by these marks.
+#: It is below 2**31, because ipvsadm prints larger marks as negative numbers.
 FIRST_MARK: Final = 0x0B2C7001
-#: Path and status of a healthy server. squid answers 400 (Bad Request) to a request without a
-#: server name, and rOCCI's nginx 401 (Unauthorized) if rOCCI-server and oned run on its node.
+#: The path to request, and the HTTP status of a healthy server. squid answers 400 (Bad Request) to
+#: a request without a server name. rOCCI's nginx answers 401 (Unauthorized) if rOCCI-server and
+#: oned run on its node.
 _HEALTH_CHECKS: Final[dict[LvsKind, tuple[str, int | None]]] = {
     LvsKind.SQUID: ("/", 400),
     LvsKind.FIREEDGE: ("/fireedge/sunstone", None),
@@ -42,7 +43,7 @@ class HealthCheck:
 
 @dataclass(frozen=True)
 class BalancedService:
-    """One service: its address is on ``network``; ``mark`` is its firewall mark in the kernel."""
+    """A load-balanced service: ``address`` is its VIP on ``network``, ``mark`` its fwmark."""
 
     name: str
     section: LvsService
@@ -54,11 +55,11 @@ class BalancedService:
     mark: int
 
 
-def network_of(site: Site, address: str) -> str | None:
-    """Return the network that has a service address of this name, the service network first."""
-    service = site.service_network_of(site.lvs.directors if site.lvs else ())
-    names = sorted(site.networks, key=lambda name: name != service)
-    return next((name for name in names if address in site.networks[name].service_addresses), None)
+def network_of_vip(site: Site, vip_name: str) -> str | None:
+    """Return the network that defines the named VIP, preferring the service network."""
+    service_network = site.service_network_of(site.lvs.directors if site.lvs else ())
+    names = sorted(site.networks, key=lambda name: name != service_network)
+    return next((name for name in names if vip_name in site.networks[name].service_addresses), None)
 
 
 def default_port(site: Site, kind: LvsKind) -> int | None:
@@ -71,7 +72,7 @@ def default_port(site: Site, kind: LvsKind) -> int | None:
 
 
 def default_servers(site: Site, kind: LvsKind) -> tuple[str, ...]:
-    """Return the nodes that can be servers of a kind; none for tcp, http and https."""
+    """Return the nodes that serve this kind by default; none for tcp, http and https."""
     if kind is LvsKind.SQUID:
         return site.with_role(Role.CACHE)
     if kind is LvsKind.FIREEDGE:
@@ -80,15 +81,15 @@ def default_servers(site: Site, kind: LvsKind) -> tuple[str, ...]:
 
 
 def server_names(site: Site, service: LvsService) -> tuple[str, ...]:
-    """Return the names of a service's servers, roles replaced by their nodes."""
+    """Return the names of a service's real servers, with each role expanded to its nodes."""
     roles = {role.value: role for role in Role}
-    found: list[str] = []
+    names: list[str] = []
     for entry in service.servers:
         if entry in site.nodes or entry not in roles:
-            found.append(entry)
+            names.append(entry)
         else:
-            found += site.with_role(roles[entry])
-    return tuple(dict.fromkeys(found)) if service.servers else default_servers(site, service.kind)
+            names += site.with_role(roles[entry])
+    return tuple(dict.fromkeys(names)) if service.servers else default_servers(site, service.kind)
 
 
 def health_check(service: LvsService) -> HealthCheck:
@@ -98,25 +99,25 @@ def health_check(service: LvsService) -> HealthCheck:
     return HealthCheck(
         _PROTOCOLS.get(service.kind, service.kind.value),
         check.path or path,
-        # The default status belongs to the default path.
+        # The default status applies only to the default path.
         check.status if check.status is not None or check.path else status,
     )
 
 
 def balanced_services(site: Site) -> tuple[BalancedService, ...]:
-    """Return every service; none if the site was narrowed to nodes without both directors."""
+    """Return all load-balanced services; none if a narrowed site lacks one of the directors."""
     section = site.lvs
     if section is None or not set(section.directors) <= set(site.resolved):
         return ()
-    found = []
+    services = []
     for position, (name, service) in enumerate(section.services.items()):
-        network = network_of(site, service.address)
+        network = network_of_vip(site, service.address)
         address = site.networks[network].service_addresses[service.address] if network else None
         port = service.port or default_port(site, service.kind)
-        servers = [site.resolved.get(one) for one in server_names(site, service)]
+        servers = [site.resolved.get(server_name) for server_name in server_names(site, service)]
         if network is None or not isinstance(address, IPv4Address) or port is None:
             continue
-        found.append(
+        services.append(
             BalancedService(
                 name,
                 service,
@@ -128,19 +129,19 @@ def balanced_services(site: Site) -> tuple[BalancedService, ...]:
                 FIRST_MARK + position,
             )
         )
-    return tuple(found)
+    return tuple(services)
 
 
-def networks(services: Sequence[BalancedService]) -> tuple[str, ...]:
-    """Return the networks on which services have their addresses, each once."""
+def vip_networks(services: Sequence[BalancedService]) -> tuple[str, ...]:
+    """Return the networks that have the services' VIPs, without duplicates."""
     return tuple(dict.fromkeys(service.network for service in services))
 
 
 def address_on(node: ResolvedNode, network: str) -> str:
     """Return a node's fixed IPv4 address on a network; empty without one."""
     link = node.link_on(network)
-    fixed = link.ipv4 if link is not None else None
-    return str(fixed.ip) if isinstance(fixed, IPv4Interface) else ""
+    address = link.ipv4 if link is not None else None
+    return str(address.ip) if isinstance(address, IPv4Interface) else ""
 
 
 def interface_on(node: ResolvedNode, network: str) -> str:
@@ -150,9 +151,12 @@ def interface_on(node: ResolvedNode, network: str) -> str:
 
 
 def lvs_members(site: Site) -> tuple[str, ...]:
-    """Return the names of the directors and servers, in the order of the file."""
+    """Return the names of the directors and real servers, in the order of site.yml."""
     services = balanced_services(site)
     if site.lvs is None or not services:
         return ()
-    members = {*site.lvs.directors, *(one.name for each in services for one in each.servers)}
+    members = {
+        *site.lvs.directors,
+        *(server.name for service in services for server in service.servers),
+    }
     return tuple(name for name in site.nodes if name in members)

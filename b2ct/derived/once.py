@@ -1,4 +1,4 @@
-"""Compute something about a whole site once, although each node asks for it."""
+"""Cache site-wide results, which would otherwise be computed again for each node."""
 
 from __future__ import annotations
 
@@ -12,22 +12,22 @@ _Arguments = ParamSpec("_Arguments")
 _Result = TypeVar("_Result")
 
 
-def once(
+def cache_per_site(
     function: Callable[Concatenate[Site, _Arguments], _Result],
 ) -> Callable[Concatenate[Site, _Arguments], _Result]:
-    """Remember a function's results for the latest site. Callers must not change them."""
-    latest: tuple[Site | None, dict[Hashable, _Result]] = (None, {})
+    """Cache a function's results for the most recent site. Callers must not modify them."""
+    cache: tuple[Site | None, dict[Hashable, _Result]] = (None, {})
 
     @functools.wraps(function)
-    def remembering(site: Site, /, *args: _Arguments.args, **kwargs: _Arguments.kwargs) -> _Result:
-        nonlocal latest
-        known, results = latest
-        if known is not site:
+    def cached(site: Site, /, *args: _Arguments.args, **kwargs: _Arguments.kwargs) -> _Result:
+        nonlocal cache
+        cached_site, results = cache
+        if cached_site is not site:
             results = {}
-            latest = (site, results)
+            cache = (site, results)
         key = (args, *kwargs.items())
         if key not in results:
             results[key] = function(site, *args, **kwargs)
         return results[key]
 
-    return remembering
+    return cached

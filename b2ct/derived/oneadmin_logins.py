@@ -1,4 +1,4 @@
-"""Where OpenNebula logs in with oneadmin's SSH key."""
+"""The servers to which OpenNebula logs in with oneadmin's ssh key."""
 
 from __future__ import annotations
 
@@ -8,8 +8,8 @@ from typing import Final
 from b2ct.model.site import Site
 from b2ct.model.types import Role
 
-#: The attributes of a datastore that name servers, each with the one that names the user there.
-_SERVERS: Final = {
+#: The datastore attributes that name servers, each with the attribute that names the login user.
+_USER_KEY_BY_SERVER_KEY: Final = {
     "BRIDGE_LIST": "",
     "RSYNC_HOST": "RSYNC_USER",
     "RESTIC_SFTP_SERVER": "RESTIC_SFTP_USER",
@@ -18,16 +18,20 @@ _SERVERS: Final = {
 
 def datastore_logins(attributes: Mapping[str, object]) -> Iterator[str]:
     """Yield the servers of a datastore, as HOST or USER@HOST."""
-    for servers_key, user_key in _SERVERS.items():
+    for servers_key, user_key in _USER_KEY_BY_SERVER_KEY.items():
         user = attributes.get(user_key)
         for host in str(attributes.get(servers_key) or "").split():
             yield f"{user}@{host}" if user else host
 
 
 def is_managed(site: Site, login: str) -> bool:
-    """Return whether b2ct authorizes the key for this HOST or USER@HOST."""
-    known: set[str] = set()
+    """Return whether b2ct itself authorizes oneadmin's key for this HOST or USER@HOST."""
+    node_addresses: set[str] = set()
     for name in site.with_role(Role.CONTROL, Role.HYPERVISOR):
         node = site.resolved[name]
-        known |= {name, node.fqdn, *(address for link in node.links for address in link.fixed)}
-    return login.removeprefix("oneadmin@") in known
+        node_addresses |= {
+            name,
+            node.fqdn,
+            *(address for link in node.links for address in link.fixed),
+        }
+    return login.removeprefix("oneadmin@") in node_addresses

@@ -1,4 +1,4 @@
-"""The failover pair with everything filled in, for the variables of the roles that make it."""
+"""The HA pair with all defaults filled in, for the variables of the roles that set it up."""
 
 from __future__ import annotations
 
@@ -10,14 +10,18 @@ from typing import Final
 from b2ct.derived.cloud_resolved import nat_network
 from b2ct.model import Family, Ha, HaEngine, HaService, Link, ResolvedNode, Role, Site
 
-#: Seconds that the standby node waits with Pacemaker before it fences the active one: if only the
-#: network between them fails, the active node stays.
+#: With Pacemaker, the standby node waits this long before it fences the active node. So the active
+#: node survives if only the network between them fails.
 FENCE_DELAY_S: Final = 5
 
 
 @dataclass(frozen=True)
-class Pair:
-    """``engine`` is never auto; ``links`` are networks; ``address`` moves with the services."""
+class HaPair:
+    """The two nodes of the HA pair, and their cluster settings.
+
+    ``engine`` is never ``auto``. ``links`` names the networks between the nodes. ``address`` is the
+    virtual IP, which moves with the services.
+    """
 
     section: Ha
     engine: HaEngine
@@ -30,101 +34,104 @@ class Pair:
         return self.nodes[1] if node.name == self.nodes[0].name else self.nodes[0]
 
     def link(self, node: ResolvedNode, network: str) -> Link:
-        """Return a node's connection to one of the links."""
+        """Return a node's connection to a network in ``links``."""
         link = node.link_on(network)
         assert link is not None, "the checks demand it"
         return link
 
     def link_address(self, node: ResolvedNode, network: str) -> str:
-        """Return a node's address on one of the links; the checks demand a fixed one."""
+        """Return a node's address on a network in ``links``; validation ensures it is static."""
         return str(getattr(self.link(node, network).ipv4, "ip", ""))
 
     def mounts(self, folder: str) -> bool:
-        """Whether a folder lies on a replicated volume."""
+        """Return whether a directory is on one of the pair's replicated volumes."""
         return any(
             f"{folder}/".startswith(f"{volume.mount}/") for volume in self.section.volumes.values()
         )
 
 
-def pair(site: Site) -> Pair | None:
-    """Return the failover pair of a site; None without one, or where the site is narrowed."""
+def resolve_ha_pair(site: Site) -> HaPair | None:
+    """Return the site's HA pair; None if it has none, or a narrowed site lacks a member."""
     section = site.ha
     names = site.ha_nodes
-    service = site.service_network_of(names)
-    if section is None or service is None or len(names) != 2:
+    service_network = site.service_network_of(names)
+    if section is None or service_network is None or len(names) != 2:
         return None
     nodes = [site.resolved[name] for name in names if name in site.resolved]
-    network = site.networks[service]
-    moving = network.service_addresses.get(section.address)
-    if len(nodes) != 2 or moving is None or network.ipv4 is None:
+    network = site.networks[service_network]
+    vip = network.service_addresses.get(section.address)
+    if len(nodes) != 2 or vip is None or network.ipv4 is None:
         return None
     engine = section.engine
     if engine is HaEngine.AUTO:
-        debian = nodes[0].release.family is Family.DEBIAN
-        engine = HaEngine.HEARTBEAT if debian else HaEngine.PACEMAKER
-    return Pair(
+        is_debian = nodes[0].release.family is Family.DEBIAN
+        engine = HaEngine.HEARTBEAT if is_debian else HaEngine.PACEMAKER
+    return HaPair(
         section=section,
         engine=engine,
         nodes=(nodes[0], nodes[1]),
-        links=section.links or (service,),
-        address=IPv4Interface(f"{moving}/{network.ipv4.subnet.prefixlen}"),
+        links=section.links or (service_network,),
+        address=IPv4Interface(f"{vip}/{network.ipv4.subnet.prefixlen}"),
     )
 
 
-def pair_of(site: Site, node: ResolvedNode) -> Pair | None:
-    """Return the pair of which a node is a member; None if it is not."""
-    found = pair(site)
-    return found if found is not None and node in found.nodes else None
+def pair_of(site: Site, node: ResolvedNode) -> HaPair | None:
+    """Return the HA pair if the node is a member of it, otherwise None."""
+    resolved_pair = resolve_ha_pair(site)
+    return resolved_pair if resolved_pair is not None and node in resolved_pair.nodes else None
 
 
-def front_end_pair(site: Site) -> Pair | None:
-    """Return the failover pair if OpenNebula's front-end runs on it."""
-    found = pair(site)
-    if found is None or HaService.OPENNEBULA not in found.section.services:
+def front_end_pair(site: Site) -> HaPair | None:
+    """Return the HA pair if OpenNebula's front-end runs on it, otherwise None."""
+    resolved_pair = resolve_ha_pair(site)
+    if resolved_pair is None or HaService.OPENNEBULA not in resolved_pair.section.services:
         return None
-    return found
+    return resolved_pair
 
 
-def front_url(site: Site) -> str:
-    """Return where guests and browsers reach the active front-end of a site that has one.
+def front_end_url(site: Site) -> str:
+    """Return the URL at which guests and browsers reach the site's active front-end.
 
-    Guests need not know the names of nodes, so it has an address unless the site gives it a name.
+    Guests may be unable to resolve node names, so the URL has an IP address unless
+    ``opennebula.names`` is set.
     """
     if site.opennebula.names:
         return f"https://{site.opennebula.names[0]}"
-    found = front_end_pair(site)
-    first = next(node for node in site.resolved.values() if Role.CONTROL in node.roles)
-    host = str(found.address.ip) if found else first.address
+    resolved_pair = front_end_pair(site)
+    first_control = next(node for node in site.resolved.values() if Role.CONTROL in node.roles)
+    host = str(resolved_pair.address.ip) if resolved_pair else first_control.address
     return f"https://[{host}]" if ":" in host else f"https://{host}"
 
 
-def address_query(address: object) -> str:
-    """Return a shell command that prints something only on the node that has a pair's address.
+def vip_query_command(address: object) -> str:
+    """Return a shell command that prints output only on the node that holds the VIP.
 
-    That node is the active one. Roles ask the same with the module ``b2ct.cloud.pair_active``.
+    That node is the active one. Roles use the module ``b2ct.cloud.pair_active`` for the same test.
     """
     return f"ip -oneline address show to {shlex.quote(str(address))}"
 
 
-def kernel_name(node: ResolvedNode) -> str:
+def uname_of(node: ResolvedNode) -> str:
     """Return what ``uname -n`` prints: the short name on Debian, the full one on EL."""
     return node.name if node.release.family is Family.DEBIAN else node.fqdn
 
 
-def units(site: Site) -> list[str]:
-    """Return the systemd units that run on the active node only, in the order of starting."""
+def active_node_units(site: Site) -> list[str]:
+    """Return the systemd units that run only on the active node, in start order."""
     section = site.ha
     if section is None:
         return []
-    of = {
+    units_by_service = {
         HaService.MARIADB: ["mariadb.service"],
         HaService.OPENNEBULA: [f"{unit}.service" for unit in site.opennebula.line.units],
     }
     if nat_network(site) is not None:
-        of[HaService.OPENNEBULA].append("b2ct-vm-gateway.service")
-    return [unit for service in section.services for unit in of[service]] + list(section.units)
+        units_by_service[HaService.OPENNEBULA].append("b2ct-vm-gateway.service")
+    return [unit for service in section.services for unit in units_by_service[service]] + list(
+        section.units
+    )
 
 
 def drbd_minor(section: Ha, volume: str) -> int:
-    """Return the number of a volume's device, /dev/drbd<number>."""
+    """Return the minor number N of a volume's device /dev/drbdN."""
     return list(section.volumes).index(volume)

@@ -1,4 +1,4 @@
-"""Where rOCCI-server runs. It can reach only the oned of its own node."""
+"""The nodes that run rOCCI-server, which can reach only the oned on its own node."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from b2ct.model import Role, Site
 
 
 def rocci_nodes(site: Site) -> tuple[str, ...]:
-    """Return both nodes of an HA front-end; without one, the named or the first control node."""
+    """Return both nodes of an HA front-end, or else ``rocci.node`` or the first control node."""
     if not site.rocci.enabled:
         return ()
     if front_end_pair(site) is not None:

@@ -7,27 +7,28 @@ from dataclasses import replace
 from typing import Final
 
 from b2ct.derived.datastore import Datastore
-from b2ct.derived.datastore_folders import inside, location, nfs_mounts
+from b2ct.derived.datastore_folders import datastore_location, is_inside, nfs_mounts
 from b2ct.model import Role, Site
 from b2ct.model.clusters.san import SanDriver
 from b2ct.model.opennebula.cloud import DatastoreType
 from b2ct.node.storage_drivers import LVM, SHARED_FOLDER
 
-#: Its volumes are thick, so they can be migrated live, and it needs no shared file system.
+#: This driver's volumes are thick, so VMs can live-migrate, and it needs no shared file system.
 SAFE_LVM_DRIVER: Final = "fs_lvm_ssh"
-#: Each node gets the datastores among its variables, which must not grow with the site.
-_MOST_BRIDGES: Final = 32
+#: Limits BRIDGE_LIST: the datastores are in every node's variables, which must not grow with the
+#: site.
+_MAX_BRIDGE_HOSTS: Final = 32
 
 
 def with_san(site: Site, stores: Mapping[str, Datastore]) -> dict[str, Datastore]:
-    """Return the datastores with what follows from the SAN. Explicit settings are kept."""
-    derived = dict(stores)
-    # Image datastores follow the system datastores of their clusters.
-    for kind in (DatastoreType.SYSTEM, DatastoreType.IMAGE):
+    """Return the datastores with the SAN's drivers and attributes, unless set explicitly."""
+    updated = dict(stores)
+    # System datastores first: an image datastore's driver depends on those in its clusters.
+    for store_type in (DatastoreType.SYSTEM, DatastoreType.IMAGE):
         for name, store in stores.items():
-            if store.type is kind and (driver := _driver(site, store, derived)):
-                derived[name] = replace(store, tm_mad=driver, follows_san=True)
-    return {name: _with_attributes(site, store) for name, store in derived.items()}
+            if store.type is store_type and (driver := _san_driver(site, store, updated)):
+                updated[name] = replace(store, tm_mad=driver, follows_san=True)
+    return {name: _with_san_attributes(site, store) for name, store in updated.items()}
 
 
 def san_hosts(site: Site, store: Datastore) -> tuple[str, ...]:
@@ -37,18 +38,18 @@ def san_hosts(site: Site, store: Datastore) -> tuple[str, ...]:
     members = tuple(host for host in store.hosts if host in site.cluster_nodes)
     if site.san.driver is SanDriver.LVM:
         return members if store.tm_mad in LVM else ()
-    if store.mounts_nfs or not inside(store.folder, site.san.filesystem.mount):
+    if store.mounts_nfs or not is_inside(store.folder, site.san.filesystem.mount):
         return ()
     return tuple(host for host in members if not has_nfs(site, host, store))
 
 
 def has_nfs(site: Site, node: str, store: Datastore) -> bool:
-    """Return whether a node has a datastore's folder on a mount of the section ``nfs``."""
-    return any(inside(store.folder, mount) for mount in nfs_mounts(site)[node].values())
+    """Return whether a datastore's directory is on one of the node's ``nfs`` mounts."""
+    return any(is_inside(store.folder, mount) for mount in nfs_mounts(site)[node].values())
 
 
-def _driver(site: Site, store: Datastore, stores: Mapping[str, Datastore]) -> str | None:
-    """Return the driver for a datastore that has none in site.yml, if the SAN decides it."""
+def _san_driver(site: Site, store: Datastore, stores: Mapping[str, Datastore]) -> str | None:
+    """Return the transfer driver that the SAN implies, if site.yml sets none; else None."""
     if site.san is None or not store.keeps_tm_mad or store.ds_mad not in (None, "fs"):
         return None
     if not store.hosts or not set(store.hosts) <= set(site.cluster_nodes):
@@ -57,38 +58,45 @@ def _driver(site: Site, store: Datastore, stores: Mapping[str, Datastore]) -> st
     if site.san.driver is SanDriver.GFS2:
         if san_hosts(site, store) != store.hosts:
             return None
-        chosen = (other.tm_mad for other in neighbours if other.tm_mad in SHARED_FOLDER)
-        return next(chosen, "qcow2")
+        shared_drivers = (other.tm_mad for other in neighbours if other.tm_mad in SHARED_FOLDER)
+        return next(shared_drivers, "qcow2")
     if store.type is DatastoreType.SYSTEM:
         return SAFE_LVM_DRIVER if site.san.volume_group == store.volume_group else None
-    systems = {other.tm_mad for other in neighbours if other.type is DatastoreType.SYSTEM}
-    return SAFE_LVM_DRIVER if systems == {SAFE_LVM_DRIVER} else None
+    system_tm_mads = {other.tm_mad for other in neighbours if other.type is DatastoreType.SYSTEM}
+    return SAFE_LVM_DRIVER if system_tm_mads == {SAFE_LVM_DRIVER} else None
 
 
-def _with_attributes(site: Site, store: Datastore) -> Datastore:
-    written = store.section.attributes
-    derived = {key: value for key, value in _attributes(site, store).items() if key not in written}
+def _with_san_attributes(site: Site, store: Datastore) -> Datastore:
+    """Return the datastore with the SAN's attributes added, except those that site.yml sets."""
+    explicit = store.section.attributes
+    derived = {
+        key: value for key, value in _san_attributes(site, store).items() if key not in explicit
+    }
     if not derived:
         return store
-    section = store.section.model_copy(update={"attributes": derived | written})
+    section = store.section.model_copy(update={"attributes": derived | explicit})
     return replace(store, section=section, san_attributes=tuple(derived))
 
 
-def _attributes(site: Site, store: Datastore) -> dict[str, str]:
+def _san_attributes(site: Site, store: Datastore) -> dict[str, str]:
+    """Return the attributes that a datastore needs because it is on the SAN."""
     members = san_hosts(site, store)
-    # The front-end itself reads the files for a VM's context.
+    # A file datastore needs none: the front-end itself reads the files for a VM's context.
     if site.san is None or not members or store.type is DatastoreType.FILE:
         return {}
-    bridges = {"BRIDGE_LIST": " ".join(members[:_MOST_BRIDGES])}
+    bridge_list = {"BRIDGE_LIST": " ".join(members[:_MAX_BRIDGE_HOSTS])}
     if store.has_volumes:
-        return bridges | {"DISK_TYPE": "BLOCK"}
+        return bridge_list | {"DISK_TYPE": "BLOCK"}
     if store.tm_mad in LVM:
-        # Each image copies it. oned derives it only for a new datastore, not for a built-in one.
+        # Each image copies DISK_TYPE. oned derives it only for a new datastore, not for a built-in
+        # one.
         return {"DISK_TYPE": "BLOCK"}
     front_end_is_member = set(site.with_role(Role.CONTROL)) <= set(site.cluster_nodes)
     if store.tm_mad not in SHARED_FOLDER or front_end_is_member:
         return {}
-    if store.type is DatastoreType.IMAGE and inside(location(site), site.san.filesystem.mount):
+    if store.type is DatastoreType.IMAGE and is_inside(
+        datastore_location(site), site.san.filesystem.mount
+    ):
         # By default, an import passes through /var/tmp of a hypervisor, which is small.
-        return bridges | {"STAGING_DIR": location(site)}
-    return bridges
+        return bridge_list | {"STAGING_DIR": datastore_location(site)}
+    return bridge_list

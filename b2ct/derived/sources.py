@@ -1,4 +1,4 @@
-"""The packages and repositories of a release, and the way to them: for media and roles."""
+"""A release's packages, repositories and proxy settings, for install media and roles."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from string import Template
 from typing import Any, Final
 from urllib.parse import unquote, urlsplit
 
-from b2ct.derived.once import once
+from b2ct.derived.once import cache_per_site
 from b2ct.model.nodes.install import Package, UrlType
 from b2ct.model.nodes.proxy import is_among
 from b2ct.model.nodes.releases import Family, Release, trees
@@ -18,17 +18,17 @@ from b2ct.model.service import Secret
 from b2ct.model.site import Site
 from b2ct.model.types import Role
 
-OPENNEBULA: Final = "opennebula"
-#: Roles write the repositories with these names, and trust only the key with a known fingerprint.
-PINNED: Final = (OPENNEBULA, "cernvm")
-_SECURITY: Final = "https://deb.debian.org/debian-security"
+OPENNEBULA_REPO: Final = "opennebula"
+#: Roles configure these repositories themselves, and trust only a key with a known fingerprint.
+PINNED_REPOS: Final = (OPENNEBULA_REPO, "cernvm")
+_DEBIAN_SECURITY_URL: Final = "https://deb.debian.org/debian-security"
 
 
 @dataclass(frozen=True)
-class Source:
-    """A repository besides the distribution's.
+class PackageSource:
+    """A package repository other than the distribution's own.
 
-    ``url`` never has a login. ``login`` is ``user:password``, or empty.
+    ``url`` never contains credentials. ``login`` is ``user:password``, or empty.
     """
 
     name: str
@@ -43,10 +43,10 @@ class Source:
 
 
 def split_login(url: str) -> tuple[str, str]:
-    """Return an address without its ``user:password@``, and that login."""
-    scheme, _, rest = url.partition("://")
-    server, slash, path = rest.partition("/")
-    login, _, host = server.rpartition("@")
+    """Return a URL without its ``user:password@``, and those credentials."""
+    scheme, _, after_scheme = url.partition("://")
+    authority, slash, path = after_scheme.partition("/")
+    login, _, host = authority.rpartition("@")
     return f"{scheme}://{host}{slash}{path}", unquote(login)
 
 
@@ -55,12 +55,12 @@ def needs_opennebula(roles: Iterable[Role]) -> bool:
     return not {Role.CONTROL, Role.HYPERVISOR}.isdisjoint(roles)
 
 
-def opennebula_source(site: Site, release: Release) -> Source:
+def opennebula_source(site: Site, release: Release) -> PackageSource:
     """Return OpenNebula's repository for a release."""
     cloud = site.opennebula
     url, login = split_login(repository_address(cloud.repository, cloud.version, release))
-    return Source(
-        name=OPENNEBULA,
+    return PackageSource(
+        name=OPENNEBULA_REPO,
         title=f"OpenNebula {cloud.version}",
         url=url,
         gpg_key=cloud.gpg_key,
@@ -71,55 +71,59 @@ def opennebula_source(site: Site, release: Release) -> Source:
     )
 
 
-def own_sources(site: Site, release: Release) -> tuple[Source, ...]:
-    """Return those of ``install.repositories`` that are for a release."""
+def custom_sources(site: Site, release: Release) -> tuple[PackageSource, ...]:
+    """Return the entries of ``install.repositories`` that apply to a release."""
     arch = "amd64" if release.family is Family.DEBIAN else "x86_64"
 
-    def fill(text: str) -> str:
+    def expand(text: str) -> str:
         return text.replace("{major}", str(release.major)).replace("{arch}", arch)
 
     return tuple(
-        Source(
-            name=one.name,
-            title=one.name,
-            url=split_login(fill(one.url))[0],
-            gpg_key=fill(one.gpg_key),
-            suite=one.suite,
-            components=one.components,
-            signed_metadata=one.signed_metadata,
-            login=Secret(one.login) if one.login else split_login(one.url)[1],
-            url_type=one.dnf_option,
+        PackageSource(
+            name=repository.name,
+            title=repository.name,
+            url=split_login(expand(repository.url))[0],
+            gpg_key=expand(repository.gpg_key),
+            suite=repository.suite,
+            components=repository.components,
+            signed_metadata=repository.signed_metadata,
+            login=Secret(repository.login) if repository.login else split_login(repository.url)[1],
+            url_type=repository.dnf_option,
         )
-        for one in site.install.repositories
-        if one.family in (None, release.family)
+        for repository in site.install.repositories
+        if repository.family in (None, release.family)
     )
 
 
-def media_sources(site: Site, release: Release) -> tuple[Source, ...]:
-    """Return the repositories that a medium configures.
+def media_sources(site: Site, release: Release) -> tuple[PackageSource, ...]:
+    """Return the repositories that the install media configure.
 
-    The deployment adds the others: a medium carries no login, and checks no key's fingerprint.
+    The deployment adds the others, because install media carry no credentials and do not check key
+    fingerprints.
     """
     return tuple(
         source
-        for source in own_sources(site, release)
-        if source.name not in PINNED and not source.login and not split_login(source.gpg_key)[1]
+        for source in custom_sources(site, release)
+        if source.name not in PINNED_REPOS
+        and not source.login
+        and not split_login(source.gpg_key)[1]
     )
 
 
 def security_mirror(site: Site, release: Release) -> str:
-    """Return the address of the security updates of a release of Debian."""
+    """Return the URL of the security updates for a Debian release."""
     mirror = site.install.mirrors.get(release.id)
-    return (mirror.security if mirror else None) or _SECURITY
+    return (mirror.security if mirror else None) or _DEBIAN_SECURITY_URL
 
 
-def indexes(site: Site, node: ResolvedNode) -> dict[str, Secret | str]:
-    """Return the file that apt or dnf reads first of each repository of a node, with its login."""
+def repository_indexes(site: Site, node: ResolvedNode) -> dict[str, Secret | str]:
+    """Map the URL of each of a node's repository indexes (apt or dnf) to its credentials."""
     release = node.release
-    debian = release.family is Family.DEBIAN
+    is_debian = release.family is Family.DEBIAN
 
-    def index(url: str, suite: str = "", url_type: UrlType = UrlType.BASEURL) -> str:
-        if debian:
+    def index_url(url: str, suite: str = "", url_type: UrlType = UrlType.BASEURL) -> str:
+        """Return the URL of the first file that apt or dnf downloads from a repository."""
+        if is_debian:
             # A suite that ends in a slash is a folder of a flat repository: sources.list(5).
             folder = suite.lstrip("./") if suite.endswith("/") else f"dists/{suite}/"
             return f"{url.rstrip('/')}/{folder}Release"
@@ -133,67 +137,69 @@ def indexes(site: Site, node: ResolvedNode) -> dict[str, Secret | str]:
         )
         if url_type is not UrlType.BASEURL:
             return url
-        folder, mark, query = url.partition("?")
-        return f"{folder.rstrip('/')}/repodata/repomd.xml{mark}{query}"
+        folder, separator, query = url.partition("?")
+        return f"{folder.rstrip('/')}/repodata/repomd.xml{separator}{query}"
 
-    if debian:
-        security = index(security_mirror(site, release), f"{release.suite}-security")
-        mirrors = [index(node.mirror, release.suite), security]
+    if is_debian:
+        security_index = index_url(security_mirror(site, release), f"{release.suite}-security")
+        mirror_indexes = [index_url(node.mirror, release.suite), security_index]
     else:
-        mirrors = [index(f"{node.mirror}/{path}") for _, path in trees(release.major)]
-    cloud = [opennebula_source(site, release)] if needs_opennebula(node.roles) else []
-    found: dict[str, Secret | str] = dict(map(split_login, mirrors))
-    return found | {
-        index(source.url, source.suite, source.url_type): source.login
-        for source in (*cloud, *own_sources(site, release))
+        mirror_indexes = [index_url(f"{node.mirror}/{path}") for _, path in trees(release.major)]
+    opennebula_sources = [opennebula_source(site, release)] if needs_opennebula(node.roles) else []
+    mirror_logins: dict[str, Secret | str] = dict(map(split_login, mirror_indexes))
+    return mirror_logins | {
+        index_url(source.url, source.suite, source.url_type): source.login
+        for source in (*opennebula_sources, *custom_sources(site, release))
     }
 
 
-def own_packages(site: Site, release: Release) -> tuple[Package, ...]:
-    """Return those of ``install.packages`` that are for a release."""
-    sources = {None, *(source.name for source in own_sources(site, release))}
+def custom_packages(site: Site, release: Release) -> tuple[Package, ...]:
+    """Return the entries of ``install.packages`` that apply to a release."""
+    source_names = {None, *(source.name for source in custom_sources(site, release))}
     return tuple(
         package
         for package in site.install.packages
         if package.family in (None, release.family)
-        and package.repository in sources
+        and package.repository in source_names
         and not (package.is_group and release.family is Family.DEBIAN)
     )
 
 
 def distribution_packages(site: Site, release: Release) -> tuple[str, ...]:
-    """Return the names of the site's further packages that the distribution itself has."""
-    return tuple(one.name for one in own_packages(site, release) if one.repository is None)
+    """Return the names in ``install.packages`` that come from the distribution itself."""
+    return tuple(
+        package.name for package in custom_packages(site, release) if package.repository is None
+    )
 
 
-@once
-def direct(site: Site) -> tuple[str, ...]:
+@cache_per_site
+def no_proxy_entries(site: Site) -> tuple[str, ...]:
     """Return the domains, hosts and subnets that are reached without the site's proxy.
 
-    Those servers of this file that are among them are listed once more, as hosts: apt knows
-    neither domains nor subnets, and curl before 7.86 no subnets.
+    The servers in site.yml that match one of these are also listed by host name, because apt
+    understands neither domains nor subnets, and curl before 7.86 no subnets.
     """
     if site.site.proxy is None:
         return ()
     cloud = site.opennebula
     install = site.install
-    inside = ["localhost", "127.0.0.1", "::1", f".{site.site.domain}", *cloud.names]
-    inside += [*site.subnets, *site.site.proxy.direct]
-    addresses = [
+    no_proxy = ["localhost", "127.0.0.1", "::1", f".{site.site.domain}", *cloud.names]
+    no_proxy += [*site.subnets, *site.site.proxy.direct]
+    urls = [
         *(url for mirror in install.mirrors.values() for url in (mirror.url, mirror.security)),
-        *(one.url for release in site.releases for one in own_sources(site, release)),
+        *(source.url for release in site.releases for source in custom_sources(site, release)),
         *(cloud.repository, site.cvmfs.package_repository),
         *(image.path for image in cloud.images.values()),
     ]
-    web = (url for url in addresses if url and url.startswith(("http://", "https://")))
-    hosts = (urlsplit(url).hostname or "" for url in web if is_among(url, inside))
-    return tuple(dict.fromkeys([*inside, *hosts]))
+    http_urls = (url for url in urls if url and url.startswith(("http://", "https://")))
+    hosts = (urlsplit(url).hostname or "" for url in http_urls if is_among(url, no_proxy))
+    return tuple(dict.fromkeys([*no_proxy, *hosts]))
 
 
 def proxy_for(site: Site, url: str) -> str:
-    """Return the address of the proxy through which nodes reach an address; empty if none."""
+    """Return the URL of the proxy that nodes use for ``url``; empty if they connect directly."""
     proxy = site.site.proxy
-    return "" if proxy is None or is_among(url, direct(site)) else proxy.url
+    return "" if proxy is None or is_among(url, no_proxy_entries(site)) else proxy.url
 
 
 def package_access(site: Site, release: Release) -> dict[str, Any]:
@@ -201,8 +207,9 @@ def package_access(site: Site, release: Release) -> dict[str, Any]:
     mirror = site.install.mirrors.get(release.id) if release.family is Family.EL else None
     return {
         "proxy": site.site.proxy.url if site.site.proxy else "",
-        "direct": list(direct(site)),
+        "direct": list(no_proxy_entries(site)),
         "trust": list(site.site.trust),
-        # Every user of a node can read the vendor's files, so they get no login.
+        # Omit a mirror with credentials: every user on a node can read the distribution's repo
+        # files.
         "mirror": mirror.url if mirror and not split_login(mirror.url)[1] else "",
     }

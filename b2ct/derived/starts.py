@@ -1,4 +1,4 @@
-"""How many machines start at a time, who paces them, and where their images come from."""
+"""Scheduler limits for starting VMs, the pacing of workers, and the hypervisors' image caches."""
 
 from __future__ import annotations
 
@@ -6,77 +6,90 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from b2ct.derived.datastores import datastores
-from b2ct.derived.once import once
+from b2ct.derived.once import cache_per_site
 from b2ct.model import Role, Site
 from b2ct.model.opennebula.cloud import DatastoreType
 from b2ct.node.vms import MOST_PENDING
 
-#: oned's limits for one round of the scheduler. At either one, a round stops for up to 15 s.
-PER_HOST: Final = "MAX_ACTIONS_PER_HOST"
-IN_ALL: Final = "MAX_ACTIONS_PER_CLUSTER"
-#: Oned asks the scheduler after so many new machines, or seconds; each time about all that wait.
-_WINDOW: Final = {"SCHED_MAX_WND_LENGTH": MOST_PENDING, "SCHED_MAX_WND_TIME": 2}
-#: With one thread for the scheduler's messages, oned and its driver can both hang, writing to each
-#: other: PlanManager::action_finished holds the lock that add_plan waits for.
-_READERS: Final = {"THREADS": 64}
-#: An attribute of datastores that their disks inherit. oned then calls the driver's script
-#: clone.b2ct in place of clone (TransferManager::prolog_transfer_command).
-THROUGH_CACHE: Final = {"B2CT_CACHE": {"TM_MAD_SYSTEM": "b2ct"}}
-#: The vendor's own size of a cache, in percent.
-_USUAL_CACHE: Final = 10
+#: oned's limits for one scheduler round. When either is reached, the round pauses for up to 15 s.
+PER_HOST_SETTING: Final = "MAX_ACTIONS_PER_HOST"
+PER_CLUSTER_SETTING: Final = "MAX_ACTIONS_PER_CLUSTER"
+#: oned calls the scheduler after this many new VMs or seconds, each time for all pending VMs.
+_SCHEDULER_WINDOW: Final = {"SCHED_MAX_WND_LENGTH": MOST_PENDING, "SCHED_MAX_WND_TIME": 2}
+#: With only one thread for the scheduler's messages, oned and its driver can deadlock while writing
+#: to each other: PlanManager::action_finished holds the lock that add_plan waits for.
+_SCHEDULER_THREADS: Final = {"THREADS": 64}
+#: A datastore attribute that its disks inherit. It makes oned call the driver's script clone.b2ct
+#: instead of clone (TransferManager::prolog_transfer_command).
+CACHE_ATTRIBUTE: Final = {"B2CT_CACHE": {"TM_MAD_SYSTEM": "b2ct"}}
+#: OpenNebula's default size of an image cache, in percent.
+_DEFAULT_CACHE_PERCENT: Final = 10
 
 
-def own_limit(site: Site, name: str) -> int | None:
-    """Return a limit of oned that ``opennebula.settings`` has."""
+def configured_limit(site: Site, name: str) -> int | None:
+    """Return the value (at least 1) of a limit in ``opennebula.settings``; None if unset."""
     text = str(site.opennebula.settings.get(name, ""))
     return max(int(text), 1) if text.isdecimal() else None
 
 
-def _size(site: Site) -> int:
-    """Return the number of hypervisors, rounded up: oned need not restart for each new one."""
+def _rounded_host_count(site: Site) -> int:
+    """Return the number of hypervisors, rounded up to a power of two, and at least 16.
+
+    The rounding keeps oned.conf unchanged for most new hosts, so oned need not restart.
+    """
     return max(16, 1 << (len(site.with_role(Role.HYPERVISOR)) - 1).bit_length())
 
 
 def starts_per_host(site: Site) -> int:
-    """Return how many machines the scheduler starts on a hypervisor at a time."""
-    usual = max(MOST_PENDING // _size(site), 1)
-    return site.opennebula.starts_per_host or own_limit(site, PER_HOST) or usual
+    """Return how many VMs the scheduler starts on one hypervisor at a time."""
+    default = max(MOST_PENDING // _rounded_host_count(site), 1)
+    return site.opennebula.starts_per_host or configured_limit(site, PER_HOST_SETTING) or default
 
 
-def with_limits(site: Site, settings: Mapping[str, Any]) -> dict[str, Any]:
-    """Add to the settings of oned.conf those with which it keeps up with the scheduler."""
+def with_scheduler_settings(site: Site, settings: Mapping[str, Any]) -> dict[str, Any]:
+    """Return oned.conf's settings, plus those that let oned keep up with the scheduler."""
     if not site.opennebula.line.plans:
         return dict(settings)
     per_host = starts_per_host(site)
-    driver = settings.get("SCHED_MAD", {})
-    limits = {PER_HOST: per_host, IN_ALL: per_host * _size(site), **_WINDOW}
-    if isinstance(driver, dict):
-        driver = _READERS | driver
-    return {**limits, **settings, "SCHED_MAD": driver}
+    sched_mad = settings.get("SCHED_MAD", {})
+    limits = {
+        PER_HOST_SETTING: per_host,
+        PER_CLUSTER_SETTING: per_host * _rounded_host_count(site),
+        **_SCHEDULER_WINDOW,
+    }
+    if isinstance(sched_mad, dict):
+        sched_mad = _SCHEDULER_THREADS | sched_mad
+    return {**limits, **settings, "SCHED_MAD": sched_mad}
 
 
 def scheduler_limits(site: Site) -> dict[str, int]:
-    """Return the settings of the scheduler's own file."""
+    """Return the limits for the scheduler's own configuration file."""
     per_host = starts_per_host(site)
-    in_all = {} if site.opennebula.line.plans else {"MAX_DISPATCH": per_host * _size(site)}
-    return {"MAX_HOST": per_host, **in_all}
+    total_limit = (
+        {} if site.opennebula.line.plans else {"MAX_DISPATCH": per_host * _rounded_host_count(site)}
+    )
+    return {"MAX_HOST": per_host, **total_limit}
 
 
 def opportunistic_workers(site: Site) -> list[str]:
-    """Return the workers that give way."""
-    return [name for name, one in site.workers.items() if one.opportunistic]
+    """Return the names of the ``workers`` entries whose VMs can be preempted."""
+    return [name for name, workers in site.workers.items() if workers.opportunistic]
 
 
 def paced_workers(site: Site) -> list[str]:
-    """Return the workers that the dispatcher hands to the scheduler; none if it is not needed."""
-    many = sum(one.number for one in site.workers.values()) > MOST_PENDING
-    return list(site.workers) if many else opportunistic_workers(site)
+    """Return the ``workers`` entries whose VMs the dispatcher releases to the scheduler.
+
+    These are all entries if there can be too many pending VMs, otherwise only the opportunistic
+    ones.
+    """
+    exceeds_max_pending = sum(workers.number for workers in site.workers.values()) > MOST_PENDING
+    return list(site.workers) if exceeds_max_pending else opportunistic_workers(site)
 
 
 def cached_datastores(site: Site, *, bare: bool = False) -> list[str]:
-    """Return the datastores whose images a hypervisor's cache can hold.
+    """Return the names of the datastores whose images b2ct caches on the hypervisors.
 
-    :param bare: instead, those whose ``CACHE_ENABLE`` uses the vendor's cache without b2ct.
+    With ``bare``, return instead those whose ``CACHE_ENABLE`` uses OpenNebula's cache without b2ct.
     """
     names = []
     for name, store in datastores(site).items():
@@ -87,11 +100,11 @@ def cached_datastores(site: Site, *, bare: bool = False) -> list[str]:
     return names
 
 
-@once
+@cache_per_site
 def cache_percent(site: Site) -> int:
-    """Return the size of the hypervisors' caches of images; 0 if there are none."""
-    chosen = site.opennebula.image_cache_percent
-    usual = _USUAL_CACHE if site.workers else 0
+    """Return the size of the hypervisors' image caches in percent; 0 if there are none."""
+    configured = site.opennebula.image_cache_percent
+    default = _DEFAULT_CACHE_PERCENT if site.workers else 0
     if not cached_datastores(site):
         return 0
-    return usual if chosen is None else chosen
+    return default if configured is None else configured

@@ -1,4 +1,4 @@
-"""Which nodes share the folder of each datastore, and where its files are."""
+"""Which nodes share each datastore's directory, and on which storage its files are."""
 
 from __future__ import annotations
 
@@ -6,9 +6,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from b2ct.derived.datastore import Datastore
-from b2ct.derived.datastore_folders import gfs2_mounts, inside
+from b2ct.derived.datastore_folders import gfs2_mounts, is_inside
 from b2ct.derived.datastores import datastores
-from b2ct.derived.once import once
+from b2ct.derived.once import cache_per_site
 from b2ct.derived.san_datastores import has_nfs
 from b2ct.model import Role, Site
 from b2ct.model.opennebula.cloud import DatastoreType
@@ -16,14 +16,14 @@ from b2ct.node.storage_drivers import SHARED_FOLDER
 
 
 @dataclass(frozen=True)
-class Placement:
-    """Where a datastore's folder is, on its hosts and on the control nodes."""
+class DatastorePlacement:
+    """The storage behind a datastore's directory, on its hosts and on the control nodes."""
 
     store: Datastore
     #: The nodes that have the folder on NFS, and those that have it on the SAN's GFS2.
     on_nfs: tuple[str, ...]
     on_gfs2: tuple[str, ...]
-    #: The front-end's own disk holds files of it: images, or the folders of undeployed VMs.
+    #: Whether the front-end's local disk holds its files: images, or directories of undeployed VMs.
     on_front_end: bool
 
     @property
@@ -37,14 +37,14 @@ class Placement:
         return (*self.on_nfs, *self.on_gfs2)
 
 
-@once
-def placements(site: Site) -> Mapping[str, Placement]:
+@cache_per_site
+def placements(site: Site) -> Mapping[str, DatastorePlacement]:
     """Return the placement of each datastore, by name."""
     return {name: placement_of(site, store) for name, store in datastores(site).items()}
 
 
-def placement_of(site: Site, store: Datastore) -> Placement:
-    """Return the placement of one datastore."""
+def placement_of(site: Site, store: Datastore) -> DatastorePlacement:
+    """Return which nodes have a datastore on NFS or GFS2, and if the front-end stores it."""
     front_ends = site.with_role(Role.CONTROL)
     nodes = dict.fromkeys([*store.hosts, *front_ends])
     on_nfs = tuple(node for node in nodes if store.mounts_nfs or has_nfs(site, node, store))
@@ -52,13 +52,16 @@ def placement_of(site: Site, store: Datastore) -> Placement:
         node
         for node in nodes
         if node not in on_nfs
-        and any(inside(store.folder, mount) for mount in gfs2_mounts(site, node))
+        and any(is_inside(store.folder, mount) for mount in gfs2_mounts(site, node))
     )
     is_mounted = set(front_ends) <= {*on_nfs, *on_gfs2}
-    return Placement(store, on_nfs, on_gfs2, _writes_to_front_end(store) and not is_mounted)
+    return DatastorePlacement(
+        store, on_nfs, on_gfs2, _writes_to_front_end(store) and not is_mounted
+    )
 
 
 def _writes_to_front_end(store: Datastore) -> bool:
+    """Return whether OpenNebula writes a datastore's files to its directory on the front-end."""
     if store.type is DatastoreType.SYSTEM:
         return bool(store.hosts) and store.tm_mad not in SHARED_FOLDER
     return store.ds_mad == "fs" and not store.bridges

@@ -4,8 +4,8 @@ The source is the branch ``default`` of cvmfs-contrib/config-repo (1e1ef758, Apr
 clients mount as ``cvmfs-config.cern.ch``: ``CVMFS_SERVER_URL`` in ``etc/cvmfs/domain.d`` and
 ``config.d``. The servers of that repository itself are in ``mount/domain.d/cern.ch.conf`` of CVMFS.
 
-A cache must allow all servers of a repository. The client asks a random one for their geographic
-order, and after one refusal goes past the cache for five minutes.
+A cache must allow all servers of a repository. The client asks a random server for their geographic
+order, and after a single refusal it bypasses the cache for five minutes.
 """
 
 from __future__ import annotations
@@ -18,12 +18,12 @@ from b2ct.model.services.workers import StartedBy
 from b2ct.model.site import Site
 
 CONFIG_REPOSITORY: Final = "cvmfs-config.cern.ch"
-#: Clients without a proxy in their settings ask these aliases of the servers (``common.conf``).
-DELIVERY_NETWORK: Final = ".openhtc.io"
-#: The images of workers take Apptainer from it.
-_APPTAINER: Final = "oasis.opensciencegrid.org"
-#: DIRAC's ``cloudinit.template`` takes the grid's certificates from it.
-_CERTIFICATES: Final = "grid.cern.ch"
+#: Clients without a configured proxy use the servers' aliases in this domain (``common.conf``).
+CDN_DOMAIN: Final = ".openhtc.io"
+#: Worker images get Apptainer from this repository.
+_APPTAINER_REPOSITORY: Final = "oasis.opensciencegrid.org"
+#: DIRAC's ``cloudinit.template`` gets the grid's certificates from this repository.
+_GRID_CA_REPOSITORY: Final = "grid.cern.ch"
 
 _CERN = "cvmfs-stratum-one.cern.ch"
 _RAL = "cvmfs-egi.gridpp.rl.ac.uk:8000"
@@ -31,13 +31,17 @@ _BNL = "cvmfs-s1bnl.opensciencegrid.org"
 _FNAL = "cvmfs-s1fnal.opensciencegrid.org"
 _NIKHEF = "cvmfs01.nikhef.nl:8000"
 _SAMPA = "sampacs01.if.usp.br:8000"
-_USA: Final = (f"{_BNL}:8000", f"{_FNAL}:8000")
-_OTHERS: Final = ("cvmfs-stratum-one.ihep.ac.cn:8000", "cvmfs-s1.hpc.swin.edu.au:8000", _SAMPA)
-_OF_CERN: Final = (f"{_CERN}:8000", _RAL, *_USA, *_OTHERS)
-_OF_OSG: Final = (_RAL, _NIKHEF, *_USA, *_OTHERS)
-#: Left out is pacific-neutrino.org, whose server has a port that the cache does not allow.
-BY_DOMAIN: Final[Mapping[str, tuple[str, ...]]] = {
-    "cern.ch": _OF_CERN,
+_US_SERVERS: Final = (f"{_BNL}:8000", f"{_FNAL}:8000")
+_COMMON_SERVERS: Final = (
+    "cvmfs-stratum-one.ihep.ac.cn:8000",
+    "cvmfs-s1.hpc.swin.edu.au:8000",
+    _SAMPA,
+)
+_CERN_SERVERS: Final = (f"{_CERN}:8000", _RAL, *_US_SERVERS, *_COMMON_SERVERS)
+_OSG_SERVERS: Final = (_RAL, _NIKHEF, *_US_SERVERS, *_COMMON_SERVERS)
+#: pacific-neutrino.org is omitted, because its server uses a port that the cache does not allow.
+SERVERS_BY_DOMAIN: Final[Mapping[str, tuple[str, ...]]] = {
+    "cern.ch": _CERN_SERVERS,
     "computecanada.ca": (
         *(f"cvmfs-s1-{name}.computecanada.ca:8000" for name in ("arbutus", "beluga", "graham")),
         "cvmfs-s1.computecanada.net",
@@ -47,32 +51,32 @@ BY_DOMAIN: Final[Mapping[str, tuple[str, ...]]] = {
         "azure-us-east-s1.eessi.science",
         "ral-uk-s1.eessi.science:8000",
     ),
-    "egi.eu": (_RAL, _NIKHEF, "cvmfsrepo.lcg.triumf.ca:8000", *_OTHERS),
+    "egi.eu": (_RAL, _NIKHEF, "cvmfsrepo.lcg.triumf.ca:8000", *_COMMON_SERVERS),
     "escape.eu": (f"{_CERN}:8000",),
     "gsi.de": ("cvmfs-s1.gsi.de",),
-    "hsf.org": _OF_CERN,
-    "igwn.org": _OF_OSG,
+    "hsf.org": _CERN_SERVERS,
+    "igwn.org": _OSG_SERVERS,
     "kek.jp": (
         "cvmfs-stratum-one.cc.kek.jp:8000",
         _RAL,
         "grid-cvmfs-one.desy.de:8000",
-        *_USA,
-        *_OTHERS,
+        *_US_SERVERS,
+        *_COMMON_SERVERS,
     ),
-    "opensciencegrid.org": _OF_OSG,
-    "osgstorage.org": (*_OF_OSG, "cvmfs-s1goc.opensciencegrid.org:8000"),
+    "opensciencegrid.org": _OSG_SERVERS,
+    "osgstorage.org": (*_OSG_SERVERS, "cvmfs-s1goc.opensciencegrid.org:8000"),
 }
-#: These stand above all settings of their domain.
-BY_REPOSITORY: Final[Mapping[str, tuple[str, ...]]] = {
-    **{f"{name}-nightlies.cern.ch": (_CERN, _USA[0], _SAMPA) for name in ("atlas", "sft")},
+#: These repositories override all settings of their domain.
+SERVERS_BY_REPOSITORY: Final[Mapping[str, tuple[str, ...]]] = {
+    **{f"{name}-nightlies.cern.ch": (_CERN, _US_SERVERS[0], _SAMPA) for name in ("atlas", "sft")},
     **{f"cernvm-{name}.cern.ch": ("hepvm.cern.ch",) for name in ("devel", "sl7", "slc4", "slc5")},
     "restricted.computecanada.ca": (),
 }
-_OF_CONFIGURATION: Final = (_CERN, "cernvmfs.gridpp.rl.ac.uk", _BNL, _FNAL)
+_CONFIG_REPO_SERVERS: Final = (_CERN, "cernvmfs.gridpp.rl.ac.uk", _BNL, _FNAL)
 
 
 def domain_of(repository: str) -> str:
-    """Return the domain of a repository, as the client does."""
+    """Return a repository's domain: its name after the first dot, as in the CVMFS client."""
     return repository.partition(".")[2]
 
 
@@ -82,47 +86,55 @@ def host_of(url: str) -> str:
 
 
 def port_of(url: str) -> int:
-    """Return the port in a server's URL, also one that is too large."""
+    """Return the port of a server's URL, even if it is above 65535; by default 80 or 443."""
     parts = urlsplit(url)
     return int(parts.netloc.partition(":")[2] or (443 if parts.scheme == "https" else 80))
 
 
-def filled(url: str, repository: str) -> str:
-    """Return a server's URL for one repository."""
+def expand_url(url: str, repository: str) -> str:
+    """Replace the CVMFS placeholders ``@fqrn@`` and ``@org@`` in a server's URL."""
     return url.replace("@fqrn@", repository).replace("@org@", repository.partition(".")[0])
 
 
-def servers(repositories: Iterable[str], own: Mapping[str, Sequence[str]]) -> dict[str, list[str]]:
-    """Return the URLs of each repository; none if they are unknown.
+def server_urls(
+    repositories: Iterable[str], custom_domains: Mapping[str, Sequence[str]]
+) -> dict[str, list[str]]:
+    """Return the stratum-1 URLs of each repository; an empty list if they are unknown.
 
-    The configuration repository comes first, unless no repository needs it.
-
-    :param own: the servers of the site's own domains.
+    ``custom_domains`` has the servers of the domains that site.yml defines. The configuration
+    repository is added first, unless all repositories are in those domains.
     """
     names = list(repositories)
-    if any(domain_of(name) not in own for name in names):
+    if any(domain_of(name) not in custom_domains for name in names):
         names.insert(0, CONFIG_REPOSITORY)
-    found = {}
+    urls = {}
     for name in names:
         domain = domain_of(name)
-        usual = _OF_CONFIGURATION if name == CONFIG_REPOSITORY else BY_DOMAIN.get(domain, ())
-        if domain in own and name not in BY_REPOSITORY:
-            found[name] = [filled(url, name) for url in own[domain]]
+        default_servers = (
+            _CONFIG_REPO_SERVERS if name == CONFIG_REPOSITORY else SERVERS_BY_DOMAIN.get(domain, ())
+        )
+        if domain in custom_domains and name not in SERVERS_BY_REPOSITORY:
+            urls[name] = [expand_url(url, name) for url in custom_domains[domain]]
         else:
-            found[name] = [f"http://{one}/cvmfs/{name}" for one in BY_REPOSITORY.get(name, usual)]
-    return found
+            urls[name] = [
+                f"http://{server}/cvmfs/{name}"
+                for server in SERVERS_BY_REPOSITORY.get(name, default_servers)
+            ]
+    return urls
 
 
-def site_servers(site: Site) -> dict[str, list[str]]:
-    """Return the URLs of each repository that nodes or workers of a site mount."""
-    names = list(site.cvmfs.repositories)
-    for one in site.workers.values():
-        names += [*one.needed_repositories, _APPTAINER]
-        if one.started_by is StartedBy.DIRAC:
-            names.append(_CERTIFICATES)
-    return servers(names, {name: one.servers for name, one in site.cvmfs.domains.items()})
+def site_server_urls(site: Site) -> dict[str, list[str]]:
+    """Return the stratum-1 URLs of each repository that the site's nodes or workers mount."""
+    repositories = list(site.cvmfs.repositories)
+    for workers in site.workers.values():
+        repositories += [*workers.needed_repositories, _APPTAINER_REPOSITORY]
+        if workers.started_by is StartedBy.DIRAC:
+            repositories.append(_GRID_CA_REPOSITORY)
+    return server_urls(
+        repositories, {name: domain.servers for name, domain in site.cvmfs.domains.items()}
+    )
 
 
-def covers(entry: str, host: str) -> bool:
-    """Whether an entry of squid's lists allows a host."""
+def acl_entry_matches(entry: str, host: str) -> bool:
+    """Return whether a squid ACL entry, a host name or a ``.domain``, matches a host."""
     return entry == host or (entry.startswith(".") and f".{host}".endswith(entry))

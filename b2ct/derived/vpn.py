@@ -1,4 +1,4 @@
-"""Where the tunnels end, and how the site marks its machines in other clouds."""
+"""The endpoints of the site's VPNs, and the tag that identifies its VMs in remote clouds."""
 
 from __future__ import annotations
 
@@ -17,25 +17,25 @@ SITES_DEVICE: Final = "b2ct-sites"
 WORKERS_DEVICE: Final = "b2ct-workers"
 
 
-def gateways(site: Site) -> tuple[str, ...]:
+def nat_gateways(site: Site) -> tuple[str, ...]:
     """Return the nodes that can be the gateway of the network with ``nat``."""
-    found = front_end_pair(site)
-    return tuple(one.name for one in found.nodes) if found else site.with_role(Role.CONTROL)[:1]
+    pair = front_end_pair(site)
+    return tuple(node.name for node in pair.nodes) if pair else site.with_role(Role.CONTROL)[:1]
 
 
-def joined_network(site: Site) -> IPv4 | None:
-    """Return the addresses that other sites can reach: those of the network with ``nat``."""
+def site_vpn_network(site: Site) -> IPv4 | None:
+    """Return the IPv4 network that other sites reach over the VPN: the one with ``nat``."""
     name = nat_network(site)
     return site.networks[name].ipv4 if name is not None else None
 
 
-def sites_nodes(site: Site) -> tuple[str, ...]:
-    """Return the nodes on which the tunnel to other sites can end."""
-    return gateways(site) if site.vpn and site.vpn.sites and joined_network(site) else ()
+def site_vpn_nodes(site: Site) -> tuple[str, ...]:
+    """Return the nodes on which the site-to-site VPN can terminate; empty without that VPN."""
+    return nat_gateways(site) if site.vpn and site.vpn.sites and site_vpn_network(site) else ()
 
 
-def workers_node(site: Site) -> str | None:
-    """Return the node on which the tunnel of workers ends; None if none are started abroad."""
+def workers_vpn_node(site: Site) -> str | None:
+    """Return the node that terminates the remote workers' VPN; None without cloud bursting."""
     return batch_node(site) if site.vpn and site.clouds else None
 
 
@@ -43,19 +43,19 @@ def tunnel_subnets(site: Site, node: str) -> list[IPv4Network]:
     """Return the subnets that a node routes into a VPN."""
     if site.vpn is None:
         return []
-    peers = site.vpn.sites.values() if node in sites_nodes(site) else ()
+    peers = site.vpn.sites.values() if node in site_vpn_nodes(site) else ()
     subnets = [subnet for peer in peers for subnet in peer.subnets]
-    if node == workers_node(site):
+    if node == workers_vpn_node(site):
         subnets.append(site.vpn.workers.subnet)
     return subnets
 
 
-def mark(site: Site, cloud: str) -> str:
-    """Return what the names or tags of the site's machines and images in a cloud have."""
+def ownership_tag(site: Site, cloud: str) -> str:
+    """Return the tag that identifies the site's VMs and images in a remote cloud."""
     digest = hashlib.sha256(f"{site.site.name}.{site.site.domain}/{cloud}".encode()).hexdigest()
     return f"b2ct-{site.site.name}-{digest[:10]}"
 
 
 def host_and_port(host: str, port: int) -> str:
-    """Return an endpoint as WireGuard reads it."""
+    """Return ``host:port`` in WireGuard's endpoint syntax, with brackets for IPv6."""
     return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"

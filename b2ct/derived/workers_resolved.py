@@ -1,4 +1,4 @@
-"""The objects of OpenNebula that follow from the section ``workers``."""
+"""The OpenNebula objects that are derived from the ``workers`` section."""
 
 from __future__ import annotations
 
@@ -20,155 +20,168 @@ from b2ct.model.opennebula.software import OpenNebula
 from b2ct.model.services.workers import StartedBy, Workers
 from b2ct.model.site import Site
 
-#: Machines with this attribute are removed when they have finished. The hook reads it, too.
-EPHEMERAL: Final = "B2CT_EPHEMERAL"
-HOOK: Final = "finished_workers"
+#: A VM with this attribute is removed when it has finished. The hook reads the attribute, too.
+EPHEMERAL_ATTRIBUTE: Final = "B2CT_EPHEMERAL"
+HOOK_NAME: Final = "finished_workers"
 _ADMIN: Final = "oneadmin"
 
 
 def with_workers(site: Site) -> OpenNebula:
-    """Return the section ``opennebula`` with the objects of the site's workers.
+    """Return the ``opennebula`` section, plus the objects that the site's workers need.
 
-    An object of the same name in site.yml takes precedence, as a group's settings do.
+    An object or group of the same name in site.yml takes precedence.
     """
     cloud = site.opennebula
     if not site.workers:
         return cloud
-    groups = {one.organisation: CloudGroup.model_validate({}) for one in site.workers.values()}
+    groups = {
+        workers.organisation: CloudGroup.model_validate({}) for workers in site.workers.values()
+    }
     hook = CloudHook(
         resource="VM",
         event="CUSTOM",
         state="POWEROFF",
         lcm_state="LCM_INIT",
-        command=f"b2ct/{HOOK}",
+        command=f"b2ct/{HOOK_NAME}",
     )
     return cloud.model_copy(
         update={
-            "templates": _templates(site) | cloud.templates,
+            "templates": _worker_templates(site) | cloud.templates,
             "groups": groups | cloud.groups,
-            "users": _users(site) | cloud.users,
-            "acls": (*cloud.acls, *_rules(site)),
-            "hooks": {HOOK: hook, **cloud.hooks},
+            "users": _worker_users(site) | cloud.users,
+            "acls": (*cloud.acls, *_worker_acls(site)),
+            "hooks": {HOOK_NAME: hook, **cloud.hooks},
         }
     )
 
 
 def ec2_users(site: Site) -> tuple[str, ...]:
-    """Return the users of the EC2 interface; there is none without them."""
-    workers = (name for name, one in site.workers.items() if one.started_by is StartedBy.EC2)
-    return tuple(dict.fromkeys([*workers, *(site.ec2.users if site.ec2 else ())]))
+    """Return the users of the EC2 API; without any, the API is not set up."""
+    worker_users = (
+        name for name, workers in site.workers.items() if workers.started_by is StartedBy.EC2
+    )
+    return tuple(dict.fromkeys([*worker_users, *(site.ec2.users if site.ec2 else ())]))
 
 
-def own_networks(site: Site) -> dict[str, str]:
-    """Return the virtual networks that only workers may use, with the first ones that say so."""
-    return {one.network: name for name, one in reversed(site.workers.items()) if one.own_network}
-
-
-def leased(site: Site, network: str) -> list[IPv4Network | IPv6Network] | None:
-    """Return exactly the addresses that a virtual network hands out, as subnets.
-
-    None if they are not known: its machines get them from DHCP or a router, or a range is wrong.
-    """
-    section = virtual_networks(site)[network]
-    found: list[IPv4Network | IPv6Network] = []
-    for part in address_ranges(site, network, section):
-        texts = {"IP4": [part.ip], "IP6_STATIC": [part.ip6], "IP4_6_STATIC": [part.ip, part.ip6]}
-        for text in texts.get(part.type, [None]):
-            try:
-                first = ip_address(text or "")
-                found += summarize_address_range(first, first + (part.size - 1))
-            except ValueError:
-                return None
-    return found or None
-
-
-def _templates(site: Site) -> dict[str, CloudTemplate]:
+def worker_only_networks(site: Site) -> dict[str, str]:
+    """Map each workers-only virtual network to the first ``workers`` entry that claims it."""
     return {
-        name: CloudTemplate(
-            # Names are unique only for each owner: a template of somebody else is not changed.
-            owner=_ADMIN,
-            group=one.organisation,
-            mode="640",
-            attributes=_attributes(site, one) | one.attributes,
-        )
-        for name, one in site.workers.items()
+        workers.network: name
+        for name, workers in reversed(site.workers.items())
+        if workers.own_network
     }
 
 
-def _attributes(site: Site, one: Workers) -> Attributes:
-    """Return the attributes of a template.
+def lease_subnets(site: Site, network: str) -> list[IPv4Network | IPv6Network] | None:
+    """Return subnets that cover exactly the addresses that a virtual network leases.
 
-    OpenNebula looks for an image or a network among those of the user who starts a machine, unless
-    the owner is named.
+    Return None if they are unknown: the VMs get them from DHCP or a router, or a range is invalid.
+    """
+    section = virtual_networks(site)[network]
+    subnets: list[IPv4Network | IPv6Network] = []
+    for address_range in address_ranges(site, network, section):
+        starts_by_type = {
+            "IP4": [address_range.ip],
+            "IP6_STATIC": [address_range.ip6],
+            "IP4_6_STATIC": [address_range.ip, address_range.ip6],
+        }
+        for start in starts_by_type.get(address_range.type, [None]):
+            try:
+                first = ip_address(start or "")
+                subnets += summarize_address_range(first, first + (address_range.size - 1))
+            except ValueError:
+                return None
+    return subnets or None
+
+
+def _worker_templates(site: Site) -> dict[str, CloudTemplate]:
+    """Return a VM template for each ``workers`` entry."""
+    return {
+        name: CloudTemplate(
+            # Names are unique only per owner. Naming the owner leaves other users' templates alone.
+            owner=_ADMIN,
+            group=workers.organisation,
+            mode="640",
+            attributes=_template_attributes(site, workers) | workers.attributes,
+        )
+        for name, workers in site.workers.items()
+    }
+
+
+def _template_attributes(site: Site, workers: Workers) -> Attributes:
+    """Return the attributes of the VM template for a ``workers`` entry.
+
+    They name the owners of the image and the network. Otherwise OpenNebula would search only among
+    the objects of the user who starts the VM.
     """
     cloud = site.opennebula
-    image = cloud.images.get(one.image)
-    network = virtual_networks(site).get(one.network)
+    image = cloud.images.get(workers.image)
+    network = virtual_networks(site).get(workers.network)
     image_owner = (image.owner if image else None) or _ADMIN
     network_owner = (network.owner if network else None) or _ADMIN
     attributes: Attributes = {
-        "CPU": one.size.cpu,
-        "VCPU": one.size.cpu,
-        "MEMORY": one.size.memory >> 20,
-        "DISK": [{"IMAGE": one.image, "IMAGE_UNAME": image_owner, "SIZE": one.size.disk >> 20}],
-        "NIC": [{"NETWORK": one.network, "NETWORK_UNAME": network_owner}],
+        "CPU": workers.size.cpu,
+        "VCPU": workers.size.cpu,
+        "MEMORY": workers.size.memory >> 20,
+        "DISK": [
+            {"IMAGE": workers.image, "IMAGE_UNAME": image_owner, "SIZE": workers.size.disk >> 20}
+        ],
+        "NIC": [{"NETWORK": workers.network, "NETWORK_UNAME": network_owner}],
         "CONTEXT": {"NETWORK": True},
         "SCHED_ACTION": [
-            {"ACTION": "terminate-hard", "TIME": f"+{one.lifetime_hours * 3600}"},
+            {"ACTION": "terminate-hard", "TIME": f"+{workers.lifetime_hours * 3600}"},
         ],
-        EPHEMERAL: "YES",
+        EPHEMERAL_ATTRIBUTE: "YES",
     }
-    if one.opportunistic:
-        attributes["USER_PRIORITY"] = -1  # the scheduler takes all other machines first
-    # QEMU's default CPU model is too old for EL 9. The host's own model needs KVM.
+    if workers.opportunistic:
+        attributes["USER_PRIORITY"] = -1  # the scheduler places all other VMs first
+    # QEMU's default CPU model is too old for EL 9, and host-passthrough needs KVM.
     if all(host.drivers == "kvm" for host in cloud.hosts.values()):
         attributes["CPU_MODEL"] = {"MODEL": "host-passthrough"}
     return attributes
 
 
-def _users(site: Site) -> dict[str, CloudAccount]:
-    """Return a user for each kind of workers, who can start as many as the site says."""
+def _worker_users(site: Site) -> dict[str, CloudAccount]:
+    """Return a user for each ``workers`` entry, with a quota for its number of VMs."""
     networks = virtual_networks(site)
     return {
         name: CloudAccount(
-            groups=(one.organisation,),
+            groups=(workers.organisation,),
             quota=Quota(
                 vm={
-                    "VMS": one.number,
-                    "CPU": one.number * one.size.cpu,
-                    "MEMORY": one.number * (one.size.memory >> 20),
-                    "SYSTEM_DISK_SIZE": one.number * (one.size.disk >> 20),
+                    "VMS": workers.number,
+                    "CPU": workers.number * workers.size.cpu,
+                    "MEMORY": workers.number * (workers.size.memory >> 20),
+                    "SYSTEM_DISK_SIZE": workers.number * (workers.size.disk >> 20),
                 },
                 networks={
-                    network: {"LEASES": one.number if network == one.network else 0}
+                    network: {"LEASES": workers.number if network == workers.network else 0}
                     for network in networks
                 },
             ),
         )
-        for name, one in site.workers.items()
+        for name, workers in site.workers.items()
     }
 
 
-def _rules(site: Site) -> tuple[CloudAcl, ...]:
-    """Return what a user needs besides the rights of its group on templates and networks.
+def _worker_acls(site: Site) -> tuple[CloudAcl, ...]:
+    """Return the ACLs that each workers' user needs in addition to its group's rights.
 
-    Who starts a machine from a template with a context of his own, as DIRAC does, needs the right
-    to create templates, and that to use the security groups of the network.
+    A user who instantiates a template with a custom context, as DIRAC does, needs the rights to
+    create templates and to use the network's security groups.
     """
-    rules = []
-    for name, one in site.workers.items():
-        network = virtual_networks(site).get(one.network)
-        groups = (network.security_groups if network else None) or ()
-        if one.started_by is StartedBy.EC2:  # key pairs are documents
-            rules.append(
-                CloudAcl(users=f"#{name}", resources=("DOCUMENT",), rights=(Right.CREATE,))
-            )
-        rules += [
+    acls = []
+    for name, workers in site.workers.items():
+        network = virtual_networks(site).get(workers.network)
+        security_groups = (network.security_groups if network else None) or ()
+        if workers.started_by is StartedBy.EC2:  # EC2 key pairs are stored as documents
+            acls.append(CloudAcl(users=f"#{name}", resources=("DOCUMENT",), rights=(Right.CREATE,)))
+        acls += [
             CloudAcl(users=f"#{name}", resources=("TEMPLATE",), rights=(Right.CREATE,)),
             CloudAcl(
                 users=f"#{name}",
                 resources=("IMAGE",),
-                which=f"#{one.image}",
+                which=f"#{workers.image}",
                 rights=(Right.USE,),
             ),
             *(
@@ -178,7 +191,7 @@ def _rules(site: Site) -> tuple[CloudAcl, ...]:
                     which=f"#{group}",
                     rights=(Right.USE,),
                 )
-                for group in groups
+                for group in security_groups
             ),
         ]
-    return tuple(rules)
+    return tuple(acls)

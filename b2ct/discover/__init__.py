@@ -1,25 +1,25 @@
-"""New servers for a site: from the records that install keys write, or from a list."""
+"""Add new servers to a site, from the records on an installer USB key or from a server list."""
 
-from b2ct.discover.bmc import board_addresses, clashes
+from b2ct.discover.bmc import bmc_address_clashes, known_bmc_addresses
 from b2ct.discover.compare import Finding, compare
 from b2ct.discover.lists import ServerList, read_list
-from b2ct.discover.plan import Plan, Wishes, plan_nodes
+from b2ct.discover.plan import NodePlan, Options, plan_nodes
 from b2ct.discover.record import ServerRecord
-from b2ct.discover.sheet import is_list
+from b2ct.discover.sheet import is_server_list
 from b2ct.discover.sources import read_records
 from b2ct.discover.write import edited_site, shared_serials
 
 __all__ = [
     "Finding",
-    "Plan",
+    "NodePlan",
+    "Options",
     "ServerList",
     "ServerRecord",
-    "Wishes",
-    "board_addresses",
-    "clashes",
+    "bmc_address_clashes",
     "compare",
     "edited_site",
-    "is_list",
+    "is_server_list",
+    "known_bmc_addresses",
     "plan_nodes",
     "read_list",
     "read_records",

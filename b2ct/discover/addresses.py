@@ -1,4 +1,4 @@
-"""Free addresses for new nodes, as the site file gives them out."""
+"""Allocate free IP addresses to new nodes, continuing the sequence in site.yml."""
 
 from __future__ import annotations
 
@@ -11,45 +11,54 @@ from b2ct.model import Site, as_addresses
 
 
 class FreeAddresses:
-    """Hands out the addresses that a site file does not use, each once."""
+    """Allocates IP addresses that site.yml does not use, each only once."""
 
     def __init__(self, site: Site, reserved: Iterable[Address] = ()) -> None:
         self._site = site
         self._taken: set[Address] = held_addresses(site) | set(reserved)
 
-    def after(self, nodes: Iterable[str], network: str, version: int) -> Address:
-        """Return the next free address after those of ``nodes`` on a network.
+    def allocate_after(self, nodes: Iterable[str], network: str, version: int) -> Address:
+        """Allocate the next free address after the highest one of ``nodes`` on a network.
 
         :raises B2ctError: the subnet is full.
         """
-        side = next(
-            side
-            for side in ip_configs_of(network, self._site.networks[network])
-            if side.version == version
+        ip_settings = next(
+            ip_settings
+            for ip_settings in ip_configs_of(network, self._site.networks[network])
+            if ip_settings.version == version
         )
-        own = (self._site.nodes[node].addresses for node in nodes)
-        fixed = [as_addresses(one[network]).fixed for one in own if network in one]
-        last = max(addresses[version] for addresses in fixed if version in addresses)
+        node_addresses = (self._site.nodes[node].addresses for node in nodes)
+        static_addresses = [
+            as_addresses(by_network[network]).fixed
+            for by_network in node_addresses
+            if network in by_network
+        ]
+        highest = max(addresses[version] for addresses in static_addresses if version in addresses)
         # Search above the highest address first, and then from the start of the subnet.
-        for start in (int(last), int(side.subnet.network_address)):
-            if found := self._free(side, start):
-                self._taken.add(found)
-                return found
+        for start in (int(highest), int(ip_settings.subnet.network_address)):
+            if address := self._first_free_after(ip_settings, start):
+                self._taken.add(address)
+                return address
         raise B2ctError(
-            f"network {network!r} has no free address in {side.subnet}",
+            f"network {network!r} has no free address in {ip_settings.subnet}",
             "give it a larger subnet, or shorten a range of vm_ranges",
         )
 
-    def _free(self, side: IpConfig, start: int) -> Address | None:
-        number = start + 1
-        end = int(side.subnet.broadcast_address)
-        while number <= end:
-            address = side.subnet[number - int(side.subnet.network_address)]
-            span = side.vm_range_of(address)
-            if span is not None:
-                number = span.last + 1
-            elif address in self._taken or address == side.gateway or side.why_unusable(address):
-                number += 1
+    def _first_free_after(self, ip_settings: IpConfig, start: int) -> Address | None:
+        """Return the first usable address above ``start``, outside the VM ranges; or None."""
+        candidate = start + 1
+        end = int(ip_settings.subnet.broadcast_address)
+        while candidate <= end:
+            address = ip_settings.subnet[candidate - int(ip_settings.subnet.network_address)]
+            vm_range = ip_settings.vm_range_of(address)
+            if vm_range is not None:
+                candidate = vm_range.last + 1
+            elif (
+                address in self._taken
+                or address == ip_settings.gateway
+                or ip_settings.why_unusable(address)
+            ):
+                candidate += 1
             else:
                 return address
         return None

@@ -1,4 +1,4 @@
-"""Read one cell of a list of servers. A ValueError says what is wrong with it."""
+"""Parse single cells of a server list. An invalid cell raises a ValueError with the reason."""
 
 from __future__ import annotations
 
@@ -13,37 +13,37 @@ from b2ct.model import Role
 from b2ct.model.types import HostName, Mac
 from b2ct.node.user_text import printable
 
-#: Stands for a formula of which the workbook has no result.
+#: Placeholder for a formula whose result is not stored in the workbook.
 NOT_CALCULATED: Final = "#NOT CALCULATED"
-_ERROR: Final = re.compile(r"#(?:N/A|NV|N/D|[A-Z/0]+[!?]|##+)")
-_NOTHING: Final = re.compile(r"-*|\?+|n/a|n\.a\.|none|null|tbd", re.IGNORECASE)
-_EXPONENT: Final = re.compile(r"\d(?:[.,]\d+)?E\+\d+|\d[.,]\d+E\d+", re.IGNORECASE)
+_FORMULA_ERROR: Final = re.compile(r"#(?:N/A|NV|N/D|[A-Z/0]+[!?]|##+)")
+_EMPTY_MARKER: Final = re.compile(r"-*|\?+|n/a|n\.a\.|none|null|tbd", re.IGNORECASE)
+_SCIENTIFIC_NUMBER: Final = re.compile(r"\d(?:[.,]\d+)?E\+\d+|\d[.,]\d+E\d+", re.IGNORECASE)
 _DATE_OR_DECIMAL: Final = re.compile(r"\d{4}-\d\d-\d\d \d\d:.*|\d+[.,]0+|\d{1,3}(?:,\d{3})+")
-_RETYPE: Final = "format the column as text, and enter the value again"
-#: In pairs (BSD leaves out their zeros), in fours (Cisco), in halves (HPE), or in one word.
+_RETYPE_HINT: Final = "format the column as text, and enter the value again"
+#: MAC notations: pairs (BSD omits leading zeros), fours (Cisco), halves (HPE), or no separators.
 _MAC: Final = re.compile(
     r"(?<![\w:-])(?:X{1,2}(?::X{1,2}){5}|XX([. -])XX(?:\1XX){4}|X{4}([.: -])X{4}\2X{4}"
     r"|X{6}[:-]X{6}|(?:0x)?X{12})(?![\w:-])".replace("X", "[0-9A-Fa-f]")
 )
-_ROLES: Final = {
+_ROLE_SYNONYMS: Final = {
     Role.CONTROL: "control|controller|control node|front ?-?end",
     Role.HYPERVISOR: "hypervisor|compute|compute node|kvm|kvm host",
     Role.CACHE: "cache|cache node|squid",
 }
 
 
-def cleaned(cell: str) -> str:
-    """Return a cell without what typography adds, and what keeps a spreadsheet from changing it."""
+def clean_cell(cell: str) -> str:
+    """Normalise a cell's Unicode and spaces, and strip quoting such as ``="0123"``."""
     text = re.sub("[\u00ad\u200b-\u200f\u202a-\u202e\u2060\ufeff]", "", cell)
     text = re.sub("[\u2010-\u2015\u2212]", "-", unicodedata.normalize("NFKC", text))
     text = printable(" ".join(text.split()), len(text))
-    marked = re.fullmatch(r"""="(.*)"|'(.*?)'?|[“„](.*)[”“]""", text)
-    return (marked[1] or marked[2] or marked[3] or "").strip() if marked else text
+    quoted = re.fullmatch(r"""="(.*)"|'(.*?)'?|[“„](.*)[”“]""", text)
+    return (quoted[1] or quoted[2] or quoted[3] or "").strip() if quoted else text
 
 
 def is_empty(cell: str) -> bool:
-    """Return whether a cell has nothing, or says so."""
-    return _NOTHING.fullmatch(cell) is not None
+    """Return whether a cell is empty, or a placeholder such as ``-``, ``n/a`` or ``tbd``."""
+    return _EMPTY_MARKER.fullmatch(cell) is not None
 
 
 def has_mac(text: str) -> bool:
@@ -62,26 +62,28 @@ def is_surely_mac(cell: str) -> bool:
 
 
 def may_be_mac(cell: str) -> bool:
-    """Return whether a cell has a MAC address, or what is left of one."""
-    damaged = _EXPONENT.fullmatch(cell) or re.fullmatch(r"\d{9,11}|\w\w(?:[:-]\w*){4,6}", cell)
+    """Return whether a cell contains a MAC address, or looks like a damaged one."""
+    damaged = _SCIENTIFIC_NUMBER.fullmatch(cell) or re.fullmatch(
+        r"\d{9,11}|\w\w(?:[:-]\w*){4,6}", cell
+    )
     return has_mac(cell) or damaged is not None
 
 
 def read_text(cell: str) -> str:
-    """Return a cell, unless it is the error of a formula."""
+    """Return a cell unchanged; raise ValueError if it holds a formula error."""
     if cell == NOT_CALCULATED:
         raise ValueError("this formula has no result; open the workbook and save it again")
-    if _ERROR.fullmatch(cell):
+    if _FORMULA_ERROR.fullmatch(cell):
         raise ValueError(f"{cell} is an error of the spreadsheet; correct the cell")
     return cell
 
 
 def read_mac(cell: str) -> str:
     """Return a MAC address in lower case with colons."""
-    if _EXPONENT.fullmatch(read_text(cell)) or re.fullmatch(r"\d{8,11}", cell):
+    if _SCIENTIFIC_NUMBER.fullmatch(read_text(cell)) or re.fullmatch(r"\d{8,11}", cell):
         raise ValueError(
             f"{cell!r} is not a MAC address: the spreadsheet has converted it to a "
-            f"number; {_RETYPE}"
+            f"number; {_RETYPE_HINT}"
         )
     if len(_MAC.findall(cell)) > 1:
         raise ValueError("this cell has several MAC addresses; give each NIC a column or a row")
@@ -91,13 +93,13 @@ def read_mac(cell: str) -> str:
         cell = ":".join(re.findall("..", digits))
     if set(cell) == {"0", ":"}:
         raise ValueError(f"{cell} is not the MAC address of a NIC; enter it, or empty the cell")
-    return _valid(_MAC_TYPE, cell)
+    return _validate(_MAC_TYPE, cell)
 
 
 def read_serial(cell: str) -> str:
-    """Return a serial number, unless a spreadsheet has taken it for a number or a date."""
-    if _EXPONENT.fullmatch(read_text(cell)) or _DATE_OR_DECIMAL.fullmatch(cell):
-        raise ValueError(f"the spreadsheet has damaged the serial number {cell!r}; {_RETYPE}")
+    """Return a serial number; fail if a spreadsheet has turned it into a number or a date."""
+    if _SCIENTIFIC_NUMBER.fullmatch(read_text(cell)) or _DATE_OR_DECIMAL.fullmatch(cell):
+        raise ValueError(f"the spreadsheet has damaged the serial number {cell!r}; {_RETYPE_HINT}")
     if is_surely_mac(cell) and ":" in cell:
         raise ValueError(f"{cell} is a MAC address; look for a missing cell in this line")
     return cell
@@ -105,27 +107,27 @@ def read_serial(cell: str) -> str:
 
 def read_node(cell: str, domain: str) -> str:
     """Return the short name of a host in lower case."""
-    return _valid(_NAME_TYPE, read_text(cell).lower().rstrip(".").removesuffix(f".{domain}"))
+    return _validate(_NAME_TYPE, read_text(cell).lower().rstrip(".").removesuffix(f".{domain}"))
 
 
 def read_addresses(cell: str) -> tuple[IPv4Address | IPv6Address, ...]:
     """Return the IP addresses of a cell, without their prefix lengths."""
     try:
-        return tuple(ip_interface(word).ip for word in re.split(r"[,; ]+", cell))
+        return tuple(ip_interface(address).ip for address in re.split(r"[,; ]+", cell))
     except ValueError:
         raise ValueError(f"{cell!r} is not an IP address; write it like 10.20.0.21") from None
 
 
 def read_roles(cell: str) -> tuple[Role, ...]:
-    """Return the roles that a cell names."""
-    rest = cell.lower()
+    """Return the roles that a cell names, by any synonym; fail if it has other words."""
+    unparsed = cell.lower()
     roles = []
-    for role, words in _ROLES.items():
-        longest_first = "|".join(sorted(words.split("|"), key=len, reverse=True))
-        rest, count = re.subn(rf"\b(?:{longest_first})s?\b", "", rest)
-        if count:
+    for role, synonyms in _ROLE_SYNONYMS.items():
+        longest_first = "|".join(sorted(synonyms.split("|"), key=len, reverse=True))
+        unparsed, match_count = re.subn(rf"\b(?:{longest_first})s?\b", "", unparsed)
+        if match_count:
             roles.append(role)
-    if not roles or re.search(r"\w", rest.replace(" and ", "")):
+    if not roles or re.search(r"\w", unparsed.replace(" and ", "")):
         raise ValueError(f"{cell!r} is not a role; write {', '.join(Role)}, or several of them")
     return tuple(roles)
 
@@ -134,8 +136,9 @@ _MAC_TYPE: Final = TypeAdapter[str](Mac)
 _NAME_TYPE: Final = TypeAdapter[str](HostName)
 
 
-def _valid(kind: TypeAdapter[str], cell: str) -> str:
+def _validate(adapter: TypeAdapter[str], cell: str) -> str:
+    """Validate a cell with pydantic; raise a plain ValueError with the first message."""
     try:
-        return kind.validate_python(cell)
+        return adapter.validate_python(cell)
     except ValidationError as error:
         raise ValueError(error.errors()[0]["msg"].removeprefix("Value error, ")) from None

@@ -1,4 +1,4 @@
-"""Find the header of a list of servers, and decide what each column is."""
+"""Find the header of a server list, and decide what each column means."""
 
 from __future__ import annotations
 
@@ -15,72 +15,79 @@ from b2ct.errors import B2ctError
 from b2ct.model import Site
 
 
-class Use(StrEnum):
-    """What a column is taken for. The last four are those of a list with a row for each card."""
+class ColumnUse(StrEnum):
+    """The meaning of a column. The last four occur only in lists with one row per NIC."""
 
     NODE = "node"
     SERIAL = "serial"
     MODEL = "model"
     ADDRESS = "address"
     ROLE = "role"
-    BOARD = "board"
+    BMC = "board"
     MAC = "mac"
     IGNORE = "ignore"
-    CARD = "card"
-    CARD_TYPE = "card-type"
+    NIC = "card"
+    NIC_TYPE = "card-type"
     MANAGEMENT_ONLY = "management-only"
     PRIMARY = "primary"
 
 
 @dataclass(frozen=True)
 class Column:
-    """A column, counted from 0. ``card`` is whose MAC addresses it has; ``why`` it is left out."""
+    """A column of a server list; ``index`` counts from 0.
+
+    ``nic`` names the NIC whose MAC addresses the column holds. ``why`` is the reason if it is
+    ignored.
+    """
 
     index: int
     header: str
-    use: Use = Use.IGNORE
-    card: str = ""
+    use: ColumnUse = ColumnUse.IGNORE
+    nic: str = ""
     why: str = ""
-    #: Of several columns for one use, that with the lowest rank is taken.
+    #: If several columns have the same use, the lowest rank wins; -1 means set by ``--column``.
     rank: int = 0
-    #: It names management boards, even if another such column is taken.
-    has_boards: bool = False
+    #: Whether the column lists BMCs, even if another BMC column is the one used.
+    has_bmcs: bool = False
 
     @property
     def label(self) -> str:
-        """How messages name it."""
+        """The column's name in messages: its header, or else its number."""
         return self.header or f"column {self.index + 1}"
 
     def option(self, meaning: str) -> str:
-        """Return the option that gives it a meaning."""
+        """Return the ``--column`` option that assigns ``meaning`` to this column."""
         return f"--column '{self.header or self.index + 1}={meaning}'"
 
 
-#: Headers as :func:`_key` writes them: the usual ones, and those that count if there is no other.
-#: NetBox's are those of DeviceTable, InterfaceTable and MACAddressTable in dcim/tables/devices.py,
-#: and of its import forms.
-_HEADERS: Final = {
-    Use.NODE: (
+#: Two patterns per use, matched against :func:`_header_key`: the usual headers, and fallbacks.
+#: NetBox's headers come from DeviceTable, InterfaceTable and MACAddressTable in
+#: dcim/tables/devices.py, and from its import forms.
+_HEADER_PATTERNS: Final = {
+    ColumnUse.NODE: (
         r"(host|node|server|device|machine|computer|system)?name|host|device"
         r"|nome(host)?|nodo|nom",  # codespell:ignore nome
         r"server|machine|system|computer|fqdn|dnsname|parent|nodes|hosts",
     ),
-    Use.SERIAL: (
+    ColumnUse.SERIAL: (
         r"(system|server|chassis)?serial(number|num|no|nr)?|sn|(service|svc)tag|seriale"
         r"|serien(nummer|nr)|numero(di|de)?serie",  # codespell:ignore serie
         r"(?!)",
     ),
-    Use.MODEL: (r"(system|server|device)?model(name|lo|l|e|o)?", r"product(name)?|devicetype"),
-    Use.ROLE: (r"(device|node|server)?roles?|ruolo|rolle", r"function|purpose"),
+    ColumnUse.MODEL: (
+        r"(system|server|device)?model(name|lo|l|e|o)?",
+        r"product(name)?|devicetype",
+    ),
+    ColumnUse.ROLE: (r"(device|node|server)?roles?|ruolo|rolle", r"function|purpose"),
 }
-#: These count only in a list with a row for each card.
-_OF_CARDS: Final = {
-    Use.CARD: r"(network)?(interface|card|nic|adapter|port|if|iface)(name)?|name",
-    Use.CARD_TYPE: r"type",
-    Use.MANAGEMENT_ONLY: r"(management|mgmt)only",
-    Use.PRIMARY: r"(is)?primary",
+#: These headers count only in a list with one row per NIC.
+_PER_NIC_HEADERS: Final = {
+    ColumnUse.NIC: r"(network)?(interface|card|nic|adapter|port|if|iface)(name)?|name",
+    ColumnUse.NIC_TYPE: r"type",
+    ColumnUse.MANAGEMENT_ONLY: r"(management|mgmt)only",
+    ColumnUse.PRIMARY: r"(is)?primary",
 }
-_BOARD: Final = re.compile(
+_BMC_WORD: Final = re.compile(
     r"(bmc|i?drac|ilo|ilom|ipmi|xcc|imm|irmc|cimc|oob|redfish|management|mgmt|board)"
     r"\d*(mac|ip)?(address)?"
 )
@@ -89,99 +96,116 @@ _MAC_WORDS: Final = re.compile(
     re.IGNORECASE,
 )
 _IP_WORDS: Final = re.compile(r"ip(v?[46])?(addr|address)?|add?ress(es?)?|addr|indirizzo")
-#: A column of MAC addresses that names no card.
-_ANY_CARD: Final = re.compile(
+#: The header of a MAC address column that does not name a specific NIC.
+_GENERIC_MAC_HEADER: Final = re.compile(
     r"|mac|primary|hardware|hw|physical|ethernet|nic|lan|pxe|boot|host|node|server"
 )
-#: The ports of the main board as vendors count them, from 1.
-_PORT: Final = re.compile(r"(?:nic|lan|lom|port|mac)(\d+)")
-_KERNEL_NAME: Final = re.compile(r"(eth|em|ib)\d+|en[ops]\d\w*|p\d+p\d+")
+#: Onboard NIC ports as server manufacturers number them, from 1.
+_NUMBERED_PORT: Final = re.compile(r"(?:nic|lan|lom|port|mac)(\d+)")
+_KERNEL_NIC_NAME: Final = re.compile(r"(eth|em|ib)\d+|en[ops]\d\w*|p\d+p\d+")
 
 
-def _words(text: str) -> list[str]:
-    plain = re.sub("[\u0300-\u036f]", "", unicodedata.normalize("NFKD", text))
-    return re.findall(r"[^\W_]+", plain.casefold())
+def _split_words(text: str) -> list[str]:
+    """Split a text into lower-case words, without accents or punctuation."""
+    unaccented = re.sub("[\u0300-\u036f]", "", unicodedata.normalize("NFKD", text))
+    return re.findall(r"[^\W_]+", unaccented.casefold())
 
 
-def _key(text: str) -> str:
-    return "".join(_words(text))
+def _header_key(text: str) -> str:
+    """Return a header in lower case, without spaces, accents or punctuation."""
+    return "".join(_split_words(text))
 
 
-def is_board(name: str) -> bool:
-    """Return whether a header or the name of a port means the management board."""
-    return any(_BOARD.fullmatch(word) for word in _words(name.lower().replace("on-board", "")))
+def is_bmc_name(name: str) -> bool:
+    """Return whether a header or port name refers to the BMC, such as ``iDRAC MAC``."""
+    return any(
+        _BMC_WORD.fullmatch(word) for word in _split_words(name.lower().replace("on-board", ""))
+    )
 
 
-def port_number(card: str) -> int | None:
-    """Return 2 for a card such as ``NIC2``; None for other names."""
-    found = _PORT.fullmatch(_key(card))
-    return int(found[1]) if found else None
+def port_number(nic: str) -> int | None:
+    """Return the number in a NIC name such as ``NIC2``; None for other names."""
+    match = _NUMBERED_PORT.fullmatch(_header_key(nic))
+    return int(match[1]) if match else None
 
 
-def names_no_card(card: str) -> bool:
-    """Return whether a name is what people call the only card of a server."""
-    return bool(_ANY_CARD.fullmatch(_key(card))) or port_number(card) == 1 or card == "eth0"
+def is_generic_nic_name(nic: str) -> bool:
+    """Return whether a name is a usual one for a server's only NIC, such as ``MAC``."""
+    return (
+        bool(_GENERIC_MAC_HEADER.fullmatch(_header_key(nic)))
+        or port_number(nic) == 1
+        or nic == "eth0"
+    )
 
 
-class Names:
-    """The names that a site and the option ``--column`` give to what a list has."""
+class NameResolver:
+    """Resolves headers and NIC names in a list, using site.yml and the ``--column`` options."""
 
-    def __init__(self, site: Site, chosen: Mapping[str, str]) -> None:
+    def __init__(self, site: Site, column_options: Mapping[str, str]) -> None:
         self.site = site
-        nics = [card for node in site.resolved.values() for card in (*node.nics, *node.used_cards)]
-        self.cards = {card.casefold(): card for card in nics}
-        self._chosen = chosen
-        #: What the option names, and the list has not shown so far.
-        self.unused = list(chosen)
-        for text, meaning in chosen.items():
-            if meaning not in list(Use) and meaning.casefold() not in self.cards:
+        nics = [nic for node in site.resolved.values() for nic in (*node.nics, *node.used_cards)]
+        self.site_nics = {nic.casefold(): nic for nic in nics}
+        self._column_options = column_options
+        #: The keys of the ``--column`` options that have matched nothing in the list so far.
+        self.unused_options = list(column_options)
+        for text, meaning in column_options.items():
+            if meaning not in list(ColumnUse) and meaning.casefold() not in self.site_nics:
                 raise B2ctError(
                     f"--column {text}={meaning}: {meaning!r} is neither a meaning nor a NIC"
                     " of site.yml",
-                    f"after the = write one of: {', '.join([*Use, *self.cards.values()])}",
+                    "after the = write one of:"
+                    f" {', '.join([*ColumnUse, *self.site_nics.values()])}",
                 )
 
-    def chosen(self, *texts: str) -> str | None:
-        """Return the meaning that the option gives to the first of these texts that it names."""
-        found: list[str] = []
+    def assigned_meaning(self, *texts: str) -> str | None:
+        """Return the ``--column`` meaning of the first text that has one, and mark it used."""
+        matched_keys: list[str] = []
         for text in texts:
-            found += [key for key in self._chosen if key.casefold() == text.casefold()]
-        self.unused = [one for one in self.unused if one not in found]
-        return self._chosen[found[0]] if found else None
+            matched_keys += [
+                key for key in self._column_options if key.casefold() == text.casefold()
+            ]
+        self.unused_options = [key for key in self.unused_options if key not in matched_keys]
+        return self._column_options[matched_keys[0]] if matched_keys else None
 
-    def is_chosen(self, text: str) -> bool:
-        """Return whether the option names a text."""
-        return text.casefold() in map(str.casefold, self._chosen)
+    def is_assigned(self, text: str) -> bool:
+        """Return whether a ``--column`` option names this text."""
+        return text.casefold() in map(str.casefold, self._column_options)
 
-    def card(self, text: str, fallback: str) -> str:
-        """Return the name of the card that a text such as ``ENO1 MAC address`` means."""
-        rest = re.sub(r"^[\W_]+|[\W_]+$", "", _MAC_WORDS.sub("", text))
-        if known := self.cards.get(text.casefold()) or self.cards.get(rest.casefold()):
-            return known
-        if dell := re.fullmatch(r"NIC\.Embedded\.(\d)-1-1", rest, re.IGNORECASE):
-            return f"NIC{dell[1]}"
-        if rest.isdecimal() and rest != text:
-            rest = f"MAC{rest}"
-        name = rest.replace(" ", "") or (text if text.casefold() == "mac" else "mac")
+    def nic_name(self, text: str, fallback: str) -> str:
+        """Return the NIC name in a text such as ``ENO1 MAC address``, or ``fallback``."""
+        stripped = re.sub(r"^[\W_]+|[\W_]+$", "", _MAC_WORDS.sub("", text))
+        if site_nic := self.site_nics.get(text.casefold()) or self.site_nics.get(
+            stripped.casefold()
+        ):
+            return site_nic
+        if dell_match := re.fullmatch(r"NIC\.Embedded\.(\d)-1-1", stripped, re.IGNORECASE):
+            return f"NIC{dell_match[1]}"
+        if stripped.isdecimal() and stripped != text:
+            stripped = f"MAC{stripped}"
+        name = stripped.replace(" ", "") or (text if text.casefold() == "mac" else "mac")
         return name if re.fullmatch(r"[A-Za-z][\w.-]{0,14}", name, re.ASCII) else fallback
 
-    def is_card(self, text: str) -> bool:
-        """Return whether a text names a network card."""
-        name = self.card(text, "?").casefold()
-        return bool(name in self.cards or _KERNEL_NAME.fullmatch(name) or port_number(name))
+    def is_nic(self, text: str) -> bool:
+        """Return whether a text names a NIC of the site, a kernel NIC or a numbered port."""
+        name = self.nic_name(text, "?").casefold()
+        return bool(name in self.site_nics or _KERNEL_NIC_NAME.fullmatch(name) or port_number(name))
 
     def is_about_macs(self, header: str) -> bool:
-        """Return whether a header announces MAC addresses."""
-        general = _key(header) and _ANY_CARD.fullmatch(_key(header))
-        return bool(general or re.search(r"mac(?!h)|hwaddr", _key(header)) or self.is_card(header))
+        """Return whether a header suggests that its column holds MAC addresses."""
+        is_generic = _header_key(header) and _GENERIC_MAC_HEADER.fullmatch(_header_key(header))
+        return bool(
+            is_generic or re.search(r"mac(?!h)|hwaddr", _header_key(header)) or self.is_nic(header)
+        )
 
 
-def read_columns(sheet: Sheet, names: Names) -> tuple[Row, tuple[Column, ...], tuple[Row, ...]]:
-    """Return the header, the columns, and the rows below the header.
+def read_columns(
+    sheet: Sheet, resolver: NameResolver
+) -> tuple[Row, tuple[Column, ...], tuple[Row, ...]]:
+    """Return the header row, the classified columns, and the rows below the header.
 
-    :raises ProblemsError: there is no header, or it can be read in several ways.
+    :raises ProblemsError: the header is missing or ambiguous.
     """
-    header, rows = _header(sheet, names)
+    header, rows = _find_header(sheet, resolver)
     if not rows:
         raise sheet.refusal(
             header.line, "there is no server below this header", "add a line for each"
@@ -191,232 +215,309 @@ def read_columns(sheet: Sheet, names: Names) -> tuple[Row, tuple[Column, ...], t
     for index in range(width):
         values.append([row[index] for row in rows if not cells.is_empty(row[index])])
     columns = [
-        _column(Column(index, header[index]), values[index], names)
+        _classify_column(Column(index, header[index]), values[index], resolver)
         for index in range(width)
         if header[index] or values[index]
     ]
-    if not header.cells:  # only the option says what they are
-        columns = [one if one.rank < 0 else Column(one.index, "") for one in columns]
-    if not any(column.use is Use.MAC and values[column.index] for column in columns):
+    if not header.cells:  # without a header, only --column can classify columns
+        columns = [column if column.rank < 0 else Column(column.index, "") for column in columns]
+    if not any(column.use is ColumnUse.MAC and values[column.index] for column in columns):
         raise sheet.refusal(
             header.line,
             "no column has MAC addresses of NICs",
             "name each column of MAC addresses after its NIC, such as eno1",
         )
-    columns = _by_card(columns, values, names)
-    columns = _one_for_each_use(columns, values, sheet, header.line)
-    has_names = any(column.use is Use.NODE for column in columns)
+    columns = _detect_row_per_nic(columns, values, resolver)
+    columns = _drop_duplicate_uses(columns, values, sheet, header.line)
+    has_node_column = any(column.use is ColumnUse.NODE for column in columns)
     for column in columns:
-        if column.use is Use.MAC and not column.header and column.rank >= 0:
+        if column.use is ColumnUse.MAC and not column.header and column.rank >= 0:
             message = f"{column.label} has MAC addresses, but no header"
             hint = f"name its NIC in this line, or give {column.option('eno1')}"
             raise sheet.refusal(header.line, message, hint)
-        nodes = [one for one in values[column.index] if one.lower() in names.site.nodes]
-        if nodes and not has_names and column.use is Use.IGNORE and column.rank >= 0:
-            message = f"{column.label!r} has names of nodes, such as {nodes[0]}"
+        node_names = [
+            value for value in values[column.index] if value.lower() in resolver.site.nodes
+        ]
+        if (
+            node_names
+            and not has_node_column
+            and column.use is ColumnUse.IGNORE
+            and column.rank >= 0
+        ):
+            message = f"{column.label!r} has names of nodes, such as {node_names[0]}"
             hint = f"give {column.option('node')} or {column.option('ignore')}"
             raise sheet.refusal(header.line, message, hint)
     return header, tuple(columns), rows
 
 
-def _header(sheet: Sheet, names: Names) -> tuple[Row, tuple[Row, ...]]:
-    """Return the header: of the rows above the first MAC address, that with most known words."""
+def _find_header(sheet: Sheet, resolver: NameResolver) -> tuple[Row, tuple[Row, ...]]:
+    """Return the header row, and the data rows below it.
 
-    def is_known(cell: str) -> bool:
-        usual = (words for both in _HEADERS.values() for words in both)
+    The header is the row with the most recognised words above the first MAC address.
+    """
+
+    def is_header_word(cell: str) -> bool:
+        patterns = (
+            pattern for pattern_pair in _HEADER_PATTERNS.values() for pattern in pattern_pair
+        )
         return bool(cell) and (
-            any(re.fullmatch(words, _key(cell)) for words in (*usual, *_OF_CARDS.values()))
-            or _key(cell) in list(Use)
-            or names.is_about_macs(cell)
+            any(
+                re.fullmatch(pattern, _header_key(cell))
+                for pattern in (*patterns, *_PER_NIC_HEADERS.values())
+            )
+            or _header_key(cell) in list(ColumnUse)
+            or resolver.is_about_macs(cell)
         )
 
-    def rank(place: int) -> tuple[int, int, int]:
-        row = rows[place]
-        recognised_count = sum(1 for cell in set(row.cells) if is_known(cell))
+    def header_score(row_index: int) -> tuple[int, int, int]:
+        """Score a row as a header: by recognised cells, then filled cells, then position."""
+        row = rows[row_index]
+        recognised_count = sum(1 for cell in set(row.cells) if is_header_word(cell))
         filled_count = sum(1 for cell in row.cells if cell)
-        return recognised_count, filled_count, -place
+        return recognised_count, filled_count, -row_index
 
     rows = sheet.rows
     if not rows:
         raise sheet.refusal(0, "this list is empty", "give it a header and a line for each server")
-    starts = (
-        place
-        for test in (cells.is_surely_mac, cells.is_mac)
-        for place, row in enumerate(rows)
-        if any(map(test, row.cells))
+    mac_row_indexes = (
+        row_index
+        for is_mac in (cells.is_surely_mac, cells.is_mac)
+        for row_index, row in enumerate(rows)
+        if any(map(is_mac, row.cells))
     )
-    first = next(starts, len(rows))
-    above = [place for place in range(first) if not any(map(cells.is_mac, rows[place].cells))]
-    best = max(above, key=rank, default=None)
+    first_data_row = next(mac_row_indexes, len(rows))
+    candidates = [
+        row_index
+        for row_index in range(first_data_row)
+        if not any(map(cells.is_mac, rows[row_index].cells))
+    ]
+    header_index = max(candidates, key=header_score, default=None)
     # A single unrecognised cell above rows of several cells is a title, not a header.
-    if best is None or (rank(best)[:2] == (0, 1) and len(rows[-1].cells) > 1):
-        if any(names.is_chosen(str(number + 1)) for number in range(len(rows[-1].cells))):
-            return Row(0, ()), rows[first:]
+    if header_index is None or (
+        header_score(header_index)[:2] == (0, 1) and len(rows[-1].cells) > 1
+    ):
+        if any(
+            resolver.is_assigned(str(column_index + 1))
+            for column_index in range(len(rows[-1].cells))
+        ):
+            return Row(0, ()), rows[first_data_row:]
         raise sheet.refusal(
-            rows[min(first, len(rows) - 1)].line,
+            rows[min(first_data_row, len(rows) - 1)].line,
             "the list has no header above this line",
             "add one, such as node,serial,eno1, or number the columns: --column 1=node"
             " --column 2=eno1",
         )
-    header = rows[best]
-    below = best + 1
-    # A header of two rows: "MAC addresses" stands above eno1 and eno2.
-    for upper in (best - 1, best):
-        if upper >= 0 and upper + 1 < first < len(rows):
-            top = rows[upper]
-            low = rows[upper + 1]
-            spans = [
-                cell for i, cell in enumerate(top.cells) if is_known(cell) and low[i] in ("", cell)
+    header = rows[header_index]
+    body_start = header_index + 1
+    # Detect a two-row header, such as "MAC addresses" above eno1 and eno2.
+    for top_index in (header_index - 1, header_index):
+        if top_index >= 0 and top_index + 1 < first_data_row < len(rows):
+            top_row = rows[top_index]
+            bottom_row = rows[top_index + 1]
+            spanning_cells = [
+                cell
+                for i, cell in enumerate(top_row.cells)
+                if is_header_word(cell) and bottom_row[i] in ("", cell)
             ]
-            over_macs = [low[i] for i, cell in enumerate(rows[first].cells) if cells.is_mac(cell)]
-            has_bmc_group = upper < best and any(_BOARD.fullmatch(_key(cell)) for cell in top.cells)
-            if has_bmc_group or (spans and any(map(names.is_card, over_macs))):
-                header = _joined(top, low, names)
-                below = upper + 2
-    # Long lists repeat it on each page.
-    again = [_key(cell) for cell in header.cells if cell]
+            mac_headers = [
+                bottom_row[i]
+                for i, cell in enumerate(rows[first_data_row].cells)
+                if cells.is_mac(cell)
+            ]
+            has_bmc_group = top_index < header_index and any(
+                _BMC_WORD.fullmatch(_header_key(cell)) for cell in top_row.cells
+            )
+            if has_bmc_group or (spanning_cells and any(map(resolver.is_nic, mac_headers))):
+                header = _merge_header_rows(top_row, bottom_row, resolver)
+                body_start = top_index + 2
+    # Drop repetitions of the header, which long lists have on each page.
+    header_keys = [_header_key(cell) for cell in header.cells if cell]
     return header, tuple(
-        row for row in rows[below:] if [_key(cell) for cell in row.cells if cell] != again
+        row
+        for row in rows[body_start:]
+        if [_header_key(cell) for cell in row.cells if cell] != header_keys
     )
 
 
-def _joined(top: Row, low: Row, names: Names) -> Row:
-    """Return a header of two rows as one; what stands below ``iDRAC`` is the board's."""
-    joined = []
+def _merge_header_rows(top_row: Row, bottom_row: Row, resolver: NameResolver) -> Row:
+    """Merge a two-row header; address cells below a BMC name like ``iDRAC`` keep that name."""
+    merged = []
     group = ""
-    for index in range(max(len(top.cells), len(low.cells))):
-        group = top[index] or group
-        of_board = _BOARD.fullmatch(_key(group)) and not names.is_card(low[index])
-        if low[index] and of_board and _MAC_WORDS.sub("", low[index]).strip().lower() in ("", "ip"):
-            joined.append(f"{group} {low[index]}")
+    for index in range(max(len(top_row.cells), len(bottom_row.cells))):
+        group = top_row[index] or group
+        is_bmc_group = _BMC_WORD.fullmatch(_header_key(group)) and not resolver.is_nic(
+            bottom_row[index]
+        )
+        if (
+            bottom_row[index]
+            and is_bmc_group
+            and _MAC_WORDS.sub("", bottom_row[index]).strip().lower() in ("", "ip")
+        ):
+            merged.append(f"{group} {bottom_row[index]}")
         else:
-            joined.append(low[index] or top[index])
-    return Row(low.line, tuple(joined))
+            merged.append(bottom_row[index] or top_row[index])
+    return Row(bottom_row.line, tuple(merged))
 
 
-def _reads(read: Callable[[str], object], values: Iterable[str]) -> bool:
-    """Return whether one of the values at least can be read."""
+def _any_parses(parse: Callable[[str], object], values: Iterable[str]) -> bool:
+    """Return whether ``parse`` accepts at least one of the values."""
     for value in values:
         try:
-            read(value)
+            parse(value)
         except ValueError:
             continue
         return True
     return False
 
 
-def _column(column: Column, values: Sequence[str], names: Names) -> Column:
-    """Decide by the option, or by header and values, what a column is."""
+def _classify_column(column: Column, values: Sequence[str], resolver: NameResolver) -> Column:
+    """Return the column with its use, from ``--column`` or else from header and values."""
     header = column.header
-    key = _key(column.header)
-    card = names.card(header, f"column{column.index + 1}")
-    if chosen := names.chosen(str(column.index + 1), header):
-        use = Use(chosen) if chosen in list(Use) else Use.MAC
-        card = names.cards.get(chosen.casefold(), card)
-        return replace(column, use=use, card=card if use is Use.MAC else "", rank=-1)
-    if key in (Use.NODE, Use.SERIAL, Use.MODEL, Use.BOARD):
-        return replace(column, use=Use(key))
-    for use, both in _HEADERS.items():
-        for rank, words in enumerate(both, 1):
-            if re.fullmatch(words, key):
-                return _if_it_fits(replace(column, use=use, rank=rank), values, names)
-    sure = any(map(cells.is_surely_mac, values))
-    likely = names.is_about_macs(header) or is_board(header)
-    unfilled = names.is_card(header) and not values
-    if not (sure or unfilled or (likely and any(map(cells.may_be_mac, values)))):
-        return _address_column(column, values, names)
-    if is_board(header) and card.casefold() not in names.cards:
+    key = _header_key(column.header)
+    nic = resolver.nic_name(header, f"column{column.index + 1}")
+    if meaning := resolver.assigned_meaning(str(column.index + 1), header):
+        use = ColumnUse(meaning) if meaning in list(ColumnUse) else ColumnUse.MAC
+        nic = resolver.site_nics.get(meaning.casefold(), nic)
+        return replace(column, use=use, nic=nic if use is ColumnUse.MAC else "", rank=-1)
+    if key in (ColumnUse.NODE, ColumnUse.SERIAL, ColumnUse.MODEL, ColumnUse.BMC):
+        return replace(column, use=ColumnUse(key))
+    for use, pattern_pair in _HEADER_PATTERNS.items():
+        for rank, pattern in enumerate(pattern_pair, 1):
+            if re.fullmatch(pattern, key):
+                return _ignore_if_values_differ(
+                    replace(column, use=use, rank=rank), values, resolver
+                )
+    has_clear_macs = any(map(cells.is_surely_mac, values))
+    header_suggests_macs = resolver.is_about_macs(header) or is_bmc_name(header)
+    is_empty_nic_column = resolver.is_nic(header) and not values
+    if not (
+        has_clear_macs
+        or is_empty_nic_column
+        or (header_suggests_macs and any(map(cells.may_be_mac, values)))
+    ):
+        return _classify_address_column(column, values, resolver)
+    if is_bmc_name(header) and nic.casefold() not in resolver.site_nics:
         return replace(column, why="MAC address of the BMC")
-    return replace(column, use=Use.MAC, card=card)
+    return replace(column, use=ColumnUse.MAC, nic=nic)
 
 
-def _if_it_fits(column: Column, values: Sequence[str], names: Names) -> Column:
-    """Leave out a column whose header has several meanings, if its values have another."""
-    why = ""
+def _ignore_if_values_differ(
+    column: Column, values: Sequence[str], resolver: NameResolver
+) -> Column:
+    """Mark a column as ignored if it is empty, or its values do not suit its header."""
+    reason = ""
     if not values:
-        why = "empty"
-    elif column.use is Use.ROLE and not _reads(cells.read_roles, values):
-        why = "no role of b2ct"
-    elif column.use is Use.NODE and column.rank > 1:
-        fits = _reads(lambda value: cells.read_node(value, names.site.site.domain), values)
-        why = "" if fits else "no host names"
-    return replace(column, use=Use.IGNORE, why=why) if why else column
+        reason = "empty"
+    elif column.use is ColumnUse.ROLE and not _any_parses(cells.read_roles, values):
+        reason = "no role of b2ct"
+    elif column.use is ColumnUse.NODE and column.rank > 1:
+        has_host_names = _any_parses(
+            lambda value: cells.read_node(value, resolver.site.site.domain), values
+        )
+        reason = "" if has_host_names else "no host names"
+    return replace(column, use=ColumnUse.IGNORE, why=reason) if reason else column
 
 
-def _address_column(column: Column, values: Sequence[str], names: Names) -> Column:
-    """Take addresses of the node or its board, but not its gateway or the board's password."""
-    words = _words(column.header)
-    rest = {word for word in words if not _IP_WORDS.fullmatch(word)}
-    has_addresses = _reads(cells.read_addresses, values)
-    if values and is_board(column.header) and not rest & set(names.site.networks):
-        plain = all(_BOARD.fullmatch(word) or word in ("host", "name", "hostname") for word in rest)
-        if plain:
-            return replace(column, use=Use.BOARD, rank=1 if has_addresses else 2, has_boards=True)
-    own = {"primary", "host", "node", "server", "os", "static", *names.cards}
-    own |= {word for network in names.site.networks for word in _words(network)}
-    if words and rest <= own and (has_addresses or (values and "ip" in words)):
-        return replace(column, use=Use.ADDRESS)
+def _classify_address_column(
+    column: Column, values: Sequence[str], resolver: NameResolver
+) -> Column:
+    """Classify a column of node or BMC addresses, but not of gateways or BMC passwords."""
+    header_words = _split_words(column.header)
+    qualifiers = {word for word in header_words if not _IP_WORDS.fullmatch(word)}
+    has_addresses = _any_parses(cells.read_addresses, values)
+    if values and is_bmc_name(column.header) and not qualifiers & set(resolver.site.networks):
+        is_bmc_address = all(
+            _BMC_WORD.fullmatch(word) or word in ("host", "name", "hostname") for word in qualifiers
+        )
+        if is_bmc_address:
+            return replace(column, use=ColumnUse.BMC, rank=1 if has_addresses else 2, has_bmcs=True)
+    node_qualifiers = {"primary", "host", "node", "server", "os", "static", *resolver.site_nics}
+    node_qualifiers |= {
+        word for network in resolver.site.networks for word in _split_words(network)
+    }
+    if (
+        header_words
+        and qualifiers <= node_qualifiers
+        and (has_addresses or (values and "ip" in header_words))
+    ):
+        return replace(column, use=ColumnUse.ADDRESS)
     return column
 
 
-def _by_card(columns: list[Column], values: Sequence[Sequence[str]], names: Names) -> list[Column]:
-    """Recognise a list with a row for each card: a column names what the MAC addresses are of."""
-    macs = [column for column in columns if column.use is Use.MAC]
-    if primary := [column for column in macs if _key(column.card) == "primary"]:
-        # NetBox lists all MAC addresses of an interface, too.
-        every = [column for column in macs if _key(column.header) == "macaddresses"]
-        why = f"{primary[0].label!r} is taken"
-        columns = [replace(c, use=Use.IGNORE, why=why) if c in every else c for c in columns]
-        macs = [column for column in macs if column not in every]
-    if len(macs) != 1:
+def _detect_row_per_nic(
+    columns: list[Column], values: Sequence[Sequence[str]], resolver: NameResolver
+) -> list[Column]:
+    """Reclassify the columns if the list has one row per NIC, with a column of NIC names."""
+    mac_columns = [column for column in columns if column.use is ColumnUse.MAC]
+    if primary_columns := [
+        column for column in mac_columns if _header_key(column.nic) == "primary"
+    ]:
+        # NetBox also exports all MAC addresses of an interface; use only the primary one.
+        all_macs_columns = [
+            column for column in mac_columns if _header_key(column.header) == "macaddresses"
+        ]
+        reason = f"{primary_columns[0].label!r} is taken"
+        columns = [
+            replace(column, use=ColumnUse.IGNORE, why=reason)
+            if column in all_macs_columns
+            else column
+            for column in columns
+        ]
+        mac_columns = [column for column in mac_columns if column not in all_macs_columns]
+    if len(mac_columns) != 1:
         return columns
 
     def holds_nic_names(column: Column) -> bool:
-        if not re.fullmatch(_OF_CARDS[Use.CARD], _key(column.header)) or column.rank < 0:
+        if (
+            not re.fullmatch(_PER_NIC_HEADERS[ColumnUse.NIC], _header_key(column.header))
+            or column.rank < 0
+        ):
             return False
-        return names_no_card(macs[0].card) and any(
-            names.is_card(value) or names.is_chosen(value) or _BOARD.fullmatch(_key(value))
+        return is_generic_nic_name(mac_columns[0].nic) and any(
+            resolver.is_nic(value)
+            or resolver.is_assigned(value)
+            or _BMC_WORD.fullmatch(_header_key(value))
             for value in values[column.index]
         )
 
-    found = [column for column in columns if column.use is Use.CARD]
-    if not found:
-        found = [column for column in columns if holds_nic_names(column)]
+    nic_name_columns = [column for column in columns if column.use is ColumnUse.NIC]
+    if not nic_name_columns:
+        nic_name_columns = [column for column in columns if holds_nic_names(column)]
 
-    def decided(column: Column) -> Column:
-        if column in found:
-            return replace(column, use=Use.CARD, rank=min(column.rank, 0))
-        for use, words in _OF_CARDS.items():
+    def reclassify(column: Column) -> Column:
+        if column in nic_name_columns:
+            return replace(column, use=ColumnUse.NIC, rank=min(column.rank, 0))
+        for use, pattern in _PER_NIC_HEADERS.items():
             if (
-                use is not Use.CARD
+                use is not ColumnUse.NIC
                 and column.rank >= 0
-                and re.fullmatch(words, _key(column.header))
+                and re.fullmatch(pattern, _header_key(column.header))
             ):
                 return replace(column, use=use)
-        return replace(column, card="")
+        return replace(column, nic="")
 
-    return [decided(column) for column in columns] if found else columns
+    return [reclassify(column) for column in columns] if nic_name_columns else columns
 
 
-def _one_for_each_use(
+def _drop_duplicate_uses(
     columns: list[Column], values: Sequence[Sequence[str]], sheet: Sheet, line: int
 ) -> list[Column]:
-    """Of several columns for the same, keep the one with the plainest header; refuse a tie."""
-    taken: dict[tuple[Use, str], Column] = {}
-    decided = []
+    """Keep only the best-ranked column for each use; fail on a tie with different values."""
+    best_by_use: dict[tuple[ColumnUse, str], Column] = {}
+    result = []
     for column in sorted(columns, key=lambda column: column.rank):
-        first = taken.setdefault((column.use, column.card), column)
-        if first is column or column.use in (Use.IGNORE, Use.ADDRESS):
-            decided.append(column)
+        best = best_by_use.setdefault((column.use, column.nic), column)
+        if best is column or column.use in (ColumnUse.IGNORE, ColumnUse.ADDRESS):
+            result.append(column)
             continue
-        # No node gets an address of either column of boards, and one is enough for a comment.
-        tie = first.rank == column.rank and column.use is not Use.BOARD
-        if tie and values[column.index] and values[first.index] != values[column.index]:
+        # BMC columns may tie: the addresses of both are reserved, and one is enough for a comment.
+        is_tie = best.rank == column.rank and column.use is not ColumnUse.BMC
+        if is_tie and values[column.index] and values[best.index] != values[column.index]:
             raise sheet.refusal(
                 line,
-                f"column {first.index + 1} ({first.header}) and column {column.index + 1}"
-                f" ({column.header}) can both be the {column.card or column.use}",
+                f"column {best.index + 1} ({best.header}) and column {column.index + 1}"
+                f" ({column.header}) can both be the {column.nic or column.use}",
                 f"say what one of them is, such as --column {column.index + 1}=ignore",
             )
-        decided.append(replace(column, use=Use.IGNORE, card="", why=f"{first.label!r} is taken"))
-    return sorted(decided, key=lambda column: column.index)
+        result.append(replace(column, use=ColumnUse.IGNORE, nic="", why=f"{best.label!r} is taken"))
+    return sorted(result, key=lambda column: column.index)

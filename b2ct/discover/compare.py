@@ -1,4 +1,4 @@
-"""Find out which recorded servers a site knows, and whose network cards have been replaced."""
+"""Match recorded servers with the nodes of a site, and detect replaced NICs."""
 
 from __future__ import annotations
 
@@ -10,17 +10,17 @@ from b2ct.discover.record import ServerRecord
 from b2ct.errors import Problem, ProblemsError
 from b2ct.model import Site
 
-#: Whether a server with the serial number of a node, but with other cards, is that node; None if
-#: nobody can say.
+#: Decides whether a server with a node's serial number but different NICs is that node; returns
+#: None if there is nobody to ask.
 IsNode = Callable[[ServerRecord, str], bool | None]
 
 
 @dataclass(frozen=True)
 class Finding:
-    """A recorded server. ``node`` is the node of the site that it is; None for a new server.
+    """A recorded server, and the ``node`` that it matches; None for a new server.
 
-    ``changed`` has those of the node's cards whose MAC address this server lacks: the address in
-    the site file, and that of the server's card of the same name (None without one).
+    ``changed`` has the node's NICs whose MAC address the server lacks. Each maps to the address in
+    site.yml, and that of the server's NIC of the same name (None if it has none).
     """
 
     record: ServerRecord
@@ -30,7 +30,7 @@ class Finding:
 
 @dataclass(frozen=True)
 class Comparison:
-    """The recorded servers, and the serial numbers that several have, which no node may have."""
+    """The finding for each server, and the duplicate serial numbers, which no node may use."""
 
     findings: tuple[Finding, ...]
     shared: frozenset[str]
@@ -40,21 +40,22 @@ def compare(
     site: Site,
     records: Sequence[ServerRecord],
     *,
-    shared: Collection[str],
-    names: Mapping[int, str],
+    shared_serials: Collection[str],
+    assigned_names: Mapping[int, str],
     is_node: IsNode,
 ) -> Comparison:
-    """Look up each server in the site by its MAC addresses and its serial number.
+    """Match each server with a node of the site, by MAC addresses and serial number.
 
-    :param shared: the serial numbers of which it is known that several servers have them.
-    :param names: the nodes that servers shall be, by number.
-    :raises ProblemsError: each server that would be several nodes, or may be one.
+    ``shared_serials`` are the serial numbers already known to belong to several servers.
+    ``assigned_names`` maps server numbers to the node names given with ``--node``.
+
+    :raises ProblemsError: for each server that matches several nodes, or whose match is uncertain.
     """
-    lookup = _Lookup(site, records, shared, names, is_node)
+    matcher = _NodeMatcher(site, records, shared_serials, assigned_names, is_node)
     findings = []
-    problems = lookup.problems
+    problems = matcher.problems
     for record in records:
-        nodes = lookup.nodes(record)
+        nodes = matcher.matching_nodes(record)
         if len(nodes) > 1:
             message = f"its MAC addresses and serial number are those of {', '.join(sorted(nodes))}"
             hint = (
@@ -70,74 +71,85 @@ def compare(
         else:
             (name,) = nodes
             changed = {
-                card: (mac, record.macs.get(card))
-                for card, mac in site.nodes[name].macs.items()
+                nic: (mac, record.macs.get(nic))
+                for nic, mac in site.nodes[name].macs.items()
                 if mac not in record.macs.values()
             }
             findings.append(Finding(record, name, changed))
     if problems:
         raise ProblemsError(problems)
-    return Comparison(tuple(findings), frozenset(lookup.shared))
+    return Comparison(tuple(findings), frozenset(matcher.shared))
 
 
-class _Lookup:
-    """Finds the nodes that a server would be, and learns which serial numbers are shared."""
+class _NodeMatcher:
+    """Finds the nodes that match a server, and collects the serial numbers that servers share."""
 
     def __init__(
         self,
         site: Site,
         records: Sequence[ServerRecord],
-        shared: Collection[str],
-        names: Mapping[int, str],
+        shared_serials: Collection[str],
+        assigned_names: Mapping[int, str],
         is_node: IsNode,
     ) -> None:
         self._site = site
         self._is_node = is_node
-        self._by_mac = {mac: n for n, node in site.nodes.items() for mac in node.macs.values()}
-        self._by_serial = {node.serial: n for n, node in site.nodes.items() if node.serial}
-        self._names = {one.number: names.get(one.number) or one.node for one in records}
-        self._found = {name for record in records for name in self._by_cards(record)}
+        self._node_by_mac = {
+            mac: node_name for node_name, node in site.nodes.items() for mac in node.macs.values()
+        }
+        self._node_by_serial = {
+            node.serial: node_name for node_name, node in site.nodes.items() if node.serial
+        }
+        self._name_by_number = {
+            record.number: assigned_names.get(record.number) or record.node for record in records
+        }
+        self._matched_nodes = {name for record in records for name in self._nodes_by_macs(record)}
         counts = Counter(record.usable_serial for record in records if record.usable_serial)
-        self.shared = {*shared, *(serial for serial, count in counts.items() if count > 1)}
+        self.shared = {*shared_serials, *(serial for serial, count in counts.items() if count > 1)}
         self.problems: list[Problem] = []
 
-    def _by_cards(self, record: ServerRecord) -> set[str]:
-        return {self._by_mac[mac] for mac in record.macs.values() if mac in self._by_mac}
+    def _nodes_by_macs(self, record: ServerRecord) -> set[str]:
+        """Return the nodes that have one of the server's MAC addresses."""
+        return {self._node_by_mac[mac] for mac in record.macs.values() if mac in self._node_by_mac}
 
-    def nodes(self, record: ServerRecord) -> set[str]:
-        """Return the nodes with one of the server's cards, or with its own serial number."""
-        nodes = self._by_cards(record)
-        owner = self._by_serial.get(record.serial)
-        if owner is None:
+    def matching_nodes(self, record: ServerRecord) -> set[str]:
+        """Return the nodes that match a server by MAC address, or by a unique serial number."""
+        nodes = self._nodes_by_macs(record)
+        serial_owner = self._node_by_serial.get(record.serial)
+        if serial_owner is None:
             return nodes
-        if not nodes and self._site.nodes[owner].macs:
-            return {owner} if self._has_new_cards(record, owner) else set()
+        if not nodes and self._site.nodes[serial_owner].macs:
+            return {serial_owner} if self._is_node_with_new_nics(record, serial_owner) else set()
         if record.serial not in self.shared:
-            return {*nodes, owner}
-        if not nodes and owner not in self._names.values():
-            self._ask_for_name(record, owner, "which other servers have, too")
+            return {*nodes, serial_owner}
+        if not nodes and serial_owner not in self._name_by_number.values():
+            self._report_ambiguity(record, serial_owner, "which other servers have, too")
         return nodes
 
-    def _has_new_cards(self, record: ServerRecord, owner: str) -> bool:
-        """Return whether a server is the node whose serial number it has, or a further one."""
-        name = self._names[record.number]
-        same: bool | None
-        if owner in self._found:
-            same = False
-        elif name:
-            same = name == owner
+    def _is_node_with_new_nics(self, record: ServerRecord, serial_owner: str) -> bool:
+        """Return whether a server with a node's serial number but other NICs is that node.
+
+        If it is a different server, the serial number is recorded as shared.
+        """
+        assigned_name = self._name_by_number[record.number]
+        is_same_node: bool | None
+        if serial_owner in self._matched_nodes:
+            is_same_node = False
+        elif assigned_name:
+            is_same_node = assigned_name == serial_owner
         else:
-            same = self._is_node(record, owner)
-        if same is None:
-            self._ask_for_name(record, owner, "but none of its NICs")
-        elif same:
-            self._found.add(owner)
+            is_same_node = self._is_node(record, serial_owner)
+        if is_same_node is None:
+            self._report_ambiguity(record, serial_owner, "but none of its NICs")
+        elif is_same_node:
+            self._matched_nodes.add(serial_owner)
         else:
             self.shared.add(record.serial)
-        return bool(same)
+        return bool(is_same_node)
 
-    def _ask_for_name(self, record: ServerRecord, node: str, doubt: str) -> None:
-        message = f"it has the serial number of {node}, {record.serial}, {doubt}"
+    def _report_ambiguity(self, record: ServerRecord, node: str, reason: str) -> None:
+        """Record a problem that tells the admin to identify the server with ``--node``."""
+        message = f"it has the serial number of {node}, {record.serial}, {reason}"
         hint = (
             f"if it is {node}, add --node {record.number}={node}; if it is a further server, as in"
             f" a chassis with several, give it a new name with --node {record.number}=NAME"

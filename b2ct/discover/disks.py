@@ -1,4 +1,4 @@
-"""Choose disks from the record of a server as the installer will choose them on the server."""
+"""Predict from a server's record which disks the installer will choose on that server."""
 
 from __future__ import annotations
 
@@ -12,108 +12,116 @@ from b2ct.model import Disk, DiskType
 from b2ct.model.nodes.storage import DRIVE_SERIAL, Drive
 from b2ct.new.disk import disk_lines
 
-#: The installer's doubts that a server's own drive bays and RAID controllers raise, too.
-_USUALLY_OWN: Final = ("it is seen over a SAS expander", "it calls itself removable")
+#: Reasons for suspecting a shared disk that also apply to internal drive bays and RAID controllers.
+_INTERNAL_DISK_REASONS: Final = ("it is seen over a SAS expander", "it calls itself removable")
 
 
-def matches(one: RecordedDisk, drive: Drive) -> bool:
-    """Return whether a selector describes a disk, whether or not the installer may use that."""
+def matches_drive(recorded: RecordedDisk, drive: Drive) -> bool:
+    """Return whether a drive selector matches a disk, even one the installer may not use."""
     if drive.rule is None:
-        return one.by_path == drive.by_path or one.serial == drive.serial
+        return recorded.by_path == drive.by_path or recorded.serial == drive.serial
     return (
-        drive.rule.type in (DiskType.ANY, one.type)
-        and one.size >= (drive.rule.min_size or 0)
-        and (drive.rule.max_size is None or one.size <= drive.rule.max_size)
+        drive.rule.type in (DiskType.ANY, recorded.type)
+        and recorded.size >= (drive.rule.min_size or 0)
+        and (drive.rule.max_size is None or recorded.size <= drive.rule.max_size)
     )
 
 
-def is_general(disk: Disk | None) -> bool:
-    """Return whether a selector can hold for several servers: it names no drive of one."""
+def is_generic_selector(disk: Disk | None) -> bool:
+    """Return whether a selector suits several servers: it uses only rules or ``by_path``."""
     return disk is not None and all(drive.rule or drive.by_path for drive in disk.drives)
 
 
-def finds(record: ServerRecord, disk: Disk, others: Iterable[Disk] = (), least: int = 0) -> bool:
-    """Return whether the installer finds the disks of a selector, as far as the record tells.
+def installer_finds(
+    record: ServerRecord, disk: Disk, other_selectors: Iterable[Disk] = (), min_size: int = 0
+) -> bool:
+    """Return whether the installer will find a selector's disks, as far as the record shows.
 
-    :param others: the node's other selectors; a rule leaves out the disks that they name.
-    :param least: each disk must be larger than this.
+    ``other_selectors`` are the node's other selectors: a rule skips the disks that they name. Each
+    disk must be larger than ``min_size`` bytes.
     """
-    drives = [drive for one in (disk, *others) for drive in one.drives]
+    drives = [drive for disk_selector in (disk, *other_selectors) for drive in disk_selector.drives]
     if not record.disks:
         return True
-    named = [
-        one
-        for one in record.disks
-        if any(not drive.rule and matches(one, drive) for drive in drives)
+    named_disks = [
+        recorded
+        for recorded in record.disks
+        if any(not drive.rule and matches_drive(recorded, drive) for drive in drives)
     ]
-    unnamed = [one for one in record.own_disks if one not in named]
-    # A record has no names below /dev/disk/by-id, and kernel names change.
-    unknown = sum(1 for drive in drives if drive.by_id or drive.device)
+    unnamed_disks = [recorded for recorded in record.own_disks if recorded not in named_disks]
+    # These drives cannot be matched: a record has no /dev/disk/by-id names, and kernel names
+    # change.
+    unmatchable_count = sum(1 for drive in drives if drive.by_id or drive.device)
     for drive in disk.drives:
         if drive.by_id or drive.device:
             continue
         candidates: Sequence[RecordedDisk]
         if drive.rule:
-            candidates = unnamed
+            candidates = unnamed_disks
         elif drive.serial:
             candidates = record.disks
         else:
             candidates = record.own_disks
-        hits = [recorded for recorded in candidates if matches(recorded, drive)]
-        count = disk.drives.count(drive)
-        spare = unknown if drive.rule else 0
-        if len(hits) > count + spare:
+        matching = [recorded for recorded in candidates if matches_drive(recorded, drive)]
+        needed_count = disk.drives.count(drive)
+        allowed_extra = unmatchable_count if drive.rule else 0
+        if len(matching) > needed_count + allowed_extra:
             return False
-        large_enough = [recorded for recorded in hits if recorded.size > least]
-        if len(large_enough) < count:
+        large_enough = [recorded for recorded in matching if recorded.size > min_size]
+        if len(large_enough) < needed_count:
             return False
     return True
 
 
-def nameable(
-    record: ServerRecord, servers: Iterable[ServerRecord], taken: Iterable[Disk]
+def nameable_disks(
+    record: ServerRecord, servers: Iterable[ServerRecord], used_selectors: Iterable[Disk]
 ) -> list[RecordedDisk]:
-    """Return the disks that the installer uses only if they are named, and that can be named.
+    """Return the possibly shared disks that can be selected by their serial number.
 
-    A disk that another server or node has, too, is not this one's own.
+    The installer uses such a disk only if site.yml names it. A serial number that another server or
+    node also has is excluded, because that disk is not this server's own.
     """
-    serials = [one.serial for server in servers for one in server.disks]
-    serials += [drive.serial for disk in taken for drive in disk.drives if drive.serial]
+    serials = [recorded.serial for server in servers for recorded in server.disks]
+    serials += [drive.serial for disk in used_selectors for drive in disk.drives if drive.serial]
     return [
-        one
-        for one in record.disks
-        if one.shared and serials.count(one.serial) == 1 and re.fullmatch(DRIVE_SERIAL, one.serial)
+        recorded
+        for recorded in record.disks
+        if recorded.shared
+        and serials.count(recorded.serial) == 1
+        and re.fullmatch(DRIVE_SERIAL, recorded.serial)
     ]
 
 
-def is_usually_own(one: RecordedDisk) -> bool:
-    """Return whether the installer's doubt about a disk is one that internal disks raise."""
-    return one.shared in _USUALLY_OWN
+def is_probably_internal(recorded: RecordedDisk) -> bool:
+    """Return whether a disk seems shared only for a reason common to internal disks."""
+    return recorded.shared in _INTERNAL_DISK_REASONS
 
 
-def kind_of(one: RecordedDisk) -> str:
-    """Return type and size, as ``--disk`` takes them."""
-    return f"{one.type} {one.size / 10**9:.0f}GB"
+def type_and_size(recorded: RecordedDisk) -> str:
+    """Return a disk's type and size in the syntax of ``--disk``, such as ``ssd 480GB``."""
+    return f"{recorded.type} {recorded.size / 10**9:.0f}GB"
 
 
-def described(one: RecordedDisk) -> str:
-    """Return a disk for a question or a message."""
-    doubt = f" ({one.shared})" if one.shared else ""
-    return f"{kind_of(one)}, serial: {one.serial or 'unknown'}{doubt}"
+def describe_disk(recorded: RecordedDisk) -> str:
+    """Return a disk's type, size and serial number, for a prompt or a message."""
+    shared_note = f" ({recorded.shared})" if recorded.shared else ""
+    return f"{type_and_size(recorded)}, serial: {recorded.serial or 'unknown'}{shared_note}"
 
 
-def selector(text: str, like: Disk | None) -> dict[str, Any]:
-    """Return the selector for disks described as in ``--disk``, with the RAID of ``like``."""
+def parse_selector(text: str, model_disk: Disk | None) -> dict[str, Any]:
+    """Parse a ``--disk`` value into a disk selector, with the RAID level of ``model_disk``."""
     data: dict[str, Any] = parse("\n".join(disk_lines(text)), "disk").data
-    if like is not None and like.raid is not None:
-        data = {"raid": like.raid, **data, "count": len(like.drives)}
+    if model_disk is not None and model_disk.raid is not None:
+        data = {"raid": model_disk.raid, **data, "count": len(model_disk.drives)}
     return data
 
 
-def by_key(key: str, disks: Sequence[RecordedDisk], like: Disk | None) -> Mapping[str, Any]:
-    """Return the selector that names these disks by ``serial`` or ``by_path``."""
-    names = [{key: getattr(one, key)} for one in disks]
-    size = f"{min(one.size for one in disks) / 10**9:.0f}GB"
-    if like is None or like.raid is None:
-        return {**names[0], "size": size}
-    return {"raid": like.raid, "members": names, "size": size}
+def selector_naming(
+    key: str, disks: Sequence[RecordedDisk], model_disk: Disk | None
+) -> Mapping[str, Any]:
+    """Return a selector that names the disks by ``key``: ``serial`` or ``by_path``."""
+    members = [{key: getattr(recorded, key)} for recorded in disks]
+    size = f"{min(recorded.size for recorded in disks) / 10**9:.0f}GB"
+    if model_disk is None or model_disk.raid is None:
+        return {**members[0], "size": size}
+    return {"raid": model_disk.raid, "members": members, "size": size}

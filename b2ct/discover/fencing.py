@@ -1,4 +1,4 @@
-"""The fence devices and the BMC of a new node: those of the copied node, at its own address."""
+"""Derive a new node's fence devices and BMC settings from the node that it copies."""
 
 from __future__ import annotations
 
@@ -17,18 +17,18 @@ from b2ct.model import BOARD_AGENTS, FenceDevice, Node, ResolvedNode, Role, Site
 from b2ct.model.clusters.cluster import SBD_AGENT
 from b2ct.model.nodes.fencing import NODE_PLACEHOLDER, PLUG_OPTIONS
 
-#: Options that choose one server behind a device that several share.
+#: The fence agent options that select one server behind a shared device, such as a PDU.
 _OUTLET_OPTIONS: Final = frozenset({*PLUG_OPTIONS, "target", "uuid"})
-#: It has a dot or a digit, unlike the "none" or "DHCP" of a list.
+#: A host name must have a dot or a digit, unlike "none" or "DHCP" in a server list.
 _HOST_NAME: Final = re.compile(r"(?=.*[.\d])[a-z](?:[a-z0-9.-]*[a-z0-9])?")
 
 
 def bmc_host(text: str) -> str:
-    """Return the address or name in what a list or record says of a BMC; empty without one."""
+    """Extract the IP address or host name from a BMC cell or record; empty if there is none."""
     text = text.strip()
     with contextlib.suppress(ValueError):
         address = ip_address(text.partition("/")[0])
-        # A BMC that has no address reports this one.
+        # A BMC without an address reports the unspecified address, 0.0.0.0 or ::.
         return "" if address.is_unspecified else str(address)
     try:
         host = urlsplit(text if "//" in text else f"//{text}").hostname or ""
@@ -37,48 +37,57 @@ def bmc_host(text: str) -> str:
     return host if _HOST_NAME.fullmatch(host) else str(next(addresses_in(host), ""))
 
 
-def fenced_at(node: ResolvedNode) -> list[str]:
+def fence_bmc_hosts(node: ResolvedNode) -> list[str]:
     """Return the addresses or names of the BMCs among a node's fence devices."""
     bmcs = [device for device in node.fence if device.agent in BOARD_AGENTS]
     return [normalize_address(device.options["ip"]) for device in bmcs if "ip" in device.options]
 
 
 def has_other_bmc(node: ResolvedNode, server: ServerRecord) -> bool:
-    """Return whether the addresses show that fencing the node would switch off another server."""
-    known = _bmc_addresses(node)
+    """Return whether the node's fence devices point to a BMC other than this server's."""
+    fence_ips = _fence_bmc_ips(node)
     bmc = bmc_host(server.board)
-    return bool(known) and any(addresses_in(bmc)) and bmc not in known
+    return bool(fence_ips) and any(addresses_in(bmc)) and bmc not in fence_ips
 
 
-def _bmc_addresses(node: ResolvedNode) -> list[str]:
-    return [str(address) for host in fenced_at(node) for address in addresses_in(host)]
+def _fence_bmc_ips(node: ResolvedNode) -> list[str]:
+    """Return the IP addresses, but not the host names, of the BMCs that fence a node."""
+    return [str(address) for host in fence_bmc_hosts(node) for address in addresses_in(host)]
 
 
 def must_be_fenced(site: Site, roles: tuple[Role, ...]) -> bool:
-    """Return whether a new node becomes a member of the cluster or the SAN."""
+    """Return whether a new node with these roles joins the cluster, and so needs fencing."""
     has_named_members = site.cluster is not None and bool(site.cluster.nodes)
     return Role.HYPERVISOR in roles and bool(site.cluster_nodes) and not has_named_members
 
 
-def fence_devices(site: Site, like: str, name: str, bmc: str) -> tuple[FenceDevice, ...]:
-    """Return the copied node's fencing levels, without those that are not known for the new one.
+def fence_devices(
+    site: Site, copied_node: str, node_name: str, bmc: str
+) -> tuple[FenceDevice, ...]:
+    """Return the copied node's fence devices, adapted for the new node ``node_name``.
 
-    :param bmc: address or name of the new server's BMC; empty if it is not known.
+    A fencing level is dropped if one of its devices cannot be adapted. ``bmc`` is the address or
+    name of the new server's BMC; empty if unknown.
     """
     levels: list[list[FenceDevice | None]] = []
-    for device in merged_hardware(site, site.nodes[like]).fence:
+    for device in merged_hardware(site, site.nodes[copied_node]).fence:
         if not device.with_previous:
             levels.append([])
-        levels[-1].append(_adapted(device, site, like, name, bmc))
+        levels[-1].append(_adapt_device(device, site, copied_node, node_name, bmc))
     complete_levels = [level for level in levels if all(level)]
     return tuple(device for level in complete_levels for device in level if device)
 
 
-def _adapted(device: FenceDevice, site: Site, like: str, name: str, bmc: str) -> FenceDevice | None:
-    """Return the device for the new node; None if it might switch off another server."""
-    if device.agent == SBD_AGENT or _is_shared(device, site):
+def _adapt_device(
+    device: FenceDevice, site: Site, copied_node: str, node_name: str, bmc: str
+) -> FenceDevice | None:
+    """Return a fence device adapted to the new node; None if it might fence another server."""
+    if device.agent == SBD_AGENT or _works_for_any_node(device, site):
         return device
-    options = {key: _renamed(value, like, name) for key, value in device.options.items()}
+    options = {
+        key: _replace_node_name(value, copied_node, node_name)
+        for key, value in device.options.items()
+    }
     outlets = _OUTLET_OPTIONS & options.keys()
     if any(options[key] == device.options[key] for key in outlets):
         return None
@@ -89,10 +98,10 @@ def _adapted(device: FenceDevice, site: Site, like: str, name: str, bmc: str) ->
     return device.model_copy(update={"options": options})
 
 
-def _is_shared(device: FenceDevice, site: Site) -> bool:
-    """Return whether a device finds its server by the node's name, so that any node can have it."""
-    naming = [device.options.get(key, "") for key in ("ip", "ipaddr", *_OUTLET_OPTIONS)]
-    if any(NODE_PLACEHOLDER in str(value) for value in naming):
+def _works_for_any_node(device: FenceDevice, site: Site) -> bool:
+    """Return whether a fence device finds its server by node name, and so suits any node."""
+    target_options = [device.options.get(key, "") for key in ("ip", "ipaddr", *_OUTLET_OPTIONS)]
+    if any(NODE_PLACEHOLDER in str(value) for value in target_options):
         return True
     if device.agent in BOARD_AGENTS or _OUTLET_OPTIONS & device.options.keys():
         return False
@@ -102,19 +111,22 @@ def _is_shared(device: FenceDevice, site: Site) -> bool:
     return len(nodes_with_device) > 1
 
 
-def _renamed(value: Any, like: str, name: str) -> Any:  # noqa: ANN401 - an option's value
-    """Return ``bmc-node3`` for ``bmc-node2``."""
+def _replace_node_name(value: Any, copied_node: str, node_name: str) -> Any:  # noqa: ANN401 - an option's value
+    """Replace the copied node's name in an option value: ``bmc-node2`` becomes ``bmc-node3``."""
     if not isinstance(value, str):
         return value
-    return re.sub(rf"(?<![A-Za-z0-9]){re.escape(like)}(?![A-Za-z0-9])", name, value)
+    return re.sub(rf"(?<![A-Za-z0-9]){re.escape(copied_node)}(?![A-Za-z0-9])", node_name, value)
 
 
-def board_settings(like: Node, bmc: str) -> dict[str, Any]:
-    """Return a node's own ``board`` for another server: the fingerprint is not that one's."""
-    if like.board is None:
+def bmc_settings(copied_node: Node, bmc: str) -> dict[str, Any]:
+    """Return the copied node's BMC settings for another server, without the fingerprint.
+
+    The result is empty if the settings need the new BMC's address, and that is unknown.
+    """
+    if copied_node.board is None:
         return {}
-    settings = like.board.model_dump(exclude_none=True, exclude={"fingerprint"})
-    if like.board.url and NODE_PLACEHOLDER not in like.board.url:
+    settings = copied_node.board.model_dump(exclude_none=True, exclude={"fingerprint"})
+    if copied_node.board.url and NODE_PLACEHOLDER not in copied_node.board.url:
         if not bmc:
             return {}
         settings["url"] = f"https://[{bmc}]" if ":" in bmc else f"https://{bmc}"
@@ -122,32 +134,32 @@ def board_settings(like: Node, bmc: str) -> dict[str, Any]:
 
 
 def fencing_notes(
-    before: Site, after: Site, servers: Mapping[str, ServerRecord], file: str
+    old_site: Site, new_site: Site, servers: Mapping[str, ServerRecord], file: str
 ) -> Iterator[Note]:
-    """Yield what the admin must still do about the fencing and the SAN of these nodes."""
-    for name, server in servers.items():
-        node = after.resolved[name]
+    """Yield notes on the fencing and cluster membership that the admin must still set up."""
+    for node_name, server in servers.items():
+        node = new_site.resolved[node_name]
         bmc = bmc_host(server.board)
-        known = _bmc_addresses(node)
+        fence_ips = _fence_bmc_ips(node)
         if has_other_bmc(node, server):
-            message = f"{name} is fenced at {known[0]}, but its server's BMC is {bmc}"
+            message = f"{node_name} is fenced at {fence_ips[0]}, but its server's BMC is {bmc}"
             yield Note(file, 0, message, "correct its fence:, or it switches off another server")
-        elif known and not bmc and not server.node:
-            message = f"{name} is fenced at {known[0]}, but its server's BMC is not known"
+        elif fence_ips and not bmc and not server.node:
+            message = f"{node_name} is fenced at {fence_ips[0]}, but its server's BMC is not known"
             hint = f"make sure that it is the same, or give --board {server.number}=ADDRESS"
             yield Note(file, 0, message, hint)
-        if name not in before.nodes:
-            for agent in _missing_agents(node, before):
-                message = f"{name} has no {agent}, unlike the other nodes of its roles"
+        if node_name not in old_site.nodes:
+            for agent in _missing_agents(node, old_site):
+                message = f"{node_name} has no {agent}, unlike the other nodes of its roles"
                 yield Note(file, 0, message, "add that device with its own outlet to its fence:")
-        is_new_hypervisor = name not in before.nodes and Role.HYPERVISOR in node.roles
-        if is_new_hypervisor and after.cluster_nodes and name not in after.cluster_nodes:
-            message = f"{name} is not a member of the cluster"
+        is_new_hypervisor = node_name not in old_site.nodes and Role.HYPERVISOR in node.roles
+        if is_new_hypervisor and new_site.cluster_nodes and node_name not in new_site.cluster_nodes:
+            message = f"{node_name} is not a member of the cluster"
             yield Note(file, 0, message, "to give it the SAN, add it to cluster.nodes")
 
 
 def _missing_agents(node: ResolvedNode, site: Site) -> list[str]:
-    """Return the fence agents that a node lacks, and all of a site's nodes with its roles have."""
+    """Return the fence agents that all nodes with the same roles have, but this node lacks."""
     peers = [peer for peer in site.resolved.values() if peer.roles == node.roles]
     agents = [{device.agent for device in peer.fence} for peer in peers]
     common = set.intersection(*agents) if agents else set()

@@ -1,4 +1,4 @@
-"""Match what a list says of a server with a node of the site: cards, addresses and roles."""
+"""Match a listed server's NICs, addresses and roles with a node of the site."""
 
 from __future__ import annotations
 
@@ -6,100 +6,115 @@ from collections.abc import Container, Iterator
 
 from b2ct.check.networks.leases import held_addresses
 from b2ct.check.networks.networks import Address, ip_configs_of
-from b2ct.discover.columns import names_no_card, port_number
+from b2ct.discover.columns import is_generic_nic_name, port_number
 from b2ct.discover.compare import Finding
 from b2ct.discover.record import ListedServer, ServerRecord
 from b2ct.errors import Note
 from b2ct.model import Node, ResolvedNode, Site, as_addresses
 
 
-class MisfitError(Exception):
-    """A server cannot become the node that it should; it becomes a problem of that server."""
+class MismatchError(Exception):
+    """A server cannot become the intended node; this is reported as a problem of that server."""
 
     def __init__(self, message: str, hint: str) -> None:
         super().__init__(message)
         self.hint = hint
 
 
-def listed_cards(server: ListedServer, node: ResolvedNode) -> dict[str, str]:
-    """Return the MAC address of each card that a node uses. The order of columns says nothing.
+def listed_macs(server: ListedServer, node: ResolvedNode) -> dict[str, str]:
+    """Return the listed MAC address for each NIC that a node uses, matched by name.
 
-    :raises MisfitError: the list does not say which card one of them is.
+    The order of the list's columns is never used.
+
+    :raises MismatchError: a NIC of the node cannot be identified in the list.
     """
-    listed = [*server.macs, *server.empty_cards]
-    ports = [port_number(card) for card in listed]
+    listed_nics = [*server.macs, *server.empty_cards]
+    ports = [port_number(nic) for nic in listed_nics]
     macs = {}
-    for card in node.used_cards:
-        names = [card] if card in listed else []
-        if not names and 0 not in ports:
-            # The kernel, too, numbers the ports of the main board as the firmware does.
-            numbered = zip(listed, ports, strict=True)
-            names = [name for name, port in numbered if card in (f"eno{port}", f"em{port}")]
-        if not names and len(listed) == len(node.used_cards) == 1 and names_no_card(listed[0]):
-            names = listed
-        names = [name for name in names if name == card or name not in node.nics]
-        if len(names) != 1:
-            raise MisfitError(
-                f"the list does not say which NIC is {card} of site.yml;"
-                f" it has {', '.join(listed)}",
-                f"say so with --column 'HEADER={card}', or copy another node with --like",
+    for nic in node.used_cards:
+        candidates = [nic] if nic in listed_nics else []
+        if not candidates and 0 not in ports:
+            # The kernel numbers onboard ports like the firmware does, so NIC2 is eno2 or em2.
+            nics_with_ports = zip(listed_nics, ports, strict=True)
+            candidates = [
+                name for name, port in nics_with_ports if nic in (f"eno{port}", f"em{port}")
+            ]
+        if (
+            not candidates
+            and len(listed_nics) == len(node.used_cards) == 1
+            and is_generic_nic_name(listed_nics[0])
+        ):
+            candidates = listed_nics
+        candidates = [name for name in candidates if name == nic or name not in node.nics]
+        if len(candidates) != 1:
+            raise MismatchError(
+                f"the list does not say which NIC is {nic} of site.yml;"
+                f" it has {', '.join(listed_nics)}",
+                f"say so with --column 'HEADER={nic}', or copy another node with --like",
             )
-        if names[0] not in server.macs:
-            raise MisfitError(f"{names[0]} is empty", f"enter the MAC address of {card}")
-        macs[card] = server.macs[names[0]]
+        if candidates[0] not in server.macs:
+            raise MismatchError(f"{candidates[0]} is empty", f"enter the MAC address of {nic}")
+        macs[nic] = server.macs[candidates[0]]
     return macs
 
 
 def listed_addresses(
-    server: ServerRecord, like: ResolvedNode, site: Site, boards: Container[Address]
+    server: ServerRecord, copied_node: ResolvedNode, site: Site, bmc_ips: Container[Address]
 ) -> dict[str, dict[int, str]]:
     """Return the addresses that a list gives a new node, by network and IP version.
 
-    :raises MisfitError: one is in use, or on none of the networks of the copied node.
+    :raises MismatchError: an address is in use, or on none of the copied node's networks.
     """
-    found: dict[str, dict[int, str]] = {}
+    by_network: dict[str, dict[int, str]] = {}
     hint = "correct it, or leave its column out with --column 'HEADER=ignore'"
     server_addresses = server.addresses if isinstance(server, ListedServer) else ()
     for address in server_addresses:
         networks = [
             link.network_name
-            for link in like.links
-            for side in ip_configs_of(link.network_name, link.network)
-            if address in side.subnet
+            for link in copied_node.links
+            for ip_settings in ip_configs_of(link.network_name, link.network)
+            if address in ip_settings.subnet
         ]
         if len(networks) != 1:
-            where = "several networks" if networks else "no network"
-            raise MisfitError(f"{address} is on {where} of the copied node, {like.name}", hint)
+            network_count = "several networks" if networks else "no network"
+            raise MismatchError(
+                f"{address} is on {network_count} of the copied node, {copied_node.name}", hint
+            )
         if address in held_addresses(site):
-            raise MisfitError(f"{address} is in use in site.yml", hint)
-        if address in boards:
-            raise MisfitError(f"{address} is the address of a BMC", hint)
-        if address.version in found.setdefault(networks[0], {}):
-            raise MisfitError(f"{address} is its second address on {networks[0]}", hint)
-        found[networks[0]][address.version] = str(address)
-    return found
+            raise MismatchError(f"{address} is in use in site.yml", hint)
+        if address in bmc_ips:
+            raise MismatchError(f"{address} is the address of a BMC", hint)
+        if address.version in by_network.setdefault(networks[0], {}):
+            raise MismatchError(f"{address} is its second address on {networks[0]}", hint)
+        by_network[networks[0]][address.version] = str(address)
+    return by_network
 
 
-def may_be(server: ServerRecord, node: Node) -> bool:
-    """Return whether a server can be a node: a list gives it no other roles or addresses."""
-    return not isinstance(server, ListedServer) or not any(_unlike(server, node))
+def is_compatible(server: ServerRecord, node: Node) -> bool:
+    """Return whether a server can be this node: no listed role or address contradicts it."""
+    return not isinstance(server, ListedServer) or not any(_mismatches(server, node))
 
 
-def differences(finding: Finding, name: str, site: Site) -> Iterator[Note]:
-    """Yield what a list says of a node of the site, and ``discover`` does not change."""
+def difference_notes(finding: Finding, node_name: str, site: Site) -> Iterator[Note]:
+    """Yield a note for each listed name, role or address that differs from site.yml."""
     server = finding.record
-    if isinstance(server, ListedServer) and name in site.nodes:
-        name_differs = finding.node and server.node not in (None, name)
+    if isinstance(server, ListedServer) and node_name in site.nodes:
+        name_differs = finding.node and server.node not in (None, node_name)
         name_difference = [f"the name {server.node}"] if name_differs else []
-        for what in (*name_difference, *_unlike(server, site.nodes[name])):
-            message = f"the list gives {name} {what}, which site.yml does not"
+        for difference in (*name_difference, *_mismatches(server, site.nodes[node_name])):
+            message = f"the list gives {node_name} {difference}, which site.yml does not"
             yield Note(server.file, server.line, message, "if the list is right, edit site.yml")
 
 
-def _unlike(server: ListedServer, node: Node) -> Iterator[str]:
+def _mismatches(server: ListedServer, node: Node) -> Iterator[str]:
+    """Yield a phrase for the listed roles and each listed address that the node lacks."""
     if server.roles and set(server.roles) != set(node.roles):
         yield f"the role {' and '.join(server.roles)}"
-    own: set[Address] = {
-        address for one in node.addresses.values() for address in as_addresses(one).fixed.values()
+    node_addresses: set[Address] = {
+        address
+        for setting in node.addresses.values()
+        for address in as_addresses(setting).fixed.values()
     }
-    yield from (f"the address {address}" for address in server.addresses if address not in own)
+    yield from (
+        f"the address {address}" for address in server.addresses if address not in node_addresses
+    )

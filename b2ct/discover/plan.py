@@ -1,4 +1,4 @@
-"""Plan which nodes the new servers become; all follows the pattern of the nodes that exist."""
+"""Plan the nodes for new servers, following the pattern of the existing nodes."""
 
 from __future__ import annotations
 
@@ -14,39 +14,39 @@ from b2ct.discover import disks, fencing
 from b2ct.discover.addresses import FreeAddresses
 from b2ct.discover.bmc import addresses_in
 from b2ct.discover.compare import Comparison
-from b2ct.discover.listed import MisfitError, listed_addresses, listed_cards, may_be
+from b2ct.discover.listed import MismatchError, is_compatible, listed_addresses, listed_macs
 from b2ct.discover.record import ListedServer, RecordedDisk, ServerRecord
 from b2ct.errors import ProblemsError
 from b2ct.model import Disk, Erase, ResolvedNode, Role, Site, as_addresses
 from b2ct.text.console import human_count
 
-#: Chooses one of several options: question, options, and the position of the suggested one.
+#: Picks an option. Gets the question, the options and the suggested index; returns an index.
 Choose = Callable[[str, Sequence[str], int], int]
 
-#: What a node's own description can say of the machine, in place of a description of hardware.
-_MACHINE: Final = ("nics", "bonds", "attach", "disk", "volumes")
+#: The hardware settings that a node can have itself, instead of in a ``hardware`` entry.
+_HARDWARE_KEYS: Final = ("nics", "bonds", "attach", "disk", "volumes")
 
 
 @dataclass(frozen=True)
-class Wishes:
-    """What the admin has decided: names by number, the node to copy, and the disk to install on.
+class Options:
+    """The admin's choices: node names by server number, the node to copy, the install disk.
 
-    ``boards`` are the addresses that the admin has given to management boards.
+    ``bmc_addresses`` are the addresses of BMCs, which no node may get.
     """
 
     nodes: Mapping[int, str] = field(default_factory=dict)
     like: str | None = None
     disk: str | None = None
-    boards: frozenset[Address] = frozenset()
+    bmc_addresses: frozenset[Address] = frozenset()
 
 
 @dataclass(frozen=True)
 class Placement:
-    """The node that a server becomes, and what site.yml says of it.
+    """The node that a server becomes, and the ``entries`` to write for it in site.yml.
 
-    ``is_new`` is False for a node that is in site.yml already: without MAC address, or with those
-    of a server that this one replaces. ``erase`` is what the installer may erase on the server;
-    None if site.yml has no consent that it could get.
+    ``is_new`` is False for a node that is already in site.yml, either without MAC addresses or with
+    those of a server that this one replaces. ``erase`` is what the installer may erase on the
+    server; None if site.yml has no erase consent that the node could inherit.
     """
 
     record: ServerRecord
@@ -57,8 +57,8 @@ class Placement:
 
 
 @dataclass(frozen=True)
-class Plan:
-    """The nodes of new servers, and the descriptions of hardware that they need."""
+class NodePlan:
+    """The nodes for the new servers, and the new ``hardware`` entries that they need."""
 
     placements: tuple[Placement, ...]
     hardware: Mapping[str, Any]
@@ -66,464 +66,580 @@ class Plan:
 
 def plan_nodes(
     site: Site,
-    data: Mapping[str, Any],
-    compared: Comparison,
-    wishes: Wishes,
+    raw_site: Mapping[str, Any],
+    comparison: Comparison,
+    user_options: Options,
     choose: Choose,
-) -> Plan:
-    """Return the nodes for new servers, in the order of their numbers.
+) -> NodePlan:
+    """Return the nodes for the new servers, in the order of the servers' numbers.
 
-    Nodes that have neither MAC addresses nor a serial number get the first servers; others are
-    added. ``data`` is the site file as it is written.
+    The first servers fill the nodes that have neither MAC addresses nor a serial number; the others
+    become new nodes. ``raw_site`` is site.yml as written, without defaults.
 
-    :raises ProblemsError: each server that cannot become a node, and why.
+    :raises ProblemsError: for each server that cannot become a node, with the reason.
     """
-    planner = _Planner(site, data, wishes, choose, compared)
+    planner = _NodePlanner(site, raw_site, user_options, choose, comparison)
     placements = []
     problems = []
     for record in planner.new:
         try:
             placements.append(planner.place(record))
-        except MisfitError as misfit:
-            problems.append(record.problem(str(misfit), misfit.hint))
+        except MismatchError as mismatch:
+            problems.append(record.problem(str(mismatch), mismatch.hint))
     if problems:
         raise ProblemsError(problems)
-    return Plan(tuple(placements), planner.hardware)
+    return NodePlan(tuple(placements), planner.hardware)
 
 
-class _Planner:
+class _NodePlanner:
+    """Assigns new servers to nodes one by one, and tracks the names and addresses in use."""
+
     def __init__(
         self,
         site: Site,
-        data: Mapping[str, Any],
-        wishes: Wishes,
+        raw_site: Mapping[str, Any],
+        user_options: Options,
         choose: Choose,
-        compared: Comparison,
+        comparison: Comparison,
     ) -> None:
-        self.new = servers = [one.record for one in compared.findings if one.node is None]
-        self._servers = [one.record for one in compared.findings]
-        self._shared = compared.shared
-        self._replaced: set[str] = set()
+        self.new = servers = [
+            finding.record for finding in comparison.findings if finding.node is None
+        ]
+        self._all_servers = [finding.record for finding in comparison.findings]
+        self._shared_serials = comparison.shared
+        self._replaced_nodes: set[str] = set()
         self.site = site
-        self.data = data
-        self.wishes = wishes
+        self.raw_site = raw_site
+        self.user_options = user_options
         self.hardware: dict[str, Any] = {}
         self._choose = choose
         self._answers: dict[tuple[Any, ...], int] = {}
-        listed = [one for one in servers if isinstance(one, ListedServer)]
-        reserved = wishes.boards.union(*(one.addresses for one in listed))
-        self._free = FreeAddresses(site, reserved.union(_device_addresses(site)))
-        self._by_bmc = {} if wishes.like else _vacant_by_bmc(site, servers, wishes.nodes)
-        # A server without a name must not take that of a later one.
-        self._named = {wishes.nodes.get(one.number) or one.node or "" for one in servers}
-        self._named.update(self._by_bmc.values())
-        self._placed: set[str] = set()
+        listed_servers = [server for server in servers if isinstance(server, ListedServer)]
+        reserved = user_options.bmc_addresses.union(
+            *(server.addresses for server in listed_servers)
+        )
+        self._free_addresses = FreeAddresses(site, reserved.union(_device_addresses(site)))
+        self._node_by_bmc_match = (
+            {} if user_options.like else _vacant_by_bmc(site, servers, user_options.nodes)
+        )
+        # Reserve the assigned names, so that an unnamed server does not take a later server's name.
+        self._reserved_names = {
+            user_options.nodes.get(server.number) or server.node or "" for server in servers
+        }
+        self._reserved_names.update(self._node_by_bmc_match.values())
+        self._placed_names: set[str] = set()
         self._vacant = [
             name
             for name, node in site.nodes.items()
-            if not node.macs and not node.serial and name not in self._named
+            if not node.macs and not node.serial and name not in self._reserved_names
         ]
-        self._listed = short_list(self._vacant)
+        self._vacant_names_text = short_list(self._vacant)
 
     def place(self, record: ServerRecord) -> Placement:
-        """Return the node for a server."""
-        name = self.wishes.nodes.get(record.number) or record.node
-        name = name or self._by_bmc.get(record.number)
-        vacant = [node for node in self._vacant if self._may_be(record, node)]
-        if name is None and self.wishes.like is None and vacant and self._is_vacant(record):
+        """Assign a server to an existing node, or to a new node copied from a similar one."""
+        name = self.user_options.nodes.get(record.number) or record.node
+        name = name or self._node_by_bmc_match.get(record.number)
+        vacant = [node for node in self._vacant if self._can_become(record, node)]
+        if (
+            name is None
+            and self.user_options.like is None
+            and vacant
+            and self._ask_if_vacant_node(record)
+        ):
             name = vacant[0]
             self._vacant.remove(name)
-        if name in self._placed:
-            raise MisfitError(f"{name} is another new server", "give each a name of its own")
+        if name in self._placed_names:
+            raise MismatchError(f"{name} is another new server", "give each a name of its own")
         if name in self.site.nodes:
-            self._placed.add(name)
-            return self._existing(record, name)
-        like = self.site.resolved[self._like(record, name)]
-        name = name or self._next_name(like.name)
-        self._placed.add(name)
-        raw = self.data["nodes"][like.name]
-        own_disk = self._own_disk(record, like)
-        hardware = self.site.nodes[like.name].hardware
-        copied = self._own(like, bool(own_disk))
-        fits = not own_disk and self.wishes.disk is None and self._fits(record, like, like.disk)
-        if not hardware or not (own_disk or fits):
-            hardware = self._hardware(record, like, has_disk=bool(own_disk))
-            copied = {}
-        planned = like if "disk" in copied else self._with_disk(like, hardware, own_disk)
-        listed_roles = _roles(record)
-        has_other_roles = bool(listed_roles) and set(listed_roles) != set(like.roles)
-        roles = listed_roles if has_other_roles else like.roles
+            self._placed_names.add(name)
+            return self._place_on_existing(record, name)
+        copied_node = self.site.resolved[self._choose_node_to_copy(record, name)]
+        name = name or self._next_name(copied_node.name)
+        self._placed_names.add(name)
+        raw_node = self.raw_site["nodes"][copied_node.name]
+        node_disk = self._ask_for_named_disk(record, copied_node)
+        hardware = self.site.nodes[copied_node.name].hardware
+        overrides = self._node_hardware_overrides(copied_node, bool(node_disk))
+        inherited_disk_fits = (
+            not node_disk
+            and self.user_options.disk is None
+            and self._selector_fits(record, copied_node, copied_node.disk)
+        )
+        if not hardware or not (node_disk or inherited_disk_fits):
+            hardware = self._add_hardware_entry(record, copied_node, has_disk=bool(node_disk))
+            overrides = {}
+        planned_node = (
+            copied_node
+            if "disk" in overrides
+            else self._with_disk(copied_node, hardware, node_disk)
+        )
+        roles_in_list = _listed_roles(record)
+        has_other_roles = bool(roles_in_list) and set(roles_in_list) != set(copied_node.roles)
+        roles = roles_in_list if has_other_roles else copied_node.roles
         entries: dict[str, Any] = {"roles": [role.value for role in roles], "hardware": hardware}
-        if "release" in raw:
-            entries["release"] = raw["release"]
-        own_disk = own_disk or dict(copied.pop("disk", {}))
-        entries |= copied
-        erase = self._consent(record, hardware, own_disk)
+        if "release" in raw_node:
+            entries["release"] = raw_node["release"]
+        node_disk = node_disk or dict(overrides.pop("disk", {}))
+        entries |= overrides
+        erase = self._ask_erase_consent(record, hardware, node_disk)
         if erase is Erase.BLANK:
-            own_disk["erase"] = erase.value
-        if own_disk:
-            entries["disk"] = own_disk
-        if further := self._further_disks(like):
-            entries["disks"] = further
-        self._check_further_disks(record, planned)
-        entries |= self._bmc(record, like.name, name, roles)
-        entries |= self._identity(record, like)
-        listed = listed_addresses(record, like, self.site, self.wishes.boards)
-        entries["addresses"] = self._addresses(like.name, listed)
+            node_disk["erase"] = erase.value
+        if node_disk:
+            entries["disk"] = node_disk
+        if extra_disks := self._copy_extra_disks(copied_node):
+            entries["disks"] = extra_disks
+        self._check_extra_disks(record, planned_node)
+        entries |= self._fencing_entries(record, copied_node.name, name, roles)
+        entries |= self._identity_entries(record, copied_node)
+        addresses_in_list = listed_addresses(
+            record, copied_node, self.site, self.user_options.bmc_addresses
+        )
+        entries["addresses"] = self._assign_addresses(copied_node.name, addresses_in_list)
         return Placement(record, name, True, entries, erase)
 
-    def _may_be(self, record: ServerRecord, name: str) -> bool:
+    def _can_become(self, record: ServerRecord, name: str) -> bool:
+        """Return whether a server's roles, addresses and BMC agree with the named node."""
         has_other_bmc = fencing.has_other_bmc(self.site.resolved[name], record)
-        return may_be(record, self.site.nodes[name]) and not has_other_bmc
+        return is_compatible(record, self.site.nodes[name]) and not has_other_bmc
 
-    def _bmc(
-        self, record: ServerRecord, like: str, name: str, roles: tuple[Role, ...]
+    def _fencing_entries(
+        self, record: ServerRecord, copied_name: str, name: str, roles: tuple[Role, ...]
     ) -> dict[str, Any]:
-        """Return ``fence`` and ``board`` of a new node, where those of its hardware do not fit."""
+        """Return a new node's fence and BMC entries, unless it inherits suitable ones."""
         bmc = fencing.bmc_host(record.board)
-        copied = self.site.nodes[like]
-        devices = fencing.fence_devices(self.site, like, name, bmc)
-        inherited = self.site.hardware[copied.hardware].fence if copied.hardware else ()
+        copied_node = self.site.nodes[copied_name]
+        devices = fencing.fence_devices(self.site, copied_name, name, bmc)
+        inherited = self.site.hardware[copied_node.hardware].fence if copied_node.hardware else ()
         if not devices and not inherited and fencing.must_be_fenced(self.site, roles):
-            raise self._no_fencing(record, like, name)
+            raise self._no_fencing_error(record, copied_name, name)
         entries: dict[str, Any] = {}
         if devices and devices != inherited:
             entries["fence"] = [device.model_dump(exclude_defaults=True) for device in devices]
-        if board := fencing.board_settings(copied, bmc):
-            entries["board"] = board
+        if bmc_entry := fencing.bmc_settings(copied_node, bmc):
+            entries["board"] = bmc_entry
         return entries
 
-    def _no_fencing(self, record: ServerRecord, like: str, name: str) -> MisfitError:
-        if fencing.fenced_at(self.site.resolved[like]) and not fencing.bmc_host(record.board):
-            return MisfitError(
+    def _no_fencing_error(self, record: ServerRecord, copied_name: str, name: str) -> MismatchError:
+        """Return the error for a new cluster member that would have no fence device."""
+        if fencing.fence_bmc_hosts(self.site.resolved[copied_name]) and not fencing.bmc_host(
+            record.board
+        ):
+            return MismatchError(
                 f"{name} needs fencing for the SAN, but the address of its BMC is not known",
                 f"add --board {record.number}=ADDRESS, or a list with a column BMC",
             )
-        return MisfitError(
-            f"{name} needs fencing for the SAN, but {like} has none that fits another server",
+        return MismatchError(
+            f"{name} needs fencing for the SAN, but {copied_name} has none that fits"
+            " another server",
             f"copy another node with --like, or add {name} to site.yml with fence:, without macs:",
         )
 
-    def _consent(self, record: ServerRecord, hardware: str, own: Mapping[str, Any]) -> Erase | None:
-        """Ask whether the consent to erase of some hardware or disk holds for a new server, too."""
-        described = self.hardware.get(hardware) or self.data["hardware"][hardware]
-        disk_settings = {**(described.get("disk") or {}), **own}
+    def _ask_erase_consent(
+        self, record: ServerRecord, hardware_name: str, node_disk: Mapping[str, Any]
+    ) -> Erase | None:
+        """Ask whether an inherited erase consent applies to a new server; None without one."""
+        hardware_entry = (
+            self.hardware.get(hardware_name) or self.raw_site["hardware"][hardware_name]
+        )
+        disk_settings = {**(hardware_entry.get("disk") or {}), **node_disk}
         erase = Erase(disk_settings.get("erase", Erase.BLANK))
         if erase is Erase.BLANK:
             return None
         question = "May the installer erase data on {}, and on equal servers, without a question?"
         options = ("no, it uses only a blank disk", f"yes, erase: {erase}, as on the copied node")
-        return erase if self._ask(record, question, options, 0) else Erase.BLANK
+        return erase if self._ask_once(record, question, options, 0) else Erase.BLANK
 
-    def _is_vacant(self, record: ServerRecord) -> bool:
-        """Ask whether a server is one of the nodes without MAC address: they may run already."""
-        question = f"site.yml has nodes without MAC address: {self._listed}. Is {{}} one of them?"
-        answer = self._ask(record, question, ("yes, the next one", "no, it is a further node"), 0)
+    def _ask_if_vacant_node(self, record: ServerRecord) -> bool:
+        """Ask whether a server is one of the nodes without MAC; those may be running already."""
+        question = (
+            f"site.yml has nodes without MAC address: {self._vacant_names_text}. Is {{}}"
+            " one of them?"
+        )
+        answer = self._ask_once(
+            record, question, ("yes, the next one", "no, it is a further node"), 0
+        )
         return answer == 0
 
-    def _existing(self, record: ServerRecord, name: str) -> Placement:
+    def _place_on_existing(self, record: ServerRecord, name: str) -> Placement:
+        """Assign a server to a node of site.yml, updating its MACs, serial number and disk."""
         node = self.site.resolved[name]
-        entries = self._identity(record, node)
-        old = [f"macs.{card}" for card in node.macs if card not in entries["macs"]]
-        if node.serial and "serial" not in entries and node.serial not in self._shared:
-            old.append("serial")
-        if old:
-            raise MisfitError(
-                f"it has nothing that replaces {', '.join(old)} of {name}",
+        entries = self._identity_entries(record, node)
+        stale_keys = [f"macs.{nic}" for nic in node.macs if nic not in entries["macs"]]
+        if node.serial and "serial" not in entries and node.serial not in self._shared_serials:
+            stale_keys.append("serial")
+        if stale_keys:
+            raise MismatchError(
+                f"it has nothing that replaces {', '.join(stale_keys)} of {name}",
                 "remove that from site.yml first",
             )
-        self._replaced.add(name)
+        self._replaced_nodes.add(name)
         erase: Erase | None = None
         if node.disk and node.disk.erase is not Erase.BLANK:
             erase = node.disk.erase
-        written = self.site.nodes[name]
-        if not written.hardware or set(self.data["nodes"][name].get("disk") or ()) - {"erase"}:
-            if node.disk and not _finds(record, node, node.disk):
-                raise MisfitError(
-                    f"disk: of {name} does not match its disks; {_has(record)}",
+        declared = self.site.nodes[name]
+        if not declared.hardware or set(self.raw_site["nodes"][name].get("disk") or ()) - {"erase"}:
+            if node.disk and not _installer_finds(record, node, node.disk):
+                raise MismatchError(
+                    f"disk: of {name} does not match its disks; {_describe_disks(record)}",
                     "correct that in site.yml first",
                 )
-        elif own_disk := self._own_disk(record, node):
-            # The consent was not given for a disk that other machines may be using.
+        elif node_disk := self._ask_for_named_disk(record, node):
+            # The erase consent was not given for a disk that other servers may be using.
             erase = erase and Erase.BLANK
-            entries["disk"] = {**own_disk, "erase": erase.value} if erase else own_disk
-            node = self._with_disk(node, written.hardware, own_disk)
-        elif self.wishes.disk is not None or not self._fits(record, node, node.disk):
-            entries = {"hardware": self._hardware(record, node), **entries}
+            entries["disk"] = {**node_disk, "erase": erase.value} if erase else node_disk
+            node = self._with_disk(node, declared.hardware, node_disk)
+        elif self.user_options.disk is not None or not self._selector_fits(record, node, node.disk):
+            entries = {"hardware": self._add_hardware_entry(record, node), **entries}
             node = self._with_disk(node, entries["hardware"], {})
-        self._check_further_disks(record, node)
+        self._check_extra_disks(record, node)
         return Placement(record, name, False, entries, erase)
 
-    def _with_disk(self, node: ResolvedNode, hardware: str, own: Mapping[str, Any]) -> ResolvedNode:
-        """Return a node with the system's disk that is planned for a server."""
-        described = self.hardware.get(hardware) or self.data["hardware"][hardware]
-        disk = own if set(own) - {"erase"} else described.get("disk")
+    def _with_disk(
+        self, node: ResolvedNode, hardware_name: str, node_disk: Mapping[str, Any]
+    ) -> ResolvedNode:
+        """Return the node with its planned system disk: ``node_disk``, or its hardware's."""
+        hardware_entry = (
+            self.hardware.get(hardware_name) or self.raw_site["hardware"][hardware_name]
+        )
+        disk = node_disk if set(node_disk) - {"erase"} else hardware_entry.get("disk")
         return replace(node, disk=Disk.model_validate(disk)) if disk else node
 
-    # -- what the new node is like
+    # -- the node to copy, and the new node's name and addresses
 
-    def _like(self, record: ServerRecord, name: str | None) -> str:
-        """Return the node that a new one copies: of the same series, or one that is chosen."""
-        if self.wishes.like:
-            return self.wishes.like
+    def _choose_node_to_copy(self, record: ServerRecord, name: str | None) -> str:
+        """Return the name of the node to copy.
+
+        That is the value of ``--like``, or a node of the same name series, or the admin's answer to
+        a prompt.
+        """
+        if self.user_options.like:
+            return self.user_options.like
         series: dict[str, list[str]] = {}
-        same = [n for n, node in self.site.nodes.items() if set(node.roles) == set(_roles(record))]
-        for node in same or self.site.nodes:
-            series.setdefault(_stem(node), []).append(node)
-        # The plainest node of a series is its pattern: others have settings of their own.
-        raw = self.data["nodes"]
-        patterns = {stem: min(names, key=lambda n: len(raw[n])) for stem, names in series.items()}
-        if name is not None and _stem(name) in patterns:
-            return patterns[_stem(name)]
-        nodes = list(patterns.values())
-        roles = [self.site.nodes[node].roles for node in nodes]
+        same_role_nodes = [
+            node_name
+            for node_name, node in self.site.nodes.items()
+            if set(node.roles) == set(_listed_roles(record))
+        ]
+        for node in same_role_nodes or self.site.nodes:
+            series.setdefault(_name_prefix(node), []).append(node)
+        # Copy the node with the fewest settings in each series: the others have individual
+        # settings.
+        raw_nodes = self.raw_site["nodes"]
+        model_by_prefix = {
+            prefix: min(names, key=lambda node_name: len(raw_nodes[node_name]))
+            for prefix, names in series.items()
+        }
+        if name is not None and _name_prefix(name) in model_by_prefix:
+            return model_by_prefix[_name_prefix(name)]
+        candidates = list(model_by_prefix.values())
+        roles = [self.site.nodes[node].roles for node in candidates]
         options = [
-            f"{node} ({', '.join(its)}; hardware {self.site.nodes[node].hardware or 'of its own'})"
-            for node, its in zip(nodes, roles, strict=True)
+            f"{node} ({', '.join(node_roles)}; hardware"
+            f" {self.site.nodes[node].hardware or 'of its own'})"
+            for node, node_roles in zip(candidates, roles, strict=True)
         ]
-        # A cloud grows by hypervisors.
-        sizes = [
-            (set(its) == {Role.HYPERVISOR}, len(series[_stem(node)]))
-            for node, its in zip(nodes, roles, strict=True)
+        # Suggest the largest series of hypervisors, because a cloud usually grows by hypervisors.
+        scores = [
+            (set(node_roles) == {Role.HYPERVISOR}, len(series[_name_prefix(node)]))
+            for node, node_roles in zip(candidates, roles, strict=True)
         ]
-        suggested = sizes.index(max(sizes))
-        return nodes[self._ask(record, "Which node is {} like?", options, suggested)]
+        suggested = scores.index(max(scores))
+        return candidates[self._ask_once(record, "Which node is {} like?", options, suggested)]
 
-    def _next_name(self, like: str) -> str:
-        stem = _stem(like)
-        digits = like.removeprefix(stem)
-        used = [
-            int(name.removeprefix(stem))
-            for name in {*self.site.nodes, *self._placed}
-            if re.fullmatch(rf"{re.escape(stem)}\d+", name)
+    def _next_name(self, copied_name: str) -> str:
+        """Return the next free name in the copied node's series, with the same zero padding."""
+        prefix = _name_prefix(copied_name)
+        digits = copied_name.removeprefix(prefix)
+        used_numbers = [
+            int(name.removeprefix(prefix))
+            for name in {*self.site.nodes, *self._placed_names}
+            if re.fullmatch(rf"{re.escape(prefix)}\d+", name)
         ]
-        numbers = itertools.count(max(used, default=1) + 1)
-        names = (f"{stem}{number:0{len(digits)}}" for number in numbers)
-        return next(name for name in names if name not in self._named)
+        suffixes = itertools.count(max(used_numbers, default=1) + 1)
+        names = (f"{prefix}{suffix:0{len(digits)}}" for suffix in suffixes)
+        return next(name for name in names if name not in self._reserved_names)
 
-    def _addresses(self, like: str, listed: Mapping[str, Mapping[int, str]]) -> dict[str, Any]:
-        """Return the listed addresses, and others where the copied node has some."""
-        series = [name for name in self.site.nodes if _stem(name) == _stem(like)]
-        found: dict[str, Any] = {}
-        copied = self.site.nodes[like].addresses
-        for network in dict.fromkeys([*copied, *listed]):
-            setting = as_addresses(copied[network]) if network in copied else None
+    def _assign_addresses(
+        self, copied_name: str, from_list: Mapping[str, Mapping[int, str]]
+    ) -> dict[str, Any]:
+        """Return a new node's addresses: from the list, or else modelled on the copied node."""
+        series = [
+            name for name in self.site.nodes if _name_prefix(name) == _name_prefix(copied_name)
+        ]
+        addresses: dict[str, Any] = {}
+        copied_addresses = self.site.nodes[copied_name].addresses
+        for network in dict.fromkeys([*copied_addresses, *from_list]):
+            setting = (
+                as_addresses(copied_addresses[network]) if network in copied_addresses else None
+            )
             template_ipv4 = setting.ipv4 if setting else None
             template_ipv6 = setting.ipv6 if setting else None
-            both: dict[str, str] = {}
+            by_family: dict[str, str] = {}
             for version, address in ((4, template_ipv4), (6, template_ipv6)):
-                if version in listed.get(network, ()):
-                    both[f"ipv{version}"] = listed[network][version]
+                if version in from_list.get(network, ()):
+                    by_family[f"ipv{version}"] = from_list[network][version]
                 elif isinstance(address, str):
-                    both[f"ipv{version}"] = address
+                    by_family[f"ipv{version}"] = address
                 elif address is not None:
-                    both[f"ipv{version}"] = str(self._free.after(series, network, version))
-            plain = len(both) == 1 and both.get("ipv6") != "auto"
-            found[network] = next(iter(both.values())) if plain else both
-        return found
+                    by_family[f"ipv{version}"] = str(
+                        self._free_addresses.allocate_after(series, network, version)
+                    )
+            is_single_value = len(by_family) == 1 and by_family.get("ipv6") != "auto"
+            addresses[network] = next(iter(by_family.values())) if is_single_value else by_family
+        return addresses
 
-    # -- the machine
+    # -- the server's hardware
 
-    def _identity(self, record: ServerRecord, node: ResolvedNode) -> dict[str, Any]:
-        """Return serial number and MAC addresses, by the names that the node's cards have.
+    def _identity_entries(self, record: ServerRecord, node: ResolvedNode) -> dict[str, Any]:
+        """Return a node's ``serial`` and ``macs`` entries, under its NIC names in site.yml.
 
-        The site file's names need not be the kernel's: where MAC addresses are given, those count.
+        These names need not be the kernel's, because NICs are identified by their MAC addresses.
+        The admin is asked about each NIC whose name the server lacks.
         """
-        used = node.used_cards
-        macs = {card: record.macs[card] for card in (*used, *node.nics) if card in record.macs}
+        used_nics = node.used_cards
+        macs = {nic: record.macs[nic] for nic in (*used_nics, *node.nics) if nic in record.macs}
         if isinstance(record, ListedServer):
-            macs |= listed_cards(record, node)
-        rest = sorted(
-            (c for c in record.cards if c.name not in macs), key=lambda card: not card.link
+            macs |= listed_macs(record, node)
+        unassigned_nics = sorted(
+            (nic for nic in record.cards if nic.name not in macs), key=lambda nic: not nic.link
         )
-        missing = [card for card in used if card not in macs]
-        if len(missing) > len(rest):
-            raise MisfitError(
+        unmatched_nics = [nic for nic in used_nics if nic not in macs]
+        if len(unmatched_nics) > len(unassigned_nics):
+            raise MismatchError(
                 f"it has {human_count(len(record.cards), 'network card')}, and {node.name} needs"
-                f" {len(used)}: {', '.join(used)}",
+                f" {len(used_nics)}: {', '.join(used_nics)}",
                 "name another node to copy with --like, or describe its hardware in site.yml",
             )
-        for card in missing:
-            options = [f"{one.name}, {'link up' if one.link else 'no link'}" for one in rest]
-            chosen = self._ask(record, f"Which NIC of {{}} is {card} of site.yml?", options, 0)
-            macs[card] = rest.pop(chosen).mac
-        serial = "" if record.serial in self._shared else record.usable_serial
+        for nic in unmatched_nics:
+            options = [
+                f"{candidate.name}, {'link up' if candidate.link else 'no link'}"
+                for candidate in unassigned_nics
+            ]
+            answer = self._ask_once(record, f"Which NIC of {{}} is {nic} of site.yml?", options, 0)
+            macs[nic] = unassigned_nics.pop(answer).mac
+        serial = "" if record.serial in self._shared_serials else record.usable_serial
         return {"serial": serial, "macs": macs} if serial else {"macs": macs}
 
-    def _own(self, like: ResolvedNode, has_disk: bool) -> dict[str, Any]:
-        """Return what a copied node itself says of its machine, on top of its hardware."""
-        raw = self.data["nodes"][like.name]
-        own = {key: raw[key] for key in _MACHINE if raw.get(key)}
-        if has_disk or set(own.get("disk", ())) == {"erase"}:
-            own.pop("disk", None)  # a consent describes no hardware
-        return own
+    def _node_hardware_overrides(self, copied_node: ResolvedNode, has_disk: bool) -> dict[str, Any]:
+        """Return the hardware settings that the copied node has on top of its ``hardware``."""
+        raw_node = self.raw_site["nodes"][copied_node.name]
+        overrides = {key: raw_node[key] for key in _HARDWARE_KEYS if raw_node.get(key)}
+        if has_disk or set(overrides.get("disk", ())) == {"erase"}:
+            overrides.pop("disk", None)  # an erase consent alone does not describe hardware
+        return overrides
 
-    def _hardware(self, record: ServerRecord, like: ResolvedNode, *, has_disk: bool = False) -> str:
-        """Return the name of a new description of hardware: the copied node's, with another disk.
+    def _add_hardware_entry(
+        self, record: ServerRecord, copied_node: ResolvedNode, *, has_disk: bool = False
+    ) -> str:
+        """Add a ``hardware`` entry based on the copied node's, and return its name.
 
-        :param has_disk: the new node names its disk itself.
+        The entry gets a disk selector that suits this server, unless ``has_disk`` says that the new
+        node names its disk itself. An equal entry from this run is reused.
         """
-        own = self._own(like, has_disk)
-        described = self.site.nodes[like.name].hardware
-        description = dict(self.data["hardware"][described]) if described else {}
-        for section, value in own.items():
+        overrides = self._node_hardware_overrides(copied_node, has_disk)
+        copied_hardware = self.site.nodes[copied_node.name].hardware
+        entry = dict(self.raw_site["hardware"][copied_hardware]) if copied_hardware else {}
+        for section, value in overrides.items():
             if section == "nics":
-                description[section] = list(dict.fromkeys([*description.get(section, ()), *value]))
+                entry[section] = list(dict.fromkeys([*entry.get(section, ()), *value]))
             elif section != "disk":
-                description[section] = {**description.get(section, {}), **value}
+                entry[section] = {**entry.get(section, {}), **value}
             else:
-                description[section] = value
-        if "attach" in own:  # its own service network replaces that of its hardware
-            attach = description["attach"]
-            description["attach"] = {name: attach[name] for name in attach if like.link_on(name)}
-        volumes = description.get("volumes", {})
-        description["volumes"] = {name: v for name, v in volumes.items() if v != "none"}
+                entry[section] = value
+        # the node's own service network replaces that of its hardware entry
+        if "attach" in overrides:
+            attach = entry["attach"]
+            entry["attach"] = {name: attach[name] for name in attach if copied_node.link_on(name)}
+        volumes = entry.get("volumes", {})
+        entry["volumes"] = {name: volume for name, volume in volumes.items() if volume != "none"}
         if not has_disk:
-            description["disk"] = self._disk(record, like, description.get("disk", {}))
-        for name, known in self.hardware.items():
-            if known == description:
+            entry["disk"] = self._choose_system_disk(record, copied_node, entry.get("disk", {}))
+        for name, planned_entry in self.hardware.items():
+            if planned_entry == entry:
                 return name
-        name = _section_name(record.model, {*self.site.hardware, *self.hardware})
-        self.hardware[name] = description
+        name = _new_hardware_name(record.model, {*self.site.hardware, *self.hardware})
+        self.hardware[name] = entry
         return name
 
-    def _fits(self, record: ServerRecord, node: ResolvedNode, disk: Disk | None) -> bool:
-        """Return whether a selector is one for this and for equal servers."""
-        return disk is not None and disks.is_general(disk) and _finds(record, node, disk)
+    def _selector_fits(self, record: ServerRecord, node: ResolvedNode, disk: Disk | None) -> bool:
+        """Return whether a disk selector is generic, and finds its disks on this server."""
+        return (
+            disk is not None
+            and disks.is_generic_selector(disk)
+            and _installer_finds(record, node, disk)
+        )
 
-    def _wished(self, like: ResolvedNode) -> dict[str, Any] | None:
-        """Return the selector that ``--disk`` stands for."""
-        if self.wishes.disk is None:
+    def _selector_from_option(self, copied_node: ResolvedNode) -> dict[str, Any] | None:
+        """Return the disk selector for the value of ``--disk``; None without that option."""
+        if self.user_options.disk is None:
             return None
-        wished = disks.selector(self.wishes.disk, like.disk)
-        if "raid" in wished and "rule" not in wished:
-            raise MisfitError(
-                f"--disk names one disk, and {like.name} is installed on a mirror",
+        selector = disks.parse_selector(self.user_options.disk, copied_node.disk)
+        if "raid" in selector and "rule" not in selector:
+            raise MismatchError(
+                f"--disk names one disk, and {copied_node.name} is installed on a mirror",
                 "give type and size of its disks, such as --disk 'ssd 480GB'",
             )
-        return wished
+        return selector
 
-    def _own_disk(self, record: ServerRecord, like: ResolvedNode) -> dict[str, Any]:
-        """Offer the disks that the installer uses only by name; empty if none is chosen."""
-        wished = self._wished(like)
-        wanted = Disk.model_validate(wished) if wished else like.disk
-        if self._fits(record, like, wanted):
+    def _ask_for_named_disk(
+        self, record: ServerRecord, copied_node: ResolvedNode
+    ) -> dict[str, Any]:
+        """Ask which of the possibly shared disks is the system disk, if no generic rule fits.
+
+        Return a selector with the serial numbers of the chosen disks; empty if none is chosen.
+        """
+        option_selector = self._selector_from_option(copied_node)
+        desired_disk = Disk.model_validate(option_selector) if option_selector else copied_node.disk
+        if self._selector_fits(record, copied_node, desired_disk):
             return {}
-        taken = [
+        used_selectors = [
             group.disk
             for name, node in self.site.resolved.items()
             for group in node.groups
-            if group.disk and name not in self._replaced
+            if group.disk and name not in self._replaced_nodes
         ]
-        least = _needed(like)
-        free = [one for one in disks.nameable(record, self._servers, taken) if one.size > least]
-        drives = wanted.drives if wanted else ()
-        fitting = [one for one in free if any(disks.matches(one, drive) for drive in drives)]
-        has_others = not wished and any(one.size > least for one in record.own_disks)
-        offered = fitting if fitting or wished or has_others else free
-        count = len(drives) or 1
-        if len(offered) < count:
+        min_size = _min_system_disk_size(copied_node)
+        candidates = [
+            recorded
+            for recorded in disks.nameable_disks(record, self._all_servers, used_selectors)
+            if recorded.size > min_size
+        ]
+        drives = desired_disk.drives if desired_disk else ()
+        matching = [
+            recorded
+            for recorded in candidates
+            if any(disks.matches_drive(recorded, drive) for drive in drives)
+        ]
+        has_internal_disks = not option_selector and any(
+            recorded.size > min_size for recorded in record.own_disks
+        )
+        offered = matching if matching or option_selector or has_internal_disks else candidates
+        needed_count = len(drives) or 1
+        if len(offered) < needed_count:
             return {}
-        is_plain = len(offered) == count and all(map(disks.is_usually_own, offered))
+        is_obvious = len(offered) == needed_count and all(map(disks.is_probably_internal, offered))
         question = "Which disk of {} is its system disk, which no other server uses?"
-        chosen: list[RecordedDisk] = []
-        while len(chosen) < count:
-            options = [*map(disks.described, offered), "none of them"]
-            suggested = 0 if is_plain and not has_others else len(offered)
-            answer = self._ask(record, question, options, suggested)
+        chosen_disks: list[RecordedDisk] = []
+        while len(chosen_disks) < needed_count:
+            options = [*map(disks.describe_disk, offered), "none of them"]
+            suggested = 0 if is_obvious and not has_internal_disks else len(offered)
+            answer = self._ask_once(record, question, options, suggested)
             if answer == len(offered):
                 return {}
-            chosen.append(offered.pop(answer))
-        return dict(disks.by_key("serial", chosen, like.disk))
+            chosen_disks.append(offered.pop(answer))
+        return dict(disks.selector_naming("serial", chosen_disks, copied_node.disk))
 
-    def _disk(
-        self, record: ServerRecord, like: ResolvedNode, before: Mapping[str, Any]
+    def _choose_system_disk(
+        self, record: ServerRecord, copied_node: ResolvedNode, old_selector: Mapping[str, Any]
     ) -> dict[str, Any]:
-        """Return the selector of the disk to install on; it fits all servers of this kind."""
-        kept = {"erase": before["erase"]} if "erase" in before else {}
-        wished = self._wished(like)
-        wanted = Disk.model_validate(wished) if wished else None
-        if wished and self._fits(record, like, wanted):
-            return {**wished, **kept}
-        if not record.disks and disks.is_general(like.disk):
-            return dict(before)
-        count = len(like.disk.drives) if like.disk else 1
-        further = [drive for disk in like.disks.values() for drive in disk.drives]
-        kinds: dict[str, list[RecordedDisk]] = {}
-        for one in sorted(record.own_disks, key=lambda one: one.size):
-            is_wanted = wanted is None or disks.matches(one, wanted)
-            is_free = not any(disks.matches(one, drive) for drive in further if not drive.rule)
-            if one.size > _needed(like) and is_wanted and is_free:
-                kinds.setdefault(disks.kind_of(one), []).append(one)
-        kinds = {kind: equal for kind, equal in kinds.items() if len(equal) >= count}
-        if not kinds:
-            raise self._no_disk(record, count)
+        """Return a selector for the system disk that suits all servers of this kind."""
+        erase_setting = {"erase": old_selector["erase"]} if "erase" in old_selector else {}
+        option_selector = self._selector_from_option(copied_node)
+        desired_disk = Disk.model_validate(option_selector) if option_selector else None
+        if option_selector and self._selector_fits(record, copied_node, desired_disk):
+            return {**option_selector, **erase_setting}
+        if not record.disks and disks.is_generic_selector(copied_node.disk):
+            return dict(old_selector)
+        needed_count = len(copied_node.disk.drives) if copied_node.disk else 1
+        extra_drives = [drive for disk in copied_node.disks.values() for drive in disk.drives]
+        disks_by_kind: dict[str, list[RecordedDisk]] = {}
+        for recorded in sorted(record.own_disks, key=lambda recorded: recorded.size):
+            is_desired = desired_disk is None or disks.matches_drive(recorded, desired_disk)
+            is_free = not any(
+                disks.matches_drive(recorded, drive) for drive in extra_drives if not drive.rule
+            )
+            if recorded.size > _min_system_disk_size(copied_node) and is_desired and is_free:
+                disks_by_kind.setdefault(disks.type_and_size(recorded), []).append(recorded)
+        disks_by_kind = {
+            kind: same_kind
+            for kind, same_kind in disks_by_kind.items()
+            if len(same_kind) >= needed_count
+        }
+        if not disks_by_kind:
+            raise self._no_disk_error(record, needed_count)
         question = "On which disk of {} is the system installed?"
-        kind_names = list(kinds)
-        kind = kind_names[self._ask(record, question, kind_names, 0)]
-        selector = disks.selector(kind, like.disk)
-        if self._fits(record, like, Disk.model_validate(selector)):
-            return {**selector, **kept}
-        placed = [one for one in kinds[kind] if one.by_path][:count]
-        if len(placed) < count:
-            raise MisfitError(
+        kind_names = list(disks_by_kind)
+        kind = kind_names[self._ask_once(record, question, kind_names, 0)]
+        selector = disks.parse_selector(kind, copied_node.disk)
+        if self._selector_fits(record, copied_node, Disk.model_validate(selector)):
+            return {**selector, **erase_setting}
+        with_path = [recorded for recorded in disks_by_kind[kind] if recorded.by_path][
+            :needed_count
+        ]
+        if len(with_path) < needed_count:
+            raise MismatchError(
                 f"it has several disks like {kind}, and their places are not known",
                 "add the node to site.yml, without macs:, and name its disk there with serial:",
             )
-        return {**disks.by_key("by_path", placed, like.disk), **kept}
+        return {**disks.selector_naming("by_path", with_path, copied_node.disk), **erase_setting}
 
-    def _no_disk(self, record: ServerRecord, count: int) -> MisfitError:
+    def _no_disk_error(self, record: ServerRecord, needed_count: int) -> MismatchError:
+        """Return the error for a server that has no suitable system disk."""
         if not record.disks:
-            return MisfitError(
+            return MismatchError(
                 "no disk to install on is known",
                 "say which one the servers have, such as --disk 'ssd 480GB'",
             )
-        what = "no disk" if count == 1 else f"no {count} equal disks"
-        wish = f" like {self.wishes.disk!r}" if self.wishes.disk else ""
-        hint = "correct --disk" if wish else "copy a node with smaller volumes with --like"
-        if any(one.shared for one in record.disks):
+        lacking = "no disk" if needed_count == 1 else f"no {needed_count} equal disks"
+        option_clause = f" like {self.user_options.disk!r}" if self.user_options.disk else ""
+        hint = "correct --disk" if option_clause else "copy a node with smaller volumes with --like"
+        if any(recorded.shared for recorded in record.disks):
             hint = (
                 "if no other server uses one of these, choose it when b2ct asks (in a terminal,"
                 " without --yes), or name it at the node with serial: or by_id:"
             )
-        return MisfitError(
-            f"it has {what}{wish} of its own large enough for the volumes; {_has(record)}", hint
+        return MismatchError(
+            f"it has {lacking}{option_clause} of its own large enough for the volumes;"
+            f" {_describe_disks(record)}",
+            hint,
         )
 
-    def _further_disks(self, like: ResolvedNode) -> dict[str, Any]:
-        """Return the further disks of a copied node, without any consent to erase them."""
-        further = dict(self.data["nodes"][like.name].get("disks") or {})
-        for key, disk in like.disks.items():
-            if not disks.is_general(disk):
-                raise MisfitError(
-                    f"disks.{key} of {like.name} names drives of that server",
+    def _copy_extra_disks(self, copied_node: ResolvedNode) -> dict[str, Any]:
+        """Return the copied node's ``disks`` entries, without any consent to erase them."""
+        extra_disks = dict(self.raw_site["nodes"][copied_node.name].get("disks") or {})
+        for disk_name, disk in copied_node.disks.items():
+            if not disks.is_generic_selector(disk):
+                raise MismatchError(
+                    f"disks.{disk_name} of {copied_node.name} names drives of that server",
                     "copy another node with --like, or add this one to site.yml without macs:",
                 )
             if disk.erase is not Erase.BLANK:
-                further[key] = {**further.get(key, {}), "erase": Erase.BLANK.value}
-        return further
+                extra_disks[disk_name] = {
+                    **extra_disks.get(disk_name, {}),
+                    "erase": Erase.BLANK.value,
+                }
+        return extra_disks
 
-    def _check_further_disks(self, record: ServerRecord, node: ResolvedNode) -> None:
-        """Refuse a server on which the installer would not find the further disks of a node."""
-        for key, disk in node.disks.items():
-            others = [one for other, one in node.disks.items() if other != key]
-            if not disks.finds(record, disk, filter(None, [node.disk, *others])):
-                raise MisfitError(
-                    f"disks.{key} of {node.name} does not match its disks; {_has(record)}",
+    def _check_extra_disks(self, record: ServerRecord, node: ResolvedNode) -> None:
+        """Refuse a server on which the installer would not find the node's extra ``disks``."""
+        for disk_name, disk in node.disks.items():
+            other_disks = [
+                other_disk
+                for other_name, other_disk in node.disks.items()
+                if other_name != disk_name
+            ]
+            if not disks.installer_finds(record, disk, filter(None, [node.disk, *other_disks])):
+                raise MismatchError(
+                    f"disks.{disk_name} of {node.name} does not match its disks;"
+                    f" {_describe_disks(record)}",
                     "copy another node with --like, or describe its disks in site.yml",
                 )
 
-    def _ask(
+    def _ask_once(
         self, record: ServerRecord, question: str, options: Sequence[str], suggested: int
     ) -> int:
-        """Ask once for all servers of a kind, and only where there is a choice."""
+        """Return the index of the option chosen; ask only once for identical servers."""
         if len(options) == 1:
             return 0
-        key = (question, *_kind(record), *options)
-        if key not in self._answers:
-            what = f"server {record.number}" + (f" ({record.model})" if record.model else "")
-            self._answers[key] = self._choose(question.format(what), options, suggested)
-        return self._answers[key]
+        cache_key = (question, *_hardware_signature(record), *options)
+        if cache_key not in self._answers:
+            server_label = f"server {record.number}" + (
+                f" ({record.model})" if record.model else ""
+            )
+            self._answers[cache_key] = self._choose(
+                question.format(server_label), options, suggested
+            )
+        return self._answers[cache_key]
 
 
 def _device_addresses(site: Site) -> list[Address]:
@@ -536,52 +652,64 @@ def _device_addresses(site: Site) -> list[Address]:
 
 
 def _vacant_by_bmc(
-    site: Site, servers: Sequence[ServerRecord], names: Mapping[int, str]
+    site: Site, servers: Sequence[ServerRecord], assigned_names: Mapping[int, str]
 ) -> dict[int, str]:
-    """Return the nodes without MAC address that are fenced at a server's BMC, by its number."""
-    named = {*names.values(), *(server.node for server in servers)}
-    vacant = {
+    """Map server numbers to the MAC-less nodes whose fence device is that server's BMC."""
+    claimed_names = {*assigned_names.values(), *(server.node for server in servers)}
+    vacant_node_by_bmc = {
         bmc: name
         for name, node in site.resolved.items()
-        if not node.macs and not node.serial and name not in named
-        for bmc in fencing.fenced_at(node)
+        if not node.macs and not node.serial and name not in claimed_names
+        for bmc in fencing.fence_bmc_hosts(node)
     }
-    unnamed = [server for server in servers if not server.node and server.number not in names]
-    bmcs = {server.number: fencing.bmc_host(server.board) for server in unnamed}
-    return {number: vacant[bmc] for number, bmc in bmcs.items() if bmc in vacant}
+    unnamed = [
+        server for server in servers if not server.node and server.number not in assigned_names
+    ]
+    bmc_by_number = {server.number: fencing.bmc_host(server.board) for server in unnamed}
+    return {
+        server_number: vacant_node_by_bmc[bmc]
+        for server_number, bmc in bmc_by_number.items()
+        if bmc in vacant_node_by_bmc
+    }
 
 
-def _section_name(model: str, taken: Container[str]) -> str:
-    """Return a new name for a description of hardware, such as ``proliant_dl380_gen10``."""
-    words = re.sub(r"[^a-z0-9]+", "_", model.lower()).strip("_")[:28].rstrip("_")
-    name = words if words[:1].isalpha() else f"server_{words}".rstrip("_")
-    numbered = (f"{name}_{number}" for number in itertools.count(2))
-    return next(one for one in itertools.chain([name], numbered) if one not in taken)
+def _new_hardware_name(model: str, used_names: Container[str]) -> str:
+    """Return an unused name for a ``hardware`` entry, such as ``proliant_dl380_gen10``."""
+    slug = re.sub(r"[^a-z0-9]+", "_", model.lower()).strip("_")[:28].rstrip("_")
+    name = slug if slug[:1].isalpha() else f"server_{slug}".rstrip("_")
+    numbered_names = (f"{name}_{suffix}" for suffix in itertools.count(2))
+    return next(
+        candidate
+        for candidate in itertools.chain([name], numbered_names)
+        if candidate not in used_names
+    )
 
 
-def _roles(record: ServerRecord) -> tuple[Role, ...]:
+def _listed_roles(record: ServerRecord) -> tuple[Role, ...]:
     return record.roles if isinstance(record, ListedServer) else ()
 
 
-def _stem(name: str) -> str:
+def _name_prefix(name: str) -> str:
+    """Return a node name without its trailing digits."""
     return name.rstrip("0123456789")
 
 
-def _kind(record: ServerRecord) -> tuple[Any, ...]:
-    """Return what equal machines share."""
-    own = tuple((disk.type, disk.size, disk.by_path) for disk in record.own_disks)
-    return record.model, tuple(card.name for card in record.cards), own
+def _hardware_signature(record: ServerRecord) -> tuple[Any, ...]:
+    """Return a server's model, NIC names and disks, which identical servers share."""
+    disk_layout = tuple((disk.type, disk.size, disk.by_path) for disk in record.own_disks)
+    return record.model, tuple(nic.name for nic in record.cards), disk_layout
 
 
-def _needed(node: ResolvedNode) -> int:
-    """Return the size of the volumes on the system's disk."""
+def _min_system_disk_size(node: ResolvedNode) -> int:
+    """Return the total size of the fixed-size volumes on a node's system disk."""
     system_group = node.groups[0]
     return sum(volume.size for volume in system_group.volumes.values() if volume.size != "rest")
 
 
-def _finds(record: ServerRecord, node: ResolvedNode, disk: Disk) -> bool:
-    return disks.finds(record, disk, node.disks.values(), _needed(node))
+def _installer_finds(record: ServerRecord, node: ResolvedNode, disk: Disk) -> bool:
+    """Return whether the installer will find this system disk, large enough for the node."""
+    return disks.installer_finds(record, disk, node.disks.values(), _min_system_disk_size(node))
 
 
-def _has(record: ServerRecord) -> str:
-    return f"it has: {' | '.join(map(disks.described, record.disks))}"
+def _describe_disks(record: ServerRecord) -> str:
+    return f"it has: {' | '.join(map(disks.describe_disk, record.disks))}"

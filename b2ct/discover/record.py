@@ -1,4 +1,4 @@
-"""The record of a server, as the install key writes it and ``b2ct discover`` reads it."""
+"""The record of a server, as the installer USB key writes it and ``b2ct discover`` reads it."""
 
 from __future__ import annotations
 
@@ -17,28 +17,28 @@ from b2ct.model.types import PATTERNS, DeviceName, HostName, Mac, Model
 if TYPE_CHECKING:
     from pydantic_core import ErrorDetails
 
-#: The version of the format. It changes when a key gets another meaning, not for further keys.
+#: The format version. It changes only when a key changes its meaning, not when keys are added.
 FORMAT: Final = 1
 _FORMAT_KEY: Final = "b2ct_server"
-#: What manufacturers leave in place of a serial number, besides texts with blanks.
-_PLACEHOLDER: Final = re.compile(r"\D*|0?123456789\w?|(\w)\1*", re.ASCII)
+#: Dummy serial numbers that manufacturers leave in the firmware. Texts with spaces are dummies too.
+_PLACEHOLDER_SERIAL: Final = re.compile(r"\D*|0?123456789\w?|(\w)\1*", re.ASCII)
 
 
-def _on_one_line(value: str) -> str:
-    return "".join(letter if letter.isprintable() else "?" for letter in value)
+def _replace_unprintable(value: str) -> str:
+    return "".join(char if char.isprintable() else "?" for char in value)
 
 
-#: Text that goes to the terminal and into comments of the site file.
-Text = Annotated[str, AfterValidator(_on_one_line)]
+#: Text that is safe to print to the terminal, and to put into comments in site.yml.
+Text = Annotated[str, AfterValidator(_replace_unprintable)]
 
 
 class _Recorded(Model):
-    # A newer key may write more.
+    # A USB key from a newer b2ct may write additional keys.
     model_config = ConfigDict(extra="ignore")
 
 
-class RecordedCard(_Recorded):
-    """A network card. ``switch`` and ``port`` are what it is connected to; empty if unknown."""
+class RecordedNic(_Recorded):
+    """A NIC. ``switch`` and ``port`` say where it is connected; they are empty if unknown."""
 
     name: DeviceName
     mac: Mac
@@ -48,7 +48,7 @@ class RecordedCard(_Recorded):
 
 
 class RecordedDisk(_Recorded):
-    """A fixed disk. ``shared`` says why other machines may be using it; ``size`` is in bytes."""
+    """A fixed disk. ``shared`` says why other servers may be using it; ``size`` is in bytes."""
 
     name: str
     type: DiskType
@@ -60,9 +60,9 @@ class RecordedDisk(_Recorded):
 
 
 class ServerRecord(_Recorded):
-    """A server that was booted from an install key, or a line of a list.
+    """A server that has booted from an installer USB key, or that appears in a server list.
 
-    ``node`` is the name that a list gives it. ``board`` is the address of its management board.
+    ``node`` is the node name from the list. ``board`` is the address of the server's BMC.
     """
 
     number: Annotated[int, Field(gt=0, lt=10**6)]
@@ -74,32 +74,34 @@ class ServerRecord(_Recorded):
     threads: int = 0
     memory_mib: int = 0
     board: Text = ""
-    cards: Annotated[tuple[RecordedCard, ...], Field(min_length=1)]
+    cards: Annotated[tuple[RecordedNic, ...], Field(min_length=1)]
     disks: tuple[RecordedDisk, ...] = ()
 
     @property
     def macs(self) -> dict[str, str]:
-        """MAC address of each card, by name."""
-        return {card.name: card.mac for card in self.cards}
+        """The MAC address of each NIC, by name."""
+        return {nic.name: nic.mac for nic in self.cards}
 
     @property
     def own_disks(self) -> tuple[RecordedDisk, ...]:
-        """The disks that no other machine can be using."""
+        """The disks that no other server can be using."""
         return tuple(disk for disk in self.disks if not disk.shared)
 
     @property
     def usable_serial(self) -> str:
         """The serial number; empty if the manufacturer has left a placeholder."""
-        plain = " " not in self.serial and len(self.serial) <= 64
-        return self.serial if plain and not _PLACEHOLDER.fullmatch(self.serial) else ""
+        is_well_formed = " " not in self.serial and len(self.serial) <= 64
+        return (
+            self.serial if is_well_formed and not _PLACEHOLDER_SERIAL.fullmatch(self.serial) else ""
+        )
 
     def problem(self, message: str, hint: str) -> Problem:
-        """Return a problem of this server."""
+        """Return a problem that names this server by its number."""
         return Problem(f"server {self.number}", 0, message, hint)
 
 
 class ListedServer(ServerRecord):
-    """A server of a list. ``empty_cards`` have a cell there, but no MAC address in it."""
+    """A server from a list. ``empty_cards`` names the NICs whose MAC address cell is empty."""
 
     file: str = Field(exclude=True)
     line: int
@@ -108,25 +110,24 @@ class ListedServer(ServerRecord):
     empty_cards: tuple[str, ...] = Field((), exclude=True)
 
     def problem(self, message: str, hint: str) -> Problem:
-        """Return a problem of this server, at its line."""
+        """Return a problem that points to this server's line in the list."""
         return Problem(self.file, self.line, message, hint)
 
 
 def parse_record(text: str, file: str) -> ServerRecord:
-    """Read a record.
+    """Parse and validate a server's JSON record; ``file`` is its name in error messages.
 
-    :param file: name for the messages.
-    :raises ProblemsError: everything that is wrong with it.
+    :raises ProblemsError: with every problem of the record.
     """
-    again = "boot the server from the USB key again, or remove this file"
+    retry_hint = "boot the server from the USB key again, or remove this file"
     try:
         data = json.loads(text)
     except (ValueError, RecursionError) as error:
         line = error.lineno if isinstance(error, json.JSONDecodeError) else 0
-        raise ProblemsError([Problem(file, line, "this record is not whole", again)]) from None
+        raise ProblemsError([Problem(file, line, "this record is not whole", retry_hint)]) from None
     version = data.get(_FORMAT_KEY) if isinstance(data, dict) else None
     if not isinstance(version, int):
-        raise ProblemsError([Problem(file, 0, "this is not the record of a server", again)])
+        raise ProblemsError([Problem(file, 0, "this is not the record of a server", retry_hint)])
     if version > FORMAT:
         hint = "update b2ct to the version that built the USB key"
         message = f"this record has the newer format {version}; this b2ct reads format {FORMAT}"
@@ -135,20 +136,21 @@ def parse_record(text: str, file: str) -> ServerRecord:
         return ServerRecord.model_validate(data)
     except ValidationError as error:
         raise ProblemsError(
-            Problem(file, 0, f"{dotted(one['loc'])}: {_message(one)}", again)
-            for one in error.errors(include_url=False)
-            # Without its wrong entries, which are reported, a list may be empty.
-            if one["type"] != "too_short" or not one["input"]
+            Problem(file, 0, f"{dotted(detail['loc'])}: {_validation_message(detail)}", retry_hint)
+            for detail in error.errors(include_url=False)
+            # Skip "too short" for a list that is empty only because its entries are invalid.
+            if detail["type"] != "too_short" or not detail["input"]
         ) from None
 
 
-def _message(error: ErrorDetails) -> str:
+def _validation_message(error: ErrorDetails) -> str:
+    """Return a readable message for one pydantic validation error."""
     context = error.get("ctx", {})
     if error["type"] == "value_error":
         return str(context["error"])
     if error["type"] == "too_short":
         return "there is none"
-    given = repr(str(error["input"])[:60])
+    bad_value = repr(str(error["input"])[:60])
     if expected := PATTERNS.get(context.get("pattern", "")):
-        return f"{given} is not valid: write {expected}"
-    return f"{given}: {error['msg']}"
+        return f"{bad_value} is not valid: write {expected}"
+    return f"{bad_value}: {error['msg']}"

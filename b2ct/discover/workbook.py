@@ -21,7 +21,7 @@ from openpyxl.worksheet._reader import CELL_TAG, FORMULA_TAG, ROW_TAG, WorkSheet
 from openpyxl.xml.constants import ARC_STYLE, SHARED_STRINGS
 from openpyxl.xml.functions import fromstring
 
-from b2ct.discover.cells import NOT_CALCULATED, cleaned
+from b2ct.discover.cells import NOT_CALCULATED, clean_cell
 from b2ct.discover.size import LARGEST_WORKBOOK, demand_at_most, demand_small_table, too_large
 from b2ct.documents import xml_limits
 
@@ -192,7 +192,7 @@ class Workbook:
             zeros = len(number_format) if set(number_format) == {"0"} else 0
             return str(int(value)).zfill(zeros)
         demand_at_most(self._file, len(str(value)), _LONGEST_CELL, "characters in one cell")
-        text = cleaned(str(value))  # which writes some characters as many
+        text = clean_cell(str(value))  # which writes some characters as many
         demand_at_most(self._file, len(text), _LONGEST_CELL, "characters in one cell")
         # What is cleaned away takes time, too.
         self._count(str(value)[len(text) :])

@@ -10,9 +10,9 @@ from ipaddress import ip_network
 from pathlib import Path
 from typing import Any, Final
 
-from b2ct.discover.bmc import IN_COMMENT, addresses_in
+from b2ct.discover.bmc import BMC_COMMENT_PREFIX, addresses_in
 from b2ct.discover.compare import Comparison
-from b2ct.discover.plan import Plan
+from b2ct.discover.plan import NodePlan
 from b2ct.discover.record import ServerRecord
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.errors import B2ctError
@@ -29,7 +29,7 @@ def shared_serials(text: str) -> set[str]:
     return set(re.findall(rf"^ *{re.escape(_SHARED)}(\S+)", text, re.MULTILINE))
 
 
-def edited_site(text: str, site: Site, plan: Plan, compared: Comparison) -> str:
+def edited_site(text: str, site: Site, plan: NodePlan, compared: Comparison) -> str:
     """Return the text with the nodes of a plan, and with the MAC addresses of replaced cards."""
     placed = {one.node for one in plan.placements}
     for name, node in site.nodes.items():
@@ -83,7 +83,7 @@ def _comment(record: ServerRecord) -> str:
     ports = [
         f"{card.name} at {card.switch} {card.port}".rstrip() for card in record.cards if card.switch
     ]
-    board = f"{IN_COMMENT}{record.board}" if record.board else ""
+    board = f"{BMC_COMMENT_PREFIX}{record.board}" if record.board else ""
     return ", ".join(filter(None, (f"server {record.number}", record.model, *ports, board)))
 
 

@@ -8,9 +8,9 @@ from dataclasses import dataclass
 from operator import methodcaller
 from typing import Final
 
-from b2ct.compat.old_names import Kind, renamed
+from b2ct.compat.old_names import Kind, plain_aliases
 from b2ct.derived.lvs_resolved import lvs_members
-from b2ct.derived.pair import pair
+from b2ct.derived.pair import resolve_ha_pair
 from b2ct.inventory.roles import PARTS
 from b2ct.inventory.roles.batch import batch_members
 from b2ct.inventory.roles.cluster import cluster_members, sbd_members
@@ -33,7 +33,7 @@ class Group:
 
 
 def _pair_members(engine: HaEngine, site: Site) -> tuple[str, ...]:
-    found = pair(site)
+    found = resolve_ha_pair(site)
     if found is None or found.engine is not engine:
         return ()
     return tuple(node.name for node in found.nodes)
@@ -98,7 +98,7 @@ def groups(site: Site) -> tuple[Group, ...]:
     the node of the Slurm controller. ``nfs_client`` and ``ceph_client`` use storage servers.
     """
     # A group's old name is its sibling, not its child, so that the new name's group_vars win.
-    old_names = renamed(Kind.GROUP).items()
+    old_names = plain_aliases(Kind.GROUP).items()
     host_groups = [Group(name, members(site)) for name, members in _MEMBERS.items()]
     aliases = [Group(old_name, _MEMBERS[new_name](site)) for old_name, new_name in old_names]
     parent_groups = []

@@ -13,7 +13,7 @@ from itertools import product
 from typing import Any, Final
 
 from b2ct.derived.datastores import datastores
-from b2ct.derived.starts import THROUGH_CACHE, cache_percent
+from b2ct.derived.starts import CACHE_ATTRIBUTE, cache_percent
 from b2ct.model import Site
 from b2ct.node.programs.guard.devices import INHERITED_FROM_IMAGES, OF_DATASTORES
 
@@ -50,7 +50,7 @@ def with_restrictions(site: Site, settings: Mapping[str, Any]) -> dict[str, Any]
         ],
         "IMAGE_RESTRICTED_ATTR": _keys(INHERITED_FROM_IMAGES, (*ceph, *replica)),
         "USER_RESTRICTED_ATTR": list(_USER),
-    } | ({"INHERIT_DATASTORE_ATTR": list(THROUGH_CACHE)} if cache_percent(site) else {})
+    } | ({"INHERIT_DATASTORE_ATTR": list(CACHE_ATTRIBUTE)} if cache_percent(site) else {})
     merged = dict(settings)
     for name, values in own.items():
         if not values:

@@ -8,7 +8,7 @@ from typing import Any
 
 from b2ct.derived.cloud_resolved import address_ranges, guest_mtu
 from b2ct.derived.vlans import reserved_ids, sriov_vlan
-from b2ct.derived.wiring import KEEP_BRIDGE, Wiring, must_keep_bridge, options, wiring
+from b2ct.derived.wiring import KEEP_BRIDGE, Wiring, must_keep_bridge, parse_options, resolve_wiring
 from b2ct.model import Network, Site
 from b2ct.model.opennebula.cloud import FILTERING, CloudNetwork, CloudRange, SecurityRule
 
@@ -30,7 +30,7 @@ def network_variable(site: Site, common: dict[str, Any], section: CloudNetwork) 
 
     :param common: what every object has: its name, owner and attributes.
     """
-    wired = wiring(site, common["name"], section)
+    wired = resolve_wiring(site, common["name"], section)
     own = {"vn_mad", "clusters", "security_groups"}
     plain = common | section.model_dump(mode="json", exclude_none=True, include=own)
     if wired.bridge is not None:
@@ -46,7 +46,7 @@ def network_variable(site: Site, common: dict[str, Any], section: CloudNetwork) 
         attributes.setdefault("VLAN_ID", tag)
     switches = {KEEP_BRIDGE: must_keep_bridge(site, wired), "validate_vlan_id": wired.is_tagged}
     for switch, is_needed in switches.items():
-        if is_needed and switch not in options(section.text("CONF")):
+        if is_needed and switch not in parse_options(section.text("CONF")):
             attributes["CONF"] = f"{attributes.get('CONF', '')},{switch}=true".lstrip(",")
     if wired.automatic:
         plain["reserved_ids"] = reserved_ids(site, wired)

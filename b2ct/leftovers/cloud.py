@@ -7,7 +7,7 @@ import shlex
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Final
 
-from b2ct.derived.pair import address_query
+from b2ct.derived.pair import vip_query_command
 from b2ct.errors import B2ctError
 from b2ct.leftovers.model import Leftover, Unknown
 from b2ct.node import packing
@@ -93,7 +93,7 @@ def _look(
     auth_file = Frontend.of(target.name, target.variables).auth_file
     script = [f"test -e {shlex.quote(auth_file)} || exit 0"]  # it is not installed yet
     if address := target.variables["opennebula_objects_failover_address"]:
-        script.append(f"{address_query(address)} | grep -q . || {{ echo {_STANDBY}; exit; }}")
+        script.append(f"{vip_query_command(address)} | grep -q . || {{ echo {_STANDBY}; exit; }}")
     done = hosts.run(target.name, "\n".join([*script, _python(target, probe())]))
     if done.code != 0:
         raise B2ctError(_last_line(done.reason))

@@ -11,9 +11,9 @@ import shlex
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
-from b2ct.compat.old_names import Kind, renamed
+from b2ct.compat.old_names import Kind, plain_aliases
 from b2ct.data import collection_folder
-from b2ct.derived.sources import PINNED
+from b2ct.derived.sources import PINNED_REPOS
 from b2ct.errors import B2ctError
 from b2ct.leftovers.model import Leftover, Unknown
 from b2ct.node.packing import script_of
@@ -31,7 +31,7 @@ VARIABLES: Final = (
     *("usage_apel", "usage_purge_after_days", "batch_shares"),
 )
 #: Lists of which only the names are sent, as the rest has secrets; and the names of other roles.
-_NAMED: Final = {"tls_certificates": (), "drbd_resources": (), "base_repositories": PINNED}
+_NAMED: Final = {"tls_certificates": (), "drbd_resources": (), "base_repositories": PINNED_REPOS}
 #: Time limit of a removal: a cache has millions of files.
 _REMOVE_S: Final = 3600.0
 
@@ -65,7 +65,7 @@ def command(target: Target, fleet: Fleet, remove: list[str] | None = None) -> st
     for name in _NAMED.keys() & target.variables.keys():
         site[name] = [*(one["name"] for one in target.variables[name]), *_NAMED[name]]
     for role in {"pair_heartbeat", "pair_pacemaker"}.intersection(target.groups):
-        old = [old for old, new in renamed(Kind.VARIABLE).items() if new == f"{role}_units"]
+        old = [old for old, new in plain_aliases(Kind.VARIABLE).items() if new == f"{role}_units"]
         site["pair_units"] = target.variables.get(old[0], target.variables.get(f"{role}_units"))
     python = str(target.variables.get("ansible_python_interpreter", ""))
     program = script_of(collection_folder("plugins") / "module_utils/leftovers/search.py")

@@ -14,7 +14,7 @@ import yaml
 
 from b2ct.check.report import short_list
 from b2ct.collection.roles import arguments_by_role
-from b2ct.compat.old_names import Kind, old_names, renamed
+from b2ct.compat.old_names import Kind, old_names, plain_aliases
 from b2ct.errors import Note, ProblemsError
 from b2ct.inventory import Inventory, inventory
 from b2ct.load.vault_passwords import Vault, VaultOptions
@@ -95,7 +95,7 @@ class _Reader:
         self.words: Counter[str] = Counter()
 
     def read(self, folder: Path, kind: str, members: Mapping[str, tuple[str, ...]]) -> None:
-        aliases = renamed(Kind.GROUP) if kind == "group" else {}
+        aliases = plain_aliases(Kind.GROUP) if kind == "group" else {}
         for path in sorted(folder.iterdir()) if folder.is_dir() else ():
             if _NOT_MEANT.search(path.name):
                 continue
@@ -189,7 +189,7 @@ def _name_notes(settings: list[_Setting], words: Counter[str]) -> Iterator[Note]
     """Note old names, and names like a role's that neither a role nor the admin's files use."""
     old = {row.old: row for row in old_names(Kind.VARIABLE)}
     declared = sorted(frozenset[str]().union(*arguments_by_role().values()))
-    prefixes = tuple(f"{role}_" for role in (*arguments_by_role(), *renamed(Kind.ROLE)))
+    prefixes = tuple(f"{role}_" for role in (*arguments_by_role(), *plain_aliases(Kind.ROLE)))
     uses = words - Counter(one.name for one in settings)
     for one in settings:
         if row := old.get(one.name):
@@ -213,7 +213,7 @@ def _name_notes(settings: list[_Setting], words: Counter[str]) -> Iterator[Note]
 
 def _override_notes(settings: list[_Setting], known: Inventory) -> Iterator[Note]:
     """Note the group variables that replace what site.yml gives for single nodes."""
-    aliases = renamed(Kind.VARIABLE)
+    aliases = plain_aliases(Kind.VARIABLE)
     # A secret of the whole site counts too: b2ct 0.2.0 set it for single nodes.
     secrets = {name: one for name, one in known.site_variables.items() if isinstance(one, Secret)}
     own = {

@@ -214,7 +214,7 @@ class RunningSite:
         chosen = stages_of(loaded.site, stages)
         with self._session(loaded, "deploy", nodes, images="opennebula" in chosen) as session:
             shown = view(sys.stderr, chosen, as_json=False)
-            outcome = session.stages(chosen, shown, full=full, interrupted=_AGAIN)
+            outcome = session.stages(chosen, shown, full=full, interrupt_message=_AGAIN)
         return _failures(outcome.ends)
 
     def compare_settings(self) -> list[str]:
@@ -233,7 +233,7 @@ class RunningSite:
             contextlib.redirect_stdout(sys.stderr),
         ):
             try:
-                end = session.play(name, *extra, as_json=False, interrupted=_AGAIN)
+                end = session.play(name, *extra, as_json=False, interrupt_message=_AGAIN)
             except ProblemsError as error:
                 return list(map(str, error.problems))
         return _failures([end])

@@ -14,8 +14,8 @@ from b2ct.check.report import short_list
 from b2ct.clusters import pair, san
 from b2ct.clusters.cluster import ClusterMembers
 from b2ct.clusters.pair_nodes import PairNodes
-from b2ct.deploy.unfinished import in_order
-from b2ct.derived.vpn import sites_nodes, workers_node
+from b2ct.deploy.unfinished import in_finishing_order
+from b2ct.derived.vpn import site_vpn_nodes, workers_vpn_node
 from b2ct.errors import B2ctError
 from b2ct.maintain import node_health, user_access
 from b2ct.maintain.site import RunningSite, step_of
@@ -312,7 +312,7 @@ def _add_dates(site: Site, report: Status, answers: dict[str, CommandResult]) ->
 
 
 def _unfinished(running: RunningSite, report: Status) -> list[str]:
-    entries = in_order(list(running.record.entries.values()))
+    entries = in_finishing_order(list(running.record.entries.values()))
     folder = running.loaded.path.parent
     report.unfinished = [one.as_json(folder) for one in entries]
     return [f"{one}; run: {one.ending(folder)}" for one in entries]
@@ -440,7 +440,7 @@ def _problems_of(running: RunningSite, nodes: Iterable[str], program: str) -> li
 
 
 def _abroad(running: RunningSite, report: Status) -> list[str]:
-    if (node := workers_node(running.site)) is None:
+    if (node := workers_vpn_node(running.site)) is None:
         return []
     try:
         report.abroad = read_abroad(running.hosts)
@@ -452,9 +452,9 @@ def _abroad(running: RunningSite, report: Status) -> list[str]:
 
 def _tunnels(running: RunningSite, report: Status) -> list[str]:
     site = running.site
-    if site.vpn is None or not sites_nodes(site):
+    if site.vpn is None or not site_vpn_nodes(site):
         return []
-    problems = _problems_of(running, sites_nodes(site), "vpn")
+    problems = _problems_of(running, site_vpn_nodes(site), "vpn")
     down_sites = []
     for name in site.vpn.sites:
         if any(f" to {name} is down" in problem for problem in problems):

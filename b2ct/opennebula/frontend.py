@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
-from b2ct.derived.pair import address_query
+from b2ct.derived.pair import vip_query_command
 from b2ct.errors import B2ctError
 from b2ct.load import LoadedSite, VaultOptions
 from b2ct.model import Role
@@ -47,7 +47,7 @@ def is_active(run: Callable[[str], str], variables: Mapping[str, Any]) -> bool:
     moving = variables["opennebula_frontend_failover_address"]
     if not moving:
         return bool(variables["opennebula_frontend_active"])
-    return bool(run(address_query(moving)))
+    return bool(run(vip_query_command(moving)))
 
 
 @contextlib.contextmanager

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 from xml.etree.ElementTree import Element
 
-from b2ct.derived.datastore_folders import location
+from b2ct.derived.datastore_folders import datastore_location
 from b2ct.derived.starts import cache_percent, cached_datastores
 from b2ct.errors import B2ctError
 from b2ct.model import Role, Site
@@ -84,7 +84,7 @@ def stage(hosts: RemoteHosts, front: Frontend, image: str, names: Sequence[str])
         path = text_of(_find(oned, hosts.site, image), "SOURCE")
         source = f"{text_of(oned.info('one.system.config'), 'HOSTNAME')}:{path}"
     backend = NodeBackend(hosts.connections[front.name], hosts.sockets, ANSWER_S)
-    words = (*COMMAND, "stage", source, location(hosts.site), *names)
+    words = (*COMMAND, "stage", source, datastore_location(hosts.site), *names)
     say(f"Copying {image} to {human_count(len(names), 'hypervisor')}.")
     found: dict[str, str] = {}
     with contextlib.closing(LineProgram(backend, _RUN, *words)) as program:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from b2ct.derived.pair import Pair, pair
+from b2ct.derived.pair import HaPair, resolve_ha_pair
 from b2ct.model import BOARD_AGENTS, ResolvedNode, San, SanDriver, SanTransport, Site, format_size
 from b2ct.model.clusters.cluster import SBD_AGENT
 from b2ct.model.nodes.fencing import ResolvedDevice
@@ -30,7 +30,7 @@ class Table:
 
 def cluster_tables(site: Site) -> tuple[Table, ...]:
     """Return the tables of those parts that a site has."""
-    ha_pair = pair(site)
+    ha_pair = resolve_ha_pair(site)
     fence_rows = [row for node in site.resolved.values() for row in _fence_rows(node)]
     tables = (
         Table("HA pair", _SETTINGS, tuple(_ha_rows(ha_pair)) if ha_pair else ()),
@@ -40,7 +40,7 @@ def cluster_tables(site: Site) -> tuple[Table, ...]:
     return tuple(table for table in tables if table.rows)
 
 
-def _ha_rows(ha_pair: Pair) -> Iterator[_Row]:
+def _ha_rows(ha_pair: HaPair) -> Iterator[_Row]:
     section = ha_pair.section
     (preferred, other) = ha_pair.nodes
     yield "Engine", ha_pair.engine.value.capitalize()

@@ -10,7 +10,7 @@ from typing import Any
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
 
-from b2ct.derived.vpn import joined_network
+from b2ct.derived.vpn import site_vpn_network
 from b2ct.errors import B2ctError
 from b2ct.inventory.secrets import VPN, check_secret, rule_for
 from b2ct.load import VAULT_FILE, LoadedSite, VaultOptions, load_secrets
@@ -37,7 +37,7 @@ class Handover:
 def handover(loaded: LoadedSite, vault: VaultOptions) -> Handover:
     """Describe the site's end of the tunnel; no node is asked."""
     site = loaded.site
-    network = joined_network(loaded.site)
+    network = site_vpn_network(loaded.site)
     if site.vpn is None or network is None:
         raise B2ctError(
             f"{loaded.path} has no {'section vpn' if network else 'network with nat'}",

@@ -32,7 +32,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from b2ct.compat.old_names import Kind, renamed
+from b2ct.compat.old_names import Kind, plain_aliases
 from b2ct.data import BUILTIN_CHECKS as BUILTIN_CHECKS  # noqa: PLC0414 - exported
 from b2ct.data import SITE_CHECKS as SITE_CHECKS  # noqa: PLC0414 - exported
 from b2ct.errors import B2ctError
@@ -141,7 +141,7 @@ def _area(file: Path) -> Area:
 
 
 def _today(kind: Kind, names: tuple[str, ...]) -> tuple[str, ...]:
-    return tuple(renamed(kind).get(name, name) for name in names)
+    return tuple(plain_aliases(kind).get(name, name) for name in names)
 
 
 def _constants(tree: ast.Module) -> dict[str, object]:

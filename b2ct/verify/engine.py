@@ -17,7 +17,7 @@ from typing import Final
 from testinfra.host import Host
 
 from b2ct import __version__
-from b2ct.compat.old_names import successors
+from b2ct.compat.old_names import successor_checks
 from b2ct.errors import B2ctError
 from b2ct.model import Site
 from b2ct.remote.connection import NodeBackend, SessionBackend, socket_folder
@@ -218,7 +218,7 @@ class _Run:
 
     def result(self) -> HostResult:
         target = self.target
-        old = tuple(one for one in self._checks if successors(one.area, one.name))
+        old = tuple(one for one in self._checks if successor_checks(one.area, one.name))
         checks = tuple(one for one in self._checks if one not in old)
         return HostResult(target.name, target.groups, target.connection.address, checks, old)
 

@@ -11,7 +11,7 @@ from textwrap import indent, shorten, wrap
 from xml.etree import ElementTree as Xml
 
 from b2ct.compat.aliases import with_old_keys
-from b2ct.compat.old_names import successors
+from b2ct.compat.old_names import successor_checks
 from b2ct.leftovers import report as leftovers
 from b2ct.opennebula.trial.report import step_lines
 from b2ct.text.console import human_count, human_time
@@ -179,7 +179,7 @@ def json_text(report: Report) -> str:
 
 
 def _row(check: Check) -> dict[str, object]:
-    same_as = successors(check.area, check.name)
+    same_as = successor_checks(check.area, check.name)
     cause = check.cause.value if check.outcome is Outcome.FAILED else None
     row: dict[str, object] = {}
     for key, value in (asdict(check) | {"cause": cause}).items():

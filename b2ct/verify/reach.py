@@ -7,7 +7,7 @@ from ipaddress import ip_network
 from typing import Final
 
 from b2ct.derived.equipment import SSH_PORT
-from b2ct.derived.reach import network_below
+from b2ct.derived.reach import underlying_network
 from b2ct.derived.wiring import wirings
 from b2ct.inventory.roles import all_open_ports, vm_network
 from b2ct.model import ResolvedNode, Site
@@ -38,7 +38,7 @@ def reaches(site: Site, hosts: Iterable[HostResult]) -> tuple[Reach, ...]:
     opened = all_open_ports(site)
     found = []
     for name, one in wirings(site).items():
-        below = network_below(site, one)
+        below = underlying_network(site, one)
         kind = _kind(site, below)
         openings: Iterable[Opening] = ()
         if kind == "nat":

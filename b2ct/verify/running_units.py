@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import Final
 
-from b2ct.derived.pair import address_query, pair
+from b2ct.derived.pair import resolve_ha_pair, vip_query_command
 from b2ct.model import Family, Site
 from b2ct.remote.fleet import Target
 
@@ -46,10 +46,10 @@ def question(site: Site, target: Target) -> str:
     """Return the shell command whose output :func:`stopped_units` reads."""
     units = [*_required(site, target, has_vip=True), *_HELPERS]
     command = shlex.join(["systemctl", "show", "--all", f"--property={_PROPERTIES}", *units])
-    ha_pair = pair(site)
+    ha_pair = resolve_ha_pair(site)
     if ha_pair is None or target.name not in site.ha_nodes:
         return command
-    return f"{address_query(ha_pair.address.ip)} | sed 's/.*/{_HAS_VIP}/'; {command}"
+    return f"{vip_query_command(ha_pair.address.ip)} | sed 's/.*/{_HAS_VIP}/'; {command}"
 
 
 def stopped_units(site: Site, target: Target, answer: str) -> list[StoppedUnit] | None:

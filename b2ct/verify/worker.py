@@ -20,7 +20,7 @@ from typing import Any, Final, cast
 
 import pytest
 
-from b2ct.compat.old_names import successors
+from b2ct.compat.old_names import successor_checks
 from b2ct.errors import B2ctError
 from b2ct.node.causes import Cause
 from b2ct.node.client import OneError
@@ -204,7 +204,9 @@ class _Plugin:
     def pytest_collection_modifyitems(self, items: list[pytest.Item]) -> None:
         if not self._job.old_checks:
             items[:] = [
-                item for item in items if not successors(self._areas[item.path].name, item.name)
+                item
+                for item in items
+                if not successor_checks(self._areas[item.path].name, item.name)
             ]
         shard_index, shard_count = self._job.share
         start = shard_index * len(items) // shard_count
@@ -280,7 +282,7 @@ class _Plugin:
         """A check that could not ask its host is never accepted."""
         if self._lost or not has_site(self._job.site):
             return ""
-        for name in (check, *successors(area.name, check)):
+        for name in (check, *successor_checks(area.name, check)):
             ident = f"{area.name}.{name}"
             if reason := self._job.site.verify.reason_to_accept(ident, self._job.target.name):
                 return reason

@@ -100,7 +100,7 @@ except ImportError:  # before 2.19
 
 
 try:
-    from b2ct.compat.old_names import Kind, renamed
+    from b2ct.compat.old_names import Kind, plain_aliases
     from b2ct.errors import B2ctError, ProblemsError
     from b2ct.image.local import local_files
     from b2ct.inventory import Inventory, Secret, needed_secrets
@@ -211,7 +211,7 @@ class InventoryModule(BaseInventoryPlugin):
         # Braces in a site file are plain text, never templates.
         for key, value in described.site_variables.items():
             self.inventory.set_variable("all", key, _plain(value))
-        aliases = renamed(Kind.VARIABLE)
+        aliases = plain_aliases(Kind.VARIABLE)
         set_beside = functools.cache(functools.partial(self._set_beside, path))
         for name, variables in described.host_variables.items():
             host = self.inventory.hosts[name]

@@ -13,7 +13,7 @@ import yaml
 from click.testing import CliRunner
 
 from b2ct.cli import main
-from b2ct.derived.stratum_ones import host_of, site_servers
+from b2ct.derived.stratum_ones import host_of, site_server_urls
 from b2ct.inventory import inventory
 from b2ct.leftovers.nodes import VARIABLES
 from b2ct.load import load_site
@@ -120,5 +120,5 @@ def test_the_cache_has_no_public_destination(folder: Path) -> None:
     variables = generated.site_variables | generated.host_variables["control1"]
     kinds = ("stratum_ones", "conditions_servers", "package_hosts", "image_hosts", "further_hosts")
     destinations = {host for kind in kinds for host in variables[f"squid_{kind}"]}
-    destinations |= {host_of(url) for urls in site_servers(site).values() for url in urls}
+    destinations |= {host_of(url) for urls in site_server_urls(site).values() for url in urls}
     assert destinations == {"iam.scenario.example.org"}

@@ -16,7 +16,7 @@ import pytest
 import yaml
 
 from b2ct.collection.stages import STAGES
-from b2ct.compat.old_names import Kind, renamed
+from b2ct.compat.old_names import Kind, plain_aliases
 from b2ct.load.document import parse
 
 pytestmark = pytest.mark.integration
@@ -83,7 +83,7 @@ def test_every_role_is_told_with_its_stage() -> None:
             role["role"].rpartition(".")[2] for play in plays for role in play.get("roles", ())
         }
         assert played <= known, f"roles.md misses a role of {stage}"
-    assert known | {*renamed(Kind.ROLE)} == {role.name for role in (ROOT / "roles").iterdir()}
+    assert known | {*plain_aliases(Kind.ROLE)} == {role.name for role in (ROOT / "roles").iterdir()}
 
 
 def test_pages_that_messages_name_exist() -> None:

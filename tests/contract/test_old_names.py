@@ -17,7 +17,7 @@ import pytest
 import yaml
 
 from b2ct.clusters import fencing, pair, san, sbd
-from b2ct.compat.old_names import OLD_NAMES, Kind, old_names, renamed
+from b2ct.compat.old_names import OLD_NAMES, Kind, old_names, plain_aliases
 from b2ct.inventory import inventory
 from b2ct.load import load_site
 from iso_builder import inspection, verification
@@ -57,7 +57,7 @@ def test_the_product_knows_only_today_s_names() -> None:
 def test_each_old_tag_stands_beside_today_s() -> None:
     text = "".join(file.read_text() for file in ROOT.glob("playbooks/*.yml"))
     lists = [tags.split(", ") for tags in re.findall(r"tags: \[(.*)\]", text)]
-    for old, new in renamed(Kind.TAG).items():
+    for old, new in plain_aliases(Kind.TAG).items():
         assert [old in tags for tags in lists] == [new in tags for tags in lists]
 
 
@@ -140,9 +140,9 @@ def _play(
 ) -> subprocess.CompletedProcess[str]:
     """Run plays with a copy of the roles that ends after the old variables, and prints today's."""
     roles = folder / "ansible_collections/b2ct/cloud/roles"
-    for role in {*renamed(Kind.ROLE), *(row.within for row in old_names(Kind.VARIABLE))}:
+    for role in {*plain_aliases(Kind.ROLE), *(row.within for row in old_names(Kind.VARIABLE))}:
         shutil.copytree(ROOT / "roles" / role, roles / role)
-        if role not in renamed(Kind.ROLE):
+        if role not in plain_aliases(Kind.ROLE):
             main = roles / role / "tasks/main.yml"
             show = {"debug": {"msg": "SEEN {{ lookup('vars', shown) | to_json }} END"}}
             main.write_text(yaml.safe_dump([yaml.safe_load(main.read_text())[0], show]))

@@ -12,7 +12,7 @@ import yaml
 
 from b2ct.collection import roles
 from b2ct.collection.stages import STAGES, playbook
-from b2ct.compat.old_names import Kind, old_names, renamed
+from b2ct.compat.old_names import Kind, old_names, plain_aliases
 from b2ct.errors import B2ctError
 from b2ct.inventory import inventory
 from b2ct.load import load_site
@@ -22,7 +22,7 @@ from tests.contract.role_text import RoleText, role_text
 pytestmark = pytest.mark.filterwarnings("ignore:invalid escape sequence")
 
 ROOT = Path(__file__).resolve().parents[2]
-ROLES = sorted({path.name for path in (ROOT / "roles").iterdir()} - set(renamed(Kind.ROLE)))
+ROLES = sorted({path.name for path in (ROOT / "roles").iterdir()} - set(plain_aliases(Kind.ROLE)))
 #: Roles that need less of other hosts than their text shows; their declarations say why.
 APART = {
     "base": "alone",

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from b2ct.compat.old_names import Kind, renamed
+from b2ct.compat.old_names import Kind, plain_aliases
 from tests.containers import el, runner, verify
 from tests.containers.places import ROOT, SCENARIOS
 from tests.containers.session import admin_public_key
@@ -34,7 +34,7 @@ def with_included(roles: set[str]) -> set[str]:
 def test_every_role_runs_in_a_scenario_but_for_those_of_the_lab() -> None:
     folders = [SCENARIOS / name for name in runner.scenarios() if name not in runner.REAL]
     at_work = [roles_at_work(folder / "converge.yml", folder / "inventory") for folder in folders]
-    roles = {path.name for path in (ROOT / "roles").iterdir()} - set(renamed(Kind.ROLE))
+    roles = {path.name for path in (ROOT / "roles").iterdir()} - set(plain_aliases(Kind.ROLE))
     assert roles - with_included(set().union(*at_work)) == set(IN_THE_LAB)
 
 

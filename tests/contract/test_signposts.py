@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from b2ct.compat.old_names import Kind, renamed
+from b2ct.compat.old_names import Kind, plain_aliases
 from b2ct.model import Site
 from b2ct.verify.areas import BUILTIN_CHECKS, areas
 
@@ -62,7 +62,7 @@ def test_feature_table_lists_exactly_the_site_sections() -> None:
 
 def test_feature_table_lists_exactly_the_roles() -> None:
     roles = {tasks.parent.name for tasks in ROOT.glob("roles/*/tasks")}
-    assert names_in_column("role") == roles - set(renamed(Kind.ROLE))
+    assert names_in_column("role") == roles - set(plain_aliases(Kind.ROLE))
 
 
 def test_feature_table_lists_exactly_the_node_programs() -> None:

@@ -67,7 +67,9 @@ def test_the_ca_keeps_its_key(stored):
 
 @since("0.2.0")
 def test_receipts(stored):
-    answer = on_host.answer({"file": str(stored / "receipts.json"), "do": "read", "run": "2"})
+    answer = on_host.handle_request(
+        {"file": str(stored / "receipts.json"), "do": "read", "run": "2"}
+    )
     receipt = answer["receipts"]["base/0/base"]
     assert (receipt["hash"], receipt["paths"]) == ("abc", ["/etc/b2ct/absent"])
 

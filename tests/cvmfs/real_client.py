@@ -10,7 +10,7 @@ from contextlib import ExitStack
 import pytest
 
 from b2ct.collection.roles import role_variables
-from b2ct.derived.stratum_ones import BY_DOMAIN, BY_REPOSITORY, servers
+from b2ct.derived.stratum_ones import SERVERS_BY_DOMAIN, SERVERS_BY_REPOSITORY, server_urls
 from b2ct.inventory.roles.cache import site_variables, stratum_ones
 from b2ct.load import load_site
 from b2ct.model import Site
@@ -52,12 +52,12 @@ def test_the_check_has_diracs_settings() -> None:
 def test_the_table_has_the_servers_that_the_client_reads(world: World) -> None:
     folder = real.given("CVMFS_CONFIG_TREE") / "etc/cvmfs"
     domains = {path.stem for path in folder.glob("domain.d/*.conf")}
-    assert domains - set(BY_DOMAIN) == {"pacific-neutrino.org"}
-    names = {*(f"any.{name}" for name in BY_DOMAIN), *BY_REPOSITORY}
+    assert domains - set(SERVERS_BY_DOMAIN) == {"pacific-neutrino.org"}
+    names = {*(f"any.{name}" for name in SERVERS_BY_DOMAIN), *SERVERS_BY_REPOSITORY}
     names |= {path.stem for path in folder.glob("config.d/*.conf")}
     with world.cache(), world.worker(dirac=False) as box:
         box.run(mounting())
-        for name, urls in servers(sorted(names), {}).items():
+        for name, urls in server_urls(sorted(names), {}).items():
             shown = box.run(f"cvmfs2 -o parse {name} /cvmfs/{name} | grep ^CVMFS_SERVER_URL=")
             read = shown.split()[0].partition("=")[2].strip("'").replace("@fqrn@", name)
             hosts = [{url.split("/")[2] for url in one} for one in (read.split(";"), urls)]

@@ -23,7 +23,7 @@ from b2ct.clusters import drill as drills
 from b2ct.clusters.pair import query_pair_status
 from b2ct.clusters.recorder import Recorder
 from b2ct.clusters.switch import switch_over
-from b2ct.derived.pair import address_query
+from b2ct.derived.pair import vip_query_command
 from b2ct.errors import B2ctError
 from b2ct.model import HaEngine
 from tests.lab import nightly
@@ -145,7 +145,7 @@ def test_a_lost_vip_is_restored(pair: LabPair) -> None:
 
 def test_a_vip_that_cannot_be_restored_moves(pair: LabPair) -> None:
     active = pair.active()
-    vip = address_query(pair.nodes.pair.address.ip)
+    vip = vip_query_command(pair.nodes.pair.address.ip)
     standby = pair.nodes.other(active)
     assert pair.nodes.run(active, "ip address flush dev lan0; ip link set lan0 down").code == 0
     pair.wait("the standby has the VIP", lambda: bool(pair.nodes.run(standby, vip).text), 300)

@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 import yaml
 
-from b2ct.derived.pair import units
+from b2ct.derived.pair import active_node_units
 from b2ct.load import load_site
 from b2ct.verify.tunnels import TRIAL
 from tests.lab.packages import install
@@ -70,7 +70,11 @@ def pair(tmp_path_factory):
         vpn["sites"]["padova"]["endpoint"] = "10.77.0.31"
         file = found.inventory / "site.yml"
         file.write_text(file.read_text() + yaml.safe_dump({"vpn": vpn}))
-        idle = [f"/etc/systemd/system/{it}" for it in units(load_site(file)) if "b2ct" not in it]
+        idle = [
+            f"/etc/systemd/system/{it}"
+            for it in active_node_units(load_site(file))
+            if "b2ct" not in it
+        ]
         for node in PAIR:
             unit = "[Service]\nExecStart=sleep infinity\n"  # for OpenNebula and its database
             on(found, node, f'set -- {" ".join(idle)}; rm -f "$@"; tee "$@"', unit)

@@ -81,7 +81,7 @@ def isolate() -> None:
 def settings_of(site: Site) -> dict[str, Mapping[str, object]]:
     """Return what b2ct sets for starts, by file."""
     return {
-        "oned.conf": with_restrictions(site, starts.with_limits(site, {})),
+        "oned.conf": with_restrictions(site, starts.with_scheduler_settings(site, {})),
         site.opennebula.line.scheduler_file: starts.scheduler_limits(site),
     }
 
@@ -212,7 +212,7 @@ class RealCloud(contextlib.ExitStack):
         """Do what the roles do for the caches of images, and return the program."""
         settings = self.folder / "image-cache.json"
         settings.write_text(f'{{"percent": {percent}}}')
-        self.oned.call("one.datastore.update", 1, compose(starts.THROUGH_CACHE), 1)
+        self.oned.call("one.datastore.update", 1, compose(starts.CACHE_ATTRIBUTE), 1)
         program = self.one / "var/remotes/tm/local/clone.b2ct"
         return installed("image_cache", program, {"/etc/b2ct/image-cache.json": str(settings)})
 

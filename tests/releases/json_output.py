@@ -140,14 +140,14 @@ def offline_commands() -> dict[str, list[Any]]:
 
 
 def media_commands() -> dict[str, list[Any]]:
-    record = base._record_data(example(Record))
-    images = printed(_image.report, [example(Image)], as_json=True)
+    record = base._record_as_json(example(Record))
+    images = printed(_image.print_images, [example(Image)], as_json=True)
     return {
         **{name: [json.loads(example(MediaManifest).text())] for name in MEDIA_COMMANDS},
         "base add": [record],
         "base fetch": [[record]],
         "base verify": [[record]],
-        "base list": [[base._listing_data(example(Listing))]],
+        "base list": [[base._listing_as_json(example(Listing))]],
         "image build": [images, literal_keys(_image.build_rocci_system)],
         "image capture": [images],
         "image import": [images],
@@ -158,8 +158,8 @@ def media_commands() -> dict[str, list[Any]]:
         "iso inspect": [with_old_keys("iso inspect", asdict(example(IsoReport)))],
         "iso verify": [asdict(example(VerifyReport))],
         "usb inspect": [asdict(example(KeyReport))],
-        "usb list": [[usb._device_data(example(BlockDevice))]],
-        "usb write": [usb._result_data(example(WriteResult))],
+        "usb list": [[usb._device_as_json(example(BlockDevice))]],
+        "usb write": [usb._result_as_json(example(WriteResult))],
     }
 
 
@@ -180,7 +180,7 @@ def deployment_commands() -> dict[str, list[Any]]:
         ],
         "discover": [
             literal_keys(callback("discover")),
-            {"servers": [server, literal_keys(discover._as_json)]},
+            {"servers": [server, literal_keys(discover._finding_as_json)]},
             {"list": literal_keys(discover._list_as_json)},
         ],
         "plan": [json.loads(plan_text.json_text(plan))],

@@ -82,8 +82,8 @@ def bursting_files(folder: Path) -> dict[str, list[Any]]:
 def receipts(folder: Path) -> Any:
     file = folder / "receipts.json"
     request = {"file": str(file), "do": "write", "run": "1", "stage": "base", "watched": []}
-    on_host.answer(request | {"roles": [ANY_TEXT, "unfinished"]})
-    on_host.answer(request | {"receipts": {ANY_TEXT: ["hash", [ANY_TEXT]]}})
+    on_host.handle_request(request | {"roles": [ANY_TEXT, "unfinished"]})
+    on_host.handle_request(request | {"receipts": {ANY_TEXT: ["hash", [ANY_TEXT]]}})
     return json.loads(file.read_text())
 
 

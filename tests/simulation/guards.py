@@ -42,7 +42,7 @@ GUARDS = {
     "pair": _blind(spare, "_pair"),
     "signs-of-life": lambda patch: patch.setattr(liveness, "_SIGNS_OF_LIFE", re.compile("(?!)")),
     "unfinished-in-status": _blind(status, "_unfinished"),
-    "backup-waits": lambda patch: patch.setitem(unfinished.BESIDE, "upgrade", {"backup"}),
+    "backup-waits": lambda patch: patch.setitem(unfinished.ALLOWED_DURING, "upgrade", {"backup"}),
     "retention": _only_the_last_backup,
     "new-ids": _blind(Reconciler, "counters"),
     "held-addresses": _blind(Reconciler, "addresses"),

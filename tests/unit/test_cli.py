@@ -69,4 +69,4 @@ def test_a_name_that_is_not_utf8_is_written_as_it_is(tmp_path: Path) -> None:
 def test_ansible_gets_the_encoding_that_it_demands(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("LC_ALL", "de_DE.ISO-8859-1")
     monkeypatch.setattr(sys, "getfilesystemencoding", lambda: "iso8859-1")
-    assert playbook._environment(3, playbook.Call(Path()))["LC_ALL"] == "C.UTF-8"
+    assert playbook._build_environment(3, playbook.PlaybookOptions(Path()))["LC_ALL"] == "C.UTF-8"

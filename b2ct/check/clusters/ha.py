@@ -8,8 +8,8 @@ from typing import Final
 from b2ct.check.named import check_names, with_paths
 from b2ct.check.nodes.fencing import fence_device_path
 from b2ct.check.report import Report, short_list
-from b2ct.derived.datastore_folders import inside, location
-from b2ct.derived.pair import front_end_pair, pair
+from b2ct.derived.datastore_folders import datastore_location, is_inside
+from b2ct.derived.pair import front_end_pair, resolve_ha_pair
 from b2ct.derived.storage import placements
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import (
@@ -214,7 +214,7 @@ def check_deadtime(report: Report) -> None:
             f"write {_MIN_MISSED_HEARTBEATS * section.keepalive} or more; 20 is usual",
             depends_on=[("ha", "keepalive")],
         )
-    ha_pair = pair(report.site)
+    ha_pair = resolve_ha_pair(report.site)
     if (
         section is not None
         and ha_pair is not None
@@ -347,14 +347,19 @@ def check_datastores(report: Report) -> None:
         name in site.opennebula.datastores or placement.store.type not in optional_types
         for name, placement in unreplicated.items()
     )
-    mount = ONEADMIN_HOME if inside(location(site), ONEADMIN_HOME) else location(site)
+    mount = (
+        ONEADMIN_HOME
+        if is_inside(datastore_location(site), ONEADMIN_HOME)
+        else datastore_location(site)
+    )
     report_finding = report.fault if is_used else report.note
     noun = "datastores" if len(unreplicated) > 1 else "datastore"
     report_finding(
         ("ha", "volumes"),
         f"the directories of the {noun}"
-        f" {short_list([repr(name) for name in unreplicated])} in {location(site)} on the front-end"
-        " are not replicated: after a failover, those images and undeployed VMs are unavailable",
+        f" {short_list([repr(name) for name in unreplicated])} in {datastore_location(site)} on"
+        " the front-end are not replicated: after a failover, those images and undeployed VMs"
+        " are unavailable",
         f"add a volume of purpose drbd with mount: {mount}; on a deployed site, see"
         " docs/guides/repair-the-ha-pair.md, Replicate the datastores of a deployed site",
         depends_on=[("opennebula",), ("nfs",), ("san",), ("nodes",)],

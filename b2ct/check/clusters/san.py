@@ -10,7 +10,7 @@ from b2ct.check.el import lacks_package
 from b2ct.check.opennebula.shared_storage import TM_MADS_BY_SAN_DRIVER
 from b2ct.check.report import Report, short_list
 from b2ct.derived.datastores import datastores as all_datastores
-from b2ct.derived.equipment import endpoint
+from b2ct.derived.equipment import parse_endpoint
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import Lun, ResolvedNode, San, SanDriver, SanTransport, Site, format_size
 from b2ct.model.nodes.storage import group_name
@@ -172,7 +172,7 @@ def check_portals_reachable(report: Report) -> None:
 def _missing_route_hint(site: Site, node: ResolvedNode, portal: str) -> str | None:
     """Return a hint on how a node could reach a portal; None if it can, or that is unknown."""
     try:
-        address = ip_address(endpoint("", portal).host)
+        address = ip_address(parse_endpoint("", portal).host)
     except ValueError:
         return None
     version = address.version

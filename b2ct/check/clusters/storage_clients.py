@@ -7,11 +7,11 @@ from typing import Final
 
 from b2ct.check.report import Report, short_list
 from b2ct.derived.datastore_folders import (
+    datastore_location,
     gfs2_mounts,
-    inside,
-    location,
-    nested,
+    is_inside,
     nfs_mounts,
+    paths_overlap,
     replicated_mounts,
 )
 from b2ct.derived.datastores import ceph_datastores
@@ -51,7 +51,7 @@ def check_nfs_mount_points(report: Report) -> None:
     """Check that no NFS mount hides another directory or mount, or is hidden by one."""
     site = report.site
     for name, export in site.nfs.items():
-        path = export.mount or location(site)
+        path = export.mount or datastore_location(site)
         if conflict := next(_mount_conflicts(site, name, path), None):
             message, hint = conflict
             report.problem(
@@ -67,21 +67,22 @@ def _mount_conflicts(site: Site, name: str, path: str) -> Iterator[tuple[str, st
     if {".", ".."} & set(path.split("/")):
         yield f"{path} has . or .. in it", "write the folder's own path"
     for folder in _NODE_LOCAL_DIRS:
-        if inside(folder, path):
+        if is_inside(folder, path):
             yield (
                 f"{path} would hide {folder}, which each node needs for itself",
                 "choose a folder of its own; for all datastores, remove mount",
             )
-    if path != location(site) and inside(location(site), path):
+    if path != datastore_location(site) and is_inside(datastore_location(site), path):
         yield (
-            f"the datastores are in {location(site)}, which root may not create on the server",
+            f"the datastores are in {datastore_location(site)}, which root may not create on"
+            " the server",
             "export that folder itself, and remove mount",
         )
     for node, mounts in nfs_mounts(site).items():
         if name not in mounts:
             continue
         for key, volume in site.resolved[node].volumes.items():
-            if volume.mount and inside(volume.mount, path):
+            if volume.mount and is_inside(volume.mount, path):
                 yield (
                     f"{path} would hide the volume {key} of {node}",
                     "choose another place, or remove that volume",
@@ -90,13 +91,13 @@ def _mount_conflicts(site: Site, name: str, path: str) -> Iterator[tuple[str, st
         other_mounts = {mounts[key]: f"nfs.{key}" for key in earlier_exports}
         other_mounts |= dict.fromkeys(gfs2_mounts(site, node), "the SAN's file system")
         for mount, description in other_mounts.items():
-            if nested(mount, path):
+            if paths_overlap(mount, path):
                 yield (
                     f"{node} has {description} at {mount}, and one would be inside the other",
                     "mount them side by side",
                 )
         for mount in replicated_mounts(site, node):
-            if nested(mount, path):
+            if paths_overlap(mount, path):
                 yield (
                     f"{mount} moves with the HA pair, and would hide {path} or be hidden",
                     "write DATASTORE_LOCATION: /srv/datastores under opennebula.settings, and"
@@ -109,7 +110,7 @@ def check_nfs_options(report: Report) -> None:
     """Check that NFS mounts for datastores are writable, and note soft mounts."""
     site = report.site
     for name, export in site.nfs.items():
-        if not nested(export.mount or location(site), location(site)):
+        if not paths_overlap(export.mount or datastore_location(site), datastore_location(site)):
             continue
         for position, option in enumerate(export.options):
             path = ("nfs", name, "options", position)

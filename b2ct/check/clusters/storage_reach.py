@@ -13,7 +13,7 @@ from typing import Final
 
 from b2ct.check.networks.neighbours import is_filtered, site_networks
 from b2ct.check.report import Report, short_list
-from b2ct.derived.equipment import endpoint
+from b2ct.derived.equipment import parse_endpoint
 from b2ct.derived.wiring import wirings
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import Site
@@ -98,7 +98,7 @@ def _storage_servers(site: Site) -> Iterator[tuple[YamlPath, tuple[str, ...], _S
 def _networks_towards(site: Site, server: str) -> list[str]:
     """Return the networks that a server is on, or over which the nodes probably reach it."""
     try:
-        address = ip_address(endpoint("", server).host)
+        address = ip_address(parse_endpoint("", server).host)
     except ValueError:
         return list(site.service_networks)
     ip_configs = [

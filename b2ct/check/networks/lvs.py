@@ -11,7 +11,7 @@ from b2ct.derived.lvs_resolved import (
     address_on,
     default_port,
     default_servers,
-    network_of,
+    network_of_vip,
     server_names,
 )
 from b2ct.documents.yaml_path import YamlPath
@@ -60,7 +60,7 @@ def check_virtual_ips(report: Report) -> None:
     service_by_endpoint: dict[tuple[str, int], str] = {}
     for name, service in site.lvs.services.items():
         path: YamlPath = ("lvs", "services", name, "address")
-        network = network_of(site, service.address)
+        network = network_of_vip(site, service.address)
         if network is None:
             report.problem(
                 path,
@@ -193,7 +193,7 @@ def check_direct_routing(report: Report) -> None:
     """Check that directors and servers are on the VIP's network, as direct routing requires."""
     site = report.site
     for name, service in _lvs_services(report):
-        network = network_of(site, service.address)
+        network = network_of_vip(site, service.address)
         if network is None:
             continue
         assert site.lvs is not None

@@ -5,7 +5,7 @@ from __future__ import annotations
 from ipaddress import IPv4Interface
 
 from b2ct.check.report import Report, short_list
-from b2ct.derived.equipment import equipment, ipv4
+from b2ct.derived.equipment import infrastructure_endpoints, parse_ipv4
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import Network, Purpose, Role, merged_hardware
 from b2ct.model.networks.network import Allowed
@@ -50,8 +50,8 @@ def _check_allow_entry(report: Report, path: YamlPath, allowed: Allowed) -> None
     elif allowed.ports is None:
         exposed_devices = (
             device
-            for device in equipment(report.site)
-            if (ip := ipv4(device.host)) and ip in allowed.to
+            for device in infrastructure_endpoints(report.site)
+            if (ip := parse_ipv4(device.host)) and ip in allowed.to
         )
         if titles := list(dict.fromkeys(device.title for device in exposed_devices)):
             report.note(

@@ -16,7 +16,7 @@ from b2ct.check.report import Report, short_list
 from b2ct.derived.batch_resolved import batch_workers
 from b2ct.derived.cloud_resolved import address_ranges, nat_network
 from b2ct.derived.wiring import Wiring, wirings
-from b2ct.derived.workers_resolved import leased, own_networks
+from b2ct.derived.workers_resolved import lease_subnets, worker_only_networks
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.inventory.virtual_networks import against_spoofing
 from b2ct.model import Site
@@ -69,7 +69,7 @@ def site_networks(site: Site, wiring: Wiring) -> list[str]:
     if not wiring.is_tagged:
         for name, network in site.networks.items():
             for ip_config in (network.ipv4, network.ipv6):
-                for block in leased(site, wiring.name) or ():
+                for block in lease_subnets(site, wiring.name) or ():
                     if ip_config is not None and block.network_address in ip_config.subnet:
                         names.append(name)
     return list(dict.fromkeys(names))
@@ -100,7 +100,7 @@ def _nat_suggestion(site: Site, name: str) -> str:
 def check_own_network(report: Report) -> None:
     """Check that nothing else in the site file uses a network that has ``own_network``."""
     site = report.site
-    for network, name in own_networks(site).items():
+    for network, name in worker_only_networks(site).items():
         for other_user, other_path in _other_users(site, name):
             report.problem(
                 (_WORKERS_SECTION, name, "own_network"),
@@ -143,7 +143,7 @@ def check_queue_isolation(report: Report) -> None:
             continue
         wiring = wirings_by_name[network]
         path: YamlPath = (_WORKERS_SECTION, name, "network")
-        if network not in own_networks(site):
+        if network not in worker_only_networks(site):
             report.fault(
                 path,
                 f"every OpenNebula user can start a VM in {network!r}, {_HARM_TEXT}",
@@ -151,7 +151,7 @@ def check_queue_isolation(report: Report) -> None:
                 f" queue addresses that nothing else has{_queue_network_hint(site, wiring)}",
                 depends_on=[*_NETWORK_PATHS, (_WORKERS_SECTION,)],
             )
-        elif leased(site, network) is None:
+        elif lease_subnets(site, network) is None:
             report.fault(
                 path,
                 f"OpenNebula does not know the addresses of VMs in {network!r}, so the queue's "
@@ -230,7 +230,7 @@ def _highest_free_block(site: Site, subnet: IPv4Network, size: int) -> IPv4Addre
     """Return the first address of a subnet's highest unused block of ``size``, or None."""
     used_blocks: list[IPv4Network | IPv6Network] = list(map(ip_network, held_addresses(site)))
     for name in wirings(site):
-        used_blocks += leased(site, name) or ()
+        used_blocks += lease_subnets(site, name) or ()
     used_ranges = [(int(block[0]), int(block[-1])) for block in used_blocks if block.version == 4]
     # Move the end of the candidate block down, past each used range that it touches.
     end = int(subnet[-1])

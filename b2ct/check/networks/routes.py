@@ -7,7 +7,7 @@ from itertools import permutations
 from b2ct.check.networks.networks import IpConfig, all_ip_configs, ip_configs_of
 from b2ct.check.networks.virtual_networks import is_offered, virtual_network_path
 from b2ct.check.report import Report, short_list
-from b2ct.derived.wiring import Wiring, tunnel_links, wirings
+from b2ct.derived.wiring import Wiring, vxlan_underlay_links, wirings
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import Role, Site
 from b2ct.model.networks.network import Route
@@ -199,5 +199,5 @@ def _is_on_service_link(site: Site, wiring: Wiring, hypervisor: str) -> bool:
         return False
     if wiring.driver == VXLAN:
         multicast = (wiring.section.text("VXLAN_MODE") or "").lower() != "evpn"
-        return multicast and tunnel_links(site, wiring.phydev).get(hypervisor) is link
+        return multicast and vxlan_underlay_links(site, wiring.phydev).get(hypervisor) is link
     return link.bridge is not None and link.bridge == wiring.real_bridge

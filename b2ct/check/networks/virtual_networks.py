@@ -7,16 +7,16 @@ from typing import Final
 
 from b2ct.check.named import report_missing
 from b2ct.check.report import Report, short_list
-from b2ct.derived.cloud_resolved import VXLAN_BYTES, nat_network
+from b2ct.derived.cloud_resolved import VXLAN_OVERHEAD_BYTES, nat_network
 from b2ct.derived.interfaces import Interface, Layer
 from b2ct.derived.vlans import reserved_ids, vxlan_ids
 from b2ct.derived.wiring import (
     KEEP_BRIDGE,
     Wiring,
-    carriers,
+    connected_hypervisors,
+    managed_devices,
     must_keep_bridge,
-    options,
-    own_devices,
+    parse_options,
     wirings,
 )
 from b2ct.documents.yaml_path import YamlPath
@@ -124,7 +124,7 @@ class _VirtualNetworkRules:
                 f"b2ct itself connects the bridges of {wiring.below!r}, which has NAT",
                 "remove it",
             )
-        keep_bridge = options(section.text("CONF")).get(KEEP_BRIDGE, "true")
+        keep_bridge = parse_options(section.text("CONF")).get(KEEP_BRIDGE, "true")
         if keep_bridge.lower() not in ("true", "yes") and must_keep_bridge(self._site, wiring):
             return self._add_finding(
                 "CONF",
@@ -203,7 +203,7 @@ class _VirtualNetworkRules:
     def check_host_devices(self) -> bool:
         """Check that the driver takes no device from a hypervisor, and joins no networks."""
         hosts_by_fault: dict[tuple[str, str], list[str]] = {}
-        for hypervisor, devices in own_devices(self._site).items():
+        for hypervisor, devices in managed_devices(self._site).items():
             if (
                 fault := self._bridge_fault(hypervisor, devices)
                 or self._port_fault(devices)
@@ -262,7 +262,7 @@ class _VirtualNetworkRules:
             return None
         max_mtu = carrier.mtu
         if wiring.driver == VXLAN:
-            max_mtu -= VXLAN_BYTES
+            max_mtu -= VXLAN_OVERHEAD_BYTES
             if carrier.ip is None or carrier.ip.ipv4 is None:
                 return (
                     f"{carrier.name!r} has no IPv4 address, which VXLAN needs",
@@ -281,7 +281,7 @@ class _VirtualNetworkRules:
         site = self._site
         wiring = self._wiring
         hypervisors = site.with_role(Role.HYPERVISOR)
-        hosts_with_device = carriers(site, wiring)
+        hosts_with_device = connected_hypervisors(site, wiring)
         if hypervisors and not hosts_with_device and wiring.phydev:
             known_devices: set[str] = set()
             for hypervisor in hypervisors:

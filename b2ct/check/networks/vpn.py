@@ -9,9 +9,15 @@ from typing import Final
 
 from b2ct.check import el
 from b2ct.check.report import Report
-from b2ct.derived.equipment import equipment, ipv4
+from b2ct.derived.equipment import infrastructure_endpoints, parse_ipv4
 from b2ct.derived.reach import leased_subnets
-from b2ct.derived.vpn import gateways, joined_network, sites_nodes, tunnel_subnets, workers_node
+from b2ct.derived.vpn import (
+    nat_gateways,
+    site_vpn_network,
+    site_vpn_nodes,
+    tunnel_subnets,
+    workers_vpn_node,
+)
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import Role, Site
 from b2ct.model.networks.vpn import Vpn
@@ -42,15 +48,15 @@ def _subnets_in_use(site: Site) -> Iterator[tuple[IPv4Network, str]]:
                     yield destination, f"a route of the network {name!r}"
     yield from ((subnet, "a virtual network") for subnet in leased_subnets(site))
     hosts = [*map(str, site.site.dns.servers), *site.site.time_servers]
-    hosts += [device.host for device in equipment(site)]
-    yield from ((IPv4Network(host), "a server of the site") for host in hosts if ipv4(host))
+    hosts += [device.host for device in infrastructure_endpoints(site)]
+    yield from ((IPv4Network(host), "a server of the site") for host in hosts if parse_ipv4(host))
     if vpn := site.vpn:
         urls = (cloud.endpoint_parts for cloud in site.clouds.values())
         endpoint_hosts = [*_endpoints(vpn).values(), *(url.hostname for url in urls if url)]
         yield from (
             (IPv4Network(endpoint), "an endpoint")
             for endpoint in endpoint_hosts
-            if endpoint and ipv4(endpoint)
+            if endpoint and parse_ipv4(endpoint)
         )
     yield from ((IPv4Network(subnet), "reserved addresses") for subnet in _RESERVED_SUBNETS)
 
@@ -146,7 +152,7 @@ def _is_unconnectable(host: str) -> bool:
 def check_peer_sites(report: Report) -> None:
     """Check that a NAT network exists for peers, and each peer's key, gateway and ``allow``."""
     site = report.site
-    network = joined_network(report.site)
+    network = site_vpn_network(report.site)
     peers = site.vpn.sites if site.vpn else {}
     if peers and network is None:
         report.problem(
@@ -187,20 +193,20 @@ def check_vpn_nodes(report: Report) -> None:
     vpn = report.site.vpn
     if vpn is None:
         return
-    for name in sites_nodes(site):
+    for name in site_vpn_nodes(site):
         if el.lacks_package(release := site.release_of(site.nodes[name]), "wireguard-tools"):
             message = f"the gateway {name} has {release.title}, which lacks WireGuard"
             report.problem((_VPN_SECTION, "sites"), message, "install a newer release there")
-    node = workers_node(site)
+    node = workers_vpn_node(site)
     if node is None:
         return
-    if vpn.workers.endpoint is None and gateways(site) != (node,):
+    if vpn.workers.endpoint is None and nat_gateways(site) != (node,):
         report.problem(
             (_VPN_SECTION, "endpoint"),
             f"it leads to the gateway, but the workers' VPN always ends on {node}",
             f"add the name or address of {node}: workers: {{endpoint: …}}",
         )
-    if vpn.port == vpn.workers.port and node in sites_nodes(site):
+    if vpn.port == vpn.workers.port and node in site_vpn_nodes(site):
         report.problem(
             (_VPN_SECTION, "workers", "port"),
             "the site-to-site VPN already uses it",

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from b2ct.check.report import Report, short_list
-from b2ct.derived.pair import pair as pair_of_site
+from b2ct.derived.pair import resolve_ha_pair as pair_of_site
 from b2ct.inventory.roles.cluster import member_id
 from b2ct.inventory.roles.mariadb import database_members
 from b2ct.model import SBD_AGENT, DatabaseMode, HaEngine, ResolvedNode, SanDriver, Site

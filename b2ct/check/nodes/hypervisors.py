@@ -6,7 +6,7 @@ from typing import Final
 
 from b2ct.check.report import Report, short_list
 from b2ct.check.setups import hardware_setups
-from b2ct.derived.datastore_folders import linked_volume, location, volumes_elsewhere
+from b2ct.derived.datastore_folders import datastore_location, linked_volume, outside_volume_mounts
 from b2ct.model import Family, Role
 from b2ct.model.opennebula.cloud import DatastoreType
 
@@ -17,7 +17,7 @@ _DOCS_PAGE: Final = "docs/reference/opennebula.md"
 def check_datastore_volumes(report: Report) -> None:
     """Note datastore volumes that are neither at the datastore location nor linked there."""
     site = report.site
-    datastore_dir = location(site)
+    datastore_dir = datastore_location(site)
     cloud_nodes = set(site.with_role(Role.CONTROL, Role.HYPERVISOR))
     for setup in hardware_setups(site):
         unlinked_nodes = (
@@ -26,7 +26,7 @@ def check_datastore_volumes(report: Report) -> None:
         node = next(unlinked_nodes, None)
         if not node:
             continue
-        for name, mount in volumes_elsewhere(site, node).items():
+        for name, mount in outside_volume_mounts(site, node).items():
             report.note(
                 setup.path("volumes", name, "mount"),
                 f"OpenNebula has other storage for {datastore_dir}, so it does not use the volume"

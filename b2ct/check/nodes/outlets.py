@@ -9,7 +9,7 @@ from typing import Final
 
 from b2ct.check.nodes.fencing import fence_device_path, normalize_address
 from b2ct.check.report import Report
-from b2ct.derived.pair import pair
+from b2ct.derived.pair import resolve_ha_pair
 from b2ct.model import BOARD_AGENTS, HaEngine
 from b2ct.model.nodes.fencing import ResolvedDevice
 
@@ -107,7 +107,7 @@ def check_pacemaker_plugs(report: Report) -> None:
     """Check that no ``plug`` has a character at which Pacemaker would split it."""
     site = report.site
     members = set(site.cluster_nodes if site.cluster else ())
-    ha_pair = pair(site)
+    ha_pair = resolve_ha_pair(site)
     if ha_pair and ha_pair.engine is HaEngine.PACEMAKER:
         members.update(site.ha_nodes)
     for name in sorted(members & site.resolved.keys()):

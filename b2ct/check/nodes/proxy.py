@@ -7,7 +7,7 @@ from typing import Final
 from urllib.parse import urlsplit
 
 from b2ct.check.report import RELEASE_PATHS, Report, short_list
-from b2ct.derived.sources import PINNED, own_sources, proxy_for
+from b2ct.derived.sources import PINNED_REPOS, custom_sources, proxy_for
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import Family, Role
 from b2ct.text.suggest import did_you_mean
@@ -54,11 +54,11 @@ def check_proxy(report: Report) -> None:
     mixed_route_repos = {
         source.name
         for release in el_releases
-        for source in own_sources(site, release)
+        for source in custom_sources(site, release)
         if proxy_for(site, source.url) != proxy_for(site, source.gpg_key)
     }
     for position, repository in enumerate(site.install.repositories):
-        if repository.name in mixed_route_repos and repository.name not in PINNED:
+        if repository.name in mixed_route_repos and repository.name not in PINNED_REPOS:
             report.problem(
                 (*_REPOSITORIES_PATH, position, "gpg_key"),
                 "only one of url and gpg_key is reached through the proxy, but dnf fetches both"
@@ -107,7 +107,7 @@ def check_packages(report: Report) -> None:
     repositories = {
         repository.name: repository
         for repository in install.repositories
-        if repository.name not in PINNED
+        if repository.name not in PINNED_REPOS
     }
     for position, package in enumerate(install.packages):
         path = (*_PACKAGES_PATH, position)

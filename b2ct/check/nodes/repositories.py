@@ -9,7 +9,7 @@ from urllib.parse import urlsplit
 
 from b2ct.check import el
 from b2ct.check.report import RELEASE_PATHS, Report
-from b2ct.derived.sources import PINNED, split_login
+from b2ct.derived.sources import PINNED_REPOS, split_login
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import Family, Site
 from b2ct.model.nodes.install import Repository, UrlType
@@ -126,7 +126,7 @@ def check_ignored_settings(report: Report) -> None:
                 "no node is of this family",
                 "correct it, or remove the repository",
             )
-        if repository.name in PINNED:
+        if repository.name in PINNED_REPOS:
             notes_by_setting["name"] = (
                 "b2ct writes the repository of this name itself, and ignores this entry",
                 "set opennebula.repository or cvmfs.package_repository, or choose another name",

@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from b2ct.check.report import Report
 from b2ct.derived.datastores import datastores as all_datastores
-from b2ct.derived.workers_resolved import EPHEMERAL, HOOK, with_workers
+from b2ct.derived.workers_resolved import EPHEMERAL_ATTRIBUTE, HOOK_NAME, with_workers
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import Site
 from b2ct.model.opennebula.cloud import CloudObjects, DatastoreType
@@ -229,11 +229,11 @@ def check_workers(report: Report) -> None:
                 report.note(
                     path, "replaces b2ct's, so the workers get no address", "add NETWORK: true"
                 )
-            elif attribute == EPHEMERAL and str(value).upper() not in ("YES", "TRUE"):
+            elif attribute == EPHEMERAL_ATTRIBUTE and str(value).upper() not in ("YES", "TRUE"):
                 report.note(path, "finished workers are no longer removed", "remove it")
     cloud = site.opennebula
-    if site.workers and HOOK in cloud.hooks:
-        path = (_OPENNEBULA_SECTION, "hooks", HOOK)
+    if site.workers and HOOK_NAME in cloud.hooks:
+        path = (_OPENNEBULA_SECTION, "hooks", HOOK_NAME)
         report.note(path, "replaces the hook that removes finished workers", "choose another name")
     worker_acls = with_workers(site).acls[len(cloud.acls) :]
     for position, rule in enumerate(cloud.acls):

@@ -9,7 +9,7 @@ from b2ct.check.opennebula.readers import attribute_specs
 from b2ct.check.report import Report
 from b2ct.derived import host_failure
 from b2ct.derived.cloud_resolved import virtual_networks
-from b2ct.derived.datastores import BUILT_IN, DEFAULT_CLUSTER
+from b2ct.derived.datastores import BUILT_IN_DATASTORES, DEFAULT_CLUSTER
 from b2ct.derived.datastores import datastores as all_datastores
 from b2ct.derived.workers_resolved import with_workers
 from b2ct.documents.yaml_path import YamlPath
@@ -229,7 +229,7 @@ def check_quotas(report: Report) -> None:
     stores = all_datastores(report.site)
     names_by_kind = {
         "clusters": (*_BUILT_IN_CLUSTERS, *cloud.clusters),
-        "datastores": (*BUILT_IN, *cloud.datastores),
+        "datastores": (*BUILT_IN_DATASTORES, *cloud.datastores),
         "networks": tuple(virtual_networks(report.site)),
         "images": tuple(cloud.images),
     }

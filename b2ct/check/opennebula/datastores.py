@@ -10,7 +10,7 @@ from b2ct.check.report import Report
 from b2ct.derived.datastore import Datastore
 from b2ct.derived.datastores import (
     BACKUP_DRIVERS,
-    BUILT_IN,
+    BUILT_IN_DATASTORES,
     NO_DRIVER,
     PAIRED_DRIVERS,
     ceph_datastores,
@@ -51,11 +51,12 @@ def check_types(report: Report) -> None:
     """Check that each datastore has the drivers of its type; a built-in one keeps its type."""
     for path, name, store in listed_datastores(report.site):
         section = store.section
-        if name in BUILT_IN and section.type not in (None, BUILT_IN[name]):
+        if name in BUILT_IN_DATASTORES and section.type not in (None, BUILT_IN_DATASTORES[name]):
             effect = "keeps that type" if name == "system" else "would lose that type"
             report.note(
                 (*path, "type"),
-                f"OpenNebula's own {BUILT_IN[name]} datastore has this name, and {effect}",
+                f"OpenNebula's own {BUILT_IN_DATASTORES[name]} datastore has this name,"
+                f" and {effect}",
                 "remove type, or choose another name",
             )
         if store.type is DatastoreType.SYSTEM and section.ds_mad is not None:

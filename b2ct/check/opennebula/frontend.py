@@ -10,7 +10,7 @@ from typing import Any, Final
 from urllib.parse import urlsplit
 
 from b2ct.check.report import Report, short_list
-from b2ct.derived.pair import front_end_pair, front_url
+from b2ct.derived.pair import front_end_pair, front_end_url
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import OWN_SETTINGS, Role, Site
 from b2ct.model.opennebula.cloud import DIRECTORY_DRIVERS, OWN_USERS
@@ -205,7 +205,7 @@ def check_onegate_endpoint(report: Report) -> None:
     if endpoint is None or isinstance(endpoint, dict | tuple) or not site.with_role(Role.CONTROL):
         return
     path = (*_SETTINGS_PATH, "ONEGATE_ENDPOINT")
-    hint = f"remove it to use {front_url(site)}, or write another address of nginx in this form"
+    hint = f"remove it to use {front_end_url(site)}, or write another address of nginx in this form"
     try:
         url = urlsplit(str(endpoint))
         port = url.port or HTTPS_PORT

@@ -21,10 +21,10 @@ from b2ct.derived.datastore import Datastore
 from b2ct.derived.datastores import (
     DEFAULT_CLUSTER,
     cluster_of,
+    compatible_system_drivers,
     datastores,
     excluded_system_drivers,
     required_system_drivers,
-    system_drivers,
 )
 from b2ct.derived.starts import cache_percent, cached_datastores
 from b2ct.derived.wiring import hypervisors_of
@@ -208,7 +208,7 @@ class _VmPlacement:
             driver
             for driver in dict.fromkeys((*used_drivers, *known_drivers))
             if all(
-                driver in system_drivers(self._site, store)
+                driver in compatible_system_drivers(self._site, store)
                 # Only oned.conf describes a driver that the admin has added.
                 or store.tm_mad not in known_drivers
                 for store in self._disk_stores.values()

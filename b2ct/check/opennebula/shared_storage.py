@@ -7,7 +7,7 @@ from typing import Final
 from b2ct.check.opennebula.datastores import listed_datastores
 from b2ct.check.report import Report, short_list
 from b2ct.derived.datastore import Datastore
-from b2ct.derived.datastore_folders import gfs2_mounts, inside, location, nfs_mounts
+from b2ct.derived.datastore_folders import datastore_location, gfs2_mounts, is_inside, nfs_mounts
 from b2ct.derived.datastores import datastores
 from b2ct.derived.san_datastores import SAFE_LVM_DRIVER, has_nfs, san_hosts
 from b2ct.derived.storage import placements
@@ -58,7 +58,7 @@ def check_hosts_have_storage(report: Report) -> None:
                 ("san", "filesystem", "mount"),
                 f"the datastore {name!r} is in {store.folder}, outside the shared file system, so"
                 f" {short_list(unshared_hosts)} would keep its files on local disks",
-                f"write mount: {location(site)}, or set DATASTORE_LOCATION in"
+                f"write mount: {datastore_location(site)}, or set DATASTORE_LOCATION in"
                 f" {_OPENNEBULA_SECTION}.settings",
                 depends_on=_STORAGE_PATHS,
             )
@@ -94,7 +94,9 @@ def check_frontend_mounts(report: Report) -> None:
         ]
         if lacking_nodes:
             mounts = nfs_mounts(site)[placement.on_nfs[0]]
-            export_name = next(key for key, mount in mounts.items() if inside(store.folder, mount))
+            export_name = next(
+                key for key, mount in mounts.items() if is_inside(store.folder, mount)
+            )
             report.fault(
                 ("nfs", export_name, "nodes"),
                 f"without this mount, {short_list(lacking_nodes)} would use a local disk for the"
@@ -274,7 +276,7 @@ def _check_lvm_settings(report: Report, path: YamlPath, store: Datastore) -> Non
             f"for live migration, use tm_mad: {SAFE_LVM_DRIVER} without LVM_THIN_ENABLE",
             depends_on=_STORAGE_PATHS,
         )
-    if store.tm_mad == "lvm" and is_image and location(report.site) != DATASTORES:
+    if store.tm_mad == "lvm" and is_image and datastore_location(report.site) != DATASTORES:
         report.fault(
             (_OPENNEBULA_SECTION, "settings", "DATASTORE_LOCATION"),
             f"the driver 'lvm' ignores it, and always uses {DATASTORES}",

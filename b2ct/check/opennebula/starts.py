@@ -21,10 +21,12 @@ def check_start_limits(report: Report) -> None:
     per_host = starts.starts_per_host(site)
     host_count = len(site.with_role(Role.HYPERVISOR))
     for name, planned_starts in (
-        (starts.PER_HOST, per_host),
-        (starts.IN_ALL, per_host * host_count),
+        (starts.PER_HOST_SETTING, per_host),
+        (starts.PER_CLUSTER_SETTING, per_host * host_count),
     ):
-        if (configured_limit := starts.own_limit(site, name)) and configured_limit < planned_starts:
+        if (
+            configured_limit := starts.configured_limit(site, name)
+        ) and configured_limit < planned_starts:
             # Without starts_per_host it is only a note, because an earlier release accepted such a
             # site.
             report_finding = report.problem if site.opennebula.starts_per_host else report.note

@@ -14,7 +14,7 @@ from b2ct.check.opennebula.readers import AttributeSpec, attribute_specs, find_s
 from b2ct.check.report import Report
 from b2ct.derived.datastores import NO_DRIVER, datastores
 from b2ct.derived.vlans import sriov_vlan
-from b2ct.derived.wiring import wiring
+from b2ct.derived.wiring import resolve_wiring
 from b2ct.documents.yaml_path import YamlPath, dotted
 from b2ct.model import Site
 from b2ct.model.opennebula.cloud import DatastoreType
@@ -140,7 +140,9 @@ def _objects_to_check(
                 drivers.append("image" if store.type is DatastoreType.FILE else store.type.value)
                 packaged_drivers |= _DATASTORE_TYPE_TEXTS.keys()
             elif kind == "network":
-                has_pci_nics = name in pci_networks or sriov_vlan(site, wiring(site, name, entry))
+                has_pci_nics = name in pci_networks or sriov_vlan(
+                    site, resolve_wiring(site, name, entry)
+                )
                 drivers = [entry.vn_mad, *(["802.1Q"] if has_pci_nics else [])]
                 packaged_drivers = {"fw", "bridge", "802.1Q", "vxlan", "ovswitch", "ovswitch_vxlan"}
             is_known = packaged_drivers.issuperset(drivers) and "dummy" not in drivers

@@ -9,11 +9,11 @@ from urllib.parse import urlsplit
 from b2ct.check.report import Report, short_list
 from b2ct.derived.stratum_ones import (
     CONFIG_REPOSITORY,
-    covers,
+    acl_entry_matches,
     domain_of,
     host_of,
     port_of,
-    site_servers,
+    site_server_urls,
 )
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.inventory.roles.cache import allowed_hosts
@@ -124,7 +124,11 @@ def check_destinations(report: Report) -> None:
         position_by_host: dict[str, int] = {}
         for position, host in enumerate(hosts):
             covering_entry = next(
-                (earlier_host for earlier_host in position_by_host if covers(earlier_host, host)),
+                (
+                    earlier_host
+                    for earlier_host in position_by_host
+                    if acl_entry_matches(earlier_host, host)
+                ),
                 None,
             )
             if covering_entry is not None:
@@ -197,13 +201,13 @@ def check_stratum_ones(report: Report) -> None:
     if not site.with_role(Role.CACHE):
         return
     allowed_entries = allowed_hosts(site)
-    urls_by_repository = site_servers(site)
+    urls_by_repository = site_server_urls(site)
     refused_hosts: dict[str, list[str]] = {}
     for repository, urls in urls_by_repository.items():
         refused_hosts[repository] = [
             host
             for host in map(host_of, urls)
-            if not any(covers(entry, host) for entry in allowed_entries)
+            if not any(acl_entry_matches(entry, host) for entry in allowed_entries)
         ]
     refused_config_hosts = refused_hosts.pop(CONFIG_REPOSITORY, [])
     _note_refused_servers(

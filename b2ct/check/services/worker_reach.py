@@ -9,9 +9,9 @@ from typing import Final
 
 from b2ct.check.networks.neighbours import site_networks
 from b2ct.check.report import Report
-from b2ct.derived.stratum_ones import domain_of, port_of, servers
+from b2ct.derived.stratum_ones import domain_of, port_of, server_urls
 from b2ct.derived.wiring import Wiring, wirings
-from b2ct.derived.workers_resolved import leased
+from b2ct.derived.workers_resolved import lease_subnets
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.inventory.roles.cache import caches, clients
 from b2ct.model import Site
@@ -34,7 +34,7 @@ def check_cvmfs_reachable(report: Report) -> None:
         if wiring is None or not workers.needed_repositories:
             continue
         # Addresses from DHCP also come with routes that site.yml does not show.
-        leased_blocks = leased(site, wiring.name)
+        leased_blocks = lease_subnets(site, wiring.name)
         if not leased_blocks or _may_have_routes(
             {**wiring.section.attributes, **workers.attributes}
         ):
@@ -87,7 +87,7 @@ def _obstacle_to_servers(
         _has_gateway(site, wiring, block.version) for block in leased_blocks
     ):
         return _no_gateway_obstacle(wiring, leased_blocks[0].version)
-    for urls in servers(repositories, site_domains).values():
+    for urls in server_urls(repositories, site_domains).values():
         if obstacle := _obstacle_if_all_blocked(
             [_firewall_obstacle(site, wiring, port_of(url)) for url in urls]
         ):

@@ -6,7 +6,7 @@ from typing import Final
 
 from b2ct.check.report import Report, short_list
 from b2ct.derived.cloud_resolved import address_ranges, virtual_networks
-from b2ct.derived.datastore_folders import holding_mount, location
+from b2ct.derived.datastore_folders import datastore_location, datastore_root_mount
 from b2ct.derived.datastores import datastores
 from b2ct.derived.workers_resolved import with_workers
 from b2ct.documents.yaml_path import YamlPath
@@ -159,7 +159,7 @@ def _check_disk_space(report: Report) -> None:
         report.problem(
             (_WORKERS_SECTION, list(site.workers)[-1], "size", "disk"),
             f"all workers need {format_size(needed_bytes)}, the hypervisors have"
-            f" {format_size(available_bytes)} for {location(site)}",
+            f" {format_size(available_bytes)} for {datastore_location(site)}",
             "write a smaller number or disk",
             depends_on=[("nodes",), ("hardware",), (_OPENNEBULA_SECTION, "datastores")],
         )
@@ -177,7 +177,7 @@ def _local_disk_space(site: Site) -> int | None:
         size_by_mount = {
             volume.mount: volume.size for volume in node.volumes.values() if volume.mount
         }
-        datastore_mount = holding_mount(site, node.name)
+        datastore_mount = datastore_root_mount(site, node.name)
         size = size_by_mount.get(datastore_mount, "rest")
         holding_groups = (
             candidate

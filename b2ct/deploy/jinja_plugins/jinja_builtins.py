@@ -1,7 +1,7 @@
-"""Offer Jinja's own filters and tests as plugins, which Ansible finds in a table.
+"""Register Jinja's built-in filters and tests as Ansible plugins, to speed up their lookup.
 
-For any other name, such as ``length``, each task searches all of Ansible's plugin files before it
-falls back to Jinja. The functions are the same either way.
+For an unregistered name, such as ``length``, each task searches all of Ansible's plugin files
+before it falls back to Jinja. The functions are the same either way.
 """
 
 from __future__ import annotations
@@ -20,22 +20,23 @@ class FilterModule:
     """Registers the filters with Ansible."""
 
     def filters(self) -> Functions:
-        """Return those that Ansible does not replace."""
-        return _not_replaced(FILTERS, "filter")
+        """Return the Jinja filters that Ansible does not override."""
+        return _without_overridden(FILTERS, "filter")
 
 
 class TestModule:
     """Registers the tests with Ansible."""
 
     def tests(self) -> Functions:
-        """Return those that Ansible does not replace."""
-        return _not_replaced(TESTS, "test")
+        """Return the Jinja tests that Ansible does not override."""
+        return _without_overridden(TESTS, "test")
 
 
-def _not_replaced(functions: Functions, kind: str) -> Functions:
-    package = import_module(f"ansible.plugins.{kind}")
-    replaced: set[str] = set()
+def _without_overridden(functions: Functions, plugin_type: str) -> Functions:
+    """Return ``functions`` without those that Ansible's own plugins of this type define."""
+    package = import_module(f"ansible.plugins.{plugin_type}")
+    overridden: set[str] = set()
     for module in pkgutil.iter_modules(package.__path__, f"{package.__name__}."):
-        plugin = getattr(import_module(module.name), f"{kind.title()}Module")()
-        replaced.update(getattr(plugin, f"{kind}s")())
-    return {name: function for name, function in functions.items() if name not in replaced}
+        plugin = getattr(import_module(module.name), f"{plugin_type.title()}Module")()
+        overridden.update(getattr(plugin, f"{plugin_type}s")())
+    return {name: function for name, function in functions.items() if name not in overridden}

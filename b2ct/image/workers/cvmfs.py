@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import Any, Final
 
 from b2ct.collection.roles import role_variables
-from b2ct.derived.stratum_ones import CONFIG_REPOSITORY, domain_of, site_servers
+from b2ct.derived.stratum_ones import CONFIG_REPOSITORY, domain_of, site_server_urls
 from b2ct.errors import B2ctError
 from b2ct.image.archive import Vendor
 from b2ct.inventory.roles.cache import site_variables
@@ -114,7 +114,7 @@ def files(site: Site) -> Iterator[TargetFile]:
     lasting = _LASTING.format(folder=variables["cvmfs_client_cache"]) + quota
     lasting += _CACHES.format(caches=caches) if caches else ""
     domains = variables["cvmfs_client_domains"]
-    for name in sorted({*map(domain_of, (CONFIG_REPOSITORY, *site_servers(site))), *domains}):
+    for name in sorted({*map(domain_of, (CONFIG_REPOSITORY, *site_server_urls(site))), *domains}):
         text = ""
         if name in domains:
             own = {"__cvmfs_client_domain": name, "__cvmfs_client_keys": domains[name]["keys"]}

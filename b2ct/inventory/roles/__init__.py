@@ -17,7 +17,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from b2ct.compat.old_names import Kind, old_names
-from b2ct.derived.vpn import sites_nodes
+from b2ct.derived.vpn import site_vpn_nodes
 from b2ct.inventory.roles import (
     ban_list,
     base,
@@ -104,7 +104,7 @@ PARTS: Final = (
     Part(ban_list.host_variables, group="ban_list", group_members=ban_list.group_members),
     Part(marketplace.host_variables, group="marketplace", group_members=marketplace.group_members),
     Part(grid.host_variables, grid.ports, group="grid", group_members=grid.group_members),
-    Part(vpn.host_variables, vpn.ports, group="vpn", group_members=sites_nodes),
+    Part(vpn.host_variables, vpn.ports, group="vpn", group_members=site_vpn_nodes),
     Part(
         workers_vpn.host_variables,
         workers_vpn.ports,

@@ -5,9 +5,15 @@ from __future__ import annotations
 from itertools import count
 from typing import Any, Final
 
-from b2ct.derived.once import once
-from b2ct.derived.reach import guest_bridges, guest_links
-from b2ct.derived.sources import PINNED, needs_opennebula, own_packages, own_sources, package_access
+from b2ct.derived.once import cache_per_site
+from b2ct.derived.reach import guest_bridges, guest_facing_interfaces
+from b2ct.derived.sources import (
+    PINNED_REPOS,
+    custom_packages,
+    custom_sources,
+    needs_opennebula,
+    package_access,
+)
 from b2ct.derived.vlans import guest_trunks
 from b2ct.inventory.roles import qdevice
 from b2ct.inventory.roles.mariadb import database_members
@@ -55,7 +61,7 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
             variables["base_firewall_guest_trunks"] = trunks
     if bridges := guest_bridges(site, node):
         variables["base_firewall_guest_bridges"] = bridges
-    if links := guest_links(site, node):
+    if links := guest_facing_interfaces(site, node):
         variables["base_firewall_guest_links"] = links
         variables["base_firewall_node_subnets"] = list(site.service_subnets)
     if site.install.selinux and node.release.family is Family.EL:
@@ -72,14 +78,16 @@ def _packages(site: Site, node: ResolvedNode) -> dict[str, Any]:
     access = package_access(site, node.release)
     access["proxy_direct"] = access.pop("direct")
     return {
-        "base_packages": list(dict.fromkeys(one.name for one in own_packages(site, node.release))),
+        "base_packages": list(
+            dict.fromkeys(one.name for one in custom_packages(site, node.release))
+        ),
         **{f"base_{name}": value for name, value in access.items() if value},
     }
 
 
 def _repositories(site: Site, node: ResolvedNode) -> dict[str, Any]:
     """Return the site's own repositories, and whether the node needs none of OpenNebula."""
-    sources = [one for one in own_sources(site, node.release) if one.name not in PINNED]
+    sources = [one for one in custom_sources(site, node.release) if one.name not in PINNED_REPOS]
     return {
         "base_repositories": [
             {
@@ -113,7 +121,7 @@ def _update_groups(site: Site) -> list[dict[str, int]]:
     ]
 
 
-@once
+@cache_per_site
 def _turns(site: Site) -> dict[str, int]:
     """Return the turn for updates of each node that has a substitute, such as a cluster's members.
 

@@ -8,8 +8,8 @@ from b2ct.derived.batch_resolved import batch_node, batch_workers
 from b2ct.derived.cloud_resolved import virtual_networks
 from b2ct.derived.pair import front_end_pair
 from b2ct.derived.starts import paced_workers
-from b2ct.derived.vpn import WORKERS_DEVICE, host_and_port, mark
-from b2ct.derived.workers_resolved import leased
+from b2ct.derived.vpn import WORKERS_DEVICE, host_and_port, ownership_tag
+from b2ct.derived.workers_resolved import lease_subnets
 from b2ct.inventory.roles.opennebula import control_nodes
 from b2ct.inventory.roles.opennebula_objects import PASSWORDS
 from b2ct.inventory.roles.workers_vpn import relays
@@ -106,7 +106,7 @@ def cloud_settings(site: Site, name: str) -> dict[str, Any]:
         "cpus": one.cpu or home.size.cpu,
         "memory": (one.memory or home.size.memory) >> 20,
         "lifetime_hours": home.lifetime_hours,
-        "mark": mark(site, name),
+        "mark": ownership_tag(site, name),
         "endpoint": f"{one.endpoint}/" if one.kind == "ec2" else one.endpoint,
         "authority": one.authority or "",
         "image": one.image or "",
@@ -164,5 +164,5 @@ def worker_addresses(site: Site) -> list[str]:
         network = site.networks.get(_network(site, one))
         sides = (network.ipv4, network.ipv6) if network is not None else ()
         whole = [side.subnet for side in sides if side is not None] or routed
-        found += map(str, leased(site, one.network) or whole)
+        found += map(str, lease_subnets(site, one.network) or whole)
     return list(dict.fromkeys(found))

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from typing import Any
 
-from b2ct.derived.once import once
-from b2ct.derived.sources import direct, proxy_for
-from b2ct.derived.stratum_ones import DELIVERY_NETWORK, covers, host_of, site_servers
+from b2ct.derived.once import cache_per_site
+from b2ct.derived.sources import no_proxy_entries, proxy_for
+from b2ct.derived.stratum_ones import CDN_DOMAIN, acl_entry_matches, host_of, site_server_urls
 from b2ct.model import ResolvedNode, Role, Site
 from b2ct.model.ports import HTTP_PORT, SQUID_ICP_PORT, SQUID_PORT, SQUID_SNMP_PORT
 from b2ct.model.service import Ports
 
 
-@once
+@cache_per_site
 def caches(site: Site) -> dict[str, str]:
     """Return the addresses of the cache nodes on the service network, by name."""
     return {name: node.address for name, node in site.resolved.items() if Role.CACHE in node.roles}
@@ -30,15 +30,15 @@ def stratum_ones(site: Site) -> list[str]:
     """Return the hosts of the CVMFS repositories, and those of the site's own domains."""
     chosen = site.cvmfs.stratum_ones
     if chosen is None:
-        known = (url for urls in site_servers(site).values() for url in urls)
-        chosen = (*map(host_of, known), DELIVERY_NETWORK)
+        known = (url for urls in site_server_urls(site).values() for url in urls)
+        chosen = (*map(host_of, known), CDN_DOMAIN)
     own = (host_of(url) for domain in site.cvmfs.domains.values() for url in domain.servers)
     listed = list(dict.fromkeys([*chosen, *own]))
     # Squid rejects a list with a host and a domain that contains it.
     return [
         host
         for host in listed
-        if not any(other != host and covers(other, host) for other in listed)
+        if not any(other != host and acl_entry_matches(other, host) for other in listed)
     ]
 
 
@@ -109,7 +109,7 @@ def site_variables(site: Site) -> dict[str, Any]:
     }
     if site.site.proxy:
         variables["squid_parent"] = site.site.proxy.url
-        variables["squid_parent_direct"] = list(direct(site))
+        variables["squid_parent_direct"] = list(no_proxy_entries(site))
         if cvmfs.package_repository and not proxy_for(site, cvmfs.package_repository):
             variables["cvmfs_client_package_direct"] = True
     if squid.size is not None:

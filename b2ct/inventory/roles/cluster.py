@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from ipaddress import IPv4Interface
 from typing import Any
 
-from b2ct.derived.once import once
+from b2ct.derived.once import cache_per_site
 from b2ct.derived.pair import FENCE_DELAY_S, pair_of
 from b2ct.inventory.facts import fence_levels
 from b2ct.inventory.roles.fence import passwords
@@ -70,7 +70,7 @@ def ports(site: Site, node: ResolvedNode) -> tuple[Ports, ...]:
     return (corosync, *(Ports("dlm", (DLM_PORT,), others, kind) for kind in ("tcp", "sctp")))
 
 
-@once
+@cache_per_site
 def _every_address(site: Site, cluster: _Cluster) -> list[str]:
     return [one for name in cluster.members for one in _addresses(cluster, site.resolved[name])]
 
@@ -81,7 +81,7 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
     return {} if cluster is None else _variables(site, cluster)
 
 
-@once
+@cache_per_site
 def _variables(site: Site, cluster: _Cluster) -> dict[str, Any]:
     nodes = [site.resolved[name] for name in cluster.members]
     fencing = {one.name: fence_levels(one) for one in nodes if one.fence}

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from b2ct.derived.once import once
+from b2ct.derived.once import cache_per_site
 from b2ct.model import ResolvedNode, Role, Site
 
 #: No device has this ID. An empty filter would let all pass.
 _NONE: Final = "0:0"
 
 
-@once
+@cache_per_site
 def passed_through(site: Site) -> list[str]:
     """Return the models of all hypervisors: OpenNebula's probe has one filter for the site."""
     return sorted({one for node in site.resolved.values() for one in node.kernel.passthrough})

@@ -9,7 +9,7 @@ from b2ct.derived.lvs_resolved import (
     address_on,
     balanced_services,
     interface_on,
-    networks,
+    vip_networks,
 )
 from b2ct.inventory.roles import cache, rocci
 from b2ct.model import LvsKind, ResolvedNode, Site
@@ -48,7 +48,7 @@ def ports(site: Site, node: ResolvedNode) -> tuple[Ports, ...]:
     opened: list[Ports] = []
     peer = _peer(site, node)
     if peer is not None and services:
-        sources = tuple(address_on(peer, network) for network in networks(services))
+        sources = tuple(address_on(peer, network) for network in vip_networks(services))
         opened.append(Ports("LVS directors", (), sources, "vrrp"))
         opened.append(Ports("LVS connections", (LVS_SYNC_PORT,), sources, "udp"))
     seen: set[tuple[int, tuple[str, ...]]] = set()
@@ -100,7 +100,7 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
                     dict.fromkeys(str(one.address) for one in services if one.network == network)
                 ),
             }
-            for network in networks(services)
+            for network in vip_networks(services)
         ],
         "lvs_services": [_service(service) for service in services],
         "lvs_interval": section.interval,

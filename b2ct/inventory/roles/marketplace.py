@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from b2ct.derived.pair import front_url
+from b2ct.derived.pair import front_end_url
 from b2ct.model import ResolvedNode, Role, Site
 
 
@@ -19,7 +19,7 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
         return {}
     return {
         "opennebula_frontend_marketplace": True,
-        "marketplace_url": front_url(site),
+        "marketplace_url": front_end_url(site),
         "marketplace_size_mib": site.marketplace.size >> 20,
         "marketplace_keep_free_mib": site.marketplace.keep_free >> 20,
     }

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from ipaddress import ip_address, ip_interface, ip_network
 from typing import Any
 
-from b2ct.derived.interfaces import Interface, Ip, Layer, connection_uuid, interfaces
+from b2ct.derived.interfaces import Interface, IpConfig, Layer, connection_uuid, interfaces
 from b2ct.model import BondMode, ResolvedNode, Site
 from b2ct.model.networks.bonding import option_problems
 from b2ct.model.networks.network import InfinibandMode, Route
@@ -44,7 +44,7 @@ def _variable(interface: Interface) -> dict[str, Any]:
     return {key: value for key, value in values.items() if value is not None}
 
 
-def _ip_variables(ip: Ip) -> dict[str, Any]:
+def _ip_variables(ip: IpConfig) -> dict[str, Any]:
     values: dict[str, Any] = {"dns": bool(ip.dns)}
     for version, address, gateway, default in (
         ("ipv4", ip.ipv4, ip.gateway4, ip.default4),
@@ -118,7 +118,7 @@ def _problems(variables: Sequence[Mapping[str, Any]]) -> Iterator[str]:
                 yield f"the route to {route['to']} needs IPv{version} in via and on the device"
 
 
-def _ip(values: Mapping[str, Any], servers: Iterable[str], search: Iterable[str]) -> Ip:
+def _ip(values: Mapping[str, Any], servers: Iterable[str], search: Iterable[str]) -> IpConfig:
     sides: dict[str, Any] = {}
     for version in (4, 6):
         side = values.get(f"ipv{version}") or {}
@@ -130,7 +130,7 @@ def _ip(values: Mapping[str, Any], servers: Iterable[str], search: Iterable[str]
             f"default{version}": bool(side.get("default")),
         }
     has_dns = values.get("dns")
-    return Ip(
+    return IpConfig(
         **sides,
         dns=tuple(map(ip_address, servers)) if has_dns else (),
         search=tuple(search) if has_dns else (),

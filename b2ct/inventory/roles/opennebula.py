@@ -5,11 +5,16 @@ from __future__ import annotations
 from typing import Any
 
 from b2ct.derived import host_failure, starts
-from b2ct.derived.datastore_folders import folders, linked_volume, location, nfs_mounts
+from b2ct.derived.datastore_folders import (
+    datastore_dirs,
+    datastore_location,
+    linked_volume,
+    nfs_mounts,
+)
 from b2ct.derived.datastores import datastores
-from b2ct.derived.once import once
-from b2ct.derived.pair import front_end_pair, front_url
-from b2ct.derived.sources import direct, opennebula_source
+from b2ct.derived.once import cache_per_site
+from b2ct.derived.pair import front_end_pair, front_end_url
+from b2ct.derived.sources import no_proxy_entries, opennebula_source
 from b2ct.derived.vlans import with_reserved_ids
 from b2ct.inventory.restricted import with_restrictions
 from b2ct.inventory.shared import shared_list
@@ -30,7 +35,7 @@ from b2ct.model.vault_values import secret_keys, with_secrets
 CERTIFICATE = "opennebula"
 
 
-@once
+@cache_per_site
 def control_nodes(site: Site) -> tuple[ResolvedNode, ...]:
     """Return the control nodes; the first one is the active front-end and has the CA."""
     return tuple(site.resolved[name] for name in site.with_role(Role.CONTROL))
@@ -60,13 +65,13 @@ def _repository(site: Site, node: ResolvedNode, role: str) -> dict[str, Any]:
     } | ({"opennebula_repository_login": source.login} if source.login else {})
 
 
-@once
+@cache_per_site
 def _peers(site: Site) -> list[str]:
     """Return the nodes between which OpenNebula uses ssh."""
     return shared_list("opennebula_peers", list(site.with_role(Role.CONTROL, Role.HYPERVISOR)))
 
 
-@once
+@cache_per_site
 def _monitored(site: Site) -> tuple[str, ...]:
     """Return the senders of monitoring data, which monitord believes without a key.
 
@@ -112,7 +117,7 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
             "opennebula_node_peers": _peers(site),
             "opennebula_node_networks": list(site.service_subnets),
         }
-        if (found := folders(site, node.name)) != [DATASTORES]:
+        if (found := datastore_dirs(site, node.name)) != [DATASTORES]:
             variables["opennebula_node_datastore_folders"] = found
         if volume := linked_volume(site, node.name):
             variables["opennebula_node_datastore_volume"] = volume
@@ -137,13 +142,13 @@ def _frontend(site: Site, node: ResolvedNode) -> dict[str, Any]:
     cloud = site.opennebula
     control = control_nodes(site)
     settings = site.identity.oned_settings(cloud.settings) if site.identity else cloud.settings
-    settings = starts.with_limits(site, settings)
+    settings = starts.with_scheduler_settings(site, settings)
     settings = with_reserved_ids(site, settings)
     variables: dict[str, Any] = {
         **_repository(site, node, "opennebula_frontend"),
         "opennebula_frontend_active": node.name == control[0].name,
         "opennebula_frontend_names": front_names(site, node),
-        "opennebula_frontend_url": front_url(site),
+        "opennebula_frontend_url": front_end_url(site),
         "opennebula_frontend_certificate": f"{TLS_FOLDER}/{CERTIFICATE}",
         "opennebula_frontend_address": node.address,
         "opennebula_frontend_password": Secret("vault_oneadmin_password"),
@@ -165,14 +170,14 @@ def _frontend(site: Site, node: ResolvedNode) -> dict[str, Any]:
         variables["opennebula_frontend_server_accounts"] = dict(cloud.server_accounts)
     if secret_keys(cloud.settings):
         variables["opennebula_frontend_secret_settings"] = True
-    if location(site) != DATASTORES:
-        variables["opennebula_frontend_datastore_folder"] = location(site)
+    if datastore_location(site) != DATASTORES:
+        variables["opennebula_frontend_datastore_folder"] = datastore_location(site)
     if volume := linked_volume(site, node.name):
         variables["opennebula_frontend_datastore_volume"] = volume
     if site.site.proxy:
         bypass_hosts = _proxy_bypass_hosts(site)
         variables["opennebula_frontend_proxy"] = site.site.proxy.url
-        variables["opennebula_frontend_proxy_direct"] = [*direct(site), *bypass_hosts]
+        variables["opennebula_frontend_proxy_direct"] = [*no_proxy_entries(site), *bypass_hosts]
     if site.workers or site.ec2:
         variables["opennebula_frontend_workers"] = True
     if paced := starts.paced_workers(site):

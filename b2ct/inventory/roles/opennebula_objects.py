@@ -8,14 +8,14 @@ from typing import Any
 from b2ct.derived import host_failure
 from b2ct.derived.cloud_resolved import virtual_networks
 from b2ct.derived.datastores import (
-    BUILT_IN,
+    BUILT_IN_DATASTORES,
     datastores,
     excluded_system_drivers,
     required_system_drivers,
 )
 from b2ct.derived.pair import front_end_pair
-from b2ct.derived.starts import THROUGH_CACHE, cache_percent, cached_datastores
-from b2ct.derived.workers_resolved import own_networks, with_workers
+from b2ct.derived.starts import CACHE_ATTRIBUTE, cache_percent, cached_datastores
+from b2ct.derived.workers_resolved import with_workers, worker_only_networks
 from b2ct.inventory.roles.hardware import host_filter
 from b2ct.inventory.shared import shared_list
 from b2ct.inventory.shared_templates import with_owners
@@ -129,7 +129,7 @@ def _host_failure_hook(site: Site) -> list[dict[str, Any]]:
     hook = host_failure.derived_hook(site)
     if hook is None:
         return []
-    entry = _plain(host_failure.HOOK, hook)
+    entry = _plain(host_failure.HOOK_NAME, hook)
     if not site.opennebula.fence_failed_hosts:
         entry["consent_hint"] = host_failure.CONSENT_HINT
     return [entry]
@@ -154,7 +154,7 @@ def _datastores(site: Site) -> list[dict[str, Any]]:
         store = stores[name]
         entry = _plain(name, store.section, _OWNED | {"clusters"})
         if name in cached:
-            entry["attributes"] = THROUGH_CACHE | entry.get("attributes", {})
+            entry["attributes"] = CACHE_ATTRIBUTE | entry.get("attributes", {})
         for key in ("TYPE", "DS_MAD", "TM_MAD"):
             entry.get("attributes", {}).pop(key, None)
         entry["type"] = store.type.value
@@ -172,7 +172,7 @@ def _datastores(site: Site) -> list[dict[str, Any]]:
             entry |= {"tm_mad": store.tm_mad, "update_tm_mad": "while_unused"}
         elif not store.keeps_tm_mad:
             entry["tm_mad"] = store.tm_mad
-        elif name not in BUILT_IN:
+        elif name not in BUILT_IN_DATASTORES:
             entry |= {"tm_mad": store.tm_mad, "update_tm_mad": "on_create"}
         if excluded[name]:
             entry["excluded_system_drivers"] = excluded[name]
@@ -239,7 +239,7 @@ def _default_quotas(site: Site) -> list[dict[str, Any]]:
 
     Permissions cannot do that: the default VDC lets each group use every virtual network.
     """
-    closed = {network: {"LEASES": 0} for network in own_networks(site)}
+    closed = {network: {"LEASES": 0} for network in worker_only_networks(site)}
     return [{"all_users": True, "networks": closed}] if closed else []
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from b2ct.derived.pair import FENCE_DELAY_S, drbd_minor, kernel_name, pair_of, units
+from b2ct.derived.pair import FENCE_DELAY_S, active_node_units, drbd_minor, pair_of, uname_of
 from b2ct.model import HaEngine, ResolvedNode, Site
 from b2ct.model.clusters.ha import DRBD_TUNING
 from b2ct.model.ports import DRBD_PORT, HEARTBEAT_PORT
@@ -32,7 +32,7 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
         return {}
     section = pair.section
     engine: dict[str, Any] = {
-        "nodes": [{"name": kernel_name(one), "host": one.name} for one in pair.nodes],
+        "nodes": [{"name": uname_of(one), "host": one.name} for one in pair.nodes],
         "address": str(pair.address),
         "volumes": [
             {
@@ -43,7 +43,7 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
             }
             for name, volume in section.volumes.items()
         ],
-        "units": units(site),
+        "units": active_node_units(site),
     }
     if pair.engine is HaEngine.HEARTBEAT:
         engine |= {
@@ -63,7 +63,7 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
     return {
         "drbd_nodes": [
             {
-                "name": kernel_name(one),
+                "name": uname_of(one),
                 "host": one.name,
                 "address": pair.link_address(one, pair.links[0]),
             }

@@ -7,7 +7,7 @@ from ipaddress import ip_address
 from typing import Any, Final
 from urllib.parse import urlsplit
 
-from b2ct.derived.sources import indexes, package_access, proxy_for
+from b2ct.derived.sources import package_access, proxy_for, repository_indexes
 from b2ct.derived.vpn import tunnel_subnets
 from b2ct.model import ResolvedNode, Role, Site, VolumePurpose
 from b2ct.model import ports as numbers
@@ -37,7 +37,7 @@ _PORTS: Final[dict[Role, tuple[tuple[int, str, tuple[str, ...]], ...]]] = {
 
 def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
     """Return the conditions that a node must meet for its roles."""
-    repositories = indexes(site, node)
+    repositories = repository_indexes(site, node)
     # A proxy looks the names up itself.
     hosts = [urlsplit(proxy_for(site, url) or url).hostname or "" for url in repositories]
     access = package_access(site, node.release)

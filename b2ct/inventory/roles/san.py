@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from b2ct.derived.once import once
+from b2ct.derived.once import cache_per_site
 from b2ct.inventory.shared import shared_list
 from b2ct.model import ResolvedNode, SanDriver, Site
 from b2ct.model.clusters.cluster import QDEVICE_SYNC_S
@@ -59,7 +59,7 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
     return {f"san_{name}": value for name, value in variables.items()}
 
 
-@once
+@cache_per_site
 def _recovery_time(site: Site, token_ms: int) -> int:
     """Return the most seconds to notice the loss of half of the members, and fence them in turn."""
     devices = max(len(site.resolved[name].fence) for name in site.cluster_nodes)

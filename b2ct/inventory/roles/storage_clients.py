@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from b2ct.derived.datastore_folders import location, nested, nfs_mounts
+from b2ct.derived.datastore_folders import datastore_location, nfs_mounts, paths_overlap
 from b2ct.derived.datastores import ceph_datastores
 from b2ct.model import ResolvedNode, Role, Site
 from b2ct.model.service import Secret
@@ -29,7 +29,7 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
                 "source": site.nfs[name].source,
                 "path": path,
                 "options": list(site.nfs[name].options),
-                "datastore": nested(path, location(site)),
+                "datastore": paths_overlap(path, datastore_location(site)),
             }
             for name, path in mounts.items()
         ]

@@ -8,13 +8,13 @@ from ipaddress import IPv4Interface, IPv4Network
 from typing import Any
 
 from b2ct.derived.cloud_resolved import nat_network
-from b2ct.derived.equipment import Endpoint, endpoint, ipv4
+from b2ct.derived.equipment import Endpoint, parse_endpoint, parse_ipv4
 from b2ct.derived.lvs_resolved import balanced_services
-from b2ct.derived.once import once
+from b2ct.derived.once import cache_per_site
 from b2ct.derived.pair import front_end_pair
-from b2ct.derived.reach import closed_subnets
-from b2ct.derived.vpn import SITES_DEVICE, gateways, sites_nodes
-from b2ct.derived.wiring import tunnel_links, wiring, wirings
+from b2ct.derived.reach import blocked_subnets
+from b2ct.derived.vpn import SITES_DEVICE, nat_gateways, site_vpn_nodes
+from b2ct.derived.wiring import resolve_wiring, vxlan_underlay_links, wirings
 from b2ct.inventory.roles import lvs
 from b2ct.inventory.shared import shared_list
 from b2ct.model import HaEngine, Link, ResolvedNode, Role, Site
@@ -24,13 +24,13 @@ from b2ct.model.service import Ports
 from b2ct.node.network_drivers import NAT_BRIDGE
 
 
-@once
+@cache_per_site
 def members(site: Site) -> tuple[str, ...]:
     """Return the nodes that the network connects."""
     return site.with_role(Role.CONTROL, Role.HYPERVISOR) if nat_network(site) is not None else ()
 
 
-@once
+@cache_per_site
 def _addresses(site: Site) -> list[str]:
     return [site.resolved[name].address for name in members(site)]
 
@@ -63,14 +63,16 @@ def _overlay_ports(site: Site, node: ResolvedNode) -> tuple[Ports, ...]:
     return tuple(opened)
 
 
-@once
+@cache_per_site
 def _overlays(site: Site) -> list[tuple[int, dict[str, str], Counter[str], list[str]]]:
     """Return of each such network: port, sender by node, nodes by sender, and all senders."""
     found = []
     for name, section in site.opennebula.virtual_networks.items():
         if section.vn_mad == VXLAN:
-            one = wiring(site, name, section)
-            senders = {node: _sender(link) for node, link in tunnel_links(site, one.phydev).items()}
+            one = resolve_wiring(site, name, section)
+            senders = {
+                node: _sender(link) for node, link in vxlan_underlay_links(site, one.phydev).items()
+            }
             counts = Counter(senders.values())
             found.append((one.udp_port, senders, counts, list(counts)))
     return found
@@ -97,9 +99,9 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
         "vm_network_peers": _peers(site, node),
     }
     network = site.networks[name].ipv4
-    if network is None or node.name not in gateways(site):
+    if network is None or node.name not in nat_gateways(site):
         return variables
-    if node.name in sites_nodes(site):
+    if node.name in site_vpn_nodes(site):
         variables["vm_network_tunnel"] = SITES_DEVICE
     pair = front_end_pair(site)
     if pair is not None and pair.engine is HaEngine.HEARTBEAT:
@@ -109,7 +111,7 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
         "vm_network_gateway": f"{network.gateway}/{network.subnet.prefixlen}",
         "vm_network_start_gateway": pair is None,
         "vm_network_uplinks": [link.interface for link in node.links if link.ipv4 is not None],
-        "vm_network_closed_subnets": [str(one) for one in closed_subnets(site)],
+        "vm_network_closed_subnets": [str(one) for one in blocked_subnets(site)],
     }
 
 
@@ -138,7 +140,7 @@ def open_ports(site: Site, opened: Iterable[tuple[ResolvedNode, Ports]]) -> list
         found += [("name server", server, "udp", (53,)), ("name server", server, "tcp", (53,))]
     found += [("time server", server, "udp", (123,)) for server in site.site.time_servers]
     found += [(one.title, one.host, "tcp", (one.port,)) for one in _web_servers(site)]
-    rows = [_row(*one) for one in dict.fromkeys(found) if ipv4(one[1])]
+    rows = [_row(*one) for one in dict.fromkeys(found) if parse_ipv4(one[1])]
     return rows + [
         _row(
             "allow",
@@ -153,7 +155,7 @@ def open_ports(site: Site, opened: Iterable[tuple[ResolvedNode, Ports]]) -> list
 def admits(sources: Sequence[str], subnet: str) -> bool:
     """Whether the sources of a firewall's rule include all of an IPv4 subnet."""
     subnets = [one for one in sources if "/" in one]  # the others can be all nodes' addresses
-    known = (IPv4Network(one, strict=False) for one in subnets if ipv4(one.partition("/")[0]))
+    known = (IPv4Network(one, strict=False) for one in subnets if parse_ipv4(one.partition("/")[0]))
     return not sources or any(IPv4Network(subnet).subnet_of(one) for one in known)
 
 
@@ -166,8 +168,8 @@ def _web_servers(site: Site) -> Iterator[Endpoint]:
     mirrors = [url for one in site.install.mirrors.values() for url in (one.url, one.security)]
     mirrors += [one.url for one in site.install.repositories]
     mirrors += [site.opennebula.repository, site.cvmfs.package_repository]
-    yield from (endpoint("mirror", url) for url in mirrors if url)
+    yield from (parse_endpoint("mirror", url) for url in mirrors if url)
     for domain in site.cvmfs.domains.values():
-        yield from (endpoint("CernVM-FS", url) for url in domain.servers)
+        yield from (parse_endpoint("CernVM-FS", url) for url in domain.servers)
     if onegate := site.opennebula.settings.get("ONEGATE_ENDPOINT"):
-        yield endpoint("OneGate", str(onegate))
+        yield parse_endpoint("OneGate", str(onegate))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from b2ct.derived.vpn import host_and_port, joined_network, sites_nodes
+from b2ct.derived.vpn import host_and_port, site_vpn_network, site_vpn_nodes
 from b2ct.inventory.secrets import VPN
 from b2ct.model import ResolvedNode, Site
 from b2ct.model.networks.network import Allowed
@@ -15,7 +15,7 @@ from b2ct.model.service import Ports, Secret
 
 def ports(site: Site, node: ResolvedNode) -> tuple[Ports, ...]:
     """Return the port of WireGuard, and the one that is reached through it."""
-    if site.vpn is None or node.name not in sites_nodes(site):
+    if site.vpn is None or node.name not in site_vpn_nodes(site):
         return ()
     opened = [Ports("tunnel to other sites", (site.vpn.port,), (), "udp")]
     if others := [str(one.gateway) for one in site.vpn.sites.values() if one.gateway]:
@@ -26,8 +26,8 @@ def ports(site: Site, node: ResolvedNode) -> tuple[Ports, ...]:
 def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
     """Return the other sites for a gateway."""
     vpn = site.vpn
-    network = joined_network(site)
-    if vpn is None or network is None or node.name not in sites_nodes(site):
+    network = site_vpn_network(site)
+    if vpn is None or network is None or node.name not in site_vpn_nodes(site):
         return {}
     return {
         "vpn_key": Secret(VPN),

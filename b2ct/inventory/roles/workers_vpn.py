@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from b2ct.derived.vpn import workers_node
+from b2ct.derived.vpn import workers_vpn_node
 from b2ct.inventory.roles.cache import caches
 from b2ct.model import ResolvedNode, Site
 from b2ct.model.ports import (
@@ -21,7 +21,7 @@ from b2ct.model.service import Ports
 
 def group_members(site: Site) -> tuple[str, ...]:
     """Return the controller, if it starts workers in other clouds."""
-    node = workers_node(site)
+    node = workers_vpn_node(site)
     return (node,) if node else ()
 
 
@@ -40,7 +40,7 @@ def _for_workers(site: Site) -> tuple[str | int, ...]:
 
 def ports(site: Site, node: ResolvedNode) -> tuple[Ports, ...]:
     """Return the port of WireGuard, and those that are reached through it."""
-    if site.vpn is None or node.name != workers_node(site):
+    if site.vpn is None or node.name != workers_vpn_node(site):
         return ()
     tunnel = site.vpn.workers
     return (
@@ -51,7 +51,7 @@ def ports(site: Site, node: ResolvedNode) -> tuple[Ports, ...]:
 
 def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
     """Return the controller's end of the tunnel."""
-    if site.vpn is None or node.name != workers_node(site):
+    if site.vpn is None or node.name != workers_vpn_node(site):
         return {}
     subnet = site.vpn.workers.subnet
     return {

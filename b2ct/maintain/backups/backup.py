@@ -15,7 +15,7 @@ from datetime import datetime
 from functools import partial
 from typing import Final
 
-from b2ct.deploy.unfinished import in_the_way
+from b2ct.deploy.unfinished import blocking_entries
 from b2ct.errors import B2ctError
 from b2ct.maintain.backups import saved
 from b2ct.maintain.backups.archive import (
@@ -349,7 +349,7 @@ class Saving:
 
     def changes(self) -> list[str]:
         """Say why the parts may not belong together: reading them can take hours."""
-        found = [str(one) for one in in_the_way(self.running.record.read(), "backup")]
+        found = [str(one) for one in blocking_entries(self.running.record.read(), "backup")]
         now = cloud_now(self.running, counting=False)
         for before, after in ((self.about.cloud, now.cloud), (self.about.release, now.release)):
             if before and after and before != after:

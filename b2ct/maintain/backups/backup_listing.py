@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from typing import Final
 from xml.etree.ElementTree import Element
 
-from b2ct.derived.datastore_folders import gfs2_mounts, inside
+from b2ct.derived.datastore_folders import gfs2_mounts, is_inside
 from b2ct.derived.storage import placements
 from b2ct.maintain.backups.stores import IMAGES, SAN, VOLUMES
 from b2ct.maintain.site import RunningSite
@@ -194,7 +194,7 @@ def _bridges(store: Element) -> list[str]:
 
 def _has_san_bridge(site: Site, store: Element) -> bool:
     mounts = (mount for bridge in _bridges(store) for mount in gfs2_mounts(site, bridge))
-    return any(inside(text_of(store, "BASE_PATH"), mount) for mount in mounts)
+    return any(is_inside(text_of(store, "BASE_PATH"), mount) for mount in mounts)
 
 
 def _ran_on_san(site: Site, store: Element, vm: Machine) -> bool:

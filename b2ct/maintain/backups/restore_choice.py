@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from b2ct.deploy.installed import question
+from b2ct.deploy.installed import version_command
 from b2ct.errors import B2ctError
 from b2ct.maintain.backups import restore_keys
 from b2ct.maintain.backups.backup import Saved, whole_backups
@@ -58,7 +58,7 @@ def ask(running: RunningSite, nodes: Iterable[str], stores: list[SiteStore], wor
             for one in stores
             if one.store.found and name in one.nodes
         }
-        scripts[name] = in_sections(found | restore_keys.QUESTIONS | {"release": question()})
+        scripts[name] = in_sections(found | restore_keys.QUESTIONS | {"release": version_command()})
     said = {}
     for name, answer in running.hosts.run_each(scripts, ASK_S).items():
         if answer.code == 0:

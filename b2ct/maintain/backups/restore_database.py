@@ -6,7 +6,7 @@ import json
 from collections.abc import Collection
 from typing import Any
 
-from b2ct.derived.datastore_folders import location
+from b2ct.derived.datastore_folders import datastore_location
 from b2ct.maintain.backups.dumps import may_be_lost
 from b2ct.maintain.backups.restore_files import ASK_S, feed, program
 from b2ct.maintain.backups.stores import SiteStore
@@ -29,7 +29,9 @@ def survey(running: RunningSite, lost: Collection[str]) -> tuple[dict[str, Any],
         own = running.targets[name].variables
         if name not in lost:
             ceph = own["ceph_client_user"], *own["ceph_client_pools"]
-            scripts[name] = program("survey", "--datastores", location(running.site), *ceph)
+            scripts[name] = program(
+                "survey", "--datastores", datastore_location(running.site), *ceph
+            )
     inventories: dict[str, Any] = {}
     problems = []
     for name, result in running.hosts.run_each(scripts, ASK_S).items():

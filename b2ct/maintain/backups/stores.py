@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from b2ct.collection.roles import Store, arguments_by_role, role_declaration
-from b2ct.derived.datastore_folders import location
+from b2ct.derived.datastore_folders import datastore_location
 from b2ct.errors import B2ctError
 from b2ct.maintain.site import RunningSite, step_of
 from b2ct.model import SanDriver, Site
@@ -91,8 +91,8 @@ def _moved(store: Store, site: Site) -> Store:
         return store
     if store.node == "member" and site.san:
         return store.model_copy(update={"room": site.san.filesystem.mount})
-    keep = store.keep.replace(DATASTORES, shlex.quote(location(site)))
-    return store.model_copy(update={"keep": keep, "room": location(site)})
+    keep = store.keep.replace(DATASTORES, shlex.quote(datastore_location(site)))
+    return store.model_copy(update={"keep": keep, "room": datastore_location(site)})
 
 
 def site_stores(running: RunningSite) -> list[SiteStore]:

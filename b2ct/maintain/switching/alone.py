@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import Final
 
-from b2ct.derived.pair import address_query, pair
+from b2ct.derived.pair import resolve_ha_pair, vip_query_command
 from b2ct.errors import B2ctError
 from b2ct.maintain.site import RunningSite, step_of, until_none
 from b2ct.maintain.work import Step
@@ -23,14 +23,14 @@ def survivor(site: Site, off: Collection[str]) -> str | None:
 
 def start_alone(running: RunningSite, name: str, limit_s: float) -> Step:
     """Return the step that fences the other node, and waits until this one has the VIP."""
-    ha_pair = pair(running.site)
+    ha_pair = resolve_ha_pair(running.site)
     assert ha_pair is not None
     peer = ha_pair.peer(running.site.resolved[name]).name
     is_pacemaker = ha_pair.engine is HaEngine.PACEMAKER
     program = step_of("pair_pacemaker", "alone.sh") if is_pacemaker else "b2ct-ha-alone"
 
     def missing_vip() -> list[str]:
-        answer = running.hosts.run(name, address_query(ha_pair.address.ip))
+        answer = running.hosts.run(name, vip_query_command(ha_pair.address.ip))
         if answer.code == 0 and answer.text:
             return []
         return [f"{name} has not taken over; see docs/guides/repair-the-ha-pair.md"]

@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from b2ct.check.report import short_list
 from b2ct.data import role_program
-from b2ct.derived.pair import pair
+from b2ct.derived.pair import resolve_ha_pair
 from b2ct.errors import B2ctError
 from b2ct.maintain.site import RunningSite, until_none
 from b2ct.maintain.work import Step
@@ -81,7 +81,7 @@ def _galera(member: str, _: Site, its: Variables) -> list[str] | None:
 
 
 def _address(site: Site, _: Variables) -> list[str] | None:
-    return [str(found.address.ip)] if (found := pair(site)) else None
+    return [str(found.address.ip)] if (found := resolve_ha_pair(site)) else None
 
 
 def _lone_frontend(site: Site, its: Variables) -> Sequence[str] | None:

@@ -8,7 +8,7 @@ from functools import partial
 from b2ct.check.report import short_list
 from b2ct.clusters import pair
 from b2ct.clusters.pair_nodes import PairNodes
-from b2ct.deploy.installed import question
+from b2ct.deploy.installed import version_command
 from b2ct.maintain.backups.restore_choice import set_line
 from b2ct.maintain.site import RunningSite, step_of
 from b2ct.maintain.updates.upgrade_space import lacks_room
@@ -86,7 +86,7 @@ def _query_installations(live_site: RunningSite) -> tuple[dict[str, str], dict[s
     Return the installed versions by node, a message for each unreachable node, and the nodes that
     have the state folder of an upgrade.
     """
-    query = in_sections({"version": question(), "migration": ASK_MIGRATION})
+    query = in_sections({"version": version_command(), "migration": ASK_MIGRATION})
     nodes = live_site.site.with_role(Role.CONTROL, Role.HYPERVISOR)
     versions = {}
     unreachable = {}

@@ -17,7 +17,7 @@ from typing import Final
 from b2ct.check.report import short_list
 from b2ct.clusters import switch
 from b2ct.clusters.pair_nodes import PairNodes
-from b2ct.derived.pair import address_query
+from b2ct.derived.pair import vip_query_command
 from b2ct.errors import B2ctError
 from b2ct.maintain.services import start_opennebula, stop_opennebula
 from b2ct.maintain.site import RunningSite, cause, step_of, until_none
@@ -308,7 +308,7 @@ class Upgrade:
     def _refuse_moved_services(self) -> None:
         front = self.plan.front
         vip = self.running.targets[front].variables["opennebula_frontend_failover_address"]
-        if vip and not self.running.run(front, "be asked", address_query(vip)):
+        if vip and not self.running.run(front, "be asked", vip_query_command(vip)):
             raise B2ctError(
                 f"the services of the HA pair have left {front}",
                 "when b2ct ha status shows an active node, run the command again",

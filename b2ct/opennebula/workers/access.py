@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from b2ct.derived.lvs_resolved import balanced_services
-from b2ct.derived.pair import pair
+from b2ct.derived.pair import resolve_ha_pair
 from b2ct.errors import B2ctError
 from b2ct.load import LoadedSite, VaultOptions
 from b2ct.model import LvsKind, Role, Site
@@ -89,7 +89,7 @@ def public_name(site: Site) -> str:
     for service in balanced_services(site):
         if service.section.kind is LvsKind.FIREEDGE:
             return str(service.address)
-    if found := pair(site):
+    if found := resolve_ha_pair(site):
         return str(found.address.ip)
     return site.resolved[site.with_role(Role.CONTROL)[0]].fqdn
 

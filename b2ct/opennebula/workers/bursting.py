@@ -6,7 +6,7 @@ import json
 from dataclasses import dataclass
 from typing import Any, Final
 
-from b2ct.derived.vpn import workers_node
+from b2ct.derived.vpn import workers_vpn_node
 from b2ct.errors import B2ctError
 from b2ct.node.user_text import printable
 from b2ct.remote.hosts import Hosts
@@ -31,7 +31,7 @@ class Abroad:
 
 
 def _report(hosts: Hosts) -> dict[str, Any]:
-    node = workers_node(hosts.site) or ""
+    node = workers_vpn_node(hosts.site) or ""
     answer = hosts.run(node, REPORT)
     if answer.code != 0:
         raise B2ctError(

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any, Final
 from urllib.parse import urlsplit
 
-from b2ct.derived.vpn import workers_node
+from b2ct.derived.vpn import workers_vpn_node
 from b2ct.errors import B2ctError
 from b2ct.image.workers.debian import worker_image
 from b2ct.inventory.roles.batch import cloud_settings
@@ -73,7 +73,7 @@ class Sent:
 def open_other(loaded: LoadedSite, name: str, vault: VaultOptions) -> OpenNebula:
     """Return the site's account in a cloud of site.yml."""
     site = loaded.site
-    node = workers_node(loaded.site)
+    node = workers_vpn_node(loaded.site)
     if name not in site.clouds or node is None:
         hint = did_you_mean(name, site.clouds) or "describe it in clouds: of site.yml"
         raise B2ctError(f"unknown cloud {name!r}", hint)

@@ -19,10 +19,10 @@ from collections.abc import Iterable, Sequence
 
 from b2ct.derived.interfaces import (
     Interface,
-    Ip,
+    IpConfig,
     Layer,
     install_links,
-    link_ip,
+    link_ip_config,
     name_servers,
 )
 from b2ct.model import Link, ResolvedNode, Site
@@ -40,7 +40,7 @@ _NETWORK_PREFIX = "30-b2ct"
 def install_directives(site: Site, node: ResolvedNode) -> tuple[str, ...]:
     """Write what brings up the network of the installation."""
     (link,) = install_links(node)
-    ip = link_ip(site, node, link)
+    ip = link_ip_config(site, node, link)
     assert ip is not None
     lines: list[str] = []
     if bond := node.bonds.get(link.device):
@@ -63,7 +63,7 @@ def install_directives(site: Site, node: ResolvedNode) -> tuple[str, ...]:
     return (*lines, f"search {' '.join(site.site.search_domains)}")
 
 
-def _address_directives(link: Link, ip: Ip, device: str) -> list[str]:
+def _address_directives(link: Link, ip: IpConfig, device: str) -> list[str]:
     lines = []
     if ip.ipv4 == "dhcp":
         lines.append(f"dhcp {device}")
@@ -107,7 +107,7 @@ def network_files(interfaces: Sequence[Interface]) -> tuple[TargetFile, ...]:
     devices = {interface.name: interface for interface in interfaces}
     files: list[TargetFile] = []
     for interface in interfaces:
-        if interface.layer is not Layer.CARD:
+        if interface.layer is not Layer.NIC:
             files.append(_file(_NETDEV_PREFIX, interface.name, "netdev", _netdev(interface)))
         attached = [f"VLAN={other.name}" for other in interfaces if other.parent == interface.name]
         if interface.controller:
@@ -203,7 +203,7 @@ def _network(interface: Interface, attached: list[str]) -> list[str]:
     if interface.mac:
         # All cards of a bond have the bond's address: only the permanent one identifies a card.
         match = f"PermanentMACAddress={card_mac(interface.name)}"
-    elif interface.layer is Layer.CARD and not interface.infiniband:
+    elif interface.layer is Layer.NIC and not interface.infiniband:
         match = f"Name={card(interface.name)}"
     else:
         match = f"Name={interface.name}"
@@ -230,7 +230,7 @@ def _routes(routes: Iterable[Route]) -> list[str]:
     return lines
 
 
-def _ip(ip: Ip) -> list[str]:
+def _ip(ip: IpConfig) -> list[str]:
     lines = []
     if ip.ipv4 == "dhcp":
         lines.append("DHCP=ipv4")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from b2ct.derived.sources import Source, security_mirror
+from b2ct.derived.sources import PackageSource, security_mirror
 from b2ct.model import Release, Site
 from b2ct.render.debian.facts import COMPONENTS, KEYRING
 from b2ct.render.parts import TargetFile
@@ -33,7 +33,7 @@ def _paragraph(url: str, suites: str) -> tuple[str, ...]:
     )
 
 
-def repository_file(repository: Source) -> TargetFile:
+def repository_file(repository: PackageSource) -> TargetFile:
     """Return the source file of a further repository."""
     lines = (
         "Enabled: yes",
@@ -47,6 +47,6 @@ def repository_file(repository: Source) -> TargetFile:
     return TargetFile(f"{_FOLDER}/{repository.name}.sources", "0644", lines)
 
 
-def key_addresses(found: tuple[Source, ...]) -> Mapping[str, str]:
+def key_addresses(found: tuple[PackageSource, ...]) -> Mapping[str, str]:
     """Return the address of each repository's key by the repository's name."""
     return {repository.name: repository.gpg_key for repository in found}

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from functools import partial
 
 from b2ct.derived.interfaces import interfaces
-from b2ct.derived.sources import Source, media_sources
+from b2ct.derived.sources import PackageSource, media_sources
 from b2ct.model import Release, ResolvedNode, Site
 from b2ct.render import kernel
 from b2ct.render.debian import network
@@ -151,7 +151,7 @@ def _common_files(
     release: Release,
     mirror: str,
     admins: tuple[Account, ...],
-    further: tuple[Source, ...],
+    further: tuple[PackageSource, ...],
 ) -> tuple[TargetFile, ...]:
     layout, variant = keyboard(site)
     servers = tuple(f"server {server} iburst" for server in site.site.time_servers)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from b2ct.derived.interfaces import interfaces
-from b2ct.derived.sources import distribution_packages, media_sources, own_packages
+from b2ct.derived.sources import custom_packages, distribution_packages, media_sources
 from b2ct.model import Release, ResolvedNode, Role, Site
 from b2ct.render import kernel
 from b2ct.render.el import network_files, network_install, unknown_network
@@ -74,7 +74,7 @@ def later_packages(site: Site, release: Release) -> tuple[str, ...]:
     """
     sources = {source.name for source in media_sources(site, release)}
     names = []
-    for package in own_packages(site, release):
+    for package in custom_packages(site, release):
         if release.legacy:
             continue
         if package.repository:

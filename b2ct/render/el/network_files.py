@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from b2ct.derived.interfaces import Interface, Ip, Layer
+from b2ct.derived.interfaces import Interface, IpConfig, Layer
 from b2ct.model import BondMode
 from b2ct.model.networks.bonding import with_defaults
 from b2ct.model.networks.network import Route
@@ -75,12 +75,12 @@ def keyfiles(interfaces: Sequence[Interface]) -> tuple[TargetFile, ...]:
 
 
 def _device(interface: Interface) -> str:
-    is_ethernet = interface.layer is Layer.CARD and not interface.infiniband
+    is_ethernet = interface.layer is Layer.NIC and not interface.infiniband
     return card(interface.name) if is_ethernet else interface.name
 
 
 _KEYFILE_TYPES = {
-    Layer.CARD: "ethernet",
+    Layer.NIC: "ethernet",
     Layer.BOND: "bond",
     Layer.VLAN: "vlan",
     Layer.BRIDGE: "bridge",
@@ -123,7 +123,7 @@ def _keyfile(interface: Interface, devices: Mapping[str, Interface]) -> TargetFi
     return TargetFile(path, "0600", tuple(lines))
 
 
-def _keyfile_ipv4(ip: Ip | None) -> list[str]:
+def _keyfile_ipv4(ip: IpConfig | None) -> list[str]:
     if ip is None or ip.ipv4 is None:
         return ["method=disabled"]
     servers = [str(server) for server in ip.dns if server.version == 4]
@@ -135,7 +135,7 @@ def _keyfile_ipv4(ip: Ip | None) -> list[str]:
     return lines + keyfile_routes(ip.routes_of(4)) + _keyfile_dns(servers, ip.search)
 
 
-def _keyfile_ipv6(ip: Ip | None) -> list[str]:
+def _keyfile_ipv6(ip: IpConfig | None) -> list[str]:
     if ip is None or ip.ipv6 is None:
         return ["method=disabled"]
     servers = [str(server) for server in ip.dns if server.version == 6]
@@ -161,7 +161,7 @@ def _keyfile_dns(servers: list[str], search: tuple[str, ...]) -> list[str]:
 
 
 _IFCFG_TYPES = {
-    Layer.CARD: "Ethernet",
+    Layer.NIC: "Ethernet",
     Layer.BOND: "Bond",
     Layer.VLAN: "Vlan",
     Layer.BRIDGE: "Bridge",
@@ -202,7 +202,7 @@ def _ifcfg(
     return (TargetFile(f"{_SCRIPTS}/ifcfg-{device}", "0644", tuple(lines)), *routes)
 
 
-def _ifcfg_ip(ip: Ip | None) -> list[str]:
+def _ifcfg_ip(ip: IpConfig | None) -> list[str]:
     if ip is None:
         return ["BOOTPROTO=none", "IPV6INIT=no"]
     lines = [f"BOOTPROTO={'dhcp' if ip.ipv4 == 'dhcp' else 'none'}"]

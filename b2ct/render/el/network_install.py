@@ -10,7 +10,13 @@ from __future__ import annotations
 from collections.abc import Container, Iterable, Set
 from ipaddress import IPv4Interface
 
-from b2ct.derived.interfaces import Ip, install_links, link_ip, name_servers, naming_link
+from b2ct.derived.interfaces import (
+    IpConfig,
+    install_links,
+    link_for_dns,
+    link_ip_config,
+    name_servers,
+)
 from b2ct.errors import B2ctError
 from b2ct.model import Link, ResolvedNode, Site
 from b2ct.model.networks.network import Route
@@ -24,7 +30,7 @@ def network_lines(facts: Facts, site: Site, node: ResolvedNode) -> tuple[str, ..
     lines = [f"network --hostname={node.fqdn}"]
     bonds: set[str] = set()
     links = install_links(node)
-    named = naming_link(site, reversed(links))
+    named = link_for_dns(site, reversed(links))
     default_links = {4: links[-1], 6: next((link for link in reversed(links) if link.ipv6), None)}
     for link in links:
         if link.vlan is not None and not facts.vlan_at_install:
@@ -33,7 +39,7 @@ def network_lines(facts: Facts, site: Site, node: ResolvedNode) -> tuple[str, ..
                 f"and network {link.network_name} is tagged on {link.device}",
                 "use an untagged port for the service network (tagged: false), or a later release",
             )
-        ip = link_ip(site, node, link)
+        ip = link_ip_config(site, node, link)
         assert ip is not None
         routed = {version for version, default in default_links.items() if link is default}
         words = _address_words(facts, link, ip, routed)
@@ -101,7 +107,7 @@ def _link_lines(
     return lines
 
 
-def _address_words(facts: Facts, link: Link, ip: Ip, routed: Container[int]) -> list[str]:
+def _address_words(facts: Facts, link: Link, ip: IpConfig, routed: Container[int]) -> list[str]:
     """Write the addresses of a link, which has the default route of the IP versions ``routed``."""
     words: list[str] = []
     net4 = link.network.ipv4

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Final
 
-from b2ct.derived.sources import Source, media_sources, proxy_for
+from b2ct.derived.sources import PackageSource, media_sources, proxy_for
 from b2ct.model import Release, ResolvedNode, Site
 from b2ct.model.nodes.install import SelinuxMode
 from b2ct.model.nodes.kernel import console_arguments
@@ -45,7 +45,7 @@ class KickstartView(InstallView):
     facts: Facts
     image: LiveImage | None
     commands: Mapping[str, tuple[str, ...]]
-    repositories: tuple[Source, ...]
+    repositories: tuple[PackageSource, ...]
     time_servers: tuple[str, ...]
     summary: tuple[str, ...]
     trees: tuple[str, ...]

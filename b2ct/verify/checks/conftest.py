@@ -21,7 +21,7 @@ from typing import Any
 import pytest
 from testinfra.host import Host
 
-from b2ct.compat.old_names import Kind, renamed
+from b2ct.compat.old_names import Kind, plain_aliases
 from b2ct.opennebula.frontend import Frontend, is_active
 from b2ct.opennebula.oned import Oned, open_oned
 from b2ct.opennebula.shared_datastores import DATASTORES
@@ -89,10 +89,10 @@ def _old_fixture(old: str, new: str) -> object:
         value = request.getfixturevalue(new)
         if not isinstance(value, Mapping):
             return value
-        names = renamed(Kind.VARIABLE).items()
+        names = plain_aliases(Kind.VARIABLE).items()
         return {then: value[now] for then, now in names if now in value} | dict(value)
 
     return alias
 
 
-globals().update({old: _old_fixture(old, new) for old, new in renamed(Kind.FIXTURE).items()})
+globals().update({old: _old_fixture(old, new) for old, new in plain_aliases(Kind.FIXTURE).items()})

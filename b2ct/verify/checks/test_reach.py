@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from testinfra.host import Host
 
-from b2ct.derived.equipment import SSH_PORT, Endpoint, equipment, ipv4
+from b2ct.derived.equipment import SSH_PORT, Endpoint, infrastructure_endpoints, parse_ipv4
 from b2ct.derived.reach import spare_address
 from b2ct.model import Site
 from b2ct.node.packing import script
@@ -74,7 +74,7 @@ def test_site_is_closed(
 def _targets(site: Site, variables: Mapping[str, Any], gateway: str) -> Iterator[Endpoint]:
     """Iterate over the site's own equipment, and over the nodes' ports that are listed."""
     yield Endpoint("the gateway", gateway, SSH_PORT)
-    yield from equipment(site)
+    yield from infrastructure_endpoints(site)
     nodes = {node.address: name for name, node in site.resolved.items()}
     for rule in variables["vm_network_open_ports"]:
         if rule["address"] in nodes and rule["protocol"] == "tcp":
@@ -84,7 +84,7 @@ def _targets(site: Site, variables: Mapping[str, Any], gateway: str) -> Iterator
 
 def _resolved(host: Host, name: str) -> str:
     """Return the IPv4 address of a host; an empty text if it has none."""
-    if ipv4(name):
+    if parse_ipv4(name):
         return name
     if not name or ":" in name:
         return ""

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from testinfra.host import Host
 
-from b2ct.derived.stratum_ones import host_of, site_servers
+from b2ct.derived.stratum_ones import host_of, site_server_urls
 from b2ct.model.ports import SQUID_SNMP_PORT
 from b2ct.node.causes import Cause
 from b2ct.verify import clients
@@ -133,7 +133,7 @@ def test_fetches(host: Host, variables: Mapping[str, Any]) -> None:
 
 def test_allows_all_cvmfs_servers(host: Host, variables: Mapping[str, Any], job: Job) -> None:
     """Squid refuses no server of the site's CVMFS repositories."""
-    urls = [f"{url}/.cvmfspublished" for one in site_servers(job.site).values() for url in one]
+    urls = [f"{url}/.cvmfspublished" for one in site_server_urls(job.site).values() for url in one]
     if not urls:
         pytest.skip("the site has no repository whose servers b2ct knows")
     proxy = f"127.0.0.1:{variables['squid_port']}"

@@ -6,7 +6,7 @@ import secrets
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
-from b2ct.derived.datastores import BUILT_IN
+from b2ct.derived.datastores import BUILT_IN_DATASTORES
 from b2ct.model.paths import DATASTORES
 from b2ct.node.storage_drivers import REFUSED
 from tests.lab.cloud.ceph_server import CephServer
@@ -65,7 +65,7 @@ def clear(cloud: Cloud) -> None:
         if template.findtext("NAME") not in declared.templates:
             cloud.call("template.delete", int(template.findtext("ID", "")), False)
     for store in cloud.read("datastorepool.info"):
-        if store.findtext("NAME") not in (*BUILT_IN, *declared.datastores):
+        if store.findtext("NAME") not in (*BUILT_IN_DATASTORES, *declared.datastores):
             cloud.call("datastore.delete", int(store.findtext("ID", "")))
 
 

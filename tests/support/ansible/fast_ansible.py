@@ -4,7 +4,7 @@ from pathlib import Path
 
 from b2ct.deploy import mitogen
 
-FAST = mitogen.settings() | {
+FAST = mitogen.mitogen_environment() | {
     "ANSIBLE_STRATEGY_PLUGINS": str(Path(__file__).with_name("strategy")),
     "ANSIBLE_DEPRECATION_WARNINGS": "0",
 }

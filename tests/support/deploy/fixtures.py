@@ -93,7 +93,7 @@ Run = Callable[..., Result]
 
 def forget_roles() -> None:
     """Let b2ct read the roles and plugins again."""
-    for cached in (receipts._source, receipts._release, *vars(roles).values()):
+    for cached in (receipts._role_profile, receipts._release_fingerprint, *vars(roles).values()):
         if hasattr(cached, "cache_clear"):
             cached.cache_clear()
 
@@ -117,14 +117,14 @@ def stages(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
     ) -> dict[str, CommandResult]:
         """Give each host receipts of its own: they are all this machine."""
         own = {
-            name: command.replace(receipts.FILE, str(tmp_path / "receipts" / name))
+            name: command.replace(receipts.RECEIPTS_FILE, str(tmp_path / "receipts" / name))
             for name, command in commands.items()
         }
         return original(hosts, own, timeout_s)
 
     original = RemoteHosts.run_each
     monkeypatch.setattr(RemoteHosts, "run_each", run_each)
-    monkeypatch.setattr(receipts, "WATCHED", (str(tmp_path / "scratch"),))
+    monkeypatch.setattr(receipts, "WATCHED_DIRS", (str(tmp_path / "scratch"),))
     for module in ("deploy.receipts", "collection.roles", "collection.stages"):
         monkeypatch.setattr(
             f"b2ct.{module}.collection_folder",

@@ -52,7 +52,7 @@ class Machines(RemoteHosts):
                 results[name] = CommandResult(-1, "", "no route to host")
                 continue
             here = {"file": str(self.sockets / name), "watched": []}
-            answer = on_host.answer(request | here)
+            answer = on_host.handle_request(request | here)
             results[name] = CommandResult(0, json.dumps({**answer, **change}))
         return results
 
@@ -76,6 +76,6 @@ def nothing_fails(roles: object) -> Mapping[tuple[str, str], str]:
 def deploy(machines: Machines, site: Fleet, *files: str) -> None:
     """Run everything without failure; squid manages some files."""
     receipts = Receipts(machines, site, b"key")
-    every = receipts.every(STAGES)
+    every = receipts.all_roles(STAGES)
     assert receipts.begin(every)[1] == {}
     receipts.finish(every, {("cache1", "squid"): files}, {})

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from b2ct.derived.equipment import equipment
-from b2ct.derived.reach import closed_subnets
+from b2ct.derived.equipment import infrastructure_endpoints
+from b2ct.derived.reach import blocked_subnets
 from b2ct.load import load_site, read_site
 from tests.support.sites.cloud_sites import checked, write_site
 from tests.support.sites.storage_clients import CEPH, FENCED, IN_CEPH, SAN, SHARED
@@ -93,14 +93,14 @@ SERVERS = {
 def test_every_server_of_the_site_is_closed_behind_nat(tmp_path: Path, case: str) -> None:
     port, sections = SERVERS[case]
     site = load_site(write_site(tmp_path, **sections))
-    assert (SERVER, port) in {(one.host, one.port) for one in equipment(site)}
-    assert any(IPv4Address(SERVER) in one for one in closed_subnets(site))
+    assert (SERVER, port) in {(one.host, one.port) for one in infrastructure_endpoints(site)}
+    assert any(IPv4Address(SERVER) in one for one in blocked_subnets(site))
 
 
 def test_name_and_time_servers_are_closed_but_for_their_ports(tmp_path: Path) -> None:
     site = load_site(write_site(tmp_path, site=f"time_servers: [{SERVER}]"))
     for address in (IPv4Address(SERVER), site.site.dns.servers[0]):
-        assert any(address in one for one in closed_subnets(site))
+        assert any(address in one for one in blocked_subnets(site))
 
 
 def test_a_providers_service_is_part_of_the_internet(tmp_path: Path) -> None:
@@ -108,5 +108,5 @@ def test_a_providers_service_is_part_of_the_internet(tmp_path: Path) -> None:
         "{webhook: 'https://chat.example.com/a', mail: {server: 'mx.example.org:25', to: [a@b.c]}}"
     )
     file = write_site(tmp_path, monitoring=monitoring, backup="repository: s3:s3.example.com/a")
-    names = {one.host for one in equipment(load_site(file)) if "example" in one.host}
+    names = {one.host for one in infrastructure_endpoints(load_site(file)) if "example" in one.host}
     assert names == {"mx.example.org"}

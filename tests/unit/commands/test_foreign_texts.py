@@ -6,7 +6,7 @@ import pytest
 
 from b2ct.cli import exit_with_error
 from b2ct.clusters.fencing import DeviceStatus
-from b2ct.discover.cells import cleaned
+from b2ct.discover.cells import clean_cell
 from b2ct.errors import B2ctError
 
 TEXT = "a\x1b[2J\x9bb"
@@ -23,4 +23,4 @@ def test_in_the_answer_of_a_fence_device() -> None:
 
 
 def test_in_a_cell_of_a_list() -> None:
-    assert cleaned(TEXT) == "a?[2J?b"
+    assert clean_cell(TEXT) == "a?[2J?b"

@@ -54,8 +54,8 @@ def play(folder, text, unfinished=None, **options):
     )
     events = []
     log = io.StringIO()
-    call = playbook.Call(inventory, **options)
-    with contextlib.closing(playbook.Ansible(call, unfinished)) as ansible:
+    call = playbook.PlaybookOptions(inventory, **options)
+    with contextlib.closing(playbook.AnsibleProcess(call, unfinished)) as ansible:
         assert ansible.run(text, log, Redactor([]), events.append).code == 0, log.getvalue()
     return events, log.getvalue()
 
@@ -64,7 +64,7 @@ def play(folder, text, unfinished=None, **options):
 def test_no_reload_and_no_outside_input_is_missed(tmp_path, monkeypatch, is_patched):
     if not is_patched:
         program = (sys.executable, "-P", str(HERE / "unknown_ansible.py"))
-        monkeypatch.setattr(playbook, "_PROGRAM", program)
+        monkeypatch.setattr(playbook, "_ANSIBLE_ARGV", program)
     (tmp_path / "outside.yml").write_text("word: hello\n")
     unfinished = {"node1": {"watched": [], "written": [], "finished": []}}
     events, _ = play(tmp_path, RELOADS, unfinished, mitogen=False, watch=True)

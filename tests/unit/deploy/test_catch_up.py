@@ -14,7 +14,7 @@ from ansible.plugins.loader import callback_loader
 
 from b2ct.collection.stages import stage_roles
 from b2ct.deploy import receipts
-from b2ct.deploy.catch_up import WRITING
+from b2ct.deploy.catch_up import FILE_WRITING_MODULES
 from tests.support.deploy.fixtures import EMPTY, ROOT, Run
 
 PLAYS = """\
@@ -149,15 +149,15 @@ def test_each_file_whose_change_a_task_looks_at_is_watched() -> None:
                     looked_at += [
                         str(value.get("dest") or value.get("path"))
                         for key, value in task.items()
-                        if key.rpartition(".")[2] in WRITING
+                        if key.rpartition(".")[2] in FILE_WRITING_MODULES
                     ]
     paths = [path for path in looked_at if path.startswith("/")]
     assert len(paths) > 10
-    assert [path for path in paths if not path.startswith(receipts.WATCHED)] == []
+    assert [path for path in paths if not path.startswith(receipts.WATCHED_DIRS)] == []
 
 
 def test_roles_that_work_on_the_active_node_alone_get_no_receipt_without_the_other() -> None:
     roles = {role.name for stage in ("database", "opennebula") for role in stage_roles(stage)}
     for name in ("mariadb", "opennebula_frontend", "opennebula_objects"):
         assert name in roles
-        assert receipts._source(name).together
+        assert receipts._role_profile(name).together

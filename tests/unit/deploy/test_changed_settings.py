@@ -12,7 +12,7 @@ from ansible_collections.b2ct.cloud.plugins.filter.network_files import network_
 from click.testing import CliRunner
 
 from b2ct.cli import main
-from b2ct.deploy.run import Outcome, Runner
+from b2ct.deploy.run import Outcome, StageRunner
 from b2ct.node.network_drivers import NAT_BRIDGE
 from b2ct.remote.hosts import CommandResult, RemoteHosts
 from tests.support.deploy.deployed_site import (
@@ -39,8 +39,8 @@ WWID, OTHER_WWID, SBD_WWID = (f"3600508b400105e2100009000004{digit}0000" for dig
 def refusal(b2ct, monkeypatch):
     """Return a function that deploys one stage, and returns the refusal; empty if Ansible began."""
     begun = []
-    monkeypatch.setattr(Runner, "prepare", lambda *_: None)
-    monkeypatch.setattr(Runner, "run", lambda *_: begun.append(True) or Outcome(()))
+    monkeypatch.setattr(StageRunner, "prepare", lambda *_: None)
+    monkeypatch.setattr(StageRunner, "run", lambda *_: begun.append(True) or Outcome(()))
     monkeypatch.setattr("b2ct.deploy.session.search_selected", lambda *_: None)
 
     def deploy(deployed, *words):
@@ -422,8 +422,8 @@ def test_ceph_keeps_the_pool_and_cluster_of_its_images(small, cloud, refusal):
 
 
 def test_a_run_without_due_roles_compares_nothing(small, b2ct, monkeypatch):
-    monkeypatch.setattr("b2ct.deploy.receipts.Receipts._difference", lambda *_: "")
-    monkeypatch.setattr(Runner, "run", lambda *_: Outcome(()))
+    monkeypatch.setattr("b2ct.deploy.receipts.Receipts._reason_to_run", lambda *_: "")
+    monkeypatch.setattr(StageRunner, "run", lambda *_: Outcome(()))
     monkeypatch.setattr("b2ct.deploy.session.find_unsafe_changes", None)
     assert b2ct("plan").exit_code == 0
 
@@ -700,7 +700,9 @@ def test_a_new_nfs_mount_hides_no_files(small, refusal):
 
 
 def test_another_version_is_refused_with_its_line(small, b2ct, monkeypatch):
-    monkeypatch.setattr("b2ct.deploy.installed.question", lambda _: "echo it has 7.0; exit 3")
+    monkeypatch.setattr(
+        "b2ct.deploy.installed.version_command", lambda _: "echo it has 7.0; exit 3"
+    )
     line = (small.folder / "site.yml").read_text().splitlines().index("  version: '7.4'") + 1
     done = b2ct("deploy", "--stage", "base")
     assert done.exit_code == 2
@@ -733,7 +735,7 @@ def test_a_datastore_with_images_gets_no_bridge(small, cloud, refusal):
 
 
 def test_san_grow_compares_too(site, stages, monkeypatch):
-    monkeypatch.setattr(Runner, "stage", lambda *_: pytest.fail("Ansible has begun"))
+    monkeypatch.setattr(StageRunner, "stage", lambda *_: pytest.fail("Ansible has begun"))
     deployed = DeployedSite(site, pair_site()).deploy()
     deployed.edit("cluster.name", "other")
     deployed.save()
@@ -743,7 +745,7 @@ def test_san_grow_compares_too(site, stages, monkeypatch):
 
 
 def test_a_database_restore_needs_no_consent_for_pending_edits(with_sbd, site, monkeypatch):
-    monkeypatch.setattr(Runner, "stage", lambda *_: sys.exit("Ansible has begun"))
+    monkeypatch.setattr(StageRunner, "stage", lambda *_: sys.exit("Ansible has begun"))
     monkeypatch.setattr("b2ct.maintain.backups.restore_dump.recorded", lambda *_: nullcontext())
     units = with_sbd.node("node1").write("etc/systemd/system/sbd.service.d/b2ct.conf").parents[1]
     link = units / "corosync.service.requires/sbd.service"

@@ -56,14 +56,14 @@ def test_a_check_is_asked_again(
     assert deploy(0)[::2] == (0, 1), "an unchanged site is asked once"
 
     # It needs some time; the others need a restart, or a node that is not in the run.
-    monkeypatch.setattr("b2ct.deploy.checks.PAUSE_S", 0, raising=False)
+    monkeypatch.setattr("b2ct.deploy.checks.RECHECK_INTERVAL_S", 0, raising=False)
     (scratch / "old").touch()
     code, output, asked = deploy(2, "--limit", "node1")
     assert (code, asked) == (0, 3), output
     assert "note: node1: a check does not pass yet: The kernel is new: a restart is due" in output
     assert "note: node1: a check does not pass yet: The neighbour answers" in output
 
-    monkeypatch.setattr("b2ct.deploy.checks.PATIENCE_S", 0)
+    monkeypatch.setattr("b2ct.deploy.checks.RECHECK_TIMEOUT_S", 0)
     code, output, _ = deploy(99, "--json")
     (event,) = (one for one in map(json.loads, output.splitlines()) if one["event"] == "checks")
     assert code == 1

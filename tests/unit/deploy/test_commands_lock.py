@@ -96,7 +96,7 @@ def test_it_is_refused_while_a_run_from_another_folder_holds_the_lock(
         raise AssertionError("it works on the nodes without the lock")
 
     # The nodes are this machine.
-    monkeypatch.setattr("b2ct.deploy.playbook.Ansible.__init__", unlocked)
+    monkeypatch.setattr("b2ct.deploy.playbook.AnsibleProcess.__init__", unlocked)
     monkeypatch.setattr("b2ct.remote.connection.NodeBackend.run", unlocked)
     monkeypatch.setenv("B2CT_LOCK_FILE", str(tmp_path / "lock"))
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))

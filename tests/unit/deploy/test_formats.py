@@ -83,7 +83,7 @@ def key_manifest(folder: Path) -> Stored:
 def receipts_of_a_node(folder: Path) -> Stored:
     file = folder / "receipts.json"
     request = {"file": str(file), "run": "1", "stage": "base", "watched": []}
-    on_host.answer({**request, "do": "write", "roles": ["base/0/base"]})
+    on_host.handle_request({**request, "do": "write", "roles": ["base/0/base"]})
     local = Connection("localhost", local=True, become=False)
     target = Target("node1", ("all",), {"ansible_python_interpreter": sys.executable}, local)
     fleet = SimpleNamespace(targets=[target], groups={"all": ["node1", "node2"]})
@@ -101,7 +101,7 @@ def test_formats(
     store: Callable[[Path], Stored], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("B2CT_BASE_DIR", str(tmp_path / "store"))
-    monkeypatch.setattr(receipts, "FILE", str(tmp_path / "receipts.json"))
+    monkeypatch.setattr(receipts, "RECEIPTS_FILE", str(tmp_path / "receipts.json"))
     file, read = store(tmp_path)
     assert read()
     content = json.loads(file.read_text())
@@ -122,7 +122,7 @@ def test_newer_receipts_are_not_overwritten(do: str, tmp_path: Path) -> None:
     file = tmp_path / "receipts.json"
     file.write_text('{"format": 2}')
     request = {"do": do, "run": "1", "roles": ["r"], "receipts": {}, "watched": []}
-    assert on_host.answer({"file": str(file), **request}) == {"format": 2}
+    assert on_host.handle_request({"file": str(file), **request}) == {"format": 2}
     assert [path.read_text() for path in tmp_path.iterdir()] == ['{"format": 2}']
 
 

@@ -100,7 +100,9 @@ def test_the_run_goes_on_with_plain_ssh(b2ct, scratch, library, fault, monkeypat
     if fault == "no library":
         library.unlink()
     else:
-        monkeypatch.setattr("b2ct.deploy.mitogen.settings", lambda: {"ANSIBLE_STRATEGY": "broken"})
+        monkeypatch.setattr(
+            "b2ct.deploy.mitogen.mitogen_environment", lambda: {"ANSIBLE_STRATEGY": "broken"}
+        )
     done = b2ct("deploy", *TWO)
     assert done.exit_code == 0, done.output
     assert done.stderr.count(NOTE) == 1

@@ -9,8 +9,8 @@ import click
 import pytest
 from click.testing import CliRunner
 
-from b2ct.commands._work import planned
-from b2ct.deploy.run import Runner
+from b2ct.commands._work import maintenance_command
+from b2ct.deploy.run import StageRunner
 from b2ct.maintain.site import RunningSite
 from b2ct.maintain.work import Step, Work
 from tests.support.deploy.fixtures import PASSWORD, SECRET, Run
@@ -93,19 +93,19 @@ def test_a_plan_has_the_notes(b2ct: Run) -> None:
 
 @pytest.mark.parametrize("command", ["deploy", "plan"])
 def test_notes_outlast_ctrl_c(b2ct: Run, command: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    def stage(runner: Runner, name: str) -> None:
+    def stage(runner: StageRunner, name: str) -> None:
         original(runner, name)
         raise KeyboardInterrupt
 
-    original = Runner.stage
-    monkeypatch.setattr(Runner, "stage", stage)
+    original = StageRunner.stage
+    monkeypatch.setattr(StageRunner, "stage", stage)
     done = b2ct(command, *BASE)
     assert done.exit_code == 130 and set(NOTES) <= set(notes(done.output))
 
 
 def test_other_work_has_the_notes_of_its_playbooks(site: Path, stages: Path) -> None:
     @click.command()
-    @planned
+    @maintenance_command
     def command(running: RunningSite) -> Work:
         """Deploy a stage, and play it once more."""
         deploy = Step("Deploy", lambda: running.deploy(["base"], full=True))

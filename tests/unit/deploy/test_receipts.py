@@ -18,7 +18,15 @@ import pytest
 
 from b2ct.collection.stages import PRECHECK, STAGES, stage_roles
 from b2ct.deploy import on_host
-from b2ct.deploy.receipts import CHANGED, NEW, Due, Receipts, key_from, reasons, steps
+from b2ct.deploy.receipts import (
+    CHANGED,
+    NEW,
+    DueRoles,
+    Receipts,
+    derive_hash_key,
+    explain_due_roles,
+    step_files,
+)
 from b2ct.inventory.shared import SHORT, shared_list
 from b2ct.remote.fleet import Fleet
 from tests.support.deploy.fixtures import forget_roles
@@ -30,7 +38,7 @@ ALL = "control1 control2 node1 node2 node3 cache1"
 PAIR = "control1 control2"
 
 
-def shown(due: Due) -> dict[str, str]:
+def shown(due: DueRoles) -> dict[str, str]:
     """Return the hosts of each role but the precheck."""
     return {str(role): " ".join(due[role]) for role in due if due[role] and role.stage != PRECHECK}
 
@@ -45,7 +53,7 @@ def machines(tmp_path: Path) -> Machines:
     return Machines(tmp_path)
 
 
-Again = Callable[..., Due]
+Again = Callable[..., DueRoles]
 
 
 @pytest.fixture
@@ -53,7 +61,7 @@ def again(machines: Machines, example: Fleet) -> Again:
     """Return what is due after a complete deployment of the example site."""
     deploy(machines, example)
 
-    def run(site: Fleet = example, key: bytes = b"key") -> Due:
+    def run(site: Fleet = example, key: bytes = b"key") -> DueRoles:
         return Receipts(machines, site, key).due(STAGES, nothing_fails)
 
     return run
@@ -140,7 +148,7 @@ def test_each_role_has_a_line(example: Fleet) -> None:
 def test_nothing_runs_where_nothing_changed(again: Again) -> None:
     due = again()
     assert not any(due.values())
-    (line,) = reasons(due, due | {role: {"node1": ""} for role in due})
+    (line,) = explain_due_roles(due, due | {role: {"node1": ""} for role in due})
     assert line.startswith("All roles are left out, because nothing has changed; --full ")
 
 
@@ -160,7 +168,7 @@ def test_group_vars_count(again: Again, tmp_path: Path) -> None:
 def test_the_role_of_a_feature_that_a_node_never_had_does_not_run(machines, example) -> None:
     receipts = Receipts(machines, example, b"key")
     assert shown(receipts.due(["occi"], nothing_fails)) == {}
-    assert shown(receipts.every(["occi"])) == {}
+    assert shown(receipts.all_roles(["occi"])) == {}
 
 
 def test_a_feature_that_is_off_is_removed_where_it_has_left_a_trace(machines, example) -> None:
@@ -172,7 +180,7 @@ def test_a_feature_that_is_off_is_removed_where_it_has_left_a_trace(machines, ex
 def test_an_interrupted_removal_is_finished_although_no_trace_is_left(machines, example) -> None:
     machines.changed["control2"] = {"used": ["occi/rocci"]}
     killed = Receipts(machines, example, b"key")
-    killed.begin(killed.every(["occi"]))
+    killed.begin(killed.all_roles(["occi"]))
     machines.changed.clear()
     due = Receipts(machines, example, b"key").due(["occi"], nothing_fails)
     assert shown(due) == {"occi/rocci": "control2"}
@@ -183,13 +191,13 @@ def test_a_switch_that_depends_on_facts_is_left_to_ansible(machines, tmp_path: P
     switch = "rocci_enabled: \"{{ ansible_facts.os_family | default('') == 'Debian' }}\"\n"
     (tmp_path / "site/host_vars/control1.yml").write_text(switch)
     receipts = Receipts(machines, read(tmp_path / "site"), b"key")
-    assert shown(receipts.every(["occi"])) == {"occi/rocci": "control1"}
+    assert shown(receipts.all_roles(["occi"])) == {"occi/rocci": "control1"}
 
 
 @pytest.mark.parametrize("switch", ["kernel_arguments", "passthrough", "offered_devices"])
 def test_any_of_several_switches_turns_a_feature_on(machines, example, switch: str) -> None:
     def members(fleet: Fleet) -> set[str]:
-        every = Receipts(machines, fleet, b"key").every(["base"])
+        every = Receipts(machines, fleet, b"key").all_roles(["base"])
         return {name for role, hosts in every.items() if role.name == "hardware" for name in hosts}
 
     targets = [
@@ -249,7 +257,7 @@ def test_a_role_that_did_not_end_runs_again(
     machines: Machines, again: Again, example: Fleet
 ) -> None:
     killed = Receipts(machines, example, b"key")
-    every = killed.every(["cache"])
+    every = killed.all_roles(["cache"])
     killed.begin(every)
     assert set(shown(again())) == {"cache/squid", "cache/wpad", "cache/cvmfs_client"}
     # It was not killed, but slow: meanwhile another admin has deployed from another machine.
@@ -267,7 +275,7 @@ def test_a_replaced_server_concerns_those_who_know_it(machines: Machines, again:
     assert due["opennebula/opennebula_frontend"] == PAIR
     assert not {"cache/squid", "database/mariadb", "ha/drbd", "storage/san"} & due.keys()
     (front,) = (hosts for role, hosts in again().items() if role.name == "opennebula_frontend")
-    assert steps(front["control1"]) == ["peers.yml"]
+    assert step_files(front["control1"]) == ["peers.yml"]
     machines.changed["node1"] = {"identity": ["another", "keys"]}
     assert shown(again())["storage/san"] == "node1 node2"
 
@@ -309,13 +317,13 @@ def test_a_new_node_costs_the_other_hypervisors_only_steps(
 ) -> None:
     conf = tmp_path / "chrony.conf"
     receipts = Receipts(machines, example, b"key")
-    receipts.begin(every := receipts.every(STAGES))
+    receipts.begin(every := receipts.all_roles(STAGES))
     receipts.finish(every, {("node3", "base"): [str(conf)]}, {})
     larger = read(tmp_path / "site", ("  cache1:\n", NODE4))
 
     receipts = Receipts(machines, larger, b"key")
     due = receipts.due(STAGES, nothing_fails)
-    assert {str(role): steps(due[role]["node3"]) for role in due if "node3" in due[role]} == {
+    assert {str(role): step_files(due[role]["node3"]) for role in due if "node3" in due[role]} == {
         "base/base": ["hosts.yml"],
         "opennebula/opennebula_node": ["peers.yml"],
     }
@@ -369,7 +377,7 @@ def test_a_file_changed_by_hand_runs_its_role(
     subprocess.run(["sh", "-euc", script.format(file)], check=True)
     due = Receipts(machines, example, b"key").due(STAGES, nothing_fails)
     assert shown(due) == {"cache/squid": "cache1"}
-    assert reasons(due, receipts.every(STAGES))[0] == (
+    assert explain_due_roles(due, receipts.all_roles(STAGES))[0] == (
         f"cache: squid runs on cache1: {file} is not as it left it"
     )
 
@@ -396,7 +404,7 @@ def test_a_failed_check_runs_its_role_and_those_that_depend_on_it(
 
 
 def test_a_change_of_b2ct_runs_everything(again: Again, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("b2ct.deploy.receipts._release", lambda: ["0.2.0"])
+    monkeypatch.setattr("b2ct.deploy.receipts._release_fingerprint", lambda: ["0.2.0"])
     assert shown(again())["base/base"] == ALL
 
 
@@ -411,8 +419,8 @@ def test_the_receipts_are_root_s_and_tell_no_secret(
     assert [secret for secret in control1.secrets if secret in text] == []
     # The hash of a weak password can be tried out only by who has the key.
     assert shown(again(key=b"other")) != {}
-    assert key_from([b"one", b"two"], "site") == key_from([b"two", b"one"], "site")
-    assert key_from([b"one"], "site") != key_from([b"two"], "site")
+    assert derive_hash_key([b"one", b"two"], "site") == derive_hash_key([b"two", b"one"], "site")
+    assert derive_hash_key([b"one"], "site") != derive_hash_key([b"two"], "site")
 
 
 def test_damaged_receipts_are_none(machines: Machines, again: Again) -> None:
@@ -508,7 +516,7 @@ def test_the_roles_of_another_copy_of_the_collection_always_run(
     monkeypatch.setattr("b2ct.deploy.receipts.import_module", import_module)
     deploy(machines, example)
     receipts = Receipts(machines, example, b"key")
-    assert shown(receipts.due(STAGES, nothing_fails)) == shown(receipts.every(STAGES))
+    assert shown(receipts.due(STAGES, nothing_fails)) == shown(receipts.all_roles(STAGES))
 
 
 def test_a_role_that_reads_the_groups_runs_when_they_change(again: Again, example: Fleet) -> None:
@@ -569,10 +577,10 @@ def test_one_call_ends_a_stage_and_begins_the_next(
     machines: Machines, again: Again, example: Fleet
 ) -> None:
     killed = Receipts(machines, example, b"key")
-    killed.begin(killed.every(["network"]))
+    killed.begin(killed.all_roles(["network"]))
     receipts = Receipts(machines, example, b"key")
-    base = receipts.every(["base"])
-    network = receipts.every(["network"])
+    base = receipts.all_roles(["base"])
+    network = receipts.all_roles(["network"])
     receipts.begin(base)
     machines.calls.clear()
     machines.changed["node3"] = None

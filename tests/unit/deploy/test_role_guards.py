@@ -200,7 +200,7 @@ def test_a_deployed_front_end_and_its_standby_pass(site):
 
 
 def test_heartbeat_finds_its_group_after_reordering_also_with_mitogen(site, monkeypatch):
-    for name, value in mitogen.settings().items():
+    for name, value in mitogen.mitogen_environment().items():
         monkeypatch.setenv(name, value)
     deployed = DeployedSite(site, pair_site()).deploy()
     deployed.edit("ha.volumes", dict(reversed(deployed.data["ha"]["volumes"].items())))
@@ -246,7 +246,7 @@ def test_a_reinstalled_director_takes_the_marks_of_one_outside_the_run(site, scr
 
 @pytest.mark.parametrize("limit", ["all", "node2"])
 def test_reordered_and_reinstalled_nodes_keep_their_update_windows(site, limit, monkeypatch):
-    for name, value in mitogen.settings().items() if limit != "all" else ():
+    for name, value in mitogen.mitogen_environment().items() if limit != "all" else ():
         monkeypatch.setenv(name, value)
     deployed = DeployedSite(site, pair_site())
     timer = "etc/systemd/system/dnf-automatic.timer.d/b2ct.conf"

@@ -10,7 +10,7 @@ import pytest
 from b2ct.commands import rehearse
 from b2ct.deploy import lock
 from b2ct.deploy.session import open_session
-from b2ct.deploy.view import Lines
+from b2ct.deploy.view import LineView
 from b2ct.errors import Interrupted
 from b2ct.load import VaultOptions, read_site
 from b2ct.remote.fleet import Login
@@ -35,9 +35,13 @@ def test_playbooks_and_stages_run_under_one_lock_into_one_log(
     with open_session(read_site(site), "work", VAULT, Login()) as session:
         holder = lock.holder(site)
         for word, host in (("first", "control1"), ("second", "node1")):
-            end = session.play("note", f"-eword={word}", hosts=[host], as_json=True, interrupted="")
+            end = session.play(
+                "note", f"-eword={word}", hosts=[host], as_json=True, interrupt_message=""
+            )
             assert end.good
-        outcome = session.stages(["base"], Lines(sys.stdout, ("base",)), full=True, interrupted="")
+        outcome = session.stages(
+            ["base"], LineView(sys.stdout, ("base",)), full=True, interrupt_message=""
+        )
         assert holder is not None and lock.holder(site) == holder
     assert lock.holder(site) is None
     assert not outcome.stopped and (scratch / "node1.conf").exists()
@@ -53,16 +57,16 @@ def test_ctrl_c_is_reported_once_and_releases_the_lock(
     def interrupt(*_: object, **__: object) -> None:
         raise KeyboardInterrupt
 
-    monkeypatch.setattr("b2ct.deploy.playbook.Ansible.__init__", interrupt)
+    monkeypatch.setattr("b2ct.deploy.playbook.AnsibleProcess.__init__", interrupt)
     with (
         pytest.raises(Interrupted),
         open_session(read_site(site), "work", VAULT, Login()) as session,
     ):
-        session.play("base", as_json=False, interrupted="Half done.")
+        session.play("base", as_json=False, interrupt_message="Half done.")
     assert capsys.readouterr().err == f"Half done.\nLog: {session.log}\n"
     assert lock.holder(site) is None
     # A rehearsal goes on to say how its servers are reached and removed.
-    assert rehearse._run("deploy", str(site), site / "report", VAULT, Login()) is False
+    assert rehearse._run_step("deploy", str(site), site / "report", VAULT, Login()) is False
     assert f"$ b2ct deploy {site} --vault-password-file {PASSWORD}\n" in capsys.readouterr().err
 
 

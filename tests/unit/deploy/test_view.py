@@ -9,17 +9,17 @@ import re
 import pytest
 
 from b2ct.deploy.events import (
-    HostBegun,
-    PlayBegun,
+    HostStarted,
+    PlayStarted,
     Result,
     Status,
     StillRunning,
     Task,
-    TaskBegun,
-    parse,
+    TaskStarted,
+    parse_event,
 )
 from b2ct.deploy.run import Failure, StageEnd
-from b2ct.deploy.view import Json, Lines, Live, view
+from b2ct.deploy.view import Json, LineView, LiveView, view
 
 STAGES = ("precheck", "base")
 
@@ -55,13 +55,13 @@ def result(host: str, status: Status, seconds: float = 0.2) -> Result:
     return Result(host, Task("Write the file"), status, seconds, "no room")
 
 
-def play(shown: Lines | Json) -> None:
+def play(shown: LineView | Json) -> None:
     shown.stage("precheck")
     shown.ended(StageEnd("precheck", 0.5))
     shown.stage("base")
-    shown.event(PlayBegun("Base"))
+    shown.event(PlayStarted("Base"))
     for host in ("node1", "node2"):
-        shown.event(TaskBegun(Task("Write the file")))
+        shown.event(TaskStarted(Task("Write the file")))
         shown.event(result(host, Status.CHANGED, 3))
     shown.event(result("node1", Status.FAILED))
     failure = Failure("base", "node1", "Write the file", "no room")
@@ -70,11 +70,11 @@ def play(shown: Lines | Json) -> None:
 
 
 def test_a_terminal_keeps_the_stages_and_no_leftovers(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("b2ct.deploy.view._INTERVAL_S", 0.0)
+    monkeypatch.setattr("b2ct.deploy.view._REDRAW_INTERVAL_S", 0.0)
     monkeypatch.setenv("COLUMNS", "70")
     terminal = Terminal()
     shown = view(terminal, STAGES, as_json=False)
-    assert isinstance(shown, Live)
+    assert isinstance(shown, LiveView)
     play(shown)
     assert terminal.lines == [
         "precheck: done in 0 s, nothing to do",
@@ -89,10 +89,10 @@ def test_a_terminal_keeps_the_stages_and_no_leftovers(monkeypatch: pytest.Monkey
 
 
 def test_many_hosts_fit_on_a_small_screen(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("b2ct.deploy.view._INTERVAL_S", 0.0)
+    monkeypatch.setattr("b2ct.deploy.view._REDRAW_INTERVAL_S", 0.0)
     monkeypatch.setenv("LINES", "10")
     terminal = Terminal()
-    shown = Live(terminal, STAGES)
+    shown = LiveView(terminal, STAGES)
     shown.stage("base")
     for number in range(40):
         shown.event(result(f"node{number}", Status.OK))
@@ -106,7 +106,7 @@ def test_many_hosts_fit_on_a_small_screen(monkeypatch: pytest.MonkeyPatch) -> No
 def test_a_pipe_gets_a_line_an_event() -> None:
     stream = io.StringIO()
     shown = view(stream, STAGES, as_json=False)
-    assert type(shown) is Lines
+    assert type(shown) is LineView
     play(shown)
     lines = [line.partition(" ")[2] for line in stream.getvalue().splitlines()]
     assert "base: stage 2 of 2 begins" in lines
@@ -117,10 +117,10 @@ def test_a_pipe_gets_a_line_an_event() -> None:
 
 def announced(*events) -> list[str]:
     stream = io.StringIO()
-    shown = Lines(stream, STAGES)
+    shown = LineView(stream, STAGES)
     shown.stage("base")
-    begun = [HostBegun(host, "Write the file") for host in ("node1", "node2")]
-    for event in (TaskBegun(Task("Write the file")), *begun, *events):
+    begun = [HostStarted(host, "Write the file") for host in ("node1", "node2")]
+    for event in (TaskStarted(Task("Write the file")), *begun, *events):
         shown.event(event)
     return [line.partition(" ")[2] for line in stream.getvalue().splitlines()[1:]]
 
@@ -132,7 +132,7 @@ def test_a_task_that_all_hosts_skip_is_not_announced() -> None:
 
 def test_a_long_task_is_announced_while_a_faster_host_skips_later_ones() -> None:
     later = Task("Install the front-end")
-    skipped = [TaskBegun(later), HostBegun("node2", later.name)]
+    skipped = [TaskStarted(later), HostStarted("node2", later.name)]
     skipped.append(Result("node2", later, Status.SKIPPED, 0))
     assert announced(*skipped, StillRunning()) == ["base: Write the file"]
 
@@ -158,11 +158,11 @@ def test_json_tells_the_end_of_each_stage() -> None:
 
 def test_a_stage_without_work_is_told() -> None:
     stream = io.StringIO()
-    Lines(stream, STAGES).ended(StageEnd("base", 0, skipped=True))
+    LineView(stream, STAGES).ended(StageEnd("base", 0, skipped=True))
     assert stream.getvalue().endswith(" base: nothing to do\n")
 
 
 def test_lines_that_are_no_events_are_passed_over() -> None:
-    assert parse("not json") is None
-    assert parse('{"event": "other"}') is None
-    assert parse("[1]") is None
+    assert parse_event("not json") is None
+    assert parse_event('{"event": "other"}') is None
+    assert parse_event("[1]") is None

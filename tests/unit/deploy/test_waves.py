@@ -13,9 +13,9 @@ import pytest
 from ansible_collections.b2ct.cloud.plugins.action import precheck
 
 from b2ct.collection import stages as real
-from b2ct.deploy.events import PlayBegun, Result, Status, Task, TaskBegun
+from b2ct.deploy.events import PlayStarted, Result, Status, Task, TaskStarted
 from b2ct.deploy.playbook import forks_for
-from b2ct.deploy.run import _Played
+from b2ct.deploy.run import _PlaybookRun
 from b2ct.deploy.waves import Waves
 from b2ct.remote.hosts import AT_ONCE
 from tests.support.deploy.receipts import ROOT, read
@@ -60,20 +60,20 @@ def test_roles_that_need_all_their_hosts_are_not_divided(example, role):
 def test_a_host_whose_wave_never_came_still_owes_its_reloads():
     role = real.StageRole("base", "base", 0, "all")
     task = Task("Write", "base")
-    played = _Played("base", roles=frozenset({"base"}))
+    played = _PlaybookRun("base", roles=frozenset({"base"}))
     for event in (
-        *(PlayBegun("wave 1"), TaskBegun(task), Result("first", task, Status.CHANGED, 0)),
-        *(PlayBegun("wave 2"), Result("second", Task("Gathering Facts"), Status.FAILED, 0)),
+        *(PlayStarted("wave 1"), TaskStarted(task), Result("first", task, Status.CHANGED, 0)),
+        *(PlayStarted("wave 2"), Result("second", Task("Gathering Facts"), Status.FAILED, 0)),
     ):
         played.add(event)
     hosts = dict.fromkeys(("first", "second", "third", "clean"), "")
     owing = {"watched": [], "written": ["/etc/nftables.conf"], "finished": []}
     before = dict.fromkeys(("first", "second", "third"), owing)
-    assert [*played.settled({role: hosts}, before)[role]] == ["first", "clean"]
+    assert [*played.settled_roles({role: hosts}, before)[role]] == ["first", "clean"]
 
 
 def test_files_count_for_the_role_of_their_host():
-    played = _Played("opennebula", roles=frozenset({"front", "node"}))
+    played = _PlaybookRun("opennebula", roles=frozenset({"front", "node"}))
     for host, role, paths in (("a", "front", ()), ("b", "node", ()), ("a", "shared", ("/key",))):
         played.add(Result(host, Task("Any", role, "copy"), Status.OK, 0, paths=paths))
     assert played.paths[("a", "front")] == {"/key"}

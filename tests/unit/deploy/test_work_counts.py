@@ -16,10 +16,10 @@ import pytest
 
 from b2ct.collection import stages
 from b2ct.deploy import playbook
-from b2ct.deploy.checks import Checks
+from b2ct.deploy.checks import DeployChecks
 from b2ct.deploy.events import Result, Status, Task
-from b2ct.deploy.receipts import Receipts, steps
-from b2ct.deploy.run import Runner, View
+from b2ct.deploy.receipts import Receipts, step_files
+from b2ct.deploy.run import StageRunner, View
 from b2ct.load import read_site
 from b2ct.remote.fleet import Fleet
 from b2ct.text.redact import Redactor
@@ -33,7 +33,7 @@ CONTROL = {"control1", "control2"}
 
 
 @dataclass
-class Recording(Runner):
+class Recording(StageRunner):
     """Keeps the plays instead of running them. ``results`` are reported in their stages."""
 
     results: dict[str, list[Result]] = field(default_factory=dict)
@@ -43,17 +43,17 @@ class Recording(Runner):
         self.reports = self.results.get(stage, [])
         return super().stage(stage)
 
-    def _run(self, plays: Any, on_event: playbook.OnEvent) -> playbook.Ended:
+    def _run_playbook(self, plays: Any, on_event: playbook.OnEvent) -> playbook.PlaybookExit:
         self.plays += stages.read_plays(plays)
         for result in self.reports:
             on_event(result)
-        return playbook.Ended(any(result.status.bad for result in self.reports), ())
+        return playbook.PlaybookExit(any(result.status.bad for result in self.reports), ())
 
     def whole_roles(self, without: str = "") -> set[str]:
         return {
             role.name
             for role, hosts in self.due.items()
-            if any(name != without and not steps(why) for name, why in hosts.items())
+            if any(name != without and not step_files(why) for name, why in hosts.items())
         }
 
 
@@ -66,7 +66,9 @@ def run(
     machines: Machines, site: Fleet, dead: str = "", reports: Sequence[Result] = ()
 ) -> Recording:
     receipts = Receipts(machines, site, b"key")
-    runner = Recording(playbook.Call(EXAMPLE, mitogen=False), io.StringIO(), Redactor(()), View())
+    runner = Recording(
+        playbook.PlaybookOptions(EXAMPLE, mitogen=False), io.StringIO(), Redactor(()), View()
+    )
     runner.receipts = receipts
     runner.due = receipts.due(stages.STAGES, nothing_fails)
     runner.hosts = site.groups["all"]
@@ -198,7 +200,7 @@ def test_a_check_that_fails_for_a_dead_hypervisor_runs_no_role(
     example: Fleet, dead: str, area: str, name: str, detail: str, repairs: bool
 ) -> None:
     notes = []
-    checks = Checks(read_site(EXAMPLE), example, {dead}, lambda _, text: notes.append(text))
+    checks = DeployChecks(read_site(EXAMPLE), example, {dead}, lambda _, text: notes.append(text))
     failure = Check(
         host="control1",
         area=area,
@@ -209,7 +211,7 @@ def test_a_check_that_fails_for_a_dead_hypervisor_runs_no_role(
         begun=0,
         seconds=0,
     )
-    checks._run = lambda *_: [failure]
+    checks._run_areas = lambda *_: [failure]
     assert bool(checks.failed(None, {"control1": [area]})) is repairs
     assert (detail in str(notes)) is not repairs
 
@@ -229,8 +231,8 @@ def test_full_starts_ansible_before_it_asks_the_hosts_and_runs_no_checks(
 
         monkeypatch.setattr(kind, "__init__", noted)
 
-    for kind in (playbook.Ansible, Receipts, Checks):
+    for kind in (playbook.AnsibleProcess, Receipts, DeployChecks):
         watch(kind)
     (scratch / "flag").touch()
     assert b2ct("deploy", "--full").exit_code == 0
-    assert order == [playbook.Ansible, Receipts]
+    assert order == [playbook.AnsibleProcess, Receipts]

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from b2ct.derived.reach import closed_subnets
+from b2ct.derived.reach import blocked_subnets
 from b2ct.inventory import inventory, needed_secrets
 from b2ct.inventory.secrets import check_secret
 from b2ct.lab.site import lab_site
@@ -155,7 +155,7 @@ def test_a_keyring_is_not_taken_for_a_key() -> None:
 
 def test_virtual_machines_behind_nat_and_the_lab_reach_no_storage_server(tmp_path: Path) -> None:
     loaded = read_site(write_site(tmp_path, IN_CEPH, ceph=CEPH, nfs=nfs("mount: /srv/soft")))
-    assert {"198.51.100.7/32", "198.51.100.9/32"} <= set(map(str, closed_subnets(loaded.site)))
+    assert {"198.51.100.7/32", "198.51.100.9/32"} <= set(map(str, blocked_subnets(loaded.site)))
     found = lab_site(loaded, loaded.site.nodes, rehearsal=True)
     assert "198.51.100" not in found.text and "mon2" not in found.text
     assert found.cut_off[:2] == ("nfs.one", "ceph")

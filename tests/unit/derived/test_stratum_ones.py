@@ -10,7 +10,7 @@ from click.testing import CliRunner
 
 from b2ct.cli import main
 from b2ct.collection.roles import role_variables
-from b2ct.derived.stratum_ones import BY_DOMAIN, BY_REPOSITORY
+from b2ct.derived.stratum_ones import SERVERS_BY_DOMAIN, SERVERS_BY_REPOSITORY
 from b2ct.inventory import inventory
 from b2ct.load import load_site
 from b2ct.model.ports import SQUID_DESTINATION_PORTS
@@ -62,7 +62,12 @@ def test_the_servers_follow_from_the_repositories(tmp_path: Path) -> None:
 def test_the_cache_allows_the_ports_of_the_table() -> None:
     default = role_variables("squid", "defaults/main")["squid_destination_ports"]
     assert tuple(default) == SQUID_DESTINATION_PORTS
-    servers = [one for table in (BY_DOMAIN, BY_REPOSITORY) for row in table.values() for one in row]
+    servers = [
+        one
+        for table in (SERVERS_BY_DOMAIN, SERVERS_BY_REPOSITORY)
+        for row in table.values()
+        for one in row
+    ]
     assert {int(one.partition(":")[2] or 80) for one in servers} <= set(default)
 
 

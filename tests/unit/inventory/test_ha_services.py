@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 import yaml
 
-from b2ct.derived.pair import units
+from b2ct.derived.pair import active_node_units
 from b2ct.inventory import inventory
 from b2ct.load import LoadedSite, load_site, read_site
 from tests.support.ansible import role_settings
@@ -92,7 +92,9 @@ def test_slurm_and_the_ce_need_the_active_node_only_to_start_and_remove_workers(
     assert with_vip == ["batch_endpoint"]
 
     mounts = [volume.mount for volume in site.ha.volumes.values()]
-    moving = re.compile("|".join(map(re.escape, [*units(site), "mariadb.service", *mounts])))
+    moving = re.compile(
+        "|".join(map(re.escape, [*active_node_units(site), "mariadb.service", *mounts]))
+    )
     for role in ("batch", "grid"):
         files = [file for file in (abroad.ROLES / role).rglob("*") if file.is_file()]
         assert files

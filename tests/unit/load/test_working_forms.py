@@ -132,7 +132,7 @@ def test_another_tool_s_word_leads_to_the_command(
 
 
 def test_each_suggested_command_exists() -> None:
-    for command in {*_mistyped._USUAL_WORDS, *_mistyped._ELSEWHERE.values()}:
+    for command in {*_mistyped._SYNONYMS, *_mistyped._OUTSIDE_GROUP.values()}:
         assert CliRunner().invoke(main, [*command.split(), "--help"]).exit_code == 0, command
 
 

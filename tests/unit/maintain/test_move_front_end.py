@@ -10,7 +10,7 @@ import shutil
 
 import pytest
 
-from b2ct.deploy.run import Outcome, Runner
+from b2ct.deploy.run import Outcome, StageRunner
 from b2ct.deploy.session import Session
 from b2ct.maintain.site import RunningSite
 from tests.support.maintain.restore import STORES, Day, Shelf, restored
@@ -28,7 +28,7 @@ def test_the_new_front_end_has_the_ca_the_images_and_the_vm(bench, failing_check
     # The restore's deployments go through the comparison of changed settings.
     monkeypatch.setattr(RunningSite, "deploy", real_deploy)
     monkeypatch.setattr(Session, "_read_receipts", lambda *_, **__: None)
-    monkeypatch.setattr(Runner, "run", lambda *_: Outcome(()))
+    monkeypatch.setattr(StageRunner, "run", lambda *_: Outcome(()))
     monkeypatch.setattr("b2ct.deploy.session.search_selected", lambda *_: None)
     for name in ("control2", "node1"):  # all nodes have the host name of this machine
         bench.write(bench.folder / f"host_vars/{name}.yml", 'base_hostname: ""\n')

@@ -18,7 +18,7 @@ import pytest
 import yaml
 
 from b2ct.data import collection_folder
-from b2ct.deploy.playbook import _Reader
+from b2ct.deploy.playbook import _OutputReader
 from b2ct.deploy.view import view
 from b2ct.errors import B2ctError
 from b2ct.maintain.services import stop_opennebula
@@ -275,9 +275,9 @@ def test_the_role_waits_before_it_stops_oned_and_b2ct_shows_for_what(play):
     output, log = play(*FRONT_END, **variables)
     assert BUSY in output and not log
     screen = io.StringIO()
-    reader = _Reader(io.StringIO(), str, view(screen, (), as_json=False).event)
+    reader = _OutputReader(io.StringIO(), str, view(screen, (), as_json=False).event)
     for line in output.splitlines():
-        reader._take(line, is_event=False)
+        reader._handle_line(line, is_event=False)
     assert screen.getvalue().endswith(" s: VM 0 (one-0)\n")
 
 

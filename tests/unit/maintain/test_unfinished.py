@@ -12,7 +12,7 @@ import pytest
 from b2ct.deploy import lock, site_lock
 from b2ct.deploy.receipts import Receipts
 from b2ct.deploy.session import locked
-from b2ct.deploy.unfinished import in_the_way
+from b2ct.deploy.unfinished import blocking_entries
 from b2ct.errors import B2ctError
 from b2ct.maintain.work import Step, Work
 from b2ct.remote.record import FILE
@@ -79,7 +79,9 @@ def test_a_removal_is_given_up_while_the_site_has_the_node(bench, failing_checks
     with_own_folders(bench)
     stopped(bench, "node remove", "node1")
     with bench.running() as running:
-        assert in_the_way(running.record, "ha drill") and not in_the_way(running.record, "upgrade")
+        assert blocking_entries(running.record, "ha drill") and not blocking_entries(
+            running.record, "upgrade"
+        )
     assert "b2ct node resume" in bench.b2ct("give-up", "node", "remove").stdout
     stopped(bench, "node remove", "node1")
     del bench.data["nodes"]["node1"]
@@ -138,7 +140,7 @@ def test_a_half_loaded_dump_is_neither_started_nor_saved(bench, monkeypatch, com
     bench.data["backup"] = {"repository": str(bench.nodes / "backups"), "images": False}
     bench.save()
     bench.put("control1", "var/lib/b2ct-database-restore.stopped")
-    monkeypatch.setattr(Receipts, "every", goes_ahead)
+    monkeypatch.setattr(Receipts, "all_roles", goes_ahead)
     monkeypatch.setattr("b2ct.maintain.backups.restic.open_restic", goes_ahead)
     words = ("--stage", "base") if command == "deploy" else ()
     assert "database restore is not finished" in bench.b2ct(command, *words, code=2).output
@@ -163,7 +165,7 @@ def test_a_node_that_was_down_does_not_refuse_its_own_deployment(bench, monkeypa
         down = bench.put("node3", "down")
         running.job("restore").end()
     down.unlink()
-    monkeypatch.setattr(Receipts, "every", lambda *_: (_ for _ in ()).throw(Killed))
+    monkeypatch.setattr(Receipts, "all_roles", lambda *_: (_ for _ in ()).throw(Killed))
     with pytest.raises(Killed):
         bench.b2ct("deploy", "--limit", "node3", "--stage", "base")
 

@@ -16,7 +16,7 @@ from pathlib import Path
 
 import pytest
 
-from b2ct.deploy.installed import question, refuse_other_line
+from b2ct.deploy.installed import refuse_wrong_release_line, version_command
 from b2ct.errors import B2ctError
 from b2ct.maintain.evacuation import drain
 from b2ct.maintain.services import start_opennebula
@@ -261,7 +261,7 @@ def test_an_upgrade_that_the_last_release_began_is_ended(site, monkeypatch, comm
 
 def refuses_a_bare_playbook(site):
     with site.running() as running:
-        return running.hosts.run("control1", question("", "alone")).code == 3
+        return running.hosts.run("control1", version_command("", "alone")).code == 3
 
 
 @pytest.mark.slow
@@ -486,10 +486,10 @@ def test_a_drained_hypervisor_that_is_off_follows_later(site):
         assert "node1 cannot be asked" in finish(upgrade(running, 1)).notes[0]
         down.unlink()
         with pytest.raises(B2ctError, match=r"node1: OpenNebula 7\.0\.2 is installed"):
-            refuse_other_line(running.hosts, ["node1"], "7.4", "site")
+            refuse_wrong_release_line(running.hosts, ["node1"], "7.4", "site")
         work = finish(upgrade(running, 1))
         assert not any("Stop" in step.title for step in work.steps)
-        refuse_other_line(running.hosts, ["node1"], "7.4", "site")
+        refuse_wrong_release_line(running.hosts, ["node1"], "7.4", "site")
         assert drain.is_drained(running, "node1")
         drain.enable(running, ["node1"])
     assert_upgraded(site)
@@ -514,7 +514,7 @@ def test_other_commands_wait_for_a_restore_and_a_startup(site, note, command):
     for other in ("deploy", "update"):
         assert f"run: b2ct {command} " in site.b2ct(other, code=2).output
     with site.running() as running:
-        refuse_other_line(running.hosts, ["control1"], "7.4", "site")
+        refuse_wrong_release_line(running.hosts, ["control1"], "7.4", "site")
 
 
 @LONG

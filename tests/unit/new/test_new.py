@@ -18,7 +18,7 @@ from click.testing import CliRunner
 
 from b2ct.cli import main
 from b2ct.derived.cloud_resolved import bridge_of, virtual_networks
-from b2ct.derived.pair import pair
+from b2ct.derived.pair import resolve_ha_pair
 from b2ct.errors import ProblemsError
 from b2ct.load import VaultOptions, load_secrets, load_site, read_site
 from b2ct.model import Disk
@@ -427,7 +427,7 @@ def test_two_control_nodes_are_a_pair(more: tuple[str, ...]) -> None:
     assert "vault_fence_passwords: {control1: …, control2: …}" in done.stdout
     loaded = read_site(Path("inventories/torino"))
     assert loaded.site.ha_nodes == ("control1", "control2")
-    failover = pair(loaded.site)
+    failover = resolve_ha_pair(loaded.site)
     assert failover and failover.mounts(DATASTORES), "the other node needs the images, too"
     assert other_hints(loaded) == ["name a second network under links"]
 

@@ -8,7 +8,7 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.template imp
     normalised,
 )
 
-from b2ct.derived.starts import THROUGH_CACHE
+from b2ct.derived.starts import CACHE_ATTRIBUTE
 from b2ct.errors import B2ctError
 from b2ct.load import load_site
 from b2ct.model.opennebula.cloud import CloudDatastore
@@ -27,7 +27,7 @@ echo '{"node": "node1", "problem": ""}'
 def cloud(tmp_path, monkeypatch):
     monkeypatch.setattr(staging, "COMMAND", ("sh", "-c", PROGRAM, str(tmp_path / "words")))
     with small_cloud(tmp_path / "no-sshd", tmp_path) as cloud:
-        deployed = compose(normalised({"TM_MAD": "local", **THROUGH_CACHE}))
+        deployed = compose(normalised({"TM_MAD": "local", **CACHE_ATTRIBUTE}))
         cloud.call("one.datastore.update", 1, deployed, 1)
         yield cloud
 

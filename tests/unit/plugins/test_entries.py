@@ -196,7 +196,9 @@ def run_role(
     play = "- {hosts: control, gather_facts: false, roles: [b2ct.cloud.opennebula_objects]}"
     log = io.StringIO()
     planner = Planner(io.StringIO(), ("opennebula",))
-    ansible = playbook.Ansible(playbook.Call(inventory, check=check, verbosity=3, mitogen=mitogen))
+    ansible = playbook.AnsibleProcess(
+        playbook.PlaybookOptions(inventory, check=check, verbosity=3, mitogen=mitogen)
+    )
 
     def on_event(event: Event) -> None:
         assert "b2ct-call" not in str(event)

@@ -17,7 +17,7 @@ from click.testing import CliRunner
 from b2ct.bmc.systems import probe_with_any_host_key
 from b2ct.cli import main
 from b2ct.deploy import playbook
-from b2ct.deploy.installed import CHECKED
+from b2ct.deploy.installed import SKIP_LINE_CHECK_ARGS
 from b2ct.load import VaultOptions
 from b2ct.remote.connection import Connection, NodeBackend, socket_folder
 from b2ct.remote.fleet import Login, connections
@@ -42,20 +42,26 @@ def test_ansible_playbook_gets_its_options(tmp_path: Path, monkeypatch) -> None:
         monkeypatch.setenv(f"ANSIBLE_{name}", "true")
     for name in ("FORKS", "GATHERING", "PIPELINING", "INJECT_FACT_VARS"):
         monkeypatch.delenv(f"ANSIBLE_{name}", raising=False)
-    call = playbook.Call(
+    call = playbook.PlaybookOptions(
         inventory=folder / "hosts",
         limit="all:!node2",
         check=True,
         user="ada",
         vault=(("my id", Path(PASSWORD).read_bytes().strip()),),
-        extra=(*CHECKED, "--tags", "report", "--extra-vars", json.dumps({"note": "a b"})),
+        extra=(
+            *SKIP_LINE_CHECK_ARGS,
+            "--tags",
+            "report",
+            "--extra-vars",
+            json.dumps({"note": "a b"}),
+        ),
         verbosity=1,
         forks=3,
         inject_facts=False,
         mitogen=False,
     )
     log = io.StringIO()
-    with debug.enabled(), contextlib.closing(playbook.Ansible(call)) as ansible:
+    with debug.enabled(), contextlib.closing(playbook.AnsibleProcess(call)) as ansible:
         ended = ansible.run(Path(__file__).with_name("report.yml"), log, Redactor([]), print)
     assert ended.code == 0, log.getvalue()
     assert "\x1b" not in log.getvalue()

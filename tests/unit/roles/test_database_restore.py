@@ -278,9 +278,9 @@ def test_the_command(machines: Machines, monkeypatch: pytest.MonkeyPatch) -> Non
     # The nodes are this machine.
     monkeypatch.setattr("b2ct.remote.record._WRITE", "cat >/dev/null")
     # Only extra variables replace those of a role or a play; a local task runs beside its playbook.
-    argv = playbook._argv
+    argv = playbook._build_argv
     places = ["-e", json.dumps(machines.places)]
-    monkeypatch.setattr(playbook, "_argv", lambda *given: [*places, *argv(*given)])
+    monkeypatch.setattr(playbook, "_build_argv", lambda *given: [*places, *argv(*given)])
     (folder / "b2ct-database-restore").write_text(f'#!/bin/sh\necho "$*" > {folder}/calls\n')
     words = ["database", "restore", str(folder / "site")]
     (folder / "one_auth").write_text("oneadmin:correct-horse\n")

@@ -109,10 +109,13 @@ def test_the_receipts_go_before_the_database_does(here: Path) -> None:
     roles = {f"opennebula/{file.parts[-3]}" for file in tasks if module.search(file.read_text())}
     assert roles
     kept = {"base/base": {"hash": "1", "files": {}}}
-    on_host.write(here / "receipts.json", kept | dict.fromkeys(roles, kept["base/base"]))
+    on_host.write_json(here / "receipts.json", kept | dict.fromkeys(roles, kept["base/base"]))
     assert restore().returncode == 0
     assert json.loads((here / "at-drop").read_text()) == kept
-    assert f"receipts: {receipts.FILE}\n" in (ROOT / "roles/mariadb/vars/main.yml").read_text()
+    assert (
+        f"receipts: {receipts.RECEIPTS_FILE}\n"
+        in (ROOT / "roles/mariadb/vars/main.yml").read_text()
+    )
 
 
 def test_the_program_says_how_to_start_opennebula(here: Path) -> None:

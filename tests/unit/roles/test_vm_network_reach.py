@@ -15,8 +15,8 @@ from typing import Any
 
 import pytest
 
-from b2ct.derived.equipment import equipment
-from b2ct.derived.reach import closed_subnets, spare_address
+from b2ct.derived.equipment import infrastructure_endpoints
+from b2ct.derived.reach import blocked_subnets, spare_address
 from b2ct.load import load_site
 from b2ct.model import Site
 from b2ct.verify.reach import reaches
@@ -273,9 +273,9 @@ def test_portals_and_storage_servers_with_public_addresses_are_closed(tmp_path: 
     text = WITH_SAN.replace("attached", iscsi).replace("  datastores:\n", f"  datastores:\n{store}")
     site = loaded(tmp_path, text)
     assert {(PORTAL, 3261), ("203.0.113.50", 22)} <= {
-        (one.host, one.port) for one in equipment(site)
+        (one.host, one.port) for one in infrastructure_endpoints(site)
     }
-    assert {f"{PORTAL}/32", "203.0.113.50/32"} <= set(map(str, closed_subnets(site)))
+    assert {f"{PORTAL}/32", "203.0.113.50/32"} <= set(map(str, blocked_subnets(site)))
 
 
 @pytest.mark.parametrize(

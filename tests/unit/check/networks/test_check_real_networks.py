@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from b2ct.derived.cloud_resolved import guest_mtu
-from b2ct.derived.pair import pair
+from b2ct.derived.pair import resolve_ha_pair
 from b2ct.derived.wiring import hypervisors_of
 from b2ct.errors import Fault
 from b2ct.inventory import inventory
@@ -207,7 +207,7 @@ def test_pair_and_cluster_need_not_be_on_the_first_service_network(tmp_path: Pat
         del first["ipv6"]
     site = Site.model_validate({**EXAMPLE, "networks": {"hall2": first, **EXAMPLE["networks"]}})
     usual = Site.model_validate(EXAMPLE)
-    assert pair(site).address == pair(usual).address
+    assert resolve_ha_pair(site).address == resolve_ha_pair(usual).address
     assert site.cluster_links == usual.cluster_links
     assert site.service_network_of(site.ha_nodes) == "service"
 

@@ -40,8 +40,11 @@ def of_frontend(site: Site) -> dict:
 def test_the_default_suits_the_size(tmp_path, monkeypatch, hosts, per_host, in_all) -> None:
     site = site_with(tmp_path, "  version: '7.4'\n")
     monkeypatch.setattr(Site, "with_role", lambda *_: range(hosts))
-    limits = starts.with_limits(site, {})
-    assert (limits[starts.PER_HOST], limits[starts.IN_ALL]) == (per_host, in_all)
+    limits = starts.with_scheduler_settings(site, {})
+    assert (limits[starts.PER_HOST_SETTING], limits[starts.PER_CLUSTER_SETTING]) == (
+        per_host,
+        in_all,
+    )
     assert starts.scheduler_limits(site) == {"MAX_HOST": per_host}
 
 
@@ -49,7 +52,10 @@ def test_the_default_suits_the_size(tmp_path, monkeypatch, hosts, per_host, in_a
 def test_the_limits_are_set_together(tmp_path, cloud) -> None:
     found = of_frontend(site_with(tmp_path, f"  {cloud}\n"))
     assert found["scheduler_settings"] == {"MAX_HOST": 3}
-    assert (found["settings"][starts.PER_HOST], found["settings"][starts.IN_ALL]) == (3, 48)
+    assert (
+        found["settings"][starts.PER_HOST_SETTING],
+        found["settings"][starts.PER_CLUSTER_SETTING],
+    ) == (3, 48)
     assert notes(tmp_path, text(f"  {cloud}\n")) == []
 
 
@@ -61,7 +67,7 @@ def test_oned_reads_the_scheduler_in_threads_whatever_else_the_site_sets(tmp_pat
 def test_the_scheduler_of_6_10_has_both_limits_itself(tmp_path) -> None:
     found = of_frontend(site_with(tmp_path, "  version: '6.10'\n  starts_per_host: 3\n"))
     assert found["scheduler_settings"] == {"MAX_HOST": 3, "MAX_DISPATCH": 48}
-    assert starts.PER_HOST not in found["settings"]
+    assert starts.PER_HOST_SETTING not in found["settings"]
 
 
 def test_a_limit_that_contradicts_the_others(tmp_path) -> None:
