@@ -19,14 +19,14 @@ class B2ctError(Exception):
 
 
 class Interrupted(KeyboardInterrupt):
-    """Ctrl-C, after the user has been told what it has left."""
+    """Ctrl-C, re-raised after the user was told what the interruption left behind."""
 
 
 def _one_line(text: str) -> str:
-    """Write out line breaks and control characters that a file's keys and values may hold."""
+    """Escape line breaks and control characters, which a file's keys and values may hold."""
     if text.isprintable():
         return text
-    return "".join(letter if letter.isprintable() else ascii(letter)[1:-1] for letter in text)
+    return "".join(char if char.isprintable() else ascii(char)[1:-1] for char in text)
 
 
 @dataclass(frozen=True, order=True)
@@ -42,22 +42,22 @@ class Problem:
     hint: str = ""
 
     def __str__(self) -> str:
-        where = f"{self.file}:{self.line}" if self.line else self.file
-        return _one_line(f"{where}: {self.message}" + (f"; {self.hint}" if self.hint else ""))
+        location = f"{self.file}:{self.line}" if self.line else self.file
+        return _one_line(f"{location}: {self.message}" + (f"; {self.hint}" if self.hint else ""))
 
 
 @dataclass(frozen=True, order=True)
 class Note(Problem):
-    """Advice about an input file that is accepted as it is."""
+    """Advice about an input file; it does not make the file invalid."""
 
     def __str__(self) -> str:
-        where = f"{self.file}:{self.line}" if self.line else self.file
-        text = f"{where}: note: {self.message}" + (f"; {self.hint}" if self.hint else "")
+        location = f"{self.file}:{self.line}" if self.line else self.file
+        text = f"{location}: note: {self.message}" + (f"; {self.hint}" if self.hint else "")
         return _one_line(text)
 
 
 class Fault(Note):
-    """A part of a cloud that cannot work as the site describes it.
+    """A part of the cloud that cannot work as the site file describes it.
 
     `b2ct check` reports it as a problem. Other commands accept the site, because the rest of the
     cloud works, and a running one may have been corrected by hand.
@@ -67,7 +67,7 @@ class Fault(Note):
 class ProblemsError(B2ctError):
     """All problems of an input, found in one run, sorted by file and line.
 
-    ``faults`` were found beside them; only `b2ct check` reports those.
+    ``faults`` are the faults found in the same run; only `b2ct check` reports them.
     """
 
     def __init__(self, problems: Iterable[Problem], faults: Iterable[Fault] = ()) -> None:
@@ -78,4 +78,4 @@ class ProblemsError(B2ctError):
 
 
 class NewerFormatError(ProblemsError):
-    """A file is for a newer b2ct, so nothing else that this one finds wrong need be wrong."""
+    """A file was written for a newer b2ct, so other problems found in it may be spurious."""

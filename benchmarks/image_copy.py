@@ -23,7 +23,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT))
 
-from b2ct.image.store import MANIFEST, MANIFESTS, Image  # noqa: E402
+from b2ct.image.store import MANIFEST_ADAPTER, MANIFEST_FILE, Image  # noqa: E402
 from tests.support.waiting import until  # noqa: E402
 
 #: The speeds of key and disk in MB/s; 0 is as fast as the host can.
@@ -95,7 +95,7 @@ def main() -> None:
     if os.geteuid() != 0:
         parser.error("mounting needs root")
     folder = options.folder.resolve()
-    image = Image(folder, MANIFESTS.validate_json((folder / MANIFEST).read_bytes()))
+    image = Image(folder, MANIFEST_ADAPTER.validate_json((folder / MANIFEST_FILE).read_bytes()))
     write = _WRITE.format(mib=image.manifest.unpacked >> 20)
     cases = (_COPY, f"{_READ}; {write}")
     print("| key and disk | MB/s | copy s | read and write s | ratio |\n|---|---|---|---|---|")

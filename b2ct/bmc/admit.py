@@ -11,7 +11,7 @@ from pathlib import Path
 from b2ct.bmc import systems
 from b2ct.bmc.redfish import Server, open_server
 from b2ct.errors import B2ctError, Problem, ProblemsError
-from b2ct.inventory.secrets import BOARDS
+from b2ct.inventory.secrets import BMC_PASSWORDS
 from b2ct.load import VAULT_FILE, LoadedSite, Secrets
 from b2ct.model import Erase, ResolvedNode
 from b2ct.node.user_text import printable
@@ -89,13 +89,13 @@ def bmc_password(node: ResolvedNode, secrets: Secrets, vault: Path) -> str:
         raise B2ctError(
             "site.yml has nothing to show that a BMC is this node's", "give it serial or macs"
         )
-    password = secrets.board_passwords.get(node.name)
+    password = secrets.bmc_passwords.get(node.name)
     if password is None and node.board.fences:
         password = secrets.fence_passwords.get(node.name)
     if password is None:
         raise B2ctError(
             f"the vault has no password for {node.board.user} on its BMC",
-            f"add {BOARDS}: {{{node.name}: …}} with: b2ct vault edit {vault}",
+            f"add {BMC_PASSWORDS}: {{{node.name}: …}} with: b2ct vault edit {vault}",
         )
     return password.get_secret_value()
 

@@ -141,7 +141,9 @@ def deploy(
             return False
         if search_result := outcome.leftovers:
             if not as_json:
-                click.echo(report.text(search_result.leftovers, search_result.unknown), nl=False)
+                click.echo(
+                    report.format_report(search_result.leftovers, search_result.unknown), nl=False
+                )
             elif search_result.leftovers or search_result.unknown:
                 event = {
                     "event": "leftovers",

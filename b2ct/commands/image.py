@@ -28,7 +28,7 @@ from b2ct.commands._options import (
 )
 from b2ct.commands._site import print_report, site_options
 from b2ct.errors import B2ctError
-from b2ct.image.store import Image, images
+from b2ct.image.store import Image, stored_images
 from b2ct.load import VaultOptions, load_site, read_site
 from b2ct.model import DEBIAN_RELEASES, ReleaseId
 from b2ct.remote.fleet import Login
@@ -106,8 +106,8 @@ def build_command(
       b2ct image build torino --release debian-13 --mirror http://mirror.example.org/debian
     """
     from b2ct.image.archive import read_archive
-    from b2ct.image.build import build
-    from b2ct.image.recipe import recipes
+    from b2ct.image.build import build_image
+    from b2ct.image.recipe import site_recipes
 
     if rocci:
         if worker or release:
@@ -118,10 +118,10 @@ def build_command(
         build_worker_image(load_site(site), release, mirror, as_json=as_json)
         return
     built_images = []
-    for recipe in recipes(load_site(site), ReleaseId(release) if release else None):
+    for recipe in site_recipes(load_site(site), ReleaseId(release) if release else None):
         archive = read_archive(recipe.release, mirror)
         with ProgressPrinter(as_json=as_json, unit="%") as progress:
-            built_images.append(build(recipe, archive, progress))
+            built_images.append(build_image(recipe, archive, progress))
     print_images(built_images, as_json=as_json)
 
 
@@ -218,7 +218,7 @@ def list_command(source: str | None, *, as_json: bool) -> None:
     if source:
         _list_published(source, as_json=as_json)
         return
-    local_images = images()
+    local_images = stored_images()
     if not local_images and not as_json:
         click.echo("There is no system image yet. Build one with: b2ct image build SITE")
     print_images(local_images, as_json=as_json)
@@ -415,20 +415,20 @@ def import_command(
       b2ct image import https://www.example.org/images torino
       b2ct image import /media/stick/images torino --cloud
     """
-    from b2ct.image.sharing.folder import place
-    from b2ct.image.sharing.import_disks import import_named
+    from b2ct.image.sharing.folder import image_source
+    from b2ct.image.sharing.import_disks import import_site_vm_images
     from b2ct.image.sharing.import_systems import import_images
 
     if cloud and release:
         raise click.UsageError("--release is for images of servers; site.yml names the others.")
     with ProgressPrinter(as_json=as_json) as progress:
         if cloud:
-            imported_images = import_named(
-                load_site(site), place(source), accept_older=accept_older, progress=progress
+            imported_images = import_site_vm_images(
+                load_site(site), image_source(source), accept_older=accept_older, progress=progress
             )
         else:
             imported_images = import_images(
-                place(source),
+                image_source(source),
                 load_site(site),
                 ReleaseId(release) if release else None,
                 accept_older=accept_older,
@@ -444,7 +444,7 @@ def _select_image(folders: Sequence[Path], release: str | None) -> Image:
     resolved_folders = [folder.resolve() for folder in folders]
     matching_images = [
         image
-        for image in images()
+        for image in stored_images()
         if release in (None, image.manifest.release)
         and (not resolved_folders or image.folder.resolve() in resolved_folders)
     ]
@@ -467,11 +467,11 @@ def _select_image(folders: Sequence[Path], release: str | None) -> Image:
 
 def _list_published(source: str, *, as_json: bool) -> None:
     """Print the images published at a URL or in a folder, without verifying the signature."""
-    from b2ct.image.sharing.folder import place, read_images, read_list
+    from b2ct.image.sharing.folder import image_source, read_manifests, read_signed_list
 
-    location = place(source)
-    signed_list = read_list(location, None)
-    manifests = read_images(location, signed_list.files)
+    location = image_source(source)
+    signed_list = read_signed_list(location, None)
+    manifests = read_manifests(location, signed_list.files)
     if as_json:
         rows = [{"name": name, **asdict(manifest)} for name, manifest in manifests.items()]
         click.echo(json.dumps(rows, indent=2))

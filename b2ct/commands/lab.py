@@ -283,4 +283,4 @@ def image_command() -> None:
     """
     from b2ct.lab import image
 
-    click.echo(image.ensure(image.cache_folder(), _note_printer(False)).folder)
+    click.echo(image.ensure_guest_image(image.cache_folder(), _note_printer(False)).folder)

@@ -12,7 +12,7 @@ import click
 from b2ct.commands._options import Command, site_argument, vault_options
 from b2ct.errors import B2ctError
 from b2ct.inventory import needed_secrets
-from b2ct.inventory.secrets import ADMINS, FENCES, ROOT
+from b2ct.inventory.secrets import ADMIN_PASSWORDS, FENCE_PASSWORDS, ROOT_PASSWORD
 from b2ct.load import SITE_FILE, VaultOptions, load_site
 from b2ct.load.vault_passwords import Vault
 from b2ct.model import RELEASES, Family
@@ -202,15 +202,17 @@ def _print_next_steps(written_files: tuple[Path, ...], site_arg: str) -> None:
     if len(written_files) > 1:
         click.echo(f"  2. See the passwords: b2ct vault view {site_arg}")
         if site.ha or site.san:
-            click.echo(f"     Put the BMC passwords into {FENCES}: b2ct vault edit {site_arg}")
+            click.echo(
+                f"     Put the BMC passwords into {FENCE_PASSWORDS}: b2ct vault edit {site_arg}"
+            )
         if site.san and site.san.iscsi and site.san.iscsi.chap_user:
             click.echo(f"     Set {CHAP} on the array, or put the array's there.")
     else:
         click.echo("  2. Set the passwords for console logins and the cloud's services:")
         click.echo(f"       b2ct vault create {site_arg}")
         click.echo("     It starts with random values for:")
-        click.echo(f"       {ROOT}: …")
-        click.echo(f"       {ADMINS}: {{{site.site.admins[0].name}: …}}")
+        click.echo(f"       {ROOT_PASSWORD}: …")
+        click.echo(f"       {ADMIN_PASSWORDS}: {{{site.site.admins[0].name}: …}}")
         for secret in needed_secrets(site):
             keys = ", ".join(f"{key}: …" for key in secret.keys)
             click.echo(f"       {secret.name}: {f'{{{keys}}}' if keys else '…'}")

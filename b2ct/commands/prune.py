@@ -23,7 +23,7 @@ from b2ct.text.suggest import did_you_mean
 
 if TYPE_CHECKING:
     from b2ct.leftovers.model import Leftover
-    from b2ct.leftovers.sources import Found
+    from b2ct.leftovers.sources import SearchResult
     from b2ct.remote.hosts import RemoteHosts
 
 
@@ -85,7 +85,8 @@ def command(
             exit_unreachable(unreachable)
         if not as_json:
             click.echo(
-                report.text(search_result.leftovers, search_result.unknown, advice=False), nl=False
+                report.format_report(search_result.leftovers, search_result.unknown, advice=False),
+                nl=False,
             )
         to_remove = _removable_leftovers(search_result, consents)
         errors: dict[Leftover, str] = {}
@@ -108,15 +109,18 @@ def command(
 
 
 def _print_json(
-    search_result: Found,
+    search_result: SearchResult,
     would_remove: Collection[Leftover],
     removed: Collection[Leftover],
     errors: Mapping[Leftover, str],
 ) -> None:
     json_report = {
-        "would_remove": [report.row(leftover) for leftover in would_remove],
-        "removed": [report.row(leftover) for leftover in removed],
-        "failed": [report.row(leftover) | {"error": reason} for leftover, reason in errors.items()],
+        "would_remove": [report.leftover_json(leftover) for leftover in would_remove],
+        "removed": [report.leftover_json(leftover) for leftover in removed],
+        "failed": [
+            report.leftover_json(leftover) | {"error": reason}
+            for leftover, reason in errors.items()
+        ],
         **report.as_json(search_result.leftovers, search_result.unknown),
     }
     click.echo(json.dumps(json_report, indent=2, ensure_ascii=False))
@@ -132,7 +136,9 @@ def _report_unreachable(hosts: RemoteHosts, names: Collection[str]) -> None:
             click.echo(f"{error.message}; {error.hint}", err=True)
 
 
-def _removable_leftovers(search_result: Found, data_to_delete: Collection[str]) -> list[Leftover]:
+def _removable_leftovers(
+    search_result: SearchResult, data_to_delete: Collection[str]
+) -> list[Leftover]:
     """Return the unblocked leftovers that hold no data, or that ``--delete-data`` names."""
     leftover_ids = [leftover.ident for leftover in search_result.leftovers]
     for leftover_id in data_to_delete:
@@ -163,7 +169,7 @@ def _confirm_removal(to_remove: Collection[Leftover], *, as_json: bool) -> None:
 
 
 def _remove_leftovers(
-    hosts: RemoteHosts, fleet: Fleet, search_result: Found, to_remove: Collection[Leftover]
+    hosts: RemoteHosts, fleet: Fleet, search_result: SearchResult, to_remove: Collection[Leftover]
 ) -> dict[Leftover, str]:
     """Remove the leftovers; return the error message for each one that failed."""
     errors = {}
@@ -178,7 +184,7 @@ def _remove_leftovers(
 
 
 def _print_summary(
-    search_result: Found,
+    search_result: SearchResult,
     removed: Collection[Leftover],
     data_to_delete: Collection[str],
     *,

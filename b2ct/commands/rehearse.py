@@ -75,8 +75,8 @@ def command(
       b2ct lab ssh torino cache1
       b2ct lab down torino
     """
-    from b2ct.lab.inventory import FOLDER, write_inventory
-    from b2ct.lab.rehearse import equip, install, lock_rehearsal, open_rehearsal
+    from b2ct.lab.inventory import INVENTORY_FOLDER, write_inventory
+    from b2ct.lab.rehearse import equip_servers, install_servers, lock_rehearsal, open_rehearsal
 
     steps = _STEPS[1 : _STEPS.index(until) + 1]
     login = Login(become_password=sudo_password(ask=ask_become_pass))
@@ -93,16 +93,16 @@ def command(
         lab.sudo_password = login.become_password
         record_duration("create the USB key and the servers", started_at)
         durations += [
-            (f"install {name}", seconds) for name, seconds in install(lab, progress).items()
+            (f"install {name}", seconds) for name, seconds in install_servers(lab, progress).items()
         ]
     with ProgressPrinter(unit="nodes") as progress:
         step_started_at = time.monotonic()
-        lab.begin(progress)
+        lab.start_guests(progress)
         record_duration("start the installed servers", step_started_at)
     if steps:
-        equip(lab)
+        equip_servers(lab)
         write_inventory(lab.folder, lab.running)
-    inventory_dir = str(lab.folder / FOLDER)
+    inventory_dir = str(lab.folder / INVENTORY_FOLDER)
     report = lab.folder / "acceptance.html"
     failed_step = ""
     for step in steps:

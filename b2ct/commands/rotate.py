@@ -53,12 +53,12 @@ def command(running: RunningSite, *, what: str, nodes: tuple[str, ...]) -> Work:
             running_site, running_site.known(nodes or running_site.site.nodes)
         ),
         "oneadmin": rotate_ssh.oneadmin_key,
-        "cluster": rotate.cluster_key,
-        "pair": rotate.pair_keys,
-        "batch": rotate.batch_key,
+        "cluster": rotate.plan_cluster_key,
+        "pair": rotate.plan_pair_keys,
+        "batch": rotate.plan_batch_key,
         "serveradmin": rotate_serveradmin.serveradmin_password,
     }
-    job = rotate.rotation(running, what, nodes)
+    job = rotate.rotation_job(running, what, nodes)
     if remaining_work := only_the_check(running, job):
         return remaining_work
     work = planners[what](running)

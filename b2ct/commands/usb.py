@@ -328,10 +328,10 @@ def _confirm_usb_key(usb_key: BlockDevice, consent: str | None) -> bool:
 
 def _count_recorded_servers(usb_key: Path) -> int:
     """Return how many servers an installer USB key has recorded; 0 for any other USB key."""
-    from b2ct.discover.sources import key_records
+    from b2ct.discover.sources import usb_key_records
 
     try:
-        return len(key_records(usb_key))
+        return len(usb_key_records(usb_key))
     except MediaError:
         return 0
 

@@ -41,7 +41,7 @@ def text(plan: Plan, *, diffs: bool = False) -> str:
                 f"The stage {unknown.stage} cannot be foreseen:",
                 indent(unknown.message, "  "),
             ]
-    lines += report.text(plan.leftovers, plan.not_searched).splitlines()
+    lines += report.format_report(plan.leftovers, plan.not_searched).splitlines()
     lines.append(summary(plan))
     return "\n".join(lines) + "\n"
 

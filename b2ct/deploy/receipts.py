@@ -29,7 +29,7 @@ from b2ct.deploy.playbook import MAX_FORKS
 from b2ct.documents.leaves import leaves
 from b2ct.errors import B2ctError
 from b2ct.inventory import LOCAL_FILES
-from b2ct.inventory.shared import SITE_FILE, Shared
+from b2ct.inventory.shared import SITE_FILE, SharedValue
 from b2ct.model.opennebula.lines import TABLE
 from b2ct.node.packing import script_of
 from b2ct.remote.fleet import Fleet
@@ -539,7 +539,7 @@ class Receipts:
 
         Parts specific to this workstation are dropped, so that receipts are valid for every admin.
         """
-        if isinstance(value, Shared):
+        if isinstance(value, SharedValue):
             if id(value.whole) not in self._shared_value_hashes:
                 self._shared_value_hashes[id(value.whole)] = self._hmac(value.whole)
             return [self._shared_value_hashes[id(value.whole)], value.without]

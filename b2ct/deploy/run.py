@@ -26,7 +26,7 @@ from b2ct.text.redact import Redactor
 
 if TYPE_CHECKING:
     from b2ct.changes.report import ChangedSetting
-    from b2ct.leftovers.sources import Found
+    from b2ct.leftovers.sources import SearchResult
 
 #: Ansible's exit code after Ctrl-C.
 _EXIT_INTERRUPTED: Final = 99
@@ -86,7 +86,7 @@ class Outcome:
     #: The checks that made roles run, and still fail afterwards.
     checks: tuple[Failure, ...] = ()
     #: The objects that site.yml no longer lists; None if the run did not search for them.
-    leftovers: Found | None = None
+    leftovers: SearchResult | None = None
     #: The changed settings that are disruptive, or fixed while in use.
     settings: tuple[ChangedSetting, ...] = ()
 

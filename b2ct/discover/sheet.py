@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Final
 
 from b2ct.discover.cells import clean_cell, has_mac, is_mac
-from b2ct.discover.size import LARGEST_WORKBOOK, ONLY_THE_LIST, demand_small_table
+from b2ct.discover.size import MAX_WORKBOOK_BYTES, SAVE_ONLY_LIST_HINT, require_small_table
 from b2ct.errors import B2ctError, Problem, ProblemsError
 from b2ct.load.site import read_bytes
 from b2ct.node.user_text import printable
@@ -90,7 +90,7 @@ def read_sheet(source: Path, sheet: str | None = None) -> Sheet:
 
     :raises B2ctError: the file is damaged, or of a kind that b2ct does not read.
     """
-    content = read_bytes(source, LARGEST_WORKBOOK, ONLY_THE_LIST)
+    content = read_bytes(source, MAX_WORKBOOK_BYTES, SAVE_ONLY_LIST_HINT)
     suffix = source.suffix.lower()
     if content.startswith(_COMPOUND_FILE_MAGIC):
         raise B2ctError(
@@ -104,7 +104,7 @@ def read_sheet(source: Path, sheet: str | None = None) -> Sheet:
     if sheet is not None:
         raise B2ctError(f"--sheet: {source} is not a workbook", "leave the option out")
     if len(content) > _MAX_TEXT_BYTES:
-        raise B2ctError(f"{source} is larger than {_MAX_TEXT_BYTES >> 20} MiB", ONLY_THE_LIST)
+        raise B2ctError(f"{source} is larger than {_MAX_TEXT_BYTES >> 20} MiB", SAVE_ONLY_LIST_HINT)
     return Sheet(str(source), _parse_csv(_decode_text(content, str(source)), str(source)))
 
 
@@ -159,7 +159,7 @@ def _parse_csv(text: str, file: str) -> tuple[Row, ...]:
             ]:
                 rows.append(Row(line, tuple(cells)))
                 width = max(width, filled_columns[-1])
-                demand_small_table(file, len(rows), width)
+                require_small_table(file, len(rows), width)
             line = reader.line_num + 1
     except csv.Error:  # also a cell of more than 128 KiB
         hint = 'add the missing ", or remove the one that begins the cell'

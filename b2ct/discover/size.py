@@ -1,4 +1,4 @@
-"""How large a list of servers may be."""
+"""Size limits for an imported list of servers (a table or workbook)."""
 
 from __future__ import annotations
 
@@ -6,27 +6,30 @@ from typing import Final
 
 from b2ct.errors import B2ctError
 
-ONLY_THE_LIST: Final = "save only the list of servers"
-LARGEST_WORKBOOK: Final = 16 << 20
-_MOST_ROWS: Final = 100_000
-_MOST_COLUMNS: Final = 700
-_MOST_CELLS: Final = 2_000_000
+SAVE_ONLY_LIST_HINT: Final = "save only the list of servers"
+MAX_WORKBOOK_BYTES: Final = 16 << 20
+_MAX_ROWS: Final = 100_000
+_MAX_COLUMNS: Final = 700
+_MAX_CELLS: Final = 2_000_000
 
 
-def too_large(file: str, what: str) -> B2ctError:
-    """Return the error for a file that has ``what``, such as "more than 9 rows"."""
-    return B2ctError(f"{file} has {what}", ONLY_THE_LIST)
+def too_large_error(file: str, excess: str) -> B2ctError:
+    """Return the error for an oversized file; ``excess`` is e.g. "more than 9 rows"."""
+    return B2ctError(f"{file} has {excess}", SAVE_ONLY_LIST_HINT)
 
 
-def demand_at_most(file: str, count: int, most: int, what: str) -> None:
-    """Raise :class:`B2ctError` if a file has too many of something."""
-    if count > most:
-        raise too_large(file, f"more than {most:,} {what}")
+def require_at_most(file: str, count: int, limit: int, unit: str) -> None:
+    """Raise :class:`B2ctError` if a file's ``count`` of ``unit`` (e.g. rows) exceeds a limit."""
+    if count > limit:
+        raise too_large_error(file, f"more than {limit:,} {unit}")
 
 
-def demand_small_table(file: str, rows: int, columns: int, earlier_cells: int = 0) -> None:
-    """Raise :class:`B2ctError` if a table is too large, together with those before it."""
-    demand_at_most(file, rows, _MOST_ROWS, "rows")
-    demand_at_most(file, columns, _MOST_COLUMNS, "columns")
+def require_small_table(file: str, rows: int, columns: int, earlier_cells: int = 0) -> None:
+    """Raise :class:`B2ctError` if a table has too many rows, columns or cells.
+
+    The cell limit also counts ``earlier_cells``, those of the file's previous tables.
+    """
+    require_at_most(file, rows, _MAX_ROWS, "rows")
+    require_at_most(file, columns, _MAX_COLUMNS, "columns")
     cells = earlier_cells + rows * columns
-    demand_at_most(file, cells, _MOST_CELLS, "cells, with the empty ones between the others")
+    require_at_most(file, cells, _MAX_CELLS, "cells, with the empty ones between the others")

@@ -1,4 +1,4 @@
-"""Read the records of servers: from an install key or a folder."""
+"""Read the hardware records of discovered servers from a USB key or a folder."""
 
 from __future__ import annotations
 
@@ -13,26 +13,27 @@ from b2ct.load.text import decode
 from b2ct.model.paths import RECORDS
 from iso_builder.keyinspect import read_key_folder
 
-_LARGEST: Final = 1 << 20
+_MAX_RECORD_BYTES: Final = 1 << 20
 
 
 def read_records(source: Path) -> tuple[ServerRecord, ...]:
-    """Return the records of a source, by number.
+    """Return the server records in a source, sorted by server number.
 
-    :param source: a stick or its image, the folder where a key is mounted, or a folder of records.
-    :raises ProblemsError: everything that is wrong with them.
+    The source is a USB key, its image, its mount point, or a folder of records.
+
+    :raises ProblemsError: lists every problem in the records.
     """
     problems: list[Problem] = []
-    found = []
+    records_with_files = []
     for file, content in _record_files(source):
         try:
-            found.append((file, parse_record(decode(content, file), file)))
+            records_with_files.append((file, parse_record(decode(content, file), file)))
         except ProblemsError as error:
             problems += error.problems
-    problems += _duplicates(found)
+    problems += _duplicate_problems(records_with_files)
     if problems:
         raise ProblemsError(problems)
-    records = [record for _, record in found]
+    records = [record for _, record in records_with_files]
     if not records:
         raise B2ctError(
             f"{source} has no record of a server",
@@ -43,43 +44,50 @@ def read_records(source: Path) -> tuple[ServerRecord, ...]:
 
 
 def _record_files(source: Path) -> Iterator[tuple[str, bytes]]:
+    """Yield the name and content of each record file on a USB key or in a folder."""
     if not source.is_dir():
-        yield from ((f"{source}{path}", content) for path, content in key_records(source).items())
+        yield from (
+            (f"{source}{path}", content) for path, content in usb_key_records(source).items()
+        )
         return
-    below = source / RECORDS.lstrip("/")
-    folder = below if below.is_dir() else source
+    records_subfolder = source / RECORDS.lstrip("/")
+    folder = records_subfolder if records_subfolder.is_dir() else source
     for file in sorted(folder.glob("*.json")):
-        if _is_record(file.name):
-            yield str(file), _read(file)
+        if _is_record_file(file.name):
+            yield str(file), _read_record_file(file)
 
 
-def key_records(key: Path) -> dict[str, bytes]:
-    """Return the files of the records on a stick or its image, by path.
+def usb_key_records(usb_key: Path) -> dict[str, bytes]:
+    """Return the contents of the record files on a USB key or its image, by path.
 
-    :raises MediaError: it is not an install key.
+    :raises MediaError: it is not an installer USB key.
     """
-    files = read_key_folder(key, RECORDS)
-    return {path: content for path, content in files.items() if _is_record(path)}
+    files = read_key_folder(usb_key, RECORDS)
+    return {path: content for path, content in files.items() if _is_record_file(path)}
 
 
-def _is_record(path: str) -> bool:
-    """Return whether a file is a record; macOS adds hidden files of the same ending."""
+def _is_record_file(path: str) -> bool:
+    """Return whether a path is a record file, skipping the hidden .json files of macOS."""
     return path.endswith(".json") and not path.rpartition("/")[2].startswith(".")
 
 
-def _read(file: Path) -> bytes:
-    return read_bytes(file, _LARGEST, "name a USB key, or a folder or list of servers")
+def _read_record_file(file: Path) -> bytes:
+    return read_bytes(file, _MAX_RECORD_BYTES, "name a USB key, or a folder or list of servers")
 
 
-def _duplicates(found: Iterable[tuple[str, ServerRecord]]) -> Iterator[Problem]:
-    """Yield a problem for each value that belongs to one server and is in two records."""
-    seen: dict[str, str] = {}
-    for file, record in found:
-        values = {f"MAC address {mac}": "remove the older record" for mac in record.macs.values()}
-        values[f"number {record.number}"] = "read the records of each USB key separately"
+def _duplicate_problems(
+    records_with_files: Iterable[tuple[str, ServerRecord]],
+) -> Iterator[Problem]:
+    """Yield a problem for each MAC address, server number or node name in two records."""
+    first_file_by_value: dict[str, str] = {}
+    for file, record in records_with_files:
+        hints_by_value = {
+            f"MAC address {mac}": "remove the older record" for mac in record.macs.values()
+        }
+        hints_by_value[f"number {record.number}"] = "read the records of each USB key separately"
         if record.node:
-            values[f"node {record.node}"] = "give each server a name of its own"
-        for value, hint in values.items():
-            if value in seen:
-                yield Problem(file, 0, f"{value} is also in {seen[value]}", hint)
-            seen.setdefault(value, file)
+            hints_by_value[f"node {record.node}"] = "give each server a name of its own"
+        for value, hint in hints_by_value.items():
+            if value in first_file_by_value:
+                yield Problem(file, 0, f"{value} is also in {first_file_by_value[value]}", hint)
+            first_file_by_value.setdefault(value, file)

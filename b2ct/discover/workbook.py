@@ -1,7 +1,8 @@
 """Read the cells of an xlsx workbook, in limited time and memory.
 
-openpyxl's ``load_workbook`` makes an object for each cell of a merged range, link or comment, and
-its read-only mode hides merged ranges. So its readers of the single parts are called here.
+openpyxl's ``load_workbook`` creates an object for each cell of a merged range, link or comment, and
+its read-only mode hides merged ranges. This module therefore calls openpyxl's readers for the
+individual parts directly.
 """
 
 from __future__ import annotations
@@ -22,75 +23,87 @@ from openpyxl.xml.constants import ARC_STYLE, SHARED_STRINGS
 from openpyxl.xml.functions import fromstring
 
 from b2ct.discover.cells import NOT_CALCULATED, clean_cell
-from b2ct.discover.size import LARGEST_WORKBOOK, demand_at_most, demand_small_table, too_large
+from b2ct.discover.size import (
+    MAX_WORKBOOK_BYTES,
+    require_at_most,
+    require_small_table,
+    too_large_error,
+)
 from b2ct.documents import xml_limits
 
-_MOST_PARTS: Final = 5000
-_MOST_ELEMENTS: Final = 1_000_000
+_MAX_PARTS: Final = 5000
+_MAX_ELEMENTS: Final = 1_000_000
 #: Styles, names and the like take far more time and memory than cells.
-_MOST_OTHER_ELEMENTS: Final = 100_000
-_MOST_MERGED: Final = 1_000_000
-_MOST_TEXT: Final = 16_000_000
+_MAX_NON_CELL_ELEMENTS: Final = 100_000
+_MAX_MERGED_CELLS: Final = 1_000_000
+_MAX_TOTAL_CHARS: Final = 16_000_000
 #: Excel's own limit.
-_LONGEST_CELL: Final = 32_767
-_ZIP_ENTRY: Final = b"PK\x01\x02"
-_OTHER_ELEMENT: Final = re.compile(rb"<(?!/|(?:\w{1,9}:)?(?:[cvft]|si|is|row)[ />])")
+_MAX_CELL_CHARS: Final = 32_767
+_ZIP_ENTRY_MAGIC: Final = b"PK\x01\x02"
+_NON_CELL_ELEMENT: Final = re.compile(rb"<(?!/|(?:\w{1,9}:)?(?:[cvft]|si|is|row)[ />])")
 _FILLED_CELL: Final = re.compile(rb"""c r=["']([A-Z]{1,3})[^<>/]{0,99}+>""")
-_MERGED: Final = re.compile(rb"""mergeCell\s[^<>]{0,99}?ref\s*=\s*["']([$\w:]{1,30})["']""")
+_MERGED_RANGE: Final = re.compile(rb"""mergeCell\s[^<>]{0,99}?ref\s*=\s*["']([$\w:]{1,30})["']""")
 _LONG_FORMAT: Final = re.compile(rb"""formatCode\s*+=\s*+(?:"[^"]{999}|'[^']{999})""")
 
-#: The texts of a sheet, by line and column.
+#: The cell texts of a sheet, by row number and column number.
 Cells = dict[int, dict[int, str]]
 
 
-class _Archive(zipfile.ZipFile):
-    """Judges each part before openpyxl gets it."""
+class _SizeCheckedZip(zipfile.ZipFile):
+    """A zip file that checks each part against the size limits before openpyxl reads it."""
 
     def __init__(self, content: bytes, file: str) -> None:
         self._parts: dict[str, bytes] = {}
-        self._name = file
-        self._elements = 0
-        self._others = 0
+        self._file_name = file
+        self._element_count = 0
+        self._non_cell_count = 0
         super().__init__(io.BytesIO(content))
-        if sum(one.file_size for one in self.infolist()) > LARGEST_WORKBOOK:
-            raise too_large(file, f"more than {LARGEST_WORKBOOK >> 20} MiB when it is unpacked")
+        if sum(entry.file_size for entry in self.infolist()) > MAX_WORKBOOK_BYTES:
+            raise too_large_error(
+                file, f"more than {MAX_WORKBOOK_BYTES >> 20} MiB when it is unpacked"
+            )
 
     def open(self, name: str | zipfile.ZipInfo, *_: object, **__: object) -> IO[bytes]:
+        """Return a part of the archive; on first use, unpack it and check its size limits."""
         entry = self.getinfo(name) if isinstance(name, str) else name
         if entry.filename not in self._parts:
-            # Only with these methods, and with a size, does zipfile unpack no more than it says.
+            # zipfile stays within the declared size only for these compression methods, and only if
+            # read() is given a size.
             if entry.compress_type not in (zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED):
                 raise zipfile.BadZipFile
             with super().open(entry) as part:
                 self._parts[entry.filename] = part.read(entry.file_size)
-            self._judge(xml_limits.markup(self._parts[entry.filename]))
+            self._check_limits(xml_limits.ascii_markup(self._parts[entry.filename]))
         return io.BytesIO(self._parts[entry.filename])
 
-    def _judge(self, text: bytes) -> None:
-        if excess := xml_limits.excess(text, _MOST_ELEMENTS):
-            raise too_large(self._name, excess)
-        if _LONG_FORMAT.search(text):
-            raise too_large(self._name, "a number format of a thousand characters or more")
-        self._elements += xml_limits.elements(text)
-        demand_at_most(self._name, self._elements, _MOST_ELEMENTS, "XML elements")
-        self._others += len(_OTHER_ELEMENT.findall(text))
-        what = "XML elements for styles, links and the like"
-        demand_at_most(self._name, self._others, _MOST_OTHER_ELEMENTS, what)
+    def _check_limits(self, markup: bytes) -> None:
+        """Add a part's XML elements to the totals; raise if any size limit is exceeded."""
+        if excess := xml_limits.exceeded_limit(markup, _MAX_ELEMENTS):
+            raise too_large_error(self._file_name, excess)
+        if _LONG_FORMAT.search(markup):
+            raise too_large_error(
+                self._file_name, "a number format of a thousand characters or more"
+            )
+        self._element_count += xml_limits.count_elements(markup)
+        require_at_most(self._file_name, self._element_count, _MAX_ELEMENTS, "XML elements")
+        self._non_cell_count += len(_NON_CELL_ELEMENT.findall(markup))
+        unit = "XML elements for styles, links and the like"
+        require_at_most(self._file_name, self._non_cell_count, _MAX_NON_CELL_ELEMENTS, unit)
 
 
 class Workbook:
-    """A workbook. Its methods raise whatever zip, XML and openpyxl's classes raise.
+    """An xlsx workbook. Errors of zipfile, the XML parser and openpyxl are passed on.
 
-    :raises B2ctError: it is too large. What can be counted without parsing is counted first.
+    :raises B2ctError: the workbook is too large. Limits that need no parsing are checked first.
     """
 
     def __init__(self, content: bytes, file: str) -> None:
         self._file = file
-        self._text = 0
-        self._area = 0
-        self._merged_area = 0
-        demand_at_most(file, content.count(_ZIP_ENTRY), _MOST_PARTS, "parts")
-        self._archive = archive = _Archive(content, file)
+        self._char_count = 0
+        self._cell_count = 0
+        self._merged_cell_count = 0
+        require_at_most(file, content.count(_ZIP_ENTRY_MAGIC), _MAX_PARTS, "parts")
+        self._archive = archive = _SizeCheckedZip(content, file)
         self._reader = reader = ExcelReader(io.BytesIO(content), keep_links=False)
         reader.archive = archive
         reader.read_manifest()
@@ -102,48 +115,48 @@ class Workbook:
         ]
         if len({part for _, part in self._sheets}) < len(self._sheets):
             raise ValueError("several sheets have the same part")
-        self._merged = {part: self._survey(part) for _, part in self._sheets}
+        self._merged_ranges = {part: self._scan_sheet(part) for _, part in self._sheets}
         if strings := reader.package.find(SHARED_STRINGS):
             archive.read(strings.PartName[1:])  # checks the part's limits
         styles = archive.read(ARC_STYLE) if ARC_STYLE in archive.NameToInfo else b"<styleSheet/>"
         self._styles = Stylesheet.from_tree(fromstring(styles))
         reader.read_strings()
 
-    def _survey(self, part: str) -> list[tuple[range, range]]:
-        """Refuse a sheet that is clearly too large; return lines and columns of merged ranges."""
-        text = xml_limits.markup(self._archive.read(part))
-        letters = {one.decode() for one in set(_FILLED_CELL.findall(text))}
-        width = max(map(column_index_from_string, letters), default=0)
-        demand_small_table(self._file, text.count(b"</row>"), width)
-        merged = []
-        for name in _MERGED.findall(text):
-            left, top, right, bottom = range_boundaries(name.decode())
-            lines = range(top, bottom + 1)
+    def _scan_sheet(self, part: str) -> list[tuple[range, range]]:
+        """Check a sheet's size without parsing; return rows and columns of its merged ranges."""
+        markup = xml_limits.ascii_markup(self._archive.read(part))
+        column_letters = {column.decode() for column in set(_FILLED_CELL.findall(markup))}
+        width = max(map(column_index_from_string, column_letters), default=0)
+        require_small_table(self._file, markup.count(b"</row>"), width)
+        merged_ranges = []
+        for range_name in _MERGED_RANGE.findall(markup):
+            left, top, right, bottom = range_boundaries(range_name.decode())
+            rows = range(top, bottom + 1)
             columns = range(left, right + 1)
-            self._merged_area += len(lines) * max(len(columns), 1)
-            demand_at_most(self._file, self._merged_area, _MOST_MERGED, "merged cells")
-            merged.append((lines, columns))
-        return merged
+            self._merged_cell_count += len(rows) * max(len(columns), 1)
+            require_at_most(self._file, self._merged_cell_count, _MAX_MERGED_CELLS, "merged cells")
+            merged_ranges.append((rows, columns))
+        return merged_ranges
 
     def sheets(self) -> Iterator[tuple[str, bool, Cells]]:
-        """Iterate over the sheets: title, whether it is visible, and the cells with a text."""
+        """Yield each sheet's title, whether it is visible, and its non-empty cells."""
         for sheet, part in self._sheets:
             rows: Cells = {}
             width = 0
-            for line, column, text in self._cells(part):
-                self._count(text)
+            for line, column, text in self._read_cells(part):
+                self._count_chars(text)
                 if line not in rows or column > width:
                     width = max(width, column)
                     rows.setdefault(line, {})
-                    demand_small_table(self._file, len(rows), width, self._area)
+                    require_small_table(self._file, len(rows), width, self._cell_count)
                 rows[line][column] = text
-            self._area += len(rows) * width
-            for lines, columns in self._merged[part]:
-                self._merge(rows, lines, columns)
+            self._cell_count += len(rows) * width
+            for lines, columns in self._merged_ranges[part]:
+                self._apply_merged_range(rows, lines, columns)
             yield sheet.name, sheet.state == "visible", rows
 
-    def _merge(self, rows: Cells, lines: range, columns: range) -> None:
-        """A merged cell holds for each of its rows, but is one column's."""
+    def _apply_merged_range(self, rows: Cells, lines: range, columns: range) -> None:
+        """Copy a merged range's text to each of its existing rows, in the first column only."""
         text = rows.get(lines.start, {}).get(columns.start, "")
         for line in filter(rows.__contains__, lines):
             for column in columns:
@@ -151,14 +164,16 @@ class Workbook:
             if not rows[line] and not (text and line == lines.start):
                 del rows[line]
             elif text:
-                self._count(text)
+                self._count_chars(text)
                 rows[line][columns.start] = text
 
-    def _count(self, text: str) -> None:
-        self._text += len(text)
-        demand_at_most(self._file, self._text, _MOST_TEXT, "characters of text")
+    def _count_chars(self, text: str) -> None:
+        """Add a text's length to the workbook's total; raise if that exceeds the limit."""
+        self._char_count += len(text)
+        require_at_most(self._file, self._char_count, _MAX_TOTAL_CHARS, "characters of text")
 
-    def _cells(self, part: str) -> Iterator[tuple[int, int, str]]:
+    def _read_cells(self, part: str) -> Iterator[tuple[int, int, str]]:
+        """Yield the row, column and text of each non-empty cell of a sheet."""
         parser = WorkSheetParser(
             None,
             self._reader.shared_strings,
@@ -167,20 +182,20 @@ class Workbook:
             date_formats=self._styles.date_formats,
             timedelta_formats=self._styles.timedelta_formats,
         )
-        # Cell by cell, because openpyxl's own loop holds a whole row.
+        # Parse cell by cell, because openpyxl's own loop keeps a whole row in memory.
         for event, element in iterparse(self._archive.open(part), ("start", "end")):  # noqa: S314
             if (event, element.tag) == ("start", ROW_TAG):
                 parser.row_counter = int(float(element.get("r", parser.row_counter + 1)))
                 parser.col_counter = 0
             elif (event, element.tag) == ("end", CELL_TAG):
                 cell = parser.parse_cell(element)
-                if text := self._shown(cell, is_formula=element.find(FORMULA_TAG) is not None):
+                if text := self._cell_text(cell, is_formula=element.find(FORMULA_TAG) is not None):
                     yield cell["row"], cell["column"], text
             if event == "end" and element.tag in (CELL_TAG, ROW_TAG):
                 element.clear()
 
-    def _shown(self, cell: dict[str, Any], *, is_formula: bool) -> str:
-        """Return a cell as text; a number that has lost digits is written with its exponent."""
+    def _cell_text(self, cell: dict[str, Any], *, is_formula: bool) -> str:
+        """Return a cell's text; a number that may have lost digits gets an exponent."""
         value = cell["value"]
         if value is None:
             return NOT_CALCULATED if is_formula and cell["data_type"] == "n" else ""
@@ -189,18 +204,19 @@ class Workbook:
             # Spreadsheets keep 15 digits, and take the serial number 12E3 for 12000.
             if abs(value) >= 10**15 or "E+" in number_format:
                 return f"{value:.5E}"
-            zeros = len(number_format) if set(number_format) == {"0"} else 0
-            return str(int(value)).zfill(zeros)
-        demand_at_most(self._file, len(str(value)), _LONGEST_CELL, "characters in one cell")
-        text = clean_cell(str(value))  # which writes some characters as many
-        demand_at_most(self._file, len(text), _LONGEST_CELL, "characters in one cell")
-        # What is cleaned away takes time, too.
-        self._count(str(value)[len(text) :])
+            padded_width = len(number_format) if set(number_format) == {"0"} else 0
+            return str(int(value)).zfill(padded_width)
+        require_at_most(self._file, len(str(value)), _MAX_CELL_CHARS, "characters in one cell")
+        text = clean_cell(str(value))  # cleaning expands some characters to several
+        require_at_most(self._file, len(text), _MAX_CELL_CHARS, "characters in one cell")
+        # Count the characters that cleaning removed, because they cost time too.
+        self._count_chars(str(value)[len(text) :])
         return text
 
-    def _number_format(self, style: int) -> str:
+    def _number_format(self, style_id: int) -> str:
+        """Return the number format code of a cell style, such as ``0000`` or ``General``."""
         styles = self._styles.cell_styles
-        number = styles[style].numFmtId if styles else 0
-        if number >= BUILTIN_FORMATS_MAX_SIZE:
-            return str(self._styles.number_formats[number - BUILTIN_FORMATS_MAX_SIZE])
-        return str(BUILTIN_FORMATS.get(number, "General"))
+        format_id = styles[style_id].numFmtId if styles else 0
+        if format_id >= BUILTIN_FORMATS_MAX_SIZE:
+            return str(self._styles.number_formats[format_id - BUILTIN_FORMATS_MAX_SIZE])
+        return str(BUILTIN_FORMATS.get(format_id, "General"))

@@ -1,4 +1,4 @@
-"""Write new servers and replaced network cards into the text of a site file."""
+"""Write newly discovered servers and replaced NICs into the text of a site file."""
 
 from __future__ import annotations
 
@@ -20,81 +20,97 @@ from b2ct.load.edit import add_entries, remove_entry, replace_value
 from b2ct.model import Site
 from iso_builder.atomic import atomic_output
 
-#: A later server of the same chassis may come alone on its key: the site file must remember.
-_SHARED: Final = "# Several servers have this serial number, so b2ct discover gives it to no node: "
+#: Recorded in the site file, because a later USB key may hold only one server of the chassis.
+_SHARED_SERIAL_COMMENT: Final = (
+    "# Several servers have this serial number, so b2ct discover gives it to no node: "
+)
 
 
 def shared_serials(text: str) -> set[str]:
-    """Return the serial numbers that a site file has noted as those of several servers."""
-    return set(re.findall(rf"^ *{re.escape(_SHARED)}(\S+)", text, re.MULTILINE))
+    """Return the serial numbers that the site file's comments mark as shared by servers."""
+    return set(re.findall(rf"^ *{re.escape(_SHARED_SERIAL_COMMENT)}(\S+)", text, re.MULTILINE))
 
 
-def edited_site(text: str, site: Site, plan: NodePlan, compared: Comparison) -> str:
-    """Return the text with the nodes of a plan, and with the MAC addresses of replaced cards."""
-    placed = {one.node for one in plan.placements}
+def edited_site(text: str, site: Site, plan: NodePlan, comparison: Comparison) -> str:
+    """Return the site file's text with the planned nodes and the MACs of replaced NICs."""
+    placed_nodes = {placement.node for placement in plan.placements}
     for name, node in site.nodes.items():
-        if node.serial in compared.shared and (node.macs or name in placed):
+        if node.serial in comparison.shared and (node.macs or name in placed_nodes):
             text = remove_entry(text, ("nodes", name, "serial"))
-    for finding in compared.findings:
-        macs = {card: mac for card, (_, mac) in finding.changed.items() if mac is not None}
-        text = _with_values(text, ("nodes", str(finding.node), "macs"), macs)
+    for finding in comparison.findings:
+        macs = {nic: mac for nic, (_, mac) in finding.changed.items() if mac is not None}
+        text = _set_values(text, ("nodes", str(finding.node), "macs"), macs)
     if plan.hardware:
         text = add_entries(text, ("hardware",), plan.hardware)
-    new = {one.node: one.entries for one in plan.placements if one.is_new}
-    comments = {one.node: _comment(one.record) for one in plan.placements}
-    if new:
-        text = add_entries(text, ("nodes",), new, comments)
+    new_nodes = {
+        placement.node: placement.entries for placement in plan.placements if placement.is_new
+    }
+    comments = {
+        placement.node: _location_comment(placement.record) for placement in plan.placements
+    }
+    if new_nodes:
+        text = add_entries(text, ("nodes",), new_nodes, comments)
     for placement in plan.placements:
         if not placement.is_new:
             path = ("nodes", placement.node)
-            plain = {k: v for k, v in placement.entries.items() if not isinstance(v, dict)}
-            text = _with_values(text, path, plain)
-            for key in sorted(placement.entries.keys() - plain.keys()):
-                text = _with_values(text, (*path, key), placement.entries[key])
+            scalar_entries = {
+                key: value
+                for key, value in placement.entries.items()
+                if not isinstance(value, dict)
+            }
+            text = _set_values(text, path, scalar_entries)
+            for key in sorted(placement.entries.keys() - scalar_entries.keys()):
+                text = _set_values(text, (*path, key), placement.entries[key])
     newline = "\r\n" if "\r\n" in text else "\n"
-    remarks = [f"{_SHARED}{serial}" for serial in sorted(compared.shared - shared_serials(text))]
+    trailing_comments = [
+        f"{_SHARED_SERIAL_COMMENT}{serial}"
+        for serial in sorted(comparison.shared - shared_serials(text))
+    ]
     # Note the BMCs of existing nodes too: a later run must not give their addresses to a node.
     subnets = [ip_network(subnet) for subnet in site.subnets]
     for placement in plan.placements:
         bmc_ips = addresses_in(placement.record.board)
         if not placement.is_new and any(ip in subnet for ip in bmc_ips for subnet in subnets):
-            remarks.append(f"# {placement.node}: {comments[placement.node]}")
-    for remark in remarks:
+            trailing_comments.append(f"# {placement.node}: {comments[placement.node]}")
+    for comment in trailing_comments:
         if not text.endswith(newline):
             text += newline
-        text += f"{remark}{newline}"
+        text += f"{comment}{newline}"
     return text
 
 
-def _with_values(text: str, path: YamlPath, values: Mapping[str, Any]) -> str:
-    """Replace the values that a section has, and add the others."""
+def _set_values(text: str, path: YamlPath, values: Mapping[str, Any]) -> str:
+    """Return the YAML text with ``values`` replaced in or added to the section at ``path``."""
     missing = {}
     for key, value in values.items():
-        changed = replace_value(text, (*path, key), value)
-        if changed is None:
+        edited_text = replace_value(text, (*path, key), value)
+        if edited_text is None:
             missing[key] = value
         else:
-            text = changed
+            text = edited_text
     return add_entries(text, path, missing) if missing else text
 
 
-def _comment(record: ServerRecord) -> str:
-    """Return what helps to find the server in the machine room."""
+def _location_comment(record: ServerRecord) -> str:
+    """Return a comment that locates a server: its number, model, switch ports and BMC."""
     ports = [
-        f"{card.name} at {card.switch} {card.port}".rstrip() for card in record.cards if card.switch
+        f"{nic.name} at {nic.switch} {nic.port}".rstrip() for nic in record.cards if nic.switch
     ]
-    board = f"{BMC_COMMENT_PREFIX}{record.board}" if record.board else ""
-    return ", ".join(filter(None, (f"server {record.number}", record.model, *ports, board)))
+    bmc = f"{BMC_COMMENT_PREFIX}{record.board}" if record.board else ""
+    return ", ".join(filter(None, (f"server {record.number}", record.model, *ports, bmc)))
 
 
-def replace_file(file: Path, before: bytes, after: bytes) -> None:
-    """Write the site file, unless somebody has changed it; its owner and mode stay."""
-    held = file.stat()
-    with atomic_output(file, mode=held.st_mode & 0o777) as part:
-        part.write_bytes(after)
-        # Reading a key needs sudo. Others can keep only a group that they are in.
+def replace_site_file(file: Path, before: bytes, after: bytes) -> None:
+    """Replace the site file, keeping owner and mode; raise if it differs from ``before``."""
+    original_stat = file.stat()
+    with atomic_output(file, mode=original_stat.st_mode & 0o777) as temp_file:
+        temp_file.write_bytes(after)
+        # Reading a USB key needs sudo, so root restores the owner. Other users can only restore a
+        # group that they belong to.
         with contextlib.suppress(PermissionError):
-            os.chown(part, held.st_uid if os.geteuid() == 0 else -1, held.st_gid)
+            os.chown(
+                temp_file, original_stat.st_uid if os.geteuid() == 0 else -1, original_stat.st_gid
+            )
         if file.read_bytes() != before:
             raise B2ctError(
                 f"{file} has changed since b2ct read it, so nothing was written",

@@ -1,1 +1,1 @@
-"""Nested data and XML, whatever they are about."""
+"""Generic helpers for nested data and XML."""

@@ -9,15 +9,15 @@ from typing import Any
 def leaves(value: Any, skip: type | tuple[()] = ()) -> Iterator[Any]:  # noqa: ANN401 - any data
     """Iterate over the leaf values of nested mappings, lists and tuples, in order.
 
-    :param skip: the class of parts to leave out.
+    :param skip: instances of this class are left out, with everything inside them.
     """
     if isinstance(value, skip):
         return
     if isinstance(value, Mapping):
-        for part in value.values():
-            yield from leaves(part, skip)
+        for child in value.values():
+            yield from leaves(child, skip)
     elif isinstance(value, list | tuple):
-        for part in value:
-            yield from leaves(part, skip)
+        for child in value:
+            yield from leaves(child, skip)
     else:
         yield value

@@ -1,4 +1,4 @@
-"""Judge XML that somebody else has written, before a parser spends time and memory on it."""
+"""Check the size of untrusted XML before a parser spends time and memory on it."""
 
 from __future__ import annotations
 
@@ -11,24 +11,24 @@ _LONG_NAMESPACE: Final = re.compile(
 )
 
 
-def markup(text: bytes) -> bytes:
-    """Return XML with its markup in ASCII, also if it is UTF-16; for counting, not for parsing."""
+def ascii_markup(text: bytes) -> bytes:
+    """Strip NUL bytes so that even UTF-16 markup is ASCII; for counting, not for parsing."""
     return text.replace(b"\0", b"")
 
 
-def elements(text: bytes) -> int:
-    """Return how many elements the :func:`markup` of a document has at most."""
+def count_elements(text: bytes) -> int:
+    """Return an upper bound on the number of elements in :func:`ascii_markup` output."""
     return text.count(b"<") - text.count(b"</")
 
 
-def excess(text: bytes, most_elements: int) -> str:
-    """Return why the :func:`markup` of a document must not be parsed; empty if it may."""
+def exceeded_limit(text: bytes, max_elements: int) -> str:
+    """Return why :func:`ascii_markup` output is unsafe to parse, or "" if it is safe."""
     if b"<!DOCTYPE" in text:
         return "a DOCTYPE, which can refer to other files"
-    if elements(text) > most_elements:
-        return f"more than {most_elements:,} XML elements"
-    if text.count(b"=") > 2 * most_elements:
-        return f"more than {2 * most_elements:,} XML attributes"
+    if count_elements(text) > max_elements:
+        return f"more than {max_elements:,} XML elements"
+    if text.count(b"=") > 2 * max_elements:
+        return f"more than {2 * max_elements:,} XML attributes"
     if _LONG_NAMESPACE.search(text):
         return "an XML namespace of a thousand characters or more"
     return ""

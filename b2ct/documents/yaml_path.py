@@ -1,4 +1,4 @@
-"""Paths in a site file: keys and list positions from the top."""
+"""Paths into a site file: the keys and list indexes from the root to a value."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ YamlPath = tuple[str | int, ...]
 
 
 def dotted(path: YamlPath) -> str:
-    """Write a path as ``nodes.node1.roles[0]``."""
+    """Format a path like ``nodes.node1.roles[0]``."""
     text = ""
     for step in path:
         if isinstance(step, int):

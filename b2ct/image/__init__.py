@@ -1,1 +1,1 @@
-"""System images: a release of Debian with everything that a site's servers have in common."""
+"""System images: a Debian release with everything that a site's servers have in common."""

@@ -16,12 +16,12 @@ from b2ct.vendor.catalogue import NetbootEntry, load_catalogue
 from b2ct.vendor.download import Client, NotFoundError
 from b2ct.vendor.netboot import archive_address
 
-_SECURITY = "http://deb.debian.org/debian-security"
+_DEBIAN_SECURITY_URL = "http://deb.debian.org/debian-security"
 
 
 @dataclass(frozen=True)
-class Vendor:
-    """A package repository besides Debian's, with the keyring that must have signed it."""
+class ThirdPartyRepo:
+    """A third-party apt repository, with the keyring that must have signed it."""
 
     name: str
     address: str
@@ -30,20 +30,20 @@ class Vendor:
 
 
 @dataclass(frozen=True)
-class Archive:
-    """A release with its updates and security updates, as they are now.
+class AptArchive:
+    """The current state of a release's apt suites, with updates and security updates.
 
     ``state`` holds the signed ``InRelease`` files, whose signatures apt verifies.
     """
 
-    suites: tuple[tuple[str, str], ...]  #: address and name
+    suites: tuple[tuple[str, str], ...]  #: (mirror URL, suite name) pairs
     state: bytes
     date: datetime  #: when the newest ``InRelease`` was signed
-    vendors: tuple[Vendor, ...] = ()
+    vendors: tuple[ThirdPartyRepo, ...] = ()
     components: str = COMPONENTS
 
     def sources(self, keyrings: Path) -> str:
-        """Return apt's list of sources; write the keyrings of the vendors into a folder."""
+        """Return apt's sources.list; write third-party keyrings into the folder ``keyrings``."""
         lines = [
             f"deb [signed-by={KEYRING}] {address} {suite} {self.components}\n"
             for address, suite in self.suites
@@ -55,49 +55,58 @@ class Archive:
         return "".join(lines)
 
 
-def read_archive(release: Release, mirror: str | None = None) -> Archive:
-    """Read the state of the given mirror, else that of this machine's own, else of Debian's.
+def read_archive(release: Release, mirror: str | None = None) -> AptArchive:
+    """Read a release's state from ``mirror``, the workstation's own mirror, or Debian's.
 
-    :raises B2ctError: it does not answer, or lacks the release.
+    :raises B2ctError: the mirror is unreachable, or lacks the release.
     """
-    main = mirror_address(release, mirror)
-    return read_suites(main, release.suite, f"{release.suite}-updates")
+    mirror_url = mirror_address(release, mirror)
+    return read_suites(mirror_url, release.suite, f"{release.suite}-updates")
 
 
 def mirror_address(release: Release, mirror: str | None = None) -> str:
-    """Return the given mirror, else this machine's own, else Debian's."""
+    """Return the URL of ``mirror``, else of the workstation's own mirror, else of Debian's."""
     entry = load_catalogue().get(release.base_id)
     assert isinstance(entry, NetbootEntry)
     return archive_address(entry, mirror).rstrip("/")
 
 
-def read_suites(main: str, *suites: str, components: str = COMPONENTS) -> Archive:
-    """Read the state of the suites of a mirror, and of the security updates of the first one.
+def read_suites(mirror_url: str, *suites: str, components: str = COMPONENTS) -> AptArchive:
+    """Read the state of a mirror's suites, and of the first suite's security updates.
 
     :raises B2ctError: the mirror does not answer, or lacks a suite.
     """
     client = Client()
-    found = [(main, name, _in_release(client, main, name)) for name in suites]
-    found.append(_security(client, main, f"{suites[0]}-security"))
-    state = b"".join(text for *_, text in found)
-    return Archive(
-        suites=tuple((address, name) for address, name, _ in found),
+    in_releases = [
+        (mirror_url, name, _download_in_release(client, mirror_url, name)) for name in suites
+    ]
+    in_releases.append(_read_security_suite(client, mirror_url, f"{suites[0]}-security"))
+    state = b"".join(in_release for *_, in_release in in_releases)
+    return AptArchive(
+        suites=tuple((address, name) for address, name, _ in in_releases),
         state=state,
-        date=max(_dates(state.decode("utf-8", "replace")), default=datetime.now(UTC)),
+        date=max(_signing_dates(state.decode("utf-8", "replace")), default=datetime.now(UTC)),
         components=components,
     )
 
 
-def _security(client: Client, main: str, suite: str) -> tuple[str, str, bytes]:
-    """Take security updates from the mirror if it has them, else from Debian."""
-    beside = f"{main}-security"
+def _read_security_suite(client: Client, mirror_url: str, suite: str) -> tuple[str, str, bytes]:
+    """Return the URL, name and ``InRelease`` of a security suite.
+
+    Use the mirror if it has the suite, else Debian's own server.
+    """
+    security_url = f"{mirror_url}-security"
     try:
-        return beside, suite, client.get_small_file(f"{beside}/dists/{suite}/InRelease")
+        return security_url, suite, client.get_small_file(f"{security_url}/dists/{suite}/InRelease")
     except NotFoundError:
-        return _SECURITY, suite, _in_release(client, _SECURITY, suite)
+        return (
+            _DEBIAN_SECURITY_URL,
+            suite,
+            _download_in_release(client, _DEBIAN_SECURITY_URL, suite),
+        )
 
 
-def _in_release(client: Client, address: str, suite: str) -> bytes:
+def _download_in_release(client: Client, address: str, suite: str) -> bytes:
     try:
         return client.get_small_file(f"{address}/dists/{suite}/InRelease")
     except B2ctError as error:
@@ -107,6 +116,7 @@ def _in_release(client: Client, address: str, suite: str) -> bytes:
         ) from error
 
 
-def _dates(text: str) -> Iterator[datetime]:
-    for found in re.findall(r"^Date: (.+)$", text, re.MULTILINE):
-        yield parsedate_to_datetime(found.replace("UTC", "+0000"))
+def _signing_dates(text: str) -> Iterator[datetime]:
+    """Yield the ``Date`` of each ``InRelease`` file in a text."""
+    for date in re.findall(r"^Date: (.+)$", text, re.MULTILINE):
+        yield parsedate_to_datetime(date.replace("UTC", "+0000"))

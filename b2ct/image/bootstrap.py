@@ -12,15 +12,15 @@ from pathlib import Path
 from typing import Final
 
 from b2ct.errors import B2ctError
-from b2ct.image.archive import Archive
+from b2ct.image.archive import AptArchive
 from b2ct.system.process import contained, tied
 from b2ct.system.workstation import is_debian
 from b2ct.vendor.route import route
 from iso_builder.progress import Progress
 
 _KEYRING: Final = Path("/usr/share/keyrings/debian-archive-keyring.gpg")
-#: Manual pages stay in English; translations and documents are not on the servers.
-_PATHS: Final = (
+#: Keep the English manual pages; leave translations and documentation off the servers.
+_DPKG_PATH_FILTERS: Final = (
     "path-exclude=/usr/share/man/*",
     "path-include=/usr/share/man/man*",
     "path-exclude=/usr/share/doc/*",
@@ -28,9 +28,9 @@ _PATHS: Final = (
     "path-exclude=/usr/share/locale/*",
     "path-include=/usr/share/locale/locale.alias",
 )
-#: What mmdebstrap prints at the beginning of its steps, and the share of the time until then, in
-#: percent.
-_STEPS: Final = {
+#: The message with which mmdebstrap starts each step, and the percentage of the build time that has
+#: passed by then.
+_PERCENT_AT_STEP: Final = {
     "I: downloading packages": 3,
     "I: extracting archives": 12,
     "I: installing essential packages": 15,
@@ -43,153 +43,156 @@ _STEPS: Final = {
 def mmdebstrap(suite: str, variant: str, packages: Iterable[str], *hooks: str) -> list[str]:
     """Return the command that writes a system as a tar archive to standard output.
 
-    It reads apt's list of sources from standard input.
+    The command reads apt's sources.list from standard input.
     """
     return [
         *("mmdebstrap", "--mode=unshare", f"--variant={variant}", "--format=tar"),
         f"--include={','.join(packages)}",
         '--aptopt=APT::Install-Recommends "false"',
         '--aptopt=Acquire::Languages "none"',
-        *(f"--dpkgopt={option}" for option in ("force-unsafe-io", *_PATHS)),
+        *(f"--dpkgopt={option}" for option in ("force-unsafe-io", *_DPKG_PATH_FILTERS)),
         *(*hooks, suite, "-", "-"),
     ]
 
 
 @contextmanager
-def workplace(hooks: Path) -> Iterator[Path]:
-    """Return a temporary folder with a copy of the hooks in ``hooks``.
+def build_directory(hooks: Path) -> Iterator[Path]:
+    """Yield a temporary folder whose subfolder ``hooks`` is a copy of the given hooks.
 
-    mmdebstrap may run them as another user, who cannot look into the folders of this one.
+    mmdebstrap may run the hooks as another user, who cannot read the current user's folders.
     """
     temporary = tempfile.TemporaryDirectory(prefix="b2ct-image-", ignore_cleanup_errors=True)
-    # The programs that write there end before it is removed, also after SIGTERM.
+    # Child processes end before the folder is removed, also after SIGTERM.
     with temporary as folder, contained():
-        place = Path(folder)
-        place.chmod(0o755)
-        shutil.copytree(hooks, place / "hooks")
-        yield place
+        build_dir = Path(folder)
+        build_dir.chmod(0o755)
+        shutil.copytree(hooks, build_dir / "hooks")
+        yield build_dir
 
 
 def bootstrap(
     title: str,
     argv: list[str],
-    packing: list[str],
-    archive: Archive,
+    pack_argv: list[str],
+    archive: AptArchive,
     *,
-    place: Path,
+    build_dir: Path,
     progress: Progress,
 ) -> None:
-    """Run :func:`mmdebstrap`'s command, and pass the archive to a second one.
+    """Run mmdebstrap (``argv``), and pipe its tar archive into ``pack_argv``.
 
-    No initrd is made: a hook must do it, once at the end instead of after each package.
+    No initrd is generated: a hook must do that, once at the end instead of after each package.
+    ``title`` names the system in messages, and ``build_dir`` is a :func:`build_directory`.
 
-    :param title: the system, for messages.
-    :param place: the :func:`workplace`.
     :raises B2ctError: one of the commands has failed.
     """
     environment = {
         **os.environ,
-        "PATH": _path(),
+        "PATH": _path_with_sbin(),
         "LC_ALL": "C.UTF-8",
         "SOURCE_DATE_EPOCH": str(int(archive.date.timestamp())),
-        "TMPDIR": str(place),
+        "TMPDIR": str(build_dir),
         "INITRD": "No",
     }
-    sources = archive.sources(place)
-    argv = with_route(argv, archive, place)
+    sources = archive.sources(build_dir)
+    argv = with_proxy_and_cas(argv, archive, build_dir)
     with (
         subprocess.Popen(
-            confined(argv, place),
+            sandboxed(argv, build_dir),
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE,
             env=environment,
-        ) as making,
+        ) as builder,
         subprocess.Popen(
-            tied(packing), stdin=making.stdout, stderr=subprocess.PIPE, env=environment
-        ) as packed,
+            tied(pack_argv), stdin=builder.stdout, stderr=subprocess.PIPE, env=environment
+        ) as packer,
     ):
-        assert making.stdin and making.stdout and making.stderr and packed.stderr
-        making.stdout.close()
+        assert builder.stdin and builder.stdout and builder.stderr and packer.stderr
+        builder.stdout.close()
         try:
             with suppress(BrokenPipeError):
-                making.stdin.write(sources.encode())
-                making.stdin.close()
-            lines = _follow(making, f"building the image of {title}", progress)
-            complaint = packed.stderr.read().decode("utf-8", "replace").strip()
+                builder.stdin.write(sources.encode())
+                builder.stdin.close()
+            builder_log = _report_progress(builder, f"building the image of {title}", progress)
+            packer_stderr = packer.stderr.read().decode("utf-8", "replace").strip()
         except BaseException:
-            making.terminate()
-            packed.terminate()
+            builder.terminate()
+            packer.terminate()
             raise
-    if making.returncode or packed.returncode:
-        raise _failed(title, lines if making.returncode else [complaint])
+    if builder.returncode or packer.returncode:
+        raise _build_error(title, builder_log if builder.returncode else [packer_stderr])
 
 
-def with_route(argv: list[str], archive: Archive, place: Path) -> list[str]:
-    """Return :func:`mmdebstrap`'s command with the proxy and the authorities; no image keeps them.
+def with_proxy_and_cas(argv: list[str], archive: AptArchive, build_dir: Path) -> list[str]:
+    """Add hooks to mmdebstrap's command that give apt the proxy and CAs during the build.
 
-    apt runs outside of the new system first, and in the hooks inside it, without an environment.
+    apt first runs outside the new system, then inside it from the hooks, where it gets no
+    environment variables. The last hook removes the settings, so no image keeps them.
     """
     addresses = [url for url, _ in archive.suites]
     addresses += [vendor.address for vendor in archive.vendors]
-    bundle = route().write_bundle(place)
-    outside = route().apt_settings(addresses, bundle)
-    if not outside:
+    ca_bundle = route().write_bundle(build_dir)
+    outside_settings = route().apt_settings(addresses, ca_bundle)
+    if not outside_settings:
         return argv
-    copy = Path("/etc/apt/b2ct-route.pem")
-    settings = '"$1/etc/apt/apt.conf.d/99b2ct-route"'
-    (place / "outside.conf").write_text(outside, "utf-8")
-    (place / "inside.conf").write_text(route().apt_settings(addresses, bundle and copy), "utf-8")
+    bundle_in_image = Path("/etc/apt/b2ct-route.pem")
+    apt_conf_path = '"$1/etc/apt/apt.conf.d/99b2ct-route"'
+    (build_dir / "outside.conf").write_text(outside_settings, "utf-8")
+    (build_dir / "inside.conf").write_text(
+        route().apt_settings(addresses, ca_bundle and bundle_in_image), "utf-8"
+    )
     for name in ("outside.conf", "inside.conf"):
-        (place / name).chmod(0o644)
-    first = [f'--setup-hook=cp "{place}/outside.conf" {settings}']
-    if bundle:
-        first.append(f'--customize-hook=cp "{place}/inside.conf" {settings}')
-        first.append(f'--customize-hook=cp "{bundle}" "$1{copy}"')
-    last = f'--customize-hook=rm -f {settings} "$1{copy}"'
+        (build_dir / name).chmod(0o644)
+    setup_hooks = [f'--setup-hook=cp "{build_dir}/outside.conf" {apt_conf_path}']
+    if ca_bundle:
+        setup_hooks.append(f'--customize-hook=cp "{build_dir}/inside.conf" {apt_conf_path}')
+        setup_hooks.append(f'--customize-hook=cp "{ca_bundle}" "$1{bundle_in_image}"')
+    cleanup_hook = f'--customize-hook=rm -f {apt_conf_path} "$1{bundle_in_image}"'
     options, positional_args = argv[1:-3], argv[-3:]
-    return [argv[0], *first, *options, last, *positional_args]
+    return [argv[0], *setup_hooks, *options, cleanup_hook, *positional_args]
 
 
-def confined(argv: list[str], place: Path) -> list[str]:
-    """Return the command, changed so that it can write nowhere on this machine but in ``place``.
+def sandboxed(argv: list[str], build_dir: Path) -> list[str]:
+    """Wrap a command so that it can write only to ``build_dir`` on the workstation.
 
-    An error in a hook or in a package's script then cannot damage the machine. Ordinary users have
-    no such rights anyway; for root, bubblewrap makes everything else read-only. All processes end
+    An error in a hook or package script then cannot damage the workstation. Ordinary users lack the
+    rights to do so anyway; for root, bubblewrap makes everything else read-only. All processes end
     with the caller, and their mounts with them.
     """
     if os.geteuid() != 0:
         return tied(argv)
-    view = ["--ro-bind", "/", "/", "--dev-bind", "/dev", "/dev", "--proc", "/proc"]
-    view += ["--dev-bind", str(place), str(place)]
-    return ["bwrap", "--die-with-parent", "--unshare-pid", "--cap-add", "ALL", *view, "--", *argv]
+    mounts = ["--ro-bind", "/", "/", "--dev-bind", "/dev", "/dev", "--proc", "/proc"]
+    mounts += ["--dev-bind", str(build_dir), str(build_dir)]
+    return ["bwrap", "--die-with-parent", "--unshare-pid", "--cap-add", "ALL", *mounts, "--", *argv]
 
 
 def as_root(argv: list[str]) -> list[str]:
-    """Return the command, changed so that it can give files any owner.
+    """Wrap a command so that it can give files any owner.
 
-    Only root can do that, if only in a user namespace.
+    That needs root, so an ordinary user's command runs as root of a user namespace.
     """
     return argv if os.geteuid() == 0 else ["unshare", "--map-root-user", "--map-auto", *argv]
 
 
-def _follow(making: subprocess.Popen[bytes], what: str, progress: Progress) -> list[str]:
-    """Read mmdebstrap's messages until it ends, report progress, and return the last ones."""
-    assert making.stderr
+def _report_progress(builder: subprocess.Popen[bytes], label: str, progress: Progress) -> list[str]:
+    """Report progress from mmdebstrap's stderr until it ends; return the last lines."""
+    assert builder.stderr
     lines: list[str] = []
-    progress(what, 0, 100)
-    for raw in making.stderr:
+    progress(label, 0, 100)
+    for raw in builder.stderr:
         line = raw.decode("utf-8", "replace").rstrip()
-        for step, percent in _STEPS.items():
+        for step, percent in _PERCENT_AT_STEP.items():
             if line.startswith(step):
-                progress(what, percent, 100)
+                progress(label, percent, 100)
         lines = [*lines[-200:], line]
-    progress(what, 100, 100)
+    progress(label, 100, 100)
     return lines
 
 
-def _failed(title: str, lines: list[str]) -> B2ctError:
-    errors = [line for line in lines if line.startswith(("E: ", "Err:"))] or lines[-3:]
+def _build_error(title: str, log_lines: list[str]) -> B2ctError:
+    """Return the error for a failed build, quoting the error lines of its log."""
+    errors = [line for line in log_lines if line.startswith(("E: ", "Err:"))] or log_lines[-3:]
     return B2ctError(
         "\n  ".join([f"the image of {title} could not be built:", *errors[:6]]),
         "a package that is not found may be misspelt in install.packages, or need family: or"
@@ -198,21 +201,21 @@ def _failed(title: str, lines: list[str]) -> B2ctError:
     )
 
 
-def _path() -> str:
+def _path_with_sbin() -> str:
     return f"{os.environ.get('PATH', os.defpath)}:/usr/sbin:/sbin"
 
 
-def demand_programs(programs: Mapping[str, str]) -> None:
+def require_programs(programs: Mapping[str, str]) -> None:
     """Raise an error if mmdebstrap, or one of ``programs``, is not installed.
 
-    :param programs: the names of programs, and the packages that bring them.
+    :param programs: maps each program to the Debian package that provides it.
     """
     needed = {"mmdebstrap": "mmdebstrap", **programs}
     needed |= {"newuidmap": "uidmap"} if os.geteuid() else {"bwrap": "bubblewrap"}
     missing = {
         program: package
         for program, package in needed.items()
-        if shutil.which(program, path=_path()) is None
+        if shutil.which(program, path=_path_with_sbin()) is None
     }
     if not _KEYRING.is_file():
         missing[str(_KEYRING)] = "debian-archive-keyring"
@@ -228,14 +231,17 @@ def demand_programs(programs: Mapping[str, str]) -> None:
         )
 
 
-def demand_room(folder: Path, needed: int, variable: str, what: str = "building an image") -> None:
-    """Raise an error if a folder has less free space than ``needed`` bytes.
+def require_free_space(
+    folder: Path, needed_bytes: int, env_variable: str, activity: str = "building an image"
+) -> None:
+    """Raise an error if a folder has less free space than ``needed_bytes``.
 
-    :param variable: the environment variable that names another folder.
+    :param env_variable: the environment variable with which the user can choose another folder.
     """
-    free = shutil.disk_usage(folder).free
-    if free < needed:
+    free_bytes = shutil.disk_usage(folder).free
+    if free_bytes < needed_bytes:
         raise B2ctError(
-            f"{what} needs {needed >> 20} MiB below {folder}, and {free >> 20} MiB are free",
-            f"free some space, or set {variable} to a folder with more",
+            f"{activity} needs {needed_bytes >> 20} MiB below {folder}, and {free_bytes >> 20}"
+            " MiB are free",
+            f"free some space, or set {env_variable} to a folder with more",
         )

@@ -1,4 +1,4 @@
-"""Build an image: mmdebstrap installs Debian's signed packages, and its recipe says the rest."""
+"""Build an image from a recipe, with mmdebstrap and Debian's signed packages."""
 
 from __future__ import annotations
 
@@ -10,17 +10,17 @@ from typing import ClassVar, Final, Protocol
 
 from b2ct import __version__
 from b2ct.errors import B2ctError
-from b2ct.image.archive import Archive, read_archive
-from b2ct.image.bootstrap import bootstrap, demand_programs, demand_room, workplace
+from b2ct.image.archive import AptArchive, read_archive
+from b2ct.image.bootstrap import bootstrap, build_directory, require_free_space, require_programs
 from b2ct.image.revocations import refuse_revoked
 from b2ct.image.store import (
     Image,
     Kind,
     Manifest,
-    images,
+    add_to_store,
     locked_images,
     main_file,
-    store,
+    stored_images,
 )
 from b2ct.image.vulnerabilities import write_report
 from b2ct.model import Release
@@ -28,97 +28,98 @@ from b2ct.vendor.checksums import sha256_of
 from iso_builder.progress import Progress
 
 #: Disk space in bytes for the unpacked system during the build.
-_UNPACKED_ROOM: Final = 4 << 30
+_UNPACKED_BYTES: Final = 4 << 30
 
 
 class AnyRecipe(Protocol):
     """What an image of any kind is made of, except for the versions of the packages.
 
-    ``programs`` are those that pack it, with the packages that bring them, and ``room`` is the disk
-    space in bytes that it needs in the store.
+    ``programs`` maps the programs that pack the image to their Debian packages. ``required_bytes``
+    is the disk space that the image needs in the store.
     """
 
     kind: ClassVar[Kind]
     hooks: ClassVar[Path]
     programs: ClassVar[dict[str, str]]
-    room: ClassVar[int]
+    required_bytes: ClassVar[int]
 
     @property
     def release(self) -> Release:
-        """The release of Debian."""
+        """The Debian release of the image."""
 
-    def command(self, hooks: Path, facts: Path) -> list[str]:
+    def command(self, hooks: Path, facts_dir: Path) -> list[str]:
         """Return mmdebstrap's command.
 
-        It writes into ``facts`` the folder ``b2ct`` with ``packages``, which lists them with their
-        versions, and with further files of the image.
+        The command writes the folder ``b2ct`` into ``facts_dir``. That folder holds ``packages``,
+        the list of packages and versions, and further files of the image.
         """
 
-    def packing(self, made: Path) -> list[str]:
-        """Return the command that reads the system as a tar archive, and packs it into ``made``.
+    def pack_command(self, image_dir: Path) -> list[str]:
+        """Return the command that packs the system (a tar on stdin) into ``image_dir``.
 
-        This one or mmdebstrap's also writes ``unpacked``, the size of the installed system.
+        Either this command or mmdebstrap also writes the file ``unpacked``, which holds the size of
+        the installed system.
         """
 
-    def core(self) -> AnyRecipe:
-        """Return the recipe without what an image may lack."""
+    def without_optional(self) -> AnyRecipe:
+        """Return the recipe without its optional contents, which an image may lack."""
 
     def settings(self) -> dict[str, tuple[str, ...]]:
-        """Return by name what distinguishes the recipe from others for the same release."""
+        """Return the settings that distinguish this recipe from others of its release."""
 
 
-def digest(recipe: AnyRecipe, archive: bytes = b"") -> str:
-    """Return a short hash of all inputs of an image: the command, its hooks, Debian's lists.
+def recipe_digest(recipe: AnyRecipe, archive_state: bytes = b"") -> str:
+    """Return a short hash of an image's inputs: command, hooks and apt archive state.
 
-    Without an archive, what an image may lack does not count.
+    Without an archive state, the recipe's optional contents are left out of the hash.
     """
-    hashed = hashlib.sha256(archive)
-    if not archive:
-        recipe = recipe.core()
-    for word in recipe.command(Path("hooks"), Path("starters")):
-        hashed.update(word.encode() + b"\0")
+    hasher = hashlib.sha256(archive_state)
+    if not archive_state:
+        recipe = recipe.without_optional()
+    for argument in recipe.command(Path("hooks"), Path("starters")):
+        hasher.update(argument.encode() + b"\0")
     for path in sorted(recipe.hooks.glob("*.sh")):
-        hashed.update(path.read_bytes() + b"\0")
-    return hashed.hexdigest()[:16]
+        hasher.update(path.read_bytes() + b"\0")
+    return hasher.hexdigest()[:16]
 
 
-def existing(recipe: AnyRecipe, archive: Archive | None = None) -> Image | None:
-    """Return the newest image of a recipe; with an archive, only one made from that state of it."""
-    inputs = archive and digest(recipe, archive.state)
-    wanted = digest(recipe)
-    for image in images():
-        if image.manifest.recipe == wanted and inputs in (None, image.manifest.inputs):
+def find_stored_image(recipe: AnyRecipe, archive: AptArchive | None = None) -> Image | None:
+    """Return a recipe's newest stored image, built from the state of ``archive`` if given."""
+    inputs_hash = archive and recipe_digest(recipe, archive.state)
+    recipe_hash = recipe_digest(recipe)
+    for image in stored_images():
+        if image.manifest.recipe == recipe_hash and inputs_hash in (None, image.manifest.inputs):
             return image
     return None
 
 
-def ensure(recipe: AnyRecipe, progress: Progress) -> Image:
+def ensure_image(recipe: AnyRecipe, progress: Progress) -> Image:
     """Return the newest image of a recipe; build one if there is none."""
-    return existing(recipe) or build(
+    return find_stored_image(recipe) or build_image(
         recipe, read_archive(recipe.release), progress, up_to_date=False
     )
 
 
-def build(
-    recipe: AnyRecipe, archive: Archive, progress: Progress, *, up_to_date: bool = True
+def build_image(
+    recipe: AnyRecipe, archive: AptArchive, progress: Progress, *, up_to_date: bool = True
 ) -> Image:
-    """Build an image in the store, unless it is there; it replaces older ones of the same recipe.
+    """Return a recipe's stored image, or build one that replaces the recipe's older images.
 
-    The same recipe and archive give the same bytes, except for workers: their file system has the
-    time at which it was made.
+    The same recipe and archive give the same bytes, except for worker images, whose file system
+    records its creation time. With ``up_to_date``, a stored image is reused only if it was built
+    from this state of the archive.
 
-    :param up_to_date: accept only an image from this state of the archive.
     :raises B2ctError: a program or disk space is missing, or a package cannot be installed.
     """
-    with locked_images() as folder:
-        found = existing(recipe, archive if up_to_date else None)
-        if found is not None and is_sound(found):
-            return found
-        return _build(recipe, archive, folder, progress)
+    with locked_images() as store_dir:
+        stored_image = find_stored_image(recipe, archive if up_to_date else None)
+        if stored_image is not None and is_usable(stored_image):
+            return stored_image
+        return _build_into_store(recipe, archive, store_dir, progress)
 
 
-def is_sound(image: Image) -> bool:
-    """Return whether an image is as it was built, and not revoked."""
+def is_usable(image: Image) -> bool:
+    """Return whether an image still matches its checksums and is not revoked."""
     try:
         refuse_revoked(image)
         image.check()
@@ -127,48 +128,61 @@ def is_sound(image: Image) -> bool:
     return True
 
 
-def _build(recipe: AnyRecipe, archive: Archive, folder: Path, progress: Progress) -> Image:
-    demand_programs(recipe.programs)
-    demand_room(Path(tempfile.gettempdir()), _UNPACKED_ROOM, "TMPDIR")
-    demand_room(folder, recipe.room, "B2CT_BASE_DIR")
-    with tempfile.TemporaryDirectory(prefix=".making-", dir=folder) as temporary:
-        made = Path(temporary) / "image"
-        made.mkdir()
-        _bootstrap(recipe, archive, made, progress)
-        return store(made, _describe(recipe, archive, made))
+def _build_into_store(
+    recipe: AnyRecipe, archive: AptArchive, store_dir: Path, progress: Progress
+) -> Image:
+    """Check the prerequisites, build the image in a temporary folder, and store it."""
+    require_programs(recipe.programs)
+    require_free_space(Path(tempfile.gettempdir()), _UNPACKED_BYTES, "TMPDIR")
+    require_free_space(store_dir, recipe.required_bytes, "B2CT_BASE_DIR")
+    with tempfile.TemporaryDirectory(prefix=".making-", dir=store_dir) as temporary:
+        image_dir = Path(temporary) / "image"
+        image_dir.mkdir()
+        _bootstrap_recipe(recipe, archive, image_dir, progress)
+        return add_to_store(image_dir, _make_manifest(recipe, archive, image_dir))
 
 
-def _bootstrap(recipe: AnyRecipe, archive: Archive, made: Path, progress: Progress) -> None:
-    with workplace(recipe.hooks) as place:
-        facts = place / "facts"
-        facts.mkdir()
-        making = recipe.command(place / "hooks", facts)
-        # The last three arguments are the suite, the output and the package sources. The recipe has
-        # no such hook, because its hash stands for the contents of the image only.
-        making.insert(-3, f'--customize-hook=copy-out /var/lib/dpkg/status "{facts}"')
-        packing = recipe.packing(made)
-        bootstrap(recipe.release.title, making, packing, archive, place=place, progress=progress)
-        for path in (facts / "b2ct").iterdir():
-            shutil.copyfile(path, made / path.name)
-        write_report(facts / "status", recipe.release, made)
+def _bootstrap_recipe(
+    recipe: AnyRecipe, archive: AptArchive, image_dir: Path, progress: Progress
+) -> None:
+    """Run mmdebstrap and the packer; write the image's files and report to ``image_dir``."""
+    with build_directory(recipe.hooks) as build_dir:
+        facts_dir = build_dir / "facts"
+        facts_dir.mkdir()
+        mmdebstrap_argv = recipe.command(build_dir / "hooks", facts_dir)
+        # Insert before the last three arguments (suite, output, package sources). This hook is not
+        # part of the recipe, whose hash must cover only the contents of the image.
+        mmdebstrap_argv.insert(-3, f'--customize-hook=copy-out /var/lib/dpkg/status "{facts_dir}"')
+        pack_argv = recipe.pack_command(image_dir)
+        bootstrap(
+            recipe.release.title,
+            mmdebstrap_argv,
+            pack_argv,
+            archive,
+            build_dir=build_dir,
+            progress=progress,
+        )
+        for path in (facts_dir / "b2ct").iterdir():
+            shutil.copyfile(path, image_dir / path.name)
+        write_report(facts_dir / "status", recipe.release, image_dir)
 
 
-def _describe(recipe: AnyRecipe, archive: Archive, made: Path) -> Manifest:
-    """Return the manifest, and remove the files of facts that only it needs."""
-    listed = (made / "packages").read_text("utf-8").splitlines()
-    unpacked = int((made / "unpacked").read_text("ascii"))
+def _make_manifest(recipe: AnyRecipe, archive: AptArchive, image_dir: Path) -> Manifest:
+    """Return the image's manifest; consume its files ``packages`` and ``unpacked``."""
+    package_lines = (image_dir / "packages").read_text("utf-8").splitlines()
+    unpacked_bytes = int((image_dir / "unpacked").read_text("ascii"))
     for name in ("packages", "unpacked"):
-        (made / name).unlink()
-    files = {path.name: sha256_of(path) for path in sorted(made.iterdir())}
+        (image_dir / name).unlink()
+    checksums = {path.name: sha256_of(path) for path in sorted(image_dir.iterdir())}
     return Manifest(
         release=recipe.release.id.value,
-        recipe=digest(recipe),
-        inputs=digest(recipe, archive.state),
+        recipe=recipe_digest(recipe),
+        inputs=recipe_digest(recipe, archive.state),
         date=archive.date.strftime("%Y-%m-%dT%H:%M:%SZ"),
-        size=(made / main_file(files)).stat().st_size,
-        unpacked=unpacked,
-        files=files,
-        packages=dict(line.split(" ", 1) for line in listed),
+        size=(image_dir / main_file(checksums)).stat().st_size,
+        unpacked=unpacked_bytes,
+        files=checksums,
+        packages=dict(line.split(" ", 1) for line in package_lines),
         b2ct=__version__,
         kind=recipe.kind,
         settings=recipe.settings(),

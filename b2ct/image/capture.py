@@ -1,6 +1,6 @@
-"""Capture a system image of Enterprise Linux: a node installs its own packages anew, for the image.
+"""Capture an Enterprise Linux image: a node installs its packages again into a new system.
 
-``capture.sh`` does this on the node, and its beginning says why no file of the node is copied.
+``capture.sh`` does this on the node. Its header explains why no file of the node is copied.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from typing import IO, Final
 
 from b2ct import __version__
 from b2ct.errors import B2ctError
-from b2ct.image.store import ARCHIVE, Image, Manifest, images_folder, store
+from b2ct.image.store import TARBALL_FILE, Image, Manifest, add_to_store, images_folder
 from b2ct.model import Family, Release, ResolvedNode, Site
 from b2ct.node.ssh_errors import diagnose
 from b2ct.remote.connection import Connection, NodeBackend
@@ -30,28 +30,31 @@ from iso_builder.progress import Progress
 
 #: For this service all file systems of the node are read-only, /home and /root are empty, and there
 #: is no disk in /dev. At its end, also after an error, systemd removes its /var/tmp.
-_SERVICE: Final = (
+_SYSTEMD_RUN: Final = (
     *("systemd-run", "--quiet", "--wait", "--pipe", "--collect"),
     *("--property=ProtectSystem=strict", "--property=ProtectHome=yes"),
     *("--property=PrivateTmp=yes", "--property=PrivateDevices=yes"),
 )
 _SCRIPT: Final = Path(__file__).with_name("capture.sh")
 #: ssh notices within 45 seconds that the network is gone.
-_ALIVE: Final = ("-o", "ServerAliveInterval=15")
-#: dnf's line about a package that it installs; it ends with the number of the package and of all.
-_STEP: Final = re.compile(r"^  Installing +: .* (\d+)/(\d+) *$")
+_SSH_KEEPALIVE: Final = ("-o", "ServerAliveInterval=15")
+#: dnf's progress line for a package; it ends with "number/total".
+_DNF_PROGRESS_LINE: Final = re.compile(r"^  Installing +: .* (\d+)/(\d+) *$")
 #: The boot loaders for BIOS and UEFI: a node has only the one for its own firmware.
 BOOT_LOADERS: Final = (
     *("efibootmgr", "grub2-efi-x64", "grub2-pc", "grub2-tools", "grub2-tools-extra", "grubby"),
     "shim-x64",
 )
-_FAT_LIMIT: Final = 4 << 30
-_CHUNK: Final = 1 << 20
+_FAT_MAX_FILE_BYTES: Final = 4 << 30
+_CHUNK_BYTES: Final = 1 << 20
 
 
 @dataclass
-class _System:
-    """What ``capture.sh`` says of the new system. ``size`` and ``sha256`` are the archive's."""
+class _CaptureReport:
+    """What ``capture.sh`` reports about the new system.
+
+    ``size`` and ``sha256`` describe the archive.
+    """
 
     packages: dict[str, str] = field(default_factory=dict)
     left_out: list[str] = field(default_factory=list)
@@ -61,17 +64,17 @@ class _System:
 
 
 @dataclass(frozen=True)
-class Captured:
-    """A new image. ``left_out`` are the node's packages of other vendors, which it lacks."""
+class CapturedImage:
+    """A captured image, and the node's third-party packages that were ``left_out`` of it."""
 
     image: Image
     left_out: tuple[str, ...]
 
 
 def golden_node(site: Site, name: str) -> ResolvedNode:
-    """Return the node of this name.
+    """Return the named node, after checking that an image can be captured from it.
 
-    :raises B2ctError: it is unknown, or no image can be captured from its release.
+    :raises B2ctError: the node is unknown, or no image can be captured from its release.
     """
     (node,) = choose_nodes(site, [name])
     if node.release.family is Family.DEBIAN:
@@ -89,128 +92,134 @@ def golden_node(site: Site, name: str) -> ResolvedNode:
 
 def capture(
     site: Site, node: ResolvedNode, connection: Connection, sockets: Path, progress: Progress
-) -> Captured:
-    """Capture an image from a node into the store; it replaces the older one of the same node.
+) -> CapturedImage:
+    """Capture a node's image into the store, replacing the node's previous image.
 
     :param sockets: a folder for ssh.
     :raises B2ctError: the node does not answer, cannot install its packages again, or the
         connection is lost. The store is then as before.
     """
-    connection = replace(connection, options=(*connection.options, *_ALIVE))
+    connection = replace(connection, options=(*connection.options, *_SSH_KEEPALIVE))
     # systemd expands variables in the arguments of a service; "$$" is a plain "$".
     script = _SCRIPT.read_text("utf-8").replace("$", "$$")
     backend = NodeBackend(connection, sockets, timeout_s=0)
-    argv, typed = backend.call(
-        shlex.join([*_SERVICE, "/bin/sh", "-c", script, "capture.sh", *BOOT_LOADERS])
+    argv, stdin = backend.call(
+        shlex.join([*_SYSTEMD_RUN, "/bin/sh", "-c", script, "capture.sh", *BOOT_LOADERS])
     )
-    folder = images_folder()
-    with disk_errors(folder):
-        folder.mkdir(parents=True, exist_ok=True)
-        with tempfile.TemporaryDirectory(prefix=".making-", dir=folder) as temporary:
-            made = Path(temporary) / "image"
-            made.mkdir()
+    store_dir = images_folder()
+    with disk_errors(store_dir):
+        store_dir.mkdir(parents=True, exist_ok=True)
+        with tempfile.TemporaryDirectory(prefix=".making-", dir=store_dir) as temporary:
+            image_dir = Path(temporary) / "image"
+            image_dir.mkdir()
             with debug.timed("ssh", node.name, "capture.sh"):
-                system = _receive(node, argv, typed, made / ARCHIVE, progress)
-            origin = hashlib.sha256(f"{site.site.name} {node.name}".encode()).hexdigest()
+                report = _receive_archive(node, argv, stdin, image_dir / TARBALL_FILE, progress)
+            origin_hash = hashlib.sha256(f"{site.site.name} {node.name}".encode()).hexdigest()
             manifest = Manifest(
                 release=node.release.id.value,
-                recipe=origin[:16],
-                inputs=system.sha256[:16],
+                recipe=origin_hash[:16],
+                inputs=report.sha256[:16],
                 date=datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ"),
-                size=system.size,
-                unpacked=system.unpacked,
-                files={ARCHIVE: system.sha256},
-                packages=system.packages,
+                size=report.size,
+                unpacked=report.unpacked,
+                files={TARBALL_FILE: report.sha256},
+                packages=report.packages,
                 b2ct=__version__,
             )
-            with locked(folder / ".lock"):
-                return Captured(store(made, manifest), tuple(system.left_out))
+            with locked(store_dir / ".lock"):
+                return CapturedImage(add_to_store(image_dir, manifest), tuple(report.left_out))
 
 
-def _receive(
-    node: ResolvedNode, argv: list[str], typed: bytes | None, out: Path, progress: Progress
-) -> _System:
-    """Run the script on the node, and write the archive that it sends to a file."""
+def _receive_archive(
+    node: ResolvedNode, argv: list[str], stdin: bytes | None, archive_path: Path, progress: Progress
+) -> _CaptureReport:
+    """Run ``capture.sh`` on the node, save the archive that it sends, and return its report."""
     with (
-        tempfile.TemporaryFile() as errors,
+        tempfile.TemporaryFile() as stderr_file,
         subprocess.Popen(
-            tied(argv), stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=errors
-        ) as running,
+            tied(argv), stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=stderr_file
+        ) as ssh,
     ):
-        assert running.stdin and running.stdout
+        assert ssh.stdin and ssh.stdout
         try:
             with suppress(BrokenPipeError):
-                running.stdin.write(typed or b"")
-                running.stdin.close()
-            system = _read_lines(node, running.stdout, progress)
-            received = 0
+                ssh.stdin.write(stdin or b"")
+                ssh.stdin.close()
+            report = _read_report(node, ssh.stdout, progress)
+            received_bytes = 0
             digest = hashlib.sha256()
-            with out.open("wb") as file:
-                while chunk := running.stdout.read(_CHUNK):
+            with archive_path.open("wb") as file:
+                while chunk := ssh.stdout.read(_CHUNK_BYTES):
                     file.write(chunk)
                     digest.update(chunk)
-                    received += len(chunk)
-                    progress(f"copying the system of {node.name}", received, system.size)
+                    received_bytes += len(chunk)
+                    progress(f"copying the system of {node.name}", received_bytes, report.size)
         except BaseException:
-            running.terminate()
+            ssh.terminate()
             raise
-        system.sha256 = digest.hexdigest()
-        code = running.wait()
-        errors.seek(0)
-        lines = errors.read().decode("utf-8", "replace").splitlines()
-    if code or not system.size or received != system.size:
-        raise _failed(node, code, [line.strip() for line in lines if line.strip()])
-    return system
+        report.sha256 = digest.hexdigest()
+        exit_code = ssh.wait()
+        stderr_file.seek(0)
+        stderr_lines = stderr_file.read().decode("utf-8", "replace").splitlines()
+    if exit_code or not report.size or received_bytes != report.size:
+        raise _capture_error(
+            node, exit_code, [line.strip() for line in stderr_lines if line.strip()]
+        )
+    return report
 
 
-def _read_lines(node: ResolvedNode, stream: IO[bytes], progress: Progress) -> _System:
-    """Read the lines before the archive; among them are those of dnf."""
-    system = _System()
+def _read_report(node: ResolvedNode, stream: IO[bytes], progress: Progress) -> _CaptureReport:
+    """Parse the report lines that precede the archive, and show dnf's progress."""
+    report = _CaptureReport()
     for raw in stream:
         line = raw.decode("utf-8", "replace").rstrip("\n")
-        if step := _STEP.match(line):
+        if step := _DNF_PROGRESS_LINE.match(line):
             installed, total = int(step[1]), int(step[2])
             progress(f"installing the packages of {node.name} anew", installed, total)
         if not line.startswith("b2ct "):
             continue
-        _, kind, *words = line.split(" ")
+        _, kind, *fields = line.split(" ")
         if kind == "system":
-            _demand_release(node.name, node.release, *words)
+            _require_release(node.name, node.release, *fields)
         elif kind == "package":
-            system.packages[words[0]] = words[1]
+            report.packages[fields[0]] = fields[1]
         elif kind == "without":
-            system.left_out.append(words[0])
+            report.left_out.append(fields[0])
         elif kind == "unpacked":
-            system.unpacked = int(words[0])
+            report.unpacked = int(fields[0])
         elif kind == "archive":
-            system.size = int(words[0])
-            if system.size >= _FAT_LIMIT:
+            report.size = int(fields[0])
+            if report.size >= _FAT_MAX_FILE_BYTES:
                 raise B2ctError(
-                    f"the system of {node.name} has {system.size / 1e9:.1f} GB when packed, but a"
+                    f"the system of {node.name} has {report.size / 1e9:.1f} GB when packed, but a"
                     " file on a USB key must be smaller than 4 GiB",
                     "choose a node with fewer packages",
                 )
             break
-    return system
+    return report
 
 
-def _demand_release(name: str, release: Release, vendor: str, major: str) -> None:
+def _require_release(node_name: str, release: Release, vendor: str, major: str) -> None:
+    """Raise an error unless the node runs the distribution and version that site.yml says."""
     # CentOS Stream calls itself "centos".
     if not release.vendor.startswith(vendor) or str(release.major) != major:
         raise B2ctError(
-            f"{name} runs {vendor} {major}, but site.yml says {release.title}",
+            f"{node_name} runs {vendor} {major}, but site.yml says {release.title}",
             "correct the release of the node in site.yml, or choose another node",
         )
 
 
-def _failed(node: ResolvedNode, code: int, lines: list[str]) -> B2ctError:
-    if code == 255:  # ssh's own, see connection.py
-        errors = "\n".join(lines) or "the connection was lost"
+def _capture_error(node: ResolvedNode, exit_code: int, stderr_lines: list[str]) -> B2ctError:
+    """Return the error for a failed capture, from ssh's exit code and stderr."""
+    if exit_code == 255:  # ssh itself failed, see connection.py
+        errors = "\n".join(stderr_lines) or "the connection was lost"
         reason, remedy = diagnose(errors, f"ssh {node.address}")
         message = f"no image was captured from {node.name}: {reason}"
         return B2ctError(message, remedy or "try it again")
-    told = [line for line in lines if line.startswith(("b2ct: ", "Error: ", "sudo: "))]
-    reasons = told or lines[-3:] or ["the archive is incomplete"]
+    error_lines = [
+        line for line in stderr_lines if line.startswith(("b2ct: ", "Error: ", "sudo: "))
+    ]
+    reasons = error_lines or stderr_lines[-3:] or ["the archive is incomplete"]
     return B2ctError(
         "\n  ".join([f"no image was captured from {node.name}:", *reasons[:6]]),
         "if packages are not found, their versions are no longer on the mirror: update the node,"

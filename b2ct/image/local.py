@@ -1,7 +1,8 @@
 """The files on this workstation that a deployment copies to the nodes.
 
-The inventory plugin asks for them each time that Ansible starts, and few sites need more than the
-vendors' images: the modules for the others, which load those of the network, are imported on use.
+The inventory plugin asks for them each time Ansible starts. Few sites need more than the
+distributions' cloud images, so the modules for other images, which load the networking modules, are
+imported on use.
 """
 
 from __future__ import annotations
@@ -14,21 +15,24 @@ from b2ct.vendor.store import stored_image
 
 
 def local_files(site: Site) -> dict[str, LocalFile]:
-    """Return those of a site's files that are here, by ``cloud_image`` or role."""
-    named = {image.cloud_image for image in site.opennebula.images.values()}
-    files = {ident: _cloud_image(site, ident) for ident in sorted(filter(None, named))}
+    """Return the site's files that exist on this workstation, by ``cloud_image`` or role."""
+    image_ids = {image.cloud_image for image in site.opennebula.images.values()}
+    files = {
+        image_id: _local_cloud_image(site, image_id) for image_id in sorted(filter(None, image_ids))
+    }
     if site.rocci.enabled:
         from b2ct.image.rocci import rocci_system
 
-        if system := rocci_system():
+        if rocci_archive := rocci_system():
             # The file is named rocci-SHA256.tar.gz.
-            sha256 = system.name.partition(".")[0].rpartition("-")[2]
-            files[ROCCI_SYSTEM] = LocalFile(file=str(system), sha256=sha256)
+            sha256 = rocci_archive.name.partition(".")[0].rpartition("-")[2]
+            files[ROCCI_SYSTEM] = LocalFile(file=str(rocci_archive), sha256=sha256)
     return {name: file for name, file in files.items() if file}
 
 
-def _cloud_image(site: Site, ident: str) -> LocalFile | None:
-    if ident == WORKER_IMAGE:
+def _local_cloud_image(site: Site, image_id: str) -> LocalFile | None:
+    """Return the stored file of a worker, published or downloaded image; None if missing."""
+    if image_id == WORKER_IMAGE:
         from b2ct.image.workers.debian import worker_image
 
         try:
@@ -36,10 +40,10 @@ def _cloud_image(site: Site, ident: str) -> LocalFile | None:
         except B2ctError:
             return None
         return LocalFile(file=str(worker.system), sha256=worker.sha256)
-    if is_published(ident):
+    if is_published(image_id):
         from b2ct.image.revocations import published_image
 
-        image = published_image(ident)
+        image = published_image(image_id)
         return LocalFile(file=str(image.system), sha256=image.sha256) if image else None
-    record = stored_image(ident)
+    record = stored_image(image_id)
     return LocalFile(file=record.path, sha256=record.sha256) if record else None

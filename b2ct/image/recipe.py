@@ -10,15 +10,15 @@ from typing import ClassVar, Final
 from b2ct.errors import B2ctError
 from b2ct.image.bootstrap import mmdebstrap
 from b2ct.image.service_packages import service_packages
-from b2ct.image.store import SYSTEM, Kind
+from b2ct.image.store import SQUASHFS_FILE, Kind
 from b2ct.model import Family, Release, ReleaseId, ResolvedNode, Role, Site
 from b2ct.render.debian.facts import keyboard, language, packages
 from b2ct.render.quoting import shell_quote
 
-#: Programs and the packages that bring them.
+#: The programs that pack the image, and the Debian packages that provide them.
 PROGRAMS: Final = {"tar2sqfs": "squashfs-tools-ng"}
 #: What Debian's installer would add in its own steps: kernel, boot loaders, locales, disk tools.
-_SYSTEM = (
+_BASE_PACKAGES = (
     "busybox",
     "dosfstools",
     "efibootmgr",
@@ -32,9 +32,9 @@ _SYSTEM = (
     "shim-signed",
     "zstd",
 )
-#: What ``b2ct deploy`` would install on nearly every node. They are inactive until then.
-_DEPLOY = ("gpg", "unattended-upgrades")
-#: Microcode, and firmware for network cards and disk controllers of servers.
+#: Packages that ``b2ct deploy`` would install on nearly every node; inactive until then.
+_DEPLOY_PACKAGES = ("gpg", "unattended-upgrades")
+#: Microcode, and firmware for the NICs and disk controllers of servers.
 FIRMWARE = (
     "amd64-microcode",
     "firmware-bnx2",
@@ -42,13 +42,13 @@ FIRMWARE = (
     "firmware-qlogic",
     "intel-microcode",
 )
-#: The package with the firmware of Intel's server cards (ice), by major release.
-_INTEL = {12: "firmware-misc-nonfree", 13: "firmware-intel-misc"}
+#: The firmware package for Intel's server NICs (ice), by major release.
+_INTEL_NIC_FIRMWARE = {12: "firmware-misc-nonfree", 13: "firmware-intel-misc"}
 #: Only the images of sites with a software RAID have this package.
 RAID_PACKAGE: Final = "mdadm"
-#: One initrd starts every server, so it cannot list their arrays. It assembles those that were made
-#: with this mdadm.conf, and none of a SAN disk or of a virtual machine. Without any line ARRAY,
-#: Debian's hook would add the arrays of the machine that builds the image.
+#: All servers boot the same initrd, so it cannot list their arrays. It assembles only arrays
+#: created with this mdadm.conf, not those on a SAN disk or of a VM. Without an ARRAY line, Debian's
+#: hook would add the arrays of the workstation that builds the image.
 _MDADM_CONF = (
     "HOMEHOST b2ct",
     "AUTO homehost -all",
@@ -64,14 +64,14 @@ _MDADM_HOOK = (
 class Recipe:
     """The contents of a system image, except for the versions of the packages.
 
-    ``hypervisor`` are the packages whose services only hypervisors start. Those of ``services`` are
-    not installed: the image carries them for the nodes with a role, until ``b2ct deploy``.
+    ``hypervisor`` lists the packages whose services start only on hypervisors. The packages in
+    ``services`` are not installed: the image carries them, by node role, for ``b2ct deploy``.
     """
 
     kind: ClassVar[Kind] = Kind.SYSTEM
     hooks: ClassVar[Path] = Path(__file__).parent / "hooks"
     programs: ClassVar[dict[str, str]] = PROGRAMS
-    room: ClassVar[int] = 1 << 30
+    required_bytes: ClassVar[int] = 1 << 30
 
     release: Release
     locale: str
@@ -80,8 +80,8 @@ class Recipe:
     hypervisor: tuple[str, ...]
     services: tuple[tuple[Role, tuple[str, ...]], ...] = ()
 
-    def command(self, hooks: Path, facts: Path) -> list[str]:
-        """Return the command that makes the system; ``facts`` receives the folder ``b2ct``."""
+    def command(self, hooks: Path, facts_dir: Path) -> list[str]:
+        """Return mmdebstrap's command; it writes the folder ``b2ct`` into ``facts_dir``."""
         options = " ".join([self.locale, *map(shell_quote, self.keyboard), *self.hypervisor])
         services = " ".join(f"{role}={','.join(names)}" for role, names in self.services)
         return mmdebstrap(
@@ -92,21 +92,21 @@ class Recipe:
             *([_MDADM_HOOK] if RAID_PACKAGE in self.packages else []),
             f'--customize-hook=sh "{hooks}/archives.sh" "$1" {services}',
             f'--customize-hook=sh "{hooks}/finish.sh" "$1" {options}',
-            f'--customize-hook=copy-out /b2ct "{facts}"',
+            f'--customize-hook=copy-out /b2ct "{facts_dir}"',
             '--customize-hook=rm -r "$1/b2ct"',
         )
 
-    def packing(self, made: Path) -> list[str]:
+    def pack_command(self, image_dir: Path) -> list[str]:
         """Return the command that packs the system into the folder of the image."""
         argv = ["tar2sqfs", "--quiet", "--no-skip", "--compressor=zstd", "--comp-extra=level=12"]
-        return [*argv, f"--num-jobs={len(os.sched_getaffinity(0))}", str(made / SYSTEM)]
+        return [*argv, f"--num-jobs={len(os.sched_getaffinity(0))}", str(image_dir / SQUASHFS_FILE)]
 
-    def core(self) -> Recipe:
-        """Return the recipe without what an image may lack: the packages of services."""
+    def without_optional(self) -> Recipe:
+        """Return the recipe without the service packages, which an image may lack."""
         return replace(self, services=())
 
     def settings(self) -> dict[str, tuple[str, ...]]:
-        """Return by name what distinguishes the recipe from others for the same release."""
+        """Return the settings that distinguish this recipe from others of its release."""
         return {
             name: (value,) if isinstance(value, str) else tuple(filter(None, value))
             for name, value in vars(self).items()
@@ -114,34 +114,46 @@ class Recipe:
         }
 
 
-def differences(recipe: Recipe, image: dict[str, tuple[str, ...]]) -> tuple[str, ...]:
-    """Say how an image with other settings differs from the recipe."""
-    found = []
-    for name, wanted in recipe.settings().items():
-        others = image.get(name, ())
-        more = ", ".join(value for value in others if value not in wanted)
-        less = ", ".join(value for value in wanted if value not in others)
-        if more or less:
-            found.append(f"{name}: {more or 'nothing'} instead of {less or 'nothing'}")
-    return tuple(found)
+def settings_differences(
+    recipe: Recipe, image_settings: dict[str, tuple[str, ...]]
+) -> tuple[str, ...]:
+    """Return a line for each setting in which an image differs from the recipe."""
+    lines = []
+    for name, recipe_values in recipe.settings().items():
+        image_values = image_settings.get(name, ())
+        extra = ", ".join(value for value in image_values if value not in recipe_values)
+        missing = ", ".join(value for value in recipe_values if value not in image_values)
+        if extra or missing:
+            lines.append(f"{name}: {extra or 'nothing'} instead of {missing or 'nothing'}")
+    return tuple(lines)
 
 
-def recipes(site: Site, release: ReleaseId | None = None) -> tuple[Recipe, ...]:
+def site_recipes(site: Site, release: ReleaseId | None = None) -> tuple[Recipe, ...]:
     """Return the recipe of each release of Debian that the site uses, or of the named one."""
-    used = {node.release.id: node.release for node in site.resolved.values()}
-    if release is not None and release not in used:
+    releases_by_id = {node.release.id: node.release for node in site.resolved.values()}
+    if release is not None and release not in releases_by_id:
         raise B2ctError(
             f"no node of site {site.site.name} is installed with {release}",
-            f"it uses: {', '.join(used)}",
+            f"it uses: {', '.join(releases_by_id)}",
         )
-    chosen = [found for ident, found in used.items() if release in (None, ident)]
-    made = [found for found in chosen if found.family is Family.DEBIAN]
-    if not made:
+    chosen_releases = [
+        candidate
+        for release_id, candidate in releases_by_id.items()
+        if release in (None, release_id)
+    ]
+    debian_releases = [
+        candidate for candidate in chosen_releases if candidate.family is Family.DEBIAN
+    ]
+    if not debian_releases:
         raise B2ctError(
-            f"images of {chosen[0].title} are not built, but captured from an installed node",
+            f"images of {chosen_releases[0].title} are not built, but captured from an"
+            " installed node",
             "capture one: b2ct image capture SITE NODE",
         )
-    return tuple(recipe(site, found) for found in sorted(made, key=lambda found: found.major))
+    return tuple(
+        system_recipe(site, candidate)
+        for candidate in sorted(debian_releases, key=lambda candidate: candidate.major)
+    )
 
 
 def has_raid(node: ResolvedNode) -> bool:
@@ -149,27 +161,36 @@ def has_raid(node: ResolvedNode) -> bool:
     return any(group.raid is not None for group in node.groups)
 
 
-def recipe(site: Site, release: Release, *, services: bool = True) -> Recipe:
-    """Return the recipe for the site's nodes of a release of Debian.
+def system_recipe(site: Site, release: Release, *, services: bool = True) -> Recipe:
+    """Return the recipe for the site's nodes that run a given Debian release.
 
-    :param services: also find the packages of services, which takes longer than all the rest.
+    :param services: also find the service packages, which is the slowest step by far.
     """
     nodes = [node for node in site.resolved.values() if node.release.id is release.id]
-    common = packages(site, release, ())
-    hypervisors = any(Role.HYPERVISOR in node.roles for node in nodes)
+    common_packages = packages(site, release, ())
+    has_hypervisors = any(Role.HYPERVISOR in node.roles for node in nodes)
     # The installer's dialog for unknown servers also offers the hypervisor role.
-    roles = (Role.HYPERVISOR,) if hypervisors or site.install.ask else ()
-    wanted = packages(site, release, roles)
-    # In the images of all releases, because the initrd of the newest one starts a key.
-    debian = (node for node in site.resolved.values() if node.release.family is Family.DEBIAN)
-    raid = (RAID_PACKAGE,) if any(map(has_raid, debian)) else ()
+    roles = (Role.HYPERVISOR,) if has_hypervisors or site.install.ask else ()
+    packages_with_roles = packages(site, release, roles)
+    # Add mdadm for every release, because a USB key boots with the newest release's initrd.
+    debian_nodes = (node for node in site.resolved.values() if node.release.family is Family.DEBIAN)
+    raid_packages = (RAID_PACKAGE,) if any(map(has_raid, debian_nodes)) else ()
     return Recipe(
         release=release,
         locale=language(site),
         keyboard=keyboard(site),
         packages=tuple(
-            sorted({*common, *_SYSTEM, *_DEPLOY, *FIRMWARE, _INTEL[release.major], *raid})
+            sorted(
+                {
+                    *common_packages,
+                    *_BASE_PACKAGES,
+                    *_DEPLOY_PACKAGES,
+                    *FIRMWARE,
+                    _INTEL_NIC_FIRMWARE[release.major],
+                    *raid_packages,
+                }
+            )
         ),
-        hypervisor=tuple(name for name in wanted if name not in common),
+        hypervisor=tuple(name for name in packages_with_roles if name not in common_packages),
         services=tuple(service_packages(site, release).items()) if services else (),
     )

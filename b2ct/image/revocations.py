@@ -1,4 +1,4 @@
-"""What the publishers of system images have signed, as far as this machine has seen it."""
+"""The revocations and signing times of image publishers, as recorded on this workstation."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from typing import Any
 from pydantic import TypeAdapter, ValidationError
 
 from b2ct.errors import B2ctError
-from b2ct.image.store import Image, images, images_folder, locked_images
+from b2ct.image.store import Image, images_folder, locked_images, stored_images
 from b2ct.model import Site
 from b2ct.model.opennebula.cloud import is_published
 from iso_builder.atomic import write_atomically
@@ -18,8 +18,8 @@ from iso_builder.formats import refuse_newer
 
 
 @dataclass(frozen=True)
-class Publisher:
-    """What a publisher has signed.
+class PublisherState:
+    """What this workstation knows from a publisher's signed lists.
 
     ``signed_at`` is when the newest list was signed, ``read_at`` when a list was last read here.
     ``revoked`` maps the SHA256 of revoked images to the reason; an image stays revoked when the
@@ -29,82 +29,82 @@ class Publisher:
     signed_at: datetime
     revoked: dict[str, str] = field(default_factory=dict)
     read_at: datetime | None = None
-    #: In each entry, because b2ct 0.2.0 takes every key of the file for a publisher.
+    #: Stored per entry, because b2ct 0.2.0 treats every top-level key as a publisher.
     format: int = 1
 
 
-_PUBLISHERS: TypeAdapter[dict[str, Publisher]] = TypeAdapter(dict[str, Publisher])
+_PUBLISHERS: TypeAdapter[dict[str, PublisherState]] = TypeAdapter(dict[str, PublisherState])
 _ANY_FORMAT: TypeAdapter[dict[str, Any]] = TypeAdapter(dict[str, Any])
 
 
-def publishers() -> dict[str, Publisher]:
-    """Return all publishers of which a list was verified, by public key.
+def known_publishers() -> dict[str, PublisherState]:
+    """Return the state of each publisher whose list was ever verified, by public key.
 
-    :raises B2ctError: the file is damaged; without it, revoked images would be used again.
+    :raises B2ctError: the file is damaged; ignoring it would allow revoked images again.
     """
     try:
-        text = _file().read_bytes()
+        text = _publishers_file().read_bytes()
         for part in (text, *_ANY_FORMAT.validate_json(text).values()):
-            refuse_newer(part, _file(), B2ctError)
+            refuse_newer(part, _publishers_file(), B2ctError)
         return _PUBLISHERS.validate_json(text)
     except FileNotFoundError:
         return {}
     except (OSError, ValidationError) as error:
         reason = error.strerror if isinstance(error, OSError) else "it is damaged"
         raise B2ctError(
-            f"cannot read {_file()}, which lists the revoked images: {reason}",
+            f"cannot read {_publishers_file()}, which lists the revoked images: {reason}",
             "restore it; or remove it, and read each publisher's list again: b2ct image import",
         ) from error
 
 
-def remember(key: str, seen: Publisher) -> None:
-    """Add what a list of a publisher says to what is known of earlier ones."""
+def record_publisher(public_key: str, latest: PublisherState) -> None:
+    """Merge a publisher's latest signing time and revocations into the stored state."""
     with locked_images(".publishers.lock"):
-        known = publishers()
-        former = known.get(key, seen)
-        known[key] = replace(
-            seen,
-            signed_at=max(former.signed_at, seen.signed_at),
-            revoked=former.revoked | seen.revoked,
+        states = known_publishers()
+        previous = states.get(public_key, latest)
+        states[public_key] = replace(
+            latest,
+            signed_at=max(previous.signed_at, latest.signed_at),
+            revoked=previous.revoked | latest.revoked,
             read_at=datetime.now(UTC),
         )
-        write_atomically(_file(), _PUBLISHERS.dump_json(known, indent=1) + b"\n")
+        write_atomically(_publishers_file(), _PUBLISHERS.dump_json(states, indent=1) + b"\n")
 
 
 def revocations() -> dict[str, str]:
-    """Return the reason for each revoked image, by the SHA256 of its system."""
+    """Return the reason for each revoked image, by the SHA256 of its main file."""
     return {
         sha256: reason
-        for publisher in publishers().values()
+        for publisher in known_publishers().values()
         for sha256, reason in publisher.revoked.items()
     }
 
 
-def revocation(image: Image) -> str | None:
+def revocation_reason(image: Image) -> str | None:
     """Return why a publisher has revoked an image; None if it is not revoked."""
     return revocations().get(image.sha256)
 
 
 def published_names(site: Site) -> tuple[str, ...]:
-    """Return the published images of virtual machines that ``site.yml`` names."""
-    named = (image.cloud_image for image in site.opennebula.images.values())
-    return tuple(dict.fromkeys(name for name in named if name and is_published(name)))
+    """Return the names of the published VM images that ``site.yml`` uses."""
+    cloud_images = (image.cloud_image for image in site.opennebula.images.values())
+    return tuple(dict.fromkeys(name for name in cloud_images if name and is_published(name)))
 
 
 def published_image(name: str) -> Image | None:
-    """Return the image in the store that was published under a name; None if it is revoked."""
-    found = next((image for image in images() if image.manifest.name == name), None)
-    return found if found is not None and revocation(found) is None else None
+    """Return the stored image with this published name; None if it is missing or revoked."""
+    match = next((image for image in stored_images() if image.manifest.name == name), None)
+    return match if match is not None and revocation_reason(match) is None else None
 
 
 def refuse_revoked(image: Image) -> None:
     """Raise an error if an image is revoked."""
-    if reason := revocation(image):
+    if reason := revocation_reason(image):
         raise B2ctError(
             f"the system image {image.folder} was revoked: {reason}",
             "import a newer one (b2ct image import), or build one: b2ct image build SITE",
         )
 
 
-def _file() -> Path:
+def _publishers_file() -> Path:
     return images_folder() / "publishers.json"

@@ -10,19 +10,27 @@ from b2ct.render.role import role_value
 
 
 def service_packages(site: Site, release: Release) -> dict[Role, tuple[str, ...]]:
-    """Return the packages of Debian that the nodes of a release need, by the nodes' roles."""
-    known = inventory(site)
-    members = known.members()
+    """Return the Debian packages that the nodes of a release need, by node role."""
+    site_inventory = inventory(site)
+    hosts_by_group = site_inventory.members()
     nodes = {name: node for name, node in site.resolved.items() if node.release.id is release.id}
-    needed: dict[Role, set[str]] = {kind: set() for node in nodes.values() for kind in node.roles}
-    ansible_roles = (role for stage in STAGES for role in stage_roles(stage))
-    for role in ansible_roles:
-        common = {**role_variables(role.name, "defaults/main"), **known.site_variables}
-        group = role.pattern.removeprefix("all:&")
-        for names, condition in declared_packages(role.name, release.major):
-            for host in nodes.keys() & members[group]:
-                host_vars = {**common, **known.host_variables[host]}
+    packages_by_role: dict[Role, set[str]] = {
+        node_role: set() for node in nodes.values() for node_role in node.roles
+    }
+    ansible_roles = (ansible_role for stage in STAGES for ansible_role in stage_roles(stage))
+    for ansible_role in ansible_roles:
+        common_vars = {
+            **role_variables(ansible_role.name, "defaults/main"),
+            **site_inventory.site_variables,
+        }
+        group = ansible_role.pattern.removeprefix("all:&")
+        for package_names, condition in declared_packages(ansible_role.name, release.major):
+            for host in nodes.keys() & hosts_by_group[group]:
+                host_vars = {**common_vars, **site_inventory.host_variables[host]}
                 if role_value(f"{{{{ {condition} }}}}", host_vars):
-                    for kind in nodes[host].roles:
-                        needed[kind].update(names)
-    return {kind: tuple(sorted(needed[kind])) for kind in sorted(needed)}
+                    for node_role in nodes[host].roles:
+                        packages_by_role[node_role].update(package_names)
+    return {
+        node_role: tuple(sorted(packages_by_role[node_role]))
+        for node_role in sorted(packages_by_role)
+    }

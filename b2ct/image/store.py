@@ -18,31 +18,31 @@ from b2ct.vendor.store import Store, disk_errors, locked
 from iso_builder.formats import refuse_newer
 from iso_builder.progress import Progress, silent
 
-SYSTEM = "system.squashfs"
-#: The system of an image that was captured from a node.
-ARCHIVE = "system.tar.gz"
-#: The disk of virtual machines.
-DISK = "disk.qcow2"
-MANIFEST = "manifest.json"
+SQUASHFS_FILE = "system.squashfs"
+#: The main file of an image that was captured from a node.
+TARBALL_FILE = "system.tar.gz"
+#: The main file of a VM image.
+DISK_FILE = "disk.qcow2"
+MANIFEST_FILE = "manifest.json"
 
 
 class Kind(StrEnum):
     """What an image is for."""
 
     SYSTEM = "system"  #: servers are installed from it
-    WORKER = "worker"  #: virtual machines of the cloud start from it
-    CLOUD = "cloud"  #: the same, but somebody has prepared the disk without b2ct
+    WORKER = "worker"  #: the cloud's worker VMs boot from it
+    CLOUD = "cloud"  #: VMs boot from it too, but it was prepared without b2ct
 
 
 @dataclass(frozen=True)
 class Manifest:
-    """The contents of an image.
+    """The metadata of an image, as stored in manifest.json.
 
-    ``recipe`` is a hash of the recipe, ``inputs`` one of the recipe and of the state of Debian's
-    archive; those of a captured image stand for the node and for the system itself. ``date`` is
-    when the newest list of packages was signed, or when the image was captured. ``files`` maps
-    names of files to their SHA256. ``size`` and ``unpacked`` are the sizes of the packed system and
-    of the installed one, in bytes. ``settings`` are those of the recipe.
+    ``recipe`` is a hash of the recipe, and ``inputs`` a hash of the recipe and the state of
+    Debian's archive; for a captured image, they identify the node and the system itself. ``date``
+    is when the newest package list was signed, or when the image was captured. ``files`` maps file
+    names to their SHA256. ``size`` and ``unpacked`` are the packed and installed sizes in bytes.
+    ``settings`` are the recipe's settings.
 
     ``publisher`` and ``published`` say who has published the image and when, ``revoked`` why it
     must not be used any more. ``md5`` is that of a published disk, for OpenNebula's marketplaces.
@@ -67,25 +67,25 @@ class Manifest:
 
     @property
     def sha256(self) -> str:
-        """The SHA256 of the system itself, by which an image is known."""
+        """The SHA256 of the main file, which identifies the image."""
         return self.files[main_file(self.files)]
 
     @property
     def name(self) -> str:
-        """The name under which it is published."""
+        """The name under which the image is published: ``RELEASE-DATE-HASH``."""
         date = self.date[:10].replace("-", "")
         return f"{self.release}-{date}-{self.sha256[:12]}"
 
 
-MANIFESTS = TypeAdapter(Manifest)
+MANIFEST_ADAPTER = TypeAdapter(Manifest)
 
 
 def main_file(files: Collection[str]) -> str:
-    """Return the name of the file with the system itself; KeyError if there is none."""
-    for name in (SYSTEM, ARCHIVE, DISK):
+    """Return the name of an image's squashfs, tarball or disk; raise KeyError if it has none."""
+    for name in (SQUASHFS_FILE, TARBALL_FILE, DISK_FILE):
         if name in files:
             return name
-    raise KeyError(SYSTEM)
+    raise KeyError(SQUASHFS_FILE)
 
 
 def build_command(kind: Kind) -> str:
@@ -102,12 +102,12 @@ class Image:
 
     @property
     def system(self) -> Path:
-        """The system: a squashfs file, an archive if it was captured, or a disk of workers."""
+        """The main file: a squashfs, a tarball if the image was captured, or a VM disk."""
         return self.folder / main_file(self.manifest.files)
 
     @property
     def sha256(self) -> str:
-        """The SHA256 of the system."""
+        """The SHA256 of the main file."""
         return self.manifest.sha256
 
     def check(self, progress: Progress = silent) -> None:
@@ -118,7 +118,7 @@ class Image:
                 raise B2ctError(
                     f"{path} has changed since it was built",
                     "capture the image again: b2ct image capture SITE NODE"
-                    if ARCHIVE in self.manifest.files
+                    if TARBALL_FILE in self.manifest.files
                     else f"build the image again: {build_command(self.manifest.kind)}",
                 )
 
@@ -130,7 +130,7 @@ def images_folder() -> Path:
 
 @contextmanager
 def locked_images(lock: str = ".lock") -> Iterator[Path]:
-    """Make the folder of images, and lock it: another run may be making the same image."""
+    """Create, lock and yield the images folder; another run may be building the same image."""
     folder = images_folder()
     with disk_errors(folder):
         folder.mkdir(parents=True, exist_ok=True)
@@ -138,61 +138,62 @@ def locked_images(lock: str = ".lock") -> Iterator[Path]:
             yield folder
 
 
-def images() -> tuple[Image, ...]:
+def stored_images() -> tuple[Image, ...]:
     """Return all images with a readable manifest, the newest first."""
-    found = []
-    for path in images_folder().glob(f"*/{MANIFEST}"):
+    readable_images = []
+    for path in images_folder().glob(f"*/{MANIFEST_FILE}"):
         try:
             text = path.read_bytes()
             refuse_newer(text, path, B2ctError)
-            found.append(Image(path.parent, MANIFESTS.validate_json(text)))
+            readable_images.append(Image(path.parent, MANIFEST_ADAPTER.validate_json(text)))
         except (OSError, ValidationError):
             continue
-    return tuple(sorted(found, key=lambda image: image.manifest.date, reverse=True))
+    return tuple(sorted(readable_images, key=lambda image: image.manifest.date, reverse=True))
 
 
 def captured_images(release: Release) -> tuple[Image, ...]:
-    """Return the images that were captured from nodes with a release, the newest first."""
+    """Return the images captured from nodes that run a given release, newest first."""
     return tuple(
         image
-        for image in images()
-        if image.manifest.release == release.id and ARCHIVE in image.manifest.files
+        for image in stored_images()
+        if image.manifest.release == release.id and TARBALL_FILE in image.manifest.files
     )
 
 
 def manifest_text(manifest: Manifest) -> bytes:
-    """Return the content of a manifest's file."""
-    return MANIFESTS.dump_json(manifest, indent=1) + b"\n"
+    """Return a manifest serialised as JSON."""
+    return MANIFEST_ADAPTER.dump_json(manifest, indent=1) + b"\n"
 
 
 def write_manifest(folder: Path, manifest: Manifest) -> Image:
     """Write the manifest into the folder of an image."""
-    (folder / MANIFEST).write_bytes(manifest_text(manifest))
+    (folder / MANIFEST_FILE).write_bytes(manifest_text(manifest))
     return Image(folder, manifest)
 
 
-def store(made: Path, manifest: Manifest) -> Image:
-    """Move a finished folder into the store; it replaces the older images of the same recipe.
+def add_to_store(image_dir: Path, manifest: Manifest) -> Image:
+    """Move a finished image into the store, and remove older images of the same recipe.
 
-    Those that were stored by their names stay.
+    Images that were stored with :func:`store_by_name` are kept.
     """
-    final = _move(made, manifest, f"{manifest.release}-{manifest.inputs}")
-    for other in images():
-        kept = (final.folder, images_folder() / other.manifest.name)
-        if other.manifest.recipe == manifest.recipe and other.folder not in kept:
+    image = _move_into_store(image_dir, manifest, f"{manifest.release}-{manifest.inputs}")
+    for other in stored_images():
+        kept_folders = (image.folder, images_folder() / other.manifest.name)
+        if other.manifest.recipe == manifest.recipe and other.folder not in kept_folders:
             shutil.rmtree(other.folder)
-    return final
+    return image
 
 
-def store_by_name(made: Path, manifest: Manifest) -> Image:
-    """Move a finished folder into the store, for a site file that names the image."""
-    return _move(made, manifest, manifest.name)
+def store_by_name(image_dir: Path, manifest: Manifest) -> Image:
+    """Move a finished image into the store under its published name, which site.yml uses."""
+    return _move_into_store(image_dir, manifest, manifest.name)
 
 
-def _move(made: Path, manifest: Manifest, name: str) -> Image:
-    write_manifest(made, manifest)
-    final = images_folder() / name
-    if final.exists():
-        shutil.rmtree(final)
-    made.rename(final)
-    return Image(final, manifest)
+def _move_into_store(image_dir: Path, manifest: Manifest, name: str) -> Image:
+    """Write the manifest, and move the folder into the store as ``name``, replacing any other."""
+    write_manifest(image_dir, manifest)
+    destination = images_folder() / name
+    if destination.exists():
+        shutil.rmtree(destination)
+    image_dir.rename(destination)
+    return Image(destination, manifest)

@@ -13,16 +13,16 @@ from typing import Any, Final, TypedDict
 from b2ct.inventory import roles
 from b2ct.inventory.facts import host_facts, site_facts
 from b2ct.inventory.groups import Group, groups
-from b2ct.inventory.secrets import NeededSecret, needed_by_hosts
-from b2ct.inventory.shared import Store
+from b2ct.inventory.secrets import NeededSecret, secrets_needed_by
+from b2ct.inventory.shared import SharedValueStore
 from b2ct.model import Site
 from b2ct.model.service import Secret
 
 __all__ = ["Group", "Inventory", "NeededSecret", "Secret", "inventory", "needed_secrets"]
 
-#: The variable with the files of the workstation, if it has any.
+#: The variable that lists the workstation's local files; set only if there are any.
 LOCAL_FILES: Final = "__b2ct_local_files"
-#: Among them, the system of a role has the role's folder as its name.
+#: The key of the rOCCI archive among the local files: the folder of its role.
 ROCCI_SYSTEM: Final = "roles/rocci"
 
 
@@ -42,31 +42,31 @@ class Inventory:
     host_variables: Mapping[str, Mapping[str, Any]]
 
     def members(self) -> dict[str, tuple[str, ...]]:
-        """Return the hosts of each group, with those of its children."""
-        own = {group.name: group.hosts for group in self.groups}
+        """Return the hosts of each group, including those of its child groups."""
+        direct_hosts = {group.name: group.hosts for group in self.groups}
         members = {}
         for group in self.groups:
-            child_hosts = [host for child in group.children for host in own[child]]
+            child_hosts = [host for child in group.children for host in direct_hosts[child]]
             members[group.name] = (*group.hosts, *child_hosts)
         return members | {"all": tuple(self.host_variables), "ungrouped": ()}
 
-    def with_references(self) -> tuple[Inventory, Store]:
-        """Return the inventory with references in place of its long values, and these values."""
-        store = Store()
-        site_variables = store.refer(self.site_variables)
-        host_variables = store.refer(self.host_variables)
+    def with_references(self) -> tuple[Inventory, SharedValueStore]:
+        """Return a copy with long values replaced by references, and the store of values."""
+        store = SharedValueStore()
+        site_variables = store.with_references(self.site_variables)
+        host_variables = store.with_references(self.host_variables)
         return Inventory(self.groups, site_variables, host_variables), store
 
 
-def inventory(site: Site, local: Mapping[str, LocalFile] | None = None) -> Inventory:
+def inventory(site: Site, local_files: Mapping[str, LocalFile] | None = None) -> Inventory:
     """Return the inventory of a site, with the files that ``b2ct.image.local`` has found."""
     variables = {**site_facts(site), **roles.site_variables(site)}
-    if local:
-        variables[LOCAL_FILES] = local
+    if local_files:
+        variables[LOCAL_FILES] = local_files
         for image in variables.get("opennebula_objects_images", ()):
-            image.update(local.get(image.get("cloud_image"), {}))
-        if system := local.get(ROCCI_SYSTEM):
-            variables |= {"rocci_system": system["file"], "rocci_sha256": system["sha256"]}
+            image.update(local_files.get(image.get("cloud_image"), {}))
+        if rocci_file := local_files.get(ROCCI_SYSTEM):
+            variables |= {"rocci_system": rocci_file["file"], "rocci_sha256": rocci_file["sha256"]}
     return Inventory(
         groups=groups(site),
         site_variables=variables,
@@ -79,5 +79,7 @@ def inventory(site: Site, local: Mapping[str, LocalFile] | None = None) -> Inven
 
 def needed_secrets(site: Site) -> tuple[NeededSecret, ...]:
     """Return the secrets of vault.yml that the roles of a site need."""
-    found = inventory(site)
-    return needed_by_hosts([*found.host_variables.values(), found.site_variables])
+    site_inventory = inventory(site)
+    return secrets_needed_by(
+        [*site_inventory.host_variables.values(), site_inventory.site_variables]
+    )

@@ -6,14 +6,15 @@ from typing import Any, Final
 
 from b2ct.model import RELEASES, Disk, Link, ResolvedNode, Site
 
-#: Only this one has the library of dnf or apt. Ansible would prefer any newer Python that it finds.
-_PYTHON: Final = "/usr/bin/python3"
+#: Only this Python has the dnf or apt bindings. Ansible would prefer any newer Python that it
+#: finds.
+_SYSTEM_PYTHON: Final = "/usr/bin/python3"
 
 
 def site_facts(site: Site) -> dict[str, Any]:
     """Return the facts about the whole site: variables of the group ``all``."""
     general = site.site.model_dump(mode="json", exclude={"playbooks"})
-    service = site.service_network
+    service_network = site.service_network
     return {
         "b2ct_site": general["name"],
         "b2ct_domain": general["domain"],
@@ -24,7 +25,7 @@ def site_facts(site: Site) -> dict[str, Any]:
         "b2ct_dns_servers": general["dns"]["servers"],
         "b2ct_dns_search": list(site.site.search_domains),
         "b2ct_time_servers": general["time_servers"],
-        "b2ct_service_network": service,
+        "b2ct_service_network": service_network,
         "b2ct_networks": {
             name: network.model_dump(mode="json") for name, network in site.networks.items()
         },
@@ -42,9 +43,9 @@ def site_facts(site: Site) -> dict[str, Any]:
 
 
 def host_facts(node: ResolvedNode) -> dict[str, Any]:
-    """Return the facts about one node: variables of its host."""
+    """Return the facts about one node, as its Ansible host variables."""
     release = RELEASES[node.release.id]
-    default = node.default_link
+    default_link = node.default_link
     return {
         "ansible_host": node.address,
         "b2ct_fqdn": node.fqdn,
@@ -56,17 +57,17 @@ def host_facts(node: ResolvedNode) -> dict[str, Any]:
         "b2ct_nics": list(node.nics),
         "b2ct_macs": dict(node.macs),
         "b2ct_bonds": {name: bond.model_dump(mode="json") for name, bond in node.bonds.items()},
-        "b2ct_links": {link.network_name: _link(link) for link in node.links},
-        "b2ct_default_network": default.network_name if default else None,
-        "b2ct_disk": _disk(node.disk) if node.disk else None,
-        "b2ct_disks": {name: _disk(disk) for name, disk in node.disks.items()},
+        "b2ct_links": {link.network_name: _link_facts(link) for link in node.links},
+        "b2ct_default_network": default_link.network_name if default_link else None,
+        "b2ct_disk": _disk_facts(node.disk) if node.disk else None,
+        "b2ct_disks": {name: _disk_facts(disk) for name, disk in node.disks.items()},
         "b2ct_volumes": {
             name: volume.model_dump(mode="json", exclude={"keep", "disk", "options"})
             | volume.model_dump(mode="json", include={"disk", "options"}, exclude_defaults=True)
             for name, volume in node.volumes.items()
         },
         "b2ct_fence": fence_levels(node),
-    } | ({} if release.legacy else {"ansible_python_interpreter": release.python or _PYTHON})
+    } | ({} if release.legacy else {"ansible_python_interpreter": release.python or _SYSTEM_PYTHON})
 
 
 def fence_levels(node: ResolvedNode) -> list[dict[str, Any]]:
@@ -83,12 +84,12 @@ def fence_levels(node: ResolvedNode) -> list[dict[str, Any]]:
     ]
 
 
-def _disk(disk: Disk) -> dict[str, Any]:
-    unused = set() if disk.members else {"members"}
-    return disk.model_dump(mode="json", exclude_none=True, exclude=unused)
+def _disk_facts(disk: Disk) -> dict[str, Any]:
+    excluded_fields = set() if disk.members else {"members"}
+    return disk.model_dump(mode="json", exclude_none=True, exclude=excluded_fields)
 
 
-def _link(link: Link) -> dict[str, Any]:
+def _link_facts(link: Link) -> dict[str, Any]:
     return {
         "purpose": link.network.purpose.value,
         "device": link.device,
@@ -96,12 +97,12 @@ def _link(link: Link) -> dict[str, Any]:
         "bridge": link.bridge,
         "interface": link.interface,
         "mtu": link.network.mtu,
-        "ipv4": _side(link.ipv4, link.network.ipv4),
-        "ipv6": _side(link.ipv6, link.network.ipv6),
+        "ipv4": _ip_facts(link.ipv4, link.network.ipv4),
+        "ipv6": _ip_facts(link.ipv6, link.network.ipv6),
     }
 
 
-def _side(address: Any, network: Any) -> dict[str, Any] | None:  # noqa: ANN401 - of either version
+def _ip_facts(address: Any, network: Any) -> dict[str, Any] | None:  # noqa: ANN401 - of either version
     """Return ``method``, ``address``, ``prefix`` and ``gateway`` of one IP version."""
     if address is None:
         return None

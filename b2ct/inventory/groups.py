@@ -11,7 +11,7 @@ from typing import Final
 from b2ct.compat.old_names import Kind, plain_aliases
 from b2ct.derived.lvs_resolved import lvs_members
 from b2ct.derived.pair import resolve_ha_pair
-from b2ct.inventory.roles import PARTS
+from b2ct.inventory.roles import ROLE_SOURCES
 from b2ct.inventory.roles.batch import batch_members
 from b2ct.inventory.roles.cluster import cluster_members, sbd_members
 from b2ct.inventory.roles.mariadb import database_members
@@ -19,7 +19,7 @@ from b2ct.inventory.roles.storage_clients import ceph_members, nfs_members
 from b2ct.inventory.roles.vm_network import members as vm_network_members
 from b2ct.model import RELEASES, HaEngine, Role, Site
 
-#: Prefix of the groups of hardware: ``hardware_control`` must differ from the role ``control``.
+#: Prefix of the hardware groups: ``hardware_control`` must differ from the role ``control``.
 HARDWARE_PREFIX = "hardware_"
 
 
@@ -32,77 +32,81 @@ class Group:
     children: tuple[str, ...] = ()
 
 
-def _pair_members(engine: HaEngine, site: Site) -> tuple[str, ...]:
-    found = resolve_ha_pair(site)
-    if found is None or found.engine is not engine:
+def _ha_pair_members(engine: HaEngine, site: Site) -> tuple[str, ...]:
+    """Return the nodes of the site's HA pair if it uses ``engine``, else nothing."""
+    ha_pair = resolve_ha_pair(site)
+    if ha_pair is None or ha_pair.engine is not engine:
         return ()
-    return tuple(node.name for node in found.nodes)
+    return tuple(node.name for node in ha_pair.nodes)
 
 
-_SERVICES: Final = {part.group: part.group_members for part in PARTS if part.group}
-_ENGINES: Final = {
-    f"pair_{engine.value}": functools.partial(_pair_members, engine)
+_SERVICE_GROUPS: Final = {part.group: part.group_members for part in ROLE_SOURCES if part.group}
+_HA_ENGINE_GROUPS: Final = {
+    f"pair_{engine.value}": functools.partial(_ha_pair_members, engine)
     for engine in (HaEngine.HEARTBEAT, HaEngine.PACEMAKER)
 }
 #: The groups that every site has, even if empty: Ansible warns about plays for unknown groups.
-_MEMBERS: Final[Mapping[str, Callable[[Site], tuple[str, ...]]]] = {
+_MEMBERS_BY_GROUP: Final[Mapping[str, Callable[[Site], tuple[str, ...]]]] = {
     **{role.value: methodcaller("with_role", role) for role in Role},
     "database": database_members,
     "cvmfs": lambda site: site.with_role(*site.cvmfs.clients),
     "batch": batch_members,
-    **_ENGINES,
+    **_HA_ENGINE_GROUPS,
     "cluster": cluster_members,
     "sbd": sbd_members,
-    **_SERVICES,
+    **_SERVICE_GROUPS,
     "nfs_client": nfs_members,
     "ceph_client": ceph_members,
     "lvs": lvs_members,
     "vm_network": vm_network_members,
 }
 #: The groups that consist of other groups. Every site has them.
-_CHILDREN: Final[Mapping[str, tuple[str, ...]]] = {"ha": tuple(_ENGINES)}
-#: All possible names of groups, but for those of hardware: they have an underscore, which host
-#: names cannot have. ``all`` and ``ungrouped`` are Ansible's own.
+_CHILD_GROUPS: Final[Mapping[str, tuple[str, ...]]] = {"ha": tuple(_HA_ENGINE_GROUPS)}
+#: All possible group names except the hardware groups, whose underscore no host name can have.
+#: ``all`` and ``ungrouped`` are Ansible's own.
 GROUP_NAMES: Final = frozenset(
     {
         "all",
         "ungrouped",
-        *_MEMBERS,
-        *_CHILDREN,
+        *_MEMBERS_BY_GROUP,
+        *_CHILD_GROUPS,
         *(release.group for release in RELEASES.values()),
         *(release.family.value for release in RELEASES.values()),
     }
 )
 #: The groups of optional services. At a site without the service, a node may have such a name.
 #: Ansible takes a bare name for the host, so plays select these groups with ``all:&NAME``.
-OPTIONAL_GROUPS: Final = frozenset({"batch", "cluster", "ha", "lvs", "sbd", *_SERVICES})
+OPTIONAL_GROUPS: Final = frozenset({"batch", "cluster", "ha", "lvs", "sbd", *_SERVICE_GROUPS})
 
 
 def is_group(name: str, site: Site) -> bool:
     """Return whether a name is taken by a group, so that no node can have it."""
     if name not in OPTIONAL_GROUPS:
         return name in GROUP_NAMES
-    return any(_MEMBERS[group](site) for group in _CHILDREN.get(name, (name,)))
+    return any(_MEMBERS_BY_GROUP[group](site) for group in _CHILD_GROUPS.get(name, (name,)))
 
 
 def groups(site: Site) -> tuple[Group, ...]:
-    """Return one group of each role and service, one of each release that a node has (``el9``,
-    ``debian13``) below its family (``el``, ``debian``), and one of each hardware
-    (``hardware_<name>``).
+    """Return a site's groups: by role, by service, by release and by hardware.
 
-    ``database`` are the members of the database, a cluster's arbitrator among them, ``cvmfs`` are
-    the nodes that mount repositories. ``ha`` is the failover pair, in ``pair_heartbeat`` or in
-    ``pair_pacemaker``; ``cluster`` are the hypervisors that fence each other, ``sbd`` those that do
-    it through shared disks, ``san`` those that share disks, ``lvs`` directors and servers of
-    service addresses, ``vm_network`` the nodes that the network with ``nat`` connects. ``batch`` is
-    the node of the Slurm controller. ``nfs_client`` and ``ceph_client`` use storage servers.
+    A release in use (``el9``, ``debian13``) is a child of its family (``el``, ``debian``). Hardware
+    groups are named ``hardware_<name>``.
+
+    ``database`` holds the database members, including a cluster's arbitrator, and ``cvmfs`` the
+    nodes that mount repositories. ``ha`` is the HA pair, in ``pair_heartbeat`` or
+    ``pair_pacemaker``. ``cluster`` holds the hypervisors that fence each other, ``sbd`` those that
+    do so through SBD disks, and ``san`` those that share LUNs. ``lvs`` holds the directors and
+    servers of virtual IPs, and ``vm_network`` the nodes that the network with ``nat`` connects.
+    ``batch`` is the Slurm controller. ``nfs_client`` and ``ceph_client`` use storage servers.
     """
     # A group's old name is its sibling, not its child, so that the new name's group_vars win.
     old_names = plain_aliases(Kind.GROUP).items()
-    host_groups = [Group(name, members(site)) for name, members in _MEMBERS.items()]
-    aliases = [Group(old_name, _MEMBERS[new_name](site)) for old_name, new_name in old_names]
+    host_groups = [Group(name, members(site)) for name, members in _MEMBERS_BY_GROUP.items()]
+    aliases = [
+        Group(old_name, _MEMBERS_BY_GROUP[new_name](site)) for old_name, new_name in old_names
+    ]
     parent_groups = []
-    for parent, children in _CHILDREN.items():
+    for parent, children in _CHILD_GROUPS.items():
         child_aliases = [old_name for old_name, new_name in old_names if new_name in children]
         parent_groups.append(Group(parent, (), (*children, *child_aliases)))
     return (
@@ -115,17 +119,21 @@ def groups(site: Site) -> tuple[Group, ...]:
 
 
 def _release_groups(site: Site) -> tuple[Group, ...]:
+    """Return a group for each release in use, and a parent group for each OS family."""
     members: dict[str, list[str]] = {}
     families: dict[str, list[str]] = {}
     for name, node in site.resolved.items():
         release = node.release
         members.setdefault(release.group, []).append(name)
-        below = families.setdefault(release.family.value, [])
-        if release.group not in below:
-            below.append(release.group)
+        child_groups = families.setdefault(release.family.value, [])
+        if release.group not in child_groups:
+            child_groups.append(release.group)
     return (
         *(Group(name, tuple(hosts)) for name, hosts in sorted(members.items())),
-        *(Group(name, (), tuple(sorted(below))) for name, below in sorted(families.items())),
+        *(
+            Group(name, (), tuple(sorted(child_groups)))
+            for name, child_groups in sorted(families.items())
+        ),
     )
 
 

@@ -1,4 +1,4 @@
-"""The place where release 0.1.0 had these names. Nothing in b2ct uses this module."""
+"""Names kept importable from where release 0.1.0 had them. b2ct does not use this module."""
 
 from __future__ import annotations
 

@@ -12,28 +12,28 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from b2ct.documents.leaves import leaves
-from b2ct.inventory.shared import Shared
+from b2ct.inventory.shared import SharedValue
 from b2ct.model.networks.vpn import KEY
 from b2ct.model.service import Secret
 from b2ct.text.console import human_count
 from b2ct.text.suggest import quoted
 
-ROOT: Final = "vault_root_password"
-ADMINS: Final = "vault_admin_passwords"
-BOOTLOADER: Final = "vault_bootloader_password"
-BOARDS: Final = "vault_board_passwords"
-BACKUP: Final = "vault_backup_password"
-FENCES: Final = "vault_fence_passwords"
-VPN: Final = "vault_vpn_key"
-CLOUDS: Final = "vault_cloud_passwords"
+ROOT_PASSWORD: Final = "vault_root_password"
+ADMIN_PASSWORDS: Final = "vault_admin_passwords"
+BOOTLOADER_PASSWORD: Final = "vault_bootloader_password"
+BMC_PASSWORDS: Final = "vault_board_passwords"
+BACKUP_PASSWORD: Final = "vault_backup_password"
+FENCE_PASSWORDS: Final = "vault_fence_passwords"
+VPN_KEY: Final = "vault_vpn_key"
+CLOUD_PASSWORDS: Final = "vault_cloud_passwords"
 
 
 @dataclass(frozen=True)
 class SecretRule:
     """Rules for the text of a secret.
 
-    ``forbidden`` is a pattern that must not match; ``message`` and ``hint`` are for the case that
-    it does.
+    ``forbidden`` is a pattern that must not match; if it does, ``message`` and ``hint`` are
+    reported.
     """
 
     purpose: str
@@ -44,9 +44,9 @@ class SecretRule:
 
 
 SECRET_RULES: Final[Mapping[str, SecretRule]] = {
-    ROOT: SecretRule("root, for logins on the console", 8),
-    ADMINS: SecretRule("the admins, for the console and sudo", 8),
-    BOOTLOADER: SecretRule(
+    ROOT_PASSWORD: SecretRule("root, for logins on the console", 8),
+    ADMIN_PASSWORDS: SecretRule("the admins, for the console and sudo", 8),
+    BOOTLOADER_PASSWORD: SecretRule(
         "the boot menu, before an entry can be edited",
         8,
         r"[^ -~]",
@@ -72,19 +72,21 @@ SECRET_RULES: Final[Mapping[str, SecretRule]] = {
         "holds a blank or a letter beyond ASCII",
         "take what this prints: openssl rand -hex 20",
     ),
-    # The other cloud decides about their length.
-    CLOUDS: SecretRule("the site's account in another cloud"),
-    VPN: SecretRule(
+    # No minimum length: the remote cloud decides.
+    CLOUD_PASSWORDS: SecretRule("the site's account in another cloud"),
+    VPN_KEY: SecretRule(
         "the site-to-site VPN",
         1,
         rf"\A(?!{KEY}\Z)",
         "is not a WireGuard private key",
         "take what this prints: openssl rand -base64 32",
     ),
-    # The management boards and disk arrays have their own rules for the length.
-    FENCES: SecretRule("the BMCs that fence the nodes"),
-    BOARDS: SecretRule("the BMCs that install the nodes"),
-    BACKUP: SecretRule("the backups", 16, r"[\x00-\x1f]|\A\s|\s\Z", "begins or ends with a blank"),
+    # No minimum length: BMCs and disk arrays have their own rules.
+    FENCE_PASSWORDS: SecretRule("the BMCs that fence the nodes"),
+    BMC_PASSWORDS: SecretRule("the BMCs that install the nodes"),
+    BACKUP_PASSWORD: SecretRule(
+        "the backups", 16, r"[\x00-\x1f]|\A\s|\s\Z", "begins or ends with a blank"
+    ),
     "vault_mail_password": SecretRule("the mail server that gets the alerts"),
     "vault_ldap_password": SecretRule("the account that searches the directory"),
     "vault_san_chap_password": SecretRule("the portals of the SAN"),
@@ -119,12 +121,12 @@ _PLACEHOLDER: Final = re.compile(
 
 @dataclass(frozen=True)
 class SecretProblem:
-    """What is wrong with a secret. The texts never hold a part of the secret."""
+    """A problem with a secret. Its texts never contain any part of the secret."""
 
     path: tuple[str, ...]
     message: str
     hint: str
-    #: It works, but is easy to guess.
+    #: The secret works, but is easy to guess.
     weak: bool = False
 
 
@@ -133,7 +135,8 @@ class NeededSecret:
     """A secret of the vault that roles need.
 
     ``variables`` are the role variables that take it; ``group_vars`` may set them instead. If the
-    secret is a mapping, it must have the ``keys``. ``lines``: it may have several lines.
+    secret is a mapping, it must have the ``keys``. ``lines`` says whether it may span several
+    lines.
     """
 
     name: str
@@ -142,30 +145,32 @@ class NeededSecret:
     lines: bool = False
 
 
-def needed_by_hosts(hosts: Iterable[Mapping[str, Any]]) -> tuple[NeededSecret, ...]:
-    """Return the secrets that roles with the variables of these hosts need."""
-    found: dict[str, NeededSecret] = {}
-    for variable, value in (item for variables in hosts for item in variables.items()):
-        for leaf in leaves(value, skip=Shared):
+def secrets_needed_by(variable_sets: Iterable[Mapping[str, Any]]) -> tuple[NeededSecret, ...]:
+    """Return the vault secrets that the given sets of role variables require, merged by name."""
+    secrets_by_name: dict[str, NeededSecret] = {}
+    for variable, value in (item for variables in variable_sets for item in variables.items()):
+        for leaf in leaves(value, skip=SharedValue):
             if isinstance(leaf, Secret) and leaf.needed:
-                before = found.get(leaf.name, NeededSecret(leaf.name, (), (), lines=True))
-                own = (variable,) if leaf is value else ()
-                found[leaf.name] = NeededSecret(
-                    leaf.name,
-                    tuple(dict.fromkeys((*before.variables, *own))),
-                    tuple(dict.fromkeys((*before.keys, *leaf.keys))),
-                    before.lines and leaf.lines,
+                previous = secrets_by_name.get(
+                    leaf.name, NeededSecret(leaf.name, (), (), lines=True)
                 )
-    return tuple(found.values())
+                direct_variable = (variable,) if leaf is value else ()
+                secrets_by_name[leaf.name] = NeededSecret(
+                    leaf.name,
+                    tuple(dict.fromkeys((*previous.variables, *direct_variable))),
+                    tuple(dict.fromkeys((*previous.keys, *leaf.keys))),
+                    previous.lines and leaf.lines,
+                )
+    return tuple(secrets_by_name.values())
 
 
 def rule_for(name: str) -> SecretRule:
-    """Return the rules for a secret; the purpose of one without own rules is its name."""
+    """Return a secret's rules, or default rules with a purpose derived from its name."""
     purpose = name.removeprefix("vault_").removesuffix("_password").replace("_", " ")
     return SECRET_RULES.get(name, SecretRule(purpose))
 
 
-def check_needed(
+def check_required_secret(
     name: str,
     value: Any,  # noqa: ANN401 - raw YAML
     file: str,
@@ -173,7 +178,7 @@ def check_needed(
     *,
     lines: bool = False,
 ) -> Iterator[SecretProblem]:
-    """Check a secret that must be there.
+    """Yield the problems of a required secret, including its absence.
 
     :param file: the vault, for the hint.
     :param keys: the keys that a mapping of secrets must have.
@@ -182,25 +187,28 @@ def check_needed(
     if lines and isinstance(value, str) and value.strip():
         value = re.sub(r"[\t\n]", " ", value)
     if not keys:
-        yield from _check_needed((name,), value, file, is_password=not lines)
+        yield from _check_required_value((name,), value, file, is_password=not lines)
         return
-    given = value if isinstance(value, Mapping) else {}
+    mapping = value if isinstance(value, Mapping) else {}
     for key in keys:
-        yield from _check_needed((name, key), given.get(key), file)
+        yield from _check_required_value((name, key), mapping.get(key), file)
 
 
-def _check_needed(
+def _check_required_value(
     path: tuple[str, ...],
     value: Any,  # noqa: ANN401 - whatever the vault has
     file: str,
     *,
     is_password: bool = True,
 ) -> Iterator[SecretProblem]:
-    what = f"the password of {rule_for(path[0]).purpose}" if is_password else "site.yml names it"
+    """Yield a problem if a required vault value is missing or invalid."""
+    why_needed = (
+        f"the password of {rule_for(path[0]).purpose}" if is_password else "site.yml names it"
+    )
     if value is None or value in ("", {}):
         yield SecretProblem(
             path,
-            f"{'.'.join(path)} is missing: {what}",
+            f"{'.'.join(path)} is missing: {why_needed}",
             f"add it with: b2ct vault edit {quoted(file)}",
         )
     else:
@@ -211,7 +219,7 @@ def check_secret(path: tuple[str, ...], value: Any, file: str) -> Iterator[Secre
     """Check the value of a secret; report the first problem only."""
     rule = rule_for(path[0])
     name = ".".join(path)
-    change = f"with: b2ct vault edit {quoted(file)}"
+    edit_hint = f"with: b2ct vault edit {quoted(file)}"
     if isinstance(value, Mapping | list | tuple):
         yield SecretProblem(path, f"{name} must be one text", "give one password")
     elif value is None or value == "":
@@ -223,11 +231,11 @@ def check_secret(path: tuple[str, ...], value: Any, file: str) -> Iterator[Secre
     elif re.search(rule.forbidden, value):
         yield SecretProblem(path, f"{name} {rule.message}", rule.hint)
     elif len(value) < rule.min_length:
-        count = human_count(len(value), "character")
-        least = f"give one of {rule.min_length} or more"
-        message = f"{name} is too short: it has {count}"
-        yield SecretProblem(path, message, f"{least} {change}", weak=True)
+        length_text = human_count(len(value), "character")
+        length_hint = f"give one of {rule.min_length} or more"
+        message = f"{name} is too short: it has {length_text}"
+        yield SecretProblem(path, message, f"{length_hint} {edit_hint}", weak=True)
     elif rule.min_length > 1 and _PLACEHOLDER.fullmatch(value):
         yield SecretProblem(
-            path, f"{name} is a placeholder", f"give a real one {change}", weak=True
+            path, f"{name} is a placeholder", f"give a real one {edit_hint}", weak=True
         )

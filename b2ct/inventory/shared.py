@@ -1,8 +1,8 @@
-"""Values with an entry for each node that many hosts need: they are stored once.
+"""Store long values, which have an entry per node and many hosts need, only once.
 
-Ansible repeats even the variables of a group for each host, in ``ansible-inventory --list`` and
-whenever it expands them. So the hosts get only a reference to a long value: a template with the
-lookup ``b2ct.cloud.shared``. It cannot read another host's variables instead, because templates
+Ansible repeats even a group's variables for each host, in ``ansible-inventory --list`` and whenever
+it expands them. So the hosts get only a reference to a long value: a template with the lookup
+``b2ct.cloud.shared``. The template cannot read another host's variables instead, because templates
 that are reached through ``hostvars`` have no ``hostvars`` themselves.
 """
 
@@ -12,78 +12,81 @@ from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
 #: Values with at most this many entries stay in the variables of their hosts.
-SHORT: Final = 32
+MAX_INLINE_ENTRIES: Final = 32
 
 
-class Shared:
-    """A long value that holds no secret. It is ``whole`` but for the entries ``without``."""
+class SharedValue:
+    """A long value without secrets. It equals ``whole`` minus the entries in ``without``."""
 
     name: str
     whole: list[Any] | dict[str, Any]
     without: tuple[str, ...] = ()
 
 
-class _SharedList(list[Any], Shared):
+class _SharedList(list[Any], SharedValue):
     pass
 
 
-class _SharedMapping(dict[str, Any], Shared):
+class _SharedMapping(dict[str, Any], SharedValue):
     pass
 
 
 def shared_list(name: str, whole: list[Any], without: Iterable[str] = ()) -> list[Any]:
-    """Return a list that other hosts have too, without a host's own entries."""
-    found = _SharedList(whole)
-    found.name, found.whole, found.without = name, whole, tuple(without)
-    for own in found.without:
-        found.remove(own)
-    return found if len(whole) > SHORT else list(found)
+    """Return ``whole`` minus a host's own entries, marked as shared if the list is long."""
+    shared = _SharedList(whole)
+    shared.name, shared.whole, shared.without = name, whole, tuple(without)
+    for entry in shared.without:
+        shared.remove(entry)
+    return shared if len(whole) > MAX_INLINE_ENTRIES else list(shared)
 
 
 def shared_mapping(name: str, whole: dict[str, Any]) -> dict[str, Any]:
-    """Return a mapping that other hosts have too."""
-    found = _SharedMapping(whole)
-    found.name = name
-    found.whole = whole
-    return found if len(whole) > SHORT else whole
+    """Return a mapping that several hosts need, marked as shared if it is long."""
+    shared = _SharedMapping(whole)
+    shared.name = name
+    shared.whole = whole
+    return shared if len(whole) > MAX_INLINE_ENTRIES else whole
 
 
-class Store:
+class SharedValueStore:
     """The shared values of an inventory, and the references to them."""
 
     def __init__(self) -> None:
-        self._wholes: dict[str, list[Any]] = {}
+        self._variants_by_name: dict[str, list[Any]] = {}
         #: The value of each reference.
-        self.references: dict[str, Shared] = {}
+        self.references: dict[str, SharedValue] = {}
 
-    def refer(self, value: Any) -> Any:  # noqa: ANN401 - JSON's types
+    def with_references(self, value: Any) -> Any:  # noqa: ANN401 - JSON's types
         """Return a variable's value with a ``Reference`` in place of each shared part."""
-        if isinstance(value, Shared):
-            return self._reference(value)
+        if isinstance(value, SharedValue):
+            return self._register(value)
         if isinstance(value, Mapping):
-            return {key: self.refer(part) for key, part in value.items()}
+            return {key: self.with_references(child) for key, child in value.items()}
         if isinstance(value, list | tuple):
-            return [self.refer(part) for part in value]
+            return [self.with_references(child) for child in value]
         return value
 
     def value(self, name: str, variant: int = 0, without: Iterable[str] = ()) -> Any:  # noqa: ANN401
-        """Return the value for the arguments of a reference.
+        """Return the shared value that a reference's lookup arguments select.
 
         :raises LookupError: there is no such value.
         """
-        whole = self._wholes[name][variant]
-        own = tuple(without)
-        return [entry for entry in whole if entry not in own] if own else whole
+        whole = self._variants_by_name[name][variant]
+        excluded = tuple(without)
+        return [entry for entry in whole if entry not in excluded] if excluded else whole
 
-    def _reference(self, value: Shared) -> Reference:
-        variants = self._wholes.setdefault(value.name, [])
+    def _register(self, value: SharedValue) -> Reference:
+        """Store a shared value, and return the lookup template that stands for it."""
+        variants = self._variants_by_name.setdefault(value.name, [])
         if value.whole not in variants:
             variants.append(value.whole)
         options = {"variant": variants.index(value.whole), "without": list(value.without)}
-        more = "".join(f", {key}={given!r}" for key, given in options.items() if given)
-        text = f"{{{{ lookup('b2ct.cloud.shared', {value.name!r}, site={SITE_FILE}{more}) }}}}"
-        self.references[text] = value
-        return Reference(text)
+        extra_arguments = "".join(
+            f", {key}={option_value!r}" for key, option_value in options.items() if option_value
+        )
+        template = f"{{{{ lookup('b2ct.cloud.shared', {value.name!r}, site={SITE_FILE}{extra_arguments}) }}}}"
+        self.references[template] = value
+        return Reference(template)
 
 
 class Reference(str):
@@ -95,4 +98,4 @@ class Reference(str):
 #: The variable with the path of site.yml, for references.
 SITE_FILE: Final = "b2ct_site_file"
 #: The store of each site file that the inventory plugin has read. Ansible's workers inherit it.
-STORES: Final[dict[str, Store]] = {}
+STORES: Final[dict[str, SharedValueStore]] = {}

@@ -1,4 +1,4 @@
-"""Templates that other users than oneadmin start."""
+"""VM templates that users other than oneadmin instantiate."""
 
 from __future__ import annotations
 
@@ -11,27 +11,34 @@ from b2ct.model.opennebula.cloud import OWN_USERS, CloudTemplate
 
 
 def with_owners(site: Site, template: CloudTemplate) -> CloudTemplate:
-    """Return a template in which the site's images and networks have the names of their owners.
+    """Return a shared template with the owners of its images and networks filled in.
 
-    Otherwise OpenNebula looks for them among the objects of the user who starts the machine.
+    Otherwise OpenNebula looks for them among the objects of the user who starts the VM.
     """
     if not (template.mode or template.owner or template.group):
         return template
-    known: dict[str, Mapping[str, Any]] = {
+    objects_by_key: dict[str, Mapping[str, Any]] = {
         "IMAGE": site.opennebula.images,
         "NETWORK": virtual_networks(site),
     }
 
-    def named(part: Any, key: str) -> Any:  # noqa: ANN401 - one vector or a list, as in site.yml
-        if isinstance(part, list):
-            return [named(one, key) for one in part]
-        if not isinstance(part, dict) or part.keys() & {f"{key}_UNAME", f"{key}_UID", f"{key}_ID"}:
-            return part
-        found = known[key].get(str(part.get(key)))
-        return part | {f"{key}_UNAME": found.owner or OWN_USERS[0]} if found else part
+    def add_owner(vector: Any, key: str) -> Any:  # noqa: ANN401 - one vector or a list, as in site.yml
+        """Add ``<key>_UNAME`` to a vector, or a list of them, unless it has an owner or ID."""
+        if isinstance(vector, list):
+            return [add_owner(entry, key) for entry in vector]
+        if not isinstance(vector, dict) or vector.keys() & {
+            f"{key}_UNAME",
+            f"{key}_UID",
+            f"{key}_ID",
+        }:
+            return vector
+        site_object = objects_by_key[key].get(str(vector.get(key)))
+        return (
+            vector | {f"{key}_UNAME": site_object.owner or OWN_USERS[0]} if site_object else vector
+        )
 
     attributes = dict(template.attributes)
-    for name, key in (("DISK", "IMAGE"), ("NIC", "NETWORK"), ("NIC_ALIAS", "NETWORK")):
-        if name in attributes:
-            attributes[name] = named(attributes[name], key)
+    for vector_name, key in (("DISK", "IMAGE"), ("NIC", "NETWORK"), ("NIC_ALIAS", "NETWORK")):
+        if vector_name in attributes:
+            attributes[vector_name] = add_owner(attributes[vector_name], key)
     return template.model_copy(update={"attributes": attributes})

@@ -1,4 +1,4 @@
-"""Virtual networks and security groups, as the role ``opennebula_objects`` takes them."""
+"""Virtual networks and security groups, in the format of the role ``opennebula_objects``."""
 
 from __future__ import annotations
 
@@ -13,12 +13,12 @@ from b2ct.model import Network, Site
 from b2ct.model.opennebula.cloud import FILTERING, CloudNetwork, CloudRange, SecurityRule
 
 
-def group_rules(rules: Iterable[SecurityRule]) -> list[dict[str, Any]]:
-    """Return the rules of a security group under OpenNebula's names."""
-    names = {"direction": "rule_type", "ports": "range", "first": "ip"}
+def security_group_rules(rules: Iterable[SecurityRule]) -> list[dict[str, Any]]:
+    """Return a security group's rules, with the keys renamed to OpenNebula's."""
+    opennebula_keys = {"direction": "rule_type", "ports": "range", "first": "ip"}
     return [
         {
-            names.get(key, key): value
+            opennebula_keys.get(key, key): value
             for key, value in rule.model_dump(mode="json", exclude_none=True).items()
         }
         for rule in rules
@@ -26,76 +26,92 @@ def group_rules(rules: Iterable[SecurityRule]) -> list[dict[str, Any]]:
 
 
 def network_variable(site: Site, common: dict[str, Any], section: CloudNetwork) -> dict[str, Any]:
-    """Return a virtual network.
+    """Return a virtual network's entry for the role: bridge, attributes and address ranges.
 
-    :param common: what every object has: its name, owner and attributes.
+    :param common: the keys that every object has: name, owner and attributes.
     """
-    wired = resolve_wiring(site, common["name"], section)
-    own = {"vn_mad", "clusters", "security_groups"}
-    plain = common | section.model_dump(mode="json", exclude_none=True, include=own)
-    if wired.bridge is not None:
-        plain["bridge"] = wired.bridge
-    ranges = address_ranges(site, wired.name, section)
+    network_wiring = resolve_wiring(site, common["name"], section)
+    network_fields = {"vn_mad", "clusters", "security_groups"}
+    entry = common | section.model_dump(mode="json", exclude_none=True, include=network_fields)
+    if network_wiring.bridge is not None:
+        entry["bridge"] = network_wiring.bridge
+    ranges = address_ranges(site, network_wiring.name, section)
     attributes = {
-        **(_attributes(site, site.networks[wired.below]) if wired.below else {}),
-        **_tagging(wired),
-        **against_spoofing(section, ranges),
-        **plain.get("attributes", {}),
+        **(
+            _guest_attributes(site, site.networks[network_wiring.below])
+            if network_wiring.below
+            else {}
+        ),
+        **_tagging_attributes(network_wiring),
+        **anti_spoofing_attributes(section, ranges),
+        **entry.get("attributes", {}),
     }
-    if tag := sriov_vlan(site, wired):
-        attributes.setdefault("VLAN_ID", tag)
-    switches = {KEEP_BRIDGE: must_keep_bridge(site, wired), "validate_vlan_id": wired.is_tagged}
-    for switch, is_needed in switches.items():
-        if is_needed and switch not in parse_options(section.text("CONF")):
-            attributes["CONF"] = f"{attributes.get('CONF', '')},{switch}=true".lstrip(",")
-    if wired.automatic:
-        plain["reserved_ids"] = reserved_ids(site, wired)
-    plain["attributes"] = attributes
+    if vlan_id := sriov_vlan(site, network_wiring):
+        attributes.setdefault("VLAN_ID", vlan_id)
+    conf_options = {
+        KEEP_BRIDGE: must_keep_bridge(site, network_wiring),
+        "validate_vlan_id": network_wiring.is_tagged,
+    }
+    for option, is_needed in conf_options.items():
+        if is_needed and option not in parse_options(section.text("CONF")):
+            attributes["CONF"] = f"{attributes.get('CONF', '')},{option}=true".lstrip(",")
+    if network_wiring.automatic:
+        entry["reserved_ids"] = reserved_ids(site, network_wiring)
+    entry["attributes"] = attributes
     if ranges:
-        plain["ranges"] = [part.model_dump(mode="json", exclude_none=True) for part in ranges]
-    return plain
+        entry["ranges"] = [
+            address_range.model_dump(mode="json", exclude_none=True) for address_range in ranges
+        ]
+    return entry
 
 
-def _tagging(one: Wiring) -> dict[str, Any]:
-    """Return what the drivers 802.1Q and vxlan need."""
-    if not one.is_tagged:
+def _tagging_attributes(network_wiring: Wiring) -> dict[str, Any]:
+    """Return the attributes that the drivers 802.1Q and vxlan need."""
+    if not network_wiring.is_tagged:
         return {}
-    found = {
-        "PHYDEV": one.phydev,
-        "VLAN_ID": one.vlan_id,
-        "AUTOMATIC_VLAN_ID": "YES" if one.automatic else None,
-        "MTU": one.mtu,
-        "GUEST_MTU": one.mtu,
+    attributes = {
+        "PHYDEV": network_wiring.phydev,
+        "VLAN_ID": network_wiring.vlan_id,
+        "AUTOMATIC_VLAN_ID": "YES" if network_wiring.automatic else None,
+        "MTU": network_wiring.mtu,
+        "GUEST_MTU": network_wiring.mtu,
     }
-    return {key: value for key, value in found.items() if value is not None}
+    return {key: value for key, value in attributes.items() if value is not None}
 
 
-def against_spoofing(section: CloudNetwork, ranges: Sequence[CloudRange]) -> dict[str, str]:
-    """Let a machine send only from its own addresses, as far as OpenNebula knows them."""
+def anti_spoofing_attributes(section: CloudNetwork, ranges: Sequence[CloudRange]) -> dict[str, str]:
+    """Return the attributes that stop VMs from spoofing their MAC and static IP addresses."""
     if section.vn_mad not in FILTERING:
         return {}
-    found = {"FILTER_MAC_SPOOFING": "YES"}
-    # With the other types a machine gets addresses from DHCP or a router: all would be dropped.
-    if ranges and all(part.type in ("IP4", "IP6_STATIC", "IP4_6_STATIC") for part in ranges):
-        found["FILTER_IP_SPOOFING"] = "YES"
-    return found
+    attributes = {"FILTER_MAC_SPOOFING": "YES"}
+    # With other range types, a VM's address comes from DHCP or a router, so the filter would drop
+    # all of its packets.
+    if ranges and all(
+        address_range.type in ("IP4", "IP6_STATIC", "IP4_6_STATIC") for address_range in ranges
+    ):
+        attributes["FILTER_IP_SPOOFING"] = "YES"
+    return attributes
 
 
-def _attributes(site: Site, network: Network) -> dict[str, Any]:
-    """Return the attributes of a network that OpenNebula passes on to virtual machines."""
-    found: dict[str, Any] = {"GUEST_MTU": guest_mtu(site, network)}
-    servers = [str(one) for one in site.site.dns.servers if isinstance(one, IPv4Address)]
+def _guest_attributes(site: Site, network: Network) -> dict[str, Any]:
+    """Return the attributes of a network that OpenNebula passes on to VMs."""
+    attributes: dict[str, Any] = {"GUEST_MTU": guest_mtu(site, network)}
+    dns_servers = [
+        str(server) for server in site.site.dns.servers if isinstance(server, IPv4Address)
+    ]
     if network.ipv4 is not None:
-        found["NETWORK_ADDRESS"] = str(network.ipv4.subnet.network_address)
-        found["NETWORK_MASK"] = str(network.ipv4.subnet.netmask)
+        attributes["NETWORK_ADDRESS"] = str(network.ipv4.subnet.network_address)
+        attributes["NETWORK_MASK"] = str(network.ipv4.subnet.netmask)
         if network.ipv4.gateway is not None:
-            found["GATEWAY"] = str(network.ipv4.gateway)
+            attributes["GATEWAY"] = str(network.ipv4.gateway)
     else:
-        servers = [str(one) for one in site.site.dns.servers if isinstance(one, IPv6Address)]
+        dns_servers = [
+            str(server) for server in site.site.dns.servers if isinstance(server, IPv6Address)
+        ]
     if network.ipv6 is not None and network.ipv6.gateway is not None:
-        found["GATEWAY6"] = str(network.ipv6.gateway)
-    if servers:
-        found["DNS"] = " ".join(servers)
+        attributes["GATEWAY6"] = str(network.ipv6.gateway)
+    if dns_servers:
+        attributes["DNS"] = " ".join(dns_servers)
     # Grid jobs look for the cache under the short names grid-wpad and wpad.
-    found["SEARCH_DOMAIN"] = " ".join(site.site.search_domains)
-    return found
+    attributes["SEARCH_DOMAIN"] = " ".join(site.site.search_domains)
+    return attributes

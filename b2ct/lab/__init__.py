@@ -1,4 +1,4 @@
-"""A lab: the nodes of a site as virtual machines on this host, with their networks and disks.
+"""A lab: the nodes of a site as VMs on this host, with their networks and disks.
 
-A lab is made from a site.yml. Roles and checks reach its machines over ssh, like any other hosts.
+A lab is created from a site.yml. Roles and checks reach its VMs over ssh, like any other hosts.
 """

@@ -9,37 +9,46 @@ import time
 from pathlib import Path
 from typing import Final
 
-from b2ct.lab.image import Say
-from b2ct.lab.qemu import PROGRAM
+from b2ct.lab.image import MessageCallback
+from b2ct.lab.qemu import QEMU_PROGRAM
 from b2ct.system.process import tied
 
-_DEVICE: Final = Path("/dev/kvm")
+_KVM_DEVICE: Final = Path("/dev/kvm")
 #: Seconds to wait for the kernel's first line, which KVM prints within one second.
 _BOOT_LIMIT_S: Final = 8.0
-_FIRST_LINE: Final = b"Linux version"
+_KERNEL_BANNER: Final = b"Linux version"
 
 
-def accelerator(kernel: Path, say: Say) -> str:
+def choose_accelerator(kernel: Path, say: MessageCallback) -> str:
     """Return ``kvm`` if a kernel boots with it, else ``tcg``; ``B2CT_LAB_ACCEL`` overrides that."""
     override = os.environ.get("B2CT_LAB_ACCEL", "")
     if override in {"kvm", "tcg"}:
         return override
-    if os.access(_DEVICE, os.R_OK | os.W_OK) and _boots(kernel):
+    if os.access(_KVM_DEVICE, os.R_OK | os.W_OK) and _boots_with_kvm(kernel):
         return "kvm"
     say("KVM does not work here: the VMs are emulated, which is about ten times slower")
     return "tcg"
 
 
-def _boots(kernel: Path) -> bool:
+def _boots_with_kvm(kernel: Path) -> bool:
+    """Return whether a kernel prints its banner in time when QEMU boots it with KVM."""
     with tempfile.TemporaryDirectory(prefix="b2ct-kvm-") as folder:
-        console = Path(folder, "console")
-        child = subprocess.Popen(
+        console_log = Path(folder, "console")
+        qemu = subprocess.Popen(
             tied(
                 [
-                    *(PROGRAM, "-nodefaults", "-no-user-config", "-display", "none", "-m", "256"),
+                    *(
+                        QEMU_PROGRAM,
+                        "-nodefaults",
+                        "-no-user-config",
+                        "-display",
+                        "none",
+                        "-m",
+                        "256",
+                    ),
                     *("-machine", "q35", "-accel", "kvm", "-cpu", "host", "-no-reboot"),
                     *("-kernel", str(kernel), "-append", "console=ttyS0 panic=-1"),
-                    *("-serial", f"file:{console}"),
+                    *("-serial", f"file:{console_log}"),
                 ]
             ),
             stdin=subprocess.DEVNULL,
@@ -48,11 +57,11 @@ def _boots(kernel: Path) -> bool:
         )
         try:
             deadline = time.monotonic() + _BOOT_LIMIT_S
-            while child.poll() is None and time.monotonic() < deadline:
-                if console.exists() and _FIRST_LINE in console.read_bytes():
+            while qemu.poll() is None and time.monotonic() < deadline:
+                if console_log.exists() and _KERNEL_BANNER in console_log.read_bytes():
                     return True
                 time.sleep(0.1)
-            return console.exists() and _FIRST_LINE in console.read_bytes()
+            return console_log.exists() and _KERNEL_BANNER in console_log.read_bytes()
         finally:
-            child.kill()
-            child.wait()
+            qemu.kill()
+            qemu.wait()

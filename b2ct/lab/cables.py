@@ -10,41 +10,41 @@ from b2ct.lab.monitor import qmp
 from b2ct.lab.qemu import QMP
 from b2ct.lab.running import RunningGuest
 
-_FOLDER: Final = "pulled"
-#: Seconds until QEMU's monitor answers; the firmware uses the cards only later.
-_MONITOR_LIMIT_S: Final = 10.0
+_MARKER_FOLDER: Final = "pulled"
+#: Seconds to wait for QEMU's monitor, which answers before the firmware uses the NICs.
+_MONITOR_TIMEOUT_S: Final = 10.0
 
 
-def set_cable(guest: RunningGuest, card: str, *, up: bool) -> None:
-    """Pull or plug the cable of a card, and record it.
+def set_cable(guest: RunningGuest, nic: str, *, up: bool) -> None:
+    """Pull or plug a NIC's cable, and record the state in a marker file.
 
-    :raises B2ctError: the machine is off, or has no such card.
+    :raises B2ctError: the VM is off, or has no such NIC.
     """
-    qmp(guest.sockets / QMP, "set_link", name=card, up=up)
-    note = guest.folder / _FOLDER / card
+    qmp(guest.sockets / QMP, "set_link", name=nic, up=up)
+    marker = guest.folder / _MARKER_FOLDER / nic
     if up:
-        note.unlink(missing_ok=True)
+        marker.unlink(missing_ok=True)
     else:
-        note.parent.mkdir(exist_ok=True)
-        note.touch()
+        marker.parent.mkdir(exist_ok=True)
+        marker.touch()
 
 
-def pulled(guest: RunningGuest) -> tuple[str, ...]:
-    """Return the cards whose cables are pulled."""
-    folder = guest.folder / _FOLDER
+def pulled_nics(guest: RunningGuest) -> tuple[str, ...]:
+    """Return the names of the guest's NICs whose cables are pulled."""
+    folder = guest.folder / _MARKER_FOLDER
     return tuple(sorted(file.name for file in folder.iterdir())) if folder.is_dir() else ()
 
 
-def keep_pulled(guest: RunningGuest) -> None:
-    """Pull the cables again that were pulled before a machine was powered on.
+def restore_pulled_cables(guest: RunningGuest) -> None:
+    """After a power-on, pull the cables that were pulled before it.
 
-    :raises B2ctError: its monitor does not answer.
+    :raises B2ctError: the guest's QEMU monitor does not answer.
     """
-    deadline = time.monotonic() + _MONITOR_LIMIT_S
-    for card in pulled(guest):
+    deadline = time.monotonic() + _MONITOR_TIMEOUT_S
+    for nic in pulled_nics(guest):
         while True:
             try:
-                qmp(guest.sockets / QMP, "set_link", name=card, up=False)
+                qmp(guest.sockets / QMP, "set_link", name=nic, up=False)
                 break
             except B2ctError:
                 if time.monotonic() > deadline:

@@ -1,8 +1,8 @@
-"""The gateway of a rehearsal: QEMU's own network, with a filter before it.
+"""The gateway of a rehearsal: QEMU's user-mode network, behind a packet filter.
 
-QEMU's network accepts every connection that it sees, also those between two servers, and connects
-to the same address from this machine. There, it can be that of a real server. So the filter passes
-only packets that are sent to the gateway itself.
+QEMU's network accepts every connection that it sees, even one between two virtual servers, and
+connects to the same address from this host, where it may belong to a real server. So the filter
+passes only packets that are sent to the gateway itself.
 
 ``python -m b2ct.lab.gateway [--ipv6=ADDRESS,…] OWN SERVERS OWN HOST QEMU…`` runs it: each pair of
 Unix sockets is a cable, to the servers and to QEMU's network. The addresses are those for
@@ -22,26 +22,27 @@ from typing import Final
 from b2ct.lab.translate import Frames, Translator
 from b2ct.system.process import tied
 
-#: How the MAC addresses begin that QEMU's network has: with IPv4, and with IPv6.
-_GATEWAY_MACS: Final = (b"\x52\x55", b"\x52\x56")
-_LONGEST_FRAME: Final = 1 << 17
-_LOOK_EVERY_S: Final = 1.0
+#: The MAC address prefixes of QEMU's user-mode network, for IPv4 and for IPv6.
+_GATEWAY_MAC_PREFIXES: Final = (b"\x52\x55", b"\x52\x56")
+_MAX_FRAME_BYTES: Final = 1 << 17
+_POLL_INTERVAL_S: Final = 1.0
 
 
 def is_for_gateway(frame: bytes) -> bool:
-    """Return whether an Ethernet frame is sent to the gateway, or to everybody."""
-    return bool(frame[0] & 1) or frame[:2] in _GATEWAY_MACS
+    """Return whether an Ethernet frame is sent to the gateway, or is broadcast or multicast."""
+    return bool(frame[0] & 1) or frame[:2] in _GATEWAY_MAC_PREFIXES
 
 
-def _plug(own: str) -> socket.socket:
-    Path(own).unlink(missing_ok=True)  # a killed gateway leaves it
-    plugged = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
-    plugged.bind(own)
-    return plugged
+def _bind_socket(path: str) -> socket.socket:
+    """Return a Unix datagram socket bound to a path."""
+    Path(path).unlink(missing_ok=True)  # left behind by a killed gateway
+    bound = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
+    bound.bind(path)
+    return bound
 
 
-def passed(frame: bytes, translator: Translator | None, *, from_qemu: bool) -> Frames:
-    """Yield the frames to send for one that has arrived."""
+def forwarded_frames(frame: bytes, translator: Translator | None, *, from_qemu: bool) -> Frames:
+    """Filter and translate a received frame; yield (to_servers, frame) for each to send."""
     if not from_qemu and not (frame and is_for_gateway(frame)):
         return
     if translator is None:
@@ -50,24 +51,26 @@ def passed(frame: bytes, translator: Translator | None, *, from_qemu: bool) -> F
         yield from (translator.from_qemu if from_qemu else translator.from_servers)(frame)
 
 
-def main(*words: str) -> None:
-    """Run QEMU, and pass packets on until it ends."""
-    option, _, addresses = words[0].partition("=")
+def main(*argv: str) -> None:
+    """Run QEMU, and forward frames between it and the servers until it exits."""
+    option, _, addresses = argv[0].partition("=")
     translator = Translator(addresses.split(",")) if option == "--ipv6" else None
-    own_inner, servers, own_outer, host, *qemu = words[1:] if translator else words
-    inner = _plug(own_inner)
-    outer = _plug(own_outer)
-    running = subprocess.Popen(tied(qemu), stdin=subprocess.DEVNULL)
-    while running.poll() is None:
-        for ready in select.select([inner, outer], [], [], _LOOK_EVERY_S)[0]:
-            frame = ready.recv(_LONGEST_FRAME)
-            for to_servers, sent in passed(frame, translator, from_qemu=ready is outer):
-                # Before QEMU has opened its end, the cable leads nowhere.
+    inner_path, servers_path, outer_path, qemu_path, *qemu_argv = argv[1:] if translator else argv
+    inner = _bind_socket(inner_path)
+    outer = _bind_socket(outer_path)
+    qemu_process = subprocess.Popen(tied(qemu_argv), stdin=subprocess.DEVNULL)
+    while qemu_process.poll() is None:
+        for readable in select.select([inner, outer], [], [], _POLL_INTERVAL_S)[0]:
+            frame = readable.recv(_MAX_FRAME_BYTES)
+            for to_servers, outgoing in forwarded_frames(
+                frame, translator, from_qemu=readable is outer
+            ):
+                # Sending fails until QEMU has opened its end of the cable.
                 with contextlib.suppress(OSError):
                     if to_servers:
-                        inner.sendto(sent, servers)
+                        inner.sendto(outgoing, servers_path)
                     else:
-                        outer.sendto(sent, host)
+                        outer.sendto(outgoing, qemu_path)
 
 
 if __name__ == "__main__":

@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from b2ct.derived.interfaces import interfaces
 from b2ct.lab.networks import lab_networks
-from b2ct.lab.plan import OWN_DISK, Guest
+from b2ct.lab.plan import LOCAL_DISK_SERIAL, Guest
 from b2ct.lab.running import HOST
 from b2ct.model import Site
 from b2ct.model.paths import VOLUME_GROUP
@@ -24,7 +24,7 @@ POWER_FILE: Final = "/etc/b2ctlab/power.json"
 
 
 def power_settings(host: str, port: int, token: str) -> str:
-    """Return the text of :data:`POWER_FILE`."""
+    """Return the content of :data:`POWER_FILE`: how to reach the lab's power switch."""
     return json.dumps({"ip": host, "ipport": port, "password": token}) + "\n"
 
 
@@ -34,18 +34,18 @@ def identity(
     """Return the identity of a guest. It holds secrets: a host key and the power switch's token."""
     site = site.with_sections(networks=site.networks | lab_networks(site))
     node = site.resolved[guest.name]
-    macs = {card.name: card.mac for card in guest.cards}
+    macs = {nic.name: nic.mac for nic in guest.nics}
     system_files = (
         *network_files(interfaces(site, node)),
         hosts(site, node.name, node_addresses(node)),
     )
     files = [
-        *(_file(*link_file(card.name, card.mac), 0o644) for card in guest.cards),
-        *(_file(file.path, file.text(macs), int(file.mode, 8)) for file in system_files),
-        _unreachable_subnets(site),
-        _file(POWER_FILE, power_settings(HOST, power_port, token), 0o600),
-        _file("/etc/ssh/ssh_host_ed25519_key", host_key.private, 0o600),
-        _file("/etc/ssh/ssh_host_ed25519_key.pub", host_key.public, 0o644),
+        *(_file_entry(*link_file(nic.name, nic.mac), 0o644) for nic in guest.nics),
+        *(_file_entry(file.path, file.text(macs), int(file.mode, 8)) for file in system_files),
+        _unreachable_routes_file(site),
+        _file_entry(POWER_FILE, power_settings(HOST, power_port, token), 0o600),
+        _file_entry("/etc/ssh/ssh_host_ed25519_key", host_key.private, 0o600),
+        _file_entry("/etc/ssh/ssh_host_ed25519_key.pub", host_key.public, 0o644),
     ]
     return {
         "name": node.name,
@@ -60,29 +60,29 @@ def identity(
             for admin in site.site.admins
         ],
         "volume_group": next(map(node.group_of, guest.volumes), VOLUME_GROUP),
-        "volume_disk": OWN_DISK,
+        "volume_disk": LOCAL_DISK_SERIAL,
         "volumes": dict(guest.volumes),
     }
 
 
-def _file(path: str, content: str, mode: int) -> dict[str, Any]:
+def _file_entry(path: str, content: str, mode: int) -> dict[str, Any]:
     return {"path": path, "mode": mode, "content": content}
 
 
-def _unreachable_subnets(site: Site) -> dict[str, Any]:
-    """Return routes that keep the site's traffic off the card to the host, even without a cable."""
+def _unreachable_routes_file(site: Site) -> dict[str, Any]:
+    """Return routes that keep site traffic off the NIC to the host if a cable is pulled."""
     subnets = [
-        side.subnet
+        ip_config.subnet
         for network in site.networks.values()
-        for side in (network.ipv4, network.ipv6)
-        if side is not None
+        for ip_config in (network.ipv4, network.ipv6)
+        if ip_config is not None
     ]
-    route = "[Route]\nDestination={}\nType=unreachable\nTable=77\n"
-    text = "\n".join(route.format(subnet) for subnet in subnets)
-    return _file("/etc/systemd/network/10-b2ctlab.network.d/site.conf", text, 0o644)
+    route_template = "[Route]\nDestination={}\nType=unreachable\nTable=77\n"
+    text = "\n".join(route_template.format(subnet) for subnet in subnets)
+    return _file_entry("/etc/systemd/network/10-b2ctlab.network.d/site.conf", text, 0o644)
 
 
-def link_file(card: str, mac: str) -> tuple[str, str]:
-    """Return the path and text of the file that gives a card its name in site.yml."""
-    text = f"[Match]\nPermanentMACAddress={mac}\n\n[Link]\nName={card}\n"
-    return f"/etc/systemd/network/11-b2ctlab-{card}.link", text
+def link_file(nic: str, mac: str) -> tuple[str, str]:
+    """Return the path and text of the systemd .link file that names a NIC as in site.yml."""
+    text = f"[Match]\nPermanentMACAddress={mac}\n\n[Link]\nName={nic}\n"
+    return f"/etc/systemd/network/11-b2ctlab-{nic}.link", text

@@ -1,4 +1,4 @@
-"""Build the disk image of the guests from Debian packages; its folder has the hash of the recipe.
+"""Build the guests' disk image from Debian packages, in a folder named by the recipe's hash.
 
 ``guest_files/pack.sh`` writes the system into a file as ext4: without a loop device, a partition
 table or a mount. Kernel and initrd are beside it, for QEMU to load.
@@ -18,29 +18,29 @@ from b2ct.image.archive import read_archive
 from b2ct.image.bootstrap import (
     as_root,
     bootstrap,
-    demand_programs,
-    demand_room,
+    build_directory,
     mmdebstrap,
-    workplace,
+    require_free_space,
+    require_programs,
 )
 from b2ct.model import RELEASES, ReleaseId
 from b2ct.vendor.store import locked
 from iso_builder.progress import silent
 
 RELEASE: Final = RELEASES[ReleaseId.DEBIAN_12]
-RECIPE: Final = Path(__file__).parent / "guest_files"
-_SIZE: Final = "8G"
+GUEST_FILES: Final = Path(__file__).parent / "guest_files"
+_DISK_SIZE: Final = "8G"
 #: Disk space that the tree and the image need during the build, in bytes.
-_ROOM: Final = 4 << 30
-#: Programs and the packages that bring them.
+_BUILD_SPACE_BYTES: Final = 4 << 30
+#: The programs that the build needs, and the Debian packages that provide them.
 PROGRAMS: Final = {"mke2fs": "e2fsprogs"}
 
-Say = Callable[[str], None]
+MessageCallback = Callable[[str], None]
 
 
 @dataclass(frozen=True)
-class Image:
-    """A finished image."""
+class GuestImage:
+    """A finished disk image for guests, with its kernel and initrd."""
 
     folder: Path
 
@@ -51,34 +51,34 @@ class Image:
 
     @property
     def kernel(self) -> Path:
-        """The kernel."""
+        """The kernel, which QEMU loads directly."""
         return self.folder / "vmlinuz"
 
     @property
     def initrd(self) -> Path:
-        """Its initrd."""
+        """The kernel's initrd."""
         return self.folder / "initrd.img"
 
 
 @dataclass(frozen=True)
-class Golden:
-    """A saved machine."""
+class SavedVm:
+    """A booted and saved VM, from which guests resume."""
 
     folder: Path
 
     @property
     def root(self) -> Path:
-        """Its disk, a layer above the image's."""
+        """The saved VM's disk, a qcow2 overlay on the guest image."""
         return self.folder / "root.qcow2"
 
     @property
     def state(self) -> Path:
-        """Its memory and devices, compressed."""
+        """The saved VM's memory and device state, compressed."""
         return self.folder / "state.zst"
 
 
 def cache_folder() -> Path:
-    """Return the folder of images and saved machines: ``B2CT_LAB_CACHE``, else the user's cache."""
+    """Return the folder of images and saved VMs: ``B2CT_LAB_CACHE``, else the user's cache."""
     folder = os.environ.get("B2CT_LAB_CACHE")
     if folder:
         return Path(folder).absolute()
@@ -86,15 +86,15 @@ def cache_folder() -> Path:
 
 
 def packages() -> tuple[str, ...]:
-    """Return the packages of the image."""
-    lines = (RECIPE / "packages.txt").read_text(encoding="utf-8").splitlines()
+    """Return the Debian packages of the guest image, from packages.txt."""
+    lines = (GUEST_FILES / "packages.txt").read_text(encoding="utf-8").splitlines()
     return tuple(line for line in lines if line and not line.startswith("#"))
 
 
 def recipe_hash() -> str:
     """Return a hash of everything that defines an image, except for the package versions."""
-    digest = hashlib.sha256(f"{RELEASE.suite} {_SIZE}".encode())
-    for path in sorted(RECIPE.iterdir()):
+    digest = hashlib.sha256(f"{RELEASE.suite} {_DISK_SIZE}".encode())
+    for path in sorted(GUEST_FILES.iterdir()):
         content = path.read_bytes()
         digest.update(f"{path.name} {len(content)}\n".encode() + content)
     return digest.hexdigest()[:16]
@@ -105,39 +105,41 @@ def image_folder(cache: Path) -> Path:
     return cache / f"image-{recipe_hash()}"
 
 
-def ensure(cache: Path, say: Say) -> Image:
-    """Return the image; build it if it does not exist.
+def ensure_guest_image(cache: Path, say: MessageCallback) -> GuestImage:
+    """Return the guest image from the cache; build it if it does not exist.
 
-    :raises B2ctError: it cannot be built on this machine; the message says why.
+    :raises B2ctError: the image cannot be built on this host; the message says why.
     """
-    image = Image(image_folder(cache))
+    image = GuestImage(image_folder(cache))
     if image.folder.is_dir():
         return image
-    demand_programs(PROGRAMS)
+    require_programs(PROGRAMS)
     cache.mkdir(parents=True, exist_ok=True)
     with locked(cache / "image.lock"):
         if not image.folder.is_dir():
-            demand_room(cache, _ROOM, "B2CT_LAB_CACHE")
+            require_free_space(cache, _BUILD_SPACE_BYTES, "B2CT_LAB_CACHE")
             say("building the disk image from Debian packages (once; 2 to 6 minutes)")
             with tempfile.TemporaryDirectory(prefix="making-", dir=cache) as temporary:
-                result = Path(temporary) / "image"
-                result.mkdir(mode=0o755)
-                _build(result)
-                result.rename(image.folder)
+                image_dir = Path(temporary) / "image"
+                image_dir.mkdir(mode=0o755)
+                _build_image(image_dir)
+                image_dir.rename(image.folder)
     return image
 
 
 def pack_argv(folder: Path) -> list[str]:
-    """Return the command that writes a system, as a tar archive, into an image in a folder."""
-    return as_root(["sh", str(RECIPE / "pack.sh"), str(folder), _SIZE])
+    """Return the command that turns a system's tar archive into an image in ``folder``."""
+    return as_root(["sh", str(GUEST_FILES / "pack.sh"), str(folder), _DISK_SIZE])
 
 
-def _build(result: Path) -> None:
+def _build_image(image_dir: Path) -> None:
     archive = read_archive(RELEASE)
-    with workplace(RECIPE) as place:
+    with build_directory(GUEST_FILES) as build_dir:
         hooks = (
-            f'--essential-hook=sh "{place}/hooks/early.sh" "$1"',
-            f'--customize-hook=sh "{place}/hooks/setup.sh" "$1"',
+            f'--essential-hook=sh "{build_dir}/hooks/early.sh" "$1"',
+            f'--customize-hook=sh "{build_dir}/hooks/setup.sh" "$1"',
         )
         argv = mmdebstrap(RELEASE.suite, "apt", packages(), *hooks)
-        bootstrap("the lab", argv, pack_argv(result), archive, place=place, progress=silent)
+        bootstrap(
+            "the lab", argv, pack_argv(image_dir), archive, build_dir=build_dir, progress=silent
+        )

@@ -21,21 +21,21 @@ from b2ct.lab import inventory, running, supervisor
 from b2ct.lab.cables import set_cable
 from b2ct.lab.make import IDENTITY_FILE
 from b2ct.lab.monitor import qmp
-from b2ct.lab.port import ask
+from b2ct.lab.port import send_request
 from b2ct.lab.qemu import PORT, QMP
-from b2ct.lab.running import Running, RunningGuest
+from b2ct.lab.running import LabDescription, RunningGuest
 from b2ct.remote.sudo import sudo_reader, sudo_refusal
 from b2ct.system.process import Deadline, Process, tied
 from b2ct.text import debug
 from iso_builder import aliases
 from iso_builder.progress import Progress
 
-#: Time limit for a boot, without the time for which the machine waits for a processor.
+#: Time limit for a boot, not counting the time that the VM waits for a CPU.
 BOOT_LIMIT_S: Final = 900.0
-_TELL_LIMIT_S: Final = 300.0
-_KEEPER_LIMIT_S: Final = 60.0
-#: Options of a connection that many commands share, because a new one takes an emulated guest a
-#: second. A guest that hangs is noticed within a minute.
+_REQUEST_TIMEOUT_S: Final = 300.0
+_STARTUP_TIMEOUT_S: Final = 60.0
+#: Commands share one ssh connection, because a new one takes an emulated guest a second. A hung
+#: guest is noticed within a minute.
 _SSH_OPTIONS: Final = (
     *("-o", "BatchMode=yes", "-o", "ConnectTimeout=60", "-o", "LogLevel=ERROR"),
     *("-o", "ControlMaster=auto", "-o", "ControlPersist=600"),
@@ -43,16 +43,16 @@ _SSH_OPTIONS: Final = (
 )
 _SSH_FAILED: Final = 255
 _NO_SESSION: Final = "mux_client_request_session"
-#: A file in the folder of each guest that has its identity as a node of the site.
-_BECAME: Final = "became"
-#: The same for a server that has installed itself.
-INSTALLED: Final = "installed"
+#: A marker file in the folder of each guest that has received its identity as a node.
+_IDENTITY_APPLIED: Final = "became"
+#: A marker file in the folder of each rehearsal server that has installed itself.
+INSTALLED_MARKER: Final = "installed"
 
 
 class Lab:
-    """The lab in a folder."""
+    """Controls the lab in a folder: its supervisor, and its guests' power, cables and disks."""
 
-    def __init__(self, folder: Path, running: Running) -> None:
+    def __init__(self, folder: Path, running: LabDescription) -> None:
         self.folder = folder
         self.running = running
         #: For nodes on which a deployment has made sudo ask for a password.
@@ -61,93 +61,117 @@ class Lab:
     @classmethod
     def at(cls, folder: Path) -> Lab | None:
         """Return the lab of a folder, whether it runs or not; None if there is none."""
-        description = running.read(folder)
+        description = running.read_description(folder)
         return cls(folder, description) if description is not None else None
 
     # --- start and end ---------------------------------------------------------------------
 
     @property
-    def keeper(self) -> Process | None:
-        """The main process of the lab, if it runs."""
-        process = running.noted_process(self.folder / running.KEEPER_FILE)
+    def supervisor(self) -> Process | None:
+        """The lab's supervisor process, or None if it is not running."""
+        process = running.read_process_file(self.folder / running.SUPERVISOR_FILE)
         return process if process is not None and process.alive else None
 
-    def start_keeper(self, *, with_me: bool = False) -> None:
-        """Start the main process of the lab; all guests are still off.
+    def start_supervisor(self, *, end_with_caller: bool = False) -> None:
+        """Start the lab's supervisor and wait until it answers; all guests stay off.
 
-        :param with_me: end it with the calling thread.
+        :param end_with_caller: end the supervisor when the calling thread ends.
         """
         command = [sys.executable, "-m", supervisor.__name__, str(self.folder)]
-        with (self.folder / "keeper.err").open("wb") as errors:
+        with (self.folder / "keeper.err").open("wb") as error_log:
             child = subprocess.Popen(
-                tied(command) if with_me else command,
+                tied(command) if end_with_caller else command,
                 stdin=subprocess.DEVNULL,
-                stdout=errors,
-                stderr=errors,
+                stdout=error_log,
+                stderr=error_log,
                 start_new_session=True,
                 cwd="/",
             )
-        deadline = time.monotonic() + _KEEPER_LIMIT_S
+        deadline = time.monotonic() + _STARTUP_TIMEOUT_S
         while True:
             with contextlib.suppress(B2ctError):
-                self._keeper("monitor")
+                self._ask_supervisor("monitor")
                 return
             if child.poll() is not None or time.monotonic() > deadline:
                 errors_text = (self.folder / "keeper.err").read_text(errors="replace").strip()
-                last = errors_text.splitlines()[-1] if errors_text else "it gave no reason"
+                last_error = errors_text.splitlines()[-1] if errors_text else "it gave no reason"
                 raise B2ctError(
-                    f"the lab's keeper did not start: {last}",
+                    f"the lab's keeper did not start: {last_error}",
                     "if another program uses its port now: b2ct lab down, then b2ct lab up",
                 )
             time.sleep(0.1)
 
-    def begin(self, progress: Progress) -> tuple[str, ...]:
+    def start_guests(self, progress: Progress) -> tuple[str, ...]:
         """Start all guests that are off, and give each new guest its identity.
 
         :return: the nodes that were started.
         """
-        off = [one for one in self.running.guests if self.power(one.name, "status") == "off"]
+        powered_off = [
+            guest for guest in self.running.guests if self.power(guest.name, "status") == "off"
+        ]
         if self.running.gateway:
-            return self._begin_installed(off, progress)
-        new = [one for one in self.running.guests if not (one.folder / _BECAME).exists()]
-        for guest in off:
-            self._keeper("begin" if guest in new else "on", guest.name)
-        started = [guest for guest in self.running.guests if guest in off or guest in new]
+            return self._start_installed(powered_off, progress)
+        new_guests = [
+            guest
+            for guest in self.running.guests
+            if not (guest.folder / _IDENTITY_APPLIED).exists()
+        ]
+        for guest in powered_off:
+            self._ask_supervisor("begin" if guest in new_guests else "on", guest.name)
+        started = [
+            guest for guest in self.running.guests if guest in powered_off or guest in new_guests
+        ]
         if started:
-            self._each("booting", started, self.greet, progress)
-            self._each("becoming the nodes", new, self._become, progress)
-            self._each("waiting for ssh", started, self.await_ssh, progress)
-            self._each("opening the journals", new, self._open_journal, progress)
-        return tuple(guest.name for guest in off)
+            self._run_for_each("booting", started, self.await_boot, progress)
+            self._run_for_each("becoming the nodes", new_guests, self._apply_identity, progress)
+            self._run_for_each("waiting for ssh", started, self.await_ssh, progress)
+            self._run_for_each("opening the journals", new_guests, self._restart_journal, progress)
+        return tuple(guest.name for guest in powered_off)
 
-    def _begin_installed(self, off: list[RunningGuest], progress: Progress) -> tuple[str, ...]:
-        """Start servers that have installed themselves: the lab has no program in them."""
-        missing = [guest.name for guest in off if not (guest.folder / INSTALLED).exists()]
-        if missing:
+    def _start_installed(
+        self, powered_off: list[RunningGuest], progress: Progress
+    ) -> tuple[str, ...]:
+        """Start a rehearsal's installed servers and wait for ssh; they have no lab agent."""
+        not_installed = [
+            guest.name for guest in powered_off if not (guest.folder / INSTALLED_MARKER).exists()
+        ]
+        if not_installed:
             raise B2ctError(
-                f"{' and '.join(missing)} is not installed yet", "continue with: b2ct rehearse SITE"
+                f"{' and '.join(not_installed)} is not installed yet",
+                "continue with: b2ct rehearse SITE",
             )
-        for guest in off:
+        for guest in powered_off:
             self.power(guest.name, "on")
-        self._each("waiting for ssh", list(self.running.guests), self._await_installed, progress)
-        return tuple(guest.name for guest in off)
+        self._run_for_each(
+            "waiting for ssh", list(self.running.guests), self._await_installed, progress
+        )
+        return tuple(guest.name for guest in powered_off)
 
     def _await_installed(self, guest: RunningGuest) -> None:
-        """Wait until a server accepts ssh logins, with the host key that it has made itself."""
-        known = self.folder / inventory.KNOWN_HOSTS
-        lines = known.read_text().splitlines() if known.exists() else []
+        """Record the host key that a server generated, and wait until it accepts ssh logins."""
+        known_hosts = self.folder / inventory.KNOWN_HOSTS
+        lines = known_hosts.read_text().splitlines() if known_hosts.exists() else []
         if not any(line.startswith(f"{guest.name} ") for line in lines):
-            with known.open("a") as stream:
-                stream.write(f"{guest.name} {self._host_key(guest)}\n")
+            with known_hosts.open("a") as stream:
+                stream.write(f"{guest.name} {self._scan_host_key(guest)}\n")
         self.await_ssh(guest)
 
-    def _host_key(self, guest: RunningGuest) -> str:
-        """Return the ssh host key of a server. Its port on the loopback identifies it."""
-        scan = ["ssh-keyscan", "-T", "60", "-t", "ed25519", "-p", str(guest.ssh_port), "127.0.0.1"]
+    def _scan_host_key(self, guest: RunningGuest) -> str:
+        """Return a server's ssh host key, trusting whatever answers on its loopback port."""
+        keyscan_argv = [
+            "ssh-keyscan",
+            "-T",
+            "60",
+            "-t",
+            "ed25519",
+            "-p",
+            str(guest.ssh_port),
+            "127.0.0.1",
+        ]
         deadline = self.deadline(guest, BOOT_LIMIT_S)
         while not deadline.over:
-            done = subprocess.run(scan, capture_output=True, text=True, check=False)
-            for line in done.stdout.splitlines():
+            result = subprocess.run(keyscan_argv, capture_output=True, text=True, check=False)
+            for line in result.stdout.splitlines():
                 if not line.startswith("#"):
                     return line.partition(" ")[2]
             time.sleep(0.5)
@@ -156,33 +180,36 @@ class Lab:
             f"see its console: {guest.folder}/console.log",
         )
 
-    def _each(
+    def _run_for_each(
         self,
-        what: str,
+        label: str,
         guests: list[RunningGuest],
-        work: Callable[[RunningGuest], None],
+        action: Callable[[RunningGuest], None],
         progress: Progress,
     ) -> None:
+        """Run ``action`` for all guests in parallel, and report progress under ``label``."""
         if not guests:
             return
-        progress(what, 0, len(guests))
+        progress(label, 0, len(guests))
         with ThreadPoolExecutor(len(guests)) as pool:
-            for done, _ in enumerate(pool.map(work, guests), 1):
-                progress(what, done, len(guests))
+            for finished, _ in enumerate(pool.map(action, guests), 1):
+                progress(label, finished, len(guests))
 
-    def greet(self, guest: RunningGuest) -> None:
+    def await_boot(self, guest: RunningGuest) -> None:
         """Wait until a guest has booted."""
-        self._resumed(guest)
+        self._await_running(guest)
         deadline = self.deadline(guest, BOOT_LIMIT_S)
-        ask(guest.sockets / PORT, {"do": "hello"}, deadline, what=f"{guest.name} boots")
+        send_request(
+            guest.sockets / PORT, {"do": "hello"}, deadline, activity=f"{guest.name} boots"
+        )
 
     def deadline(self, guest: RunningGuest, limit_s: float) -> Deadline:
-        """Return a time limit for a guest, which a busy host makes longer."""
+        """Return a deadline for a guest that is extended while its QEMU waits for a CPU."""
         return Deadline(limit_s, lambda: self.process(guest.name))
 
-    def _resumed(self, guest: RunningGuest) -> None:
-        """Wait for QEMU's monitor, and continue a machine that was saved."""
-        deadline = time.monotonic() + _KEEPER_LIMIT_S
+    def _await_running(self, guest: RunningGuest) -> None:
+        """Wait until QEMU reports the guest as running; unpause it if it was a saved VM."""
+        deadline = time.monotonic() + _STARTUP_TIMEOUT_S
         while True:
             try:
                 state = qmp(guest.sockets / QMP, "query-status")["status"]
@@ -199,32 +226,38 @@ class Lab:
                 raise B2ctError(f"{guest.name} does not start: it is {state}")
             time.sleep(0.1)
 
-    def _become(self, guest: RunningGuest) -> None:
+    def _apply_identity(self, guest: RunningGuest) -> None:
+        """Send a guest its node identity, a random seed and the time; mark it as done."""
         identity = json.loads((guest.folder / IDENTITY_FILE).read_text())
         identity["seed"] = secrets.token_hex(64)
         identity["clock"] = time.time()
         request = {"do": "become", "identity": identity}
-        what = f"{guest.name} becomes a node of the lab"
-        ask(guest.sockets / PORT, request, self.deadline(guest, _TELL_LIMIT_S), what=what)
-        (guest.folder / _BECAME).touch()
+        activity = f"{guest.name} becomes a node of the lab"
+        send_request(
+            guest.sockets / PORT,
+            request,
+            self.deadline(guest, _REQUEST_TIMEOUT_S),
+            activity=activity,
+        )
+        (guest.folder / _IDENTITY_APPLIED).touch()
 
-    def _open_journal(self, guest: RunningGuest) -> None:
-        """Start a new journal on a new node: the old one belongs to the machine that was saved."""
-        done = self.run(guest.name, "systemctl restart systemd-journald")
-        if done.returncode != 0:
-            raise B2ctError(f"{guest.name}: its journal cannot be opened: {done.stderr.strip()}")
+    def _restart_journal(self, guest: RunningGuest) -> None:
+        """Restart journald on a new node: the open journal belongs to the saved VM."""
+        result = self.run(guest.name, "systemctl restart systemd-journald")
+        if result.returncode != 0:
+            raise B2ctError(f"{guest.name}: its journal cannot be opened: {result.stderr.strip()}")
 
     def await_ssh(self, guest: RunningGuest, limit_s: float = BOOT_LIMIT_S) -> None:
         """Wait until a guest accepts ssh logins."""
         deadline = self.deadline(guest, limit_s)
         while True:
             try:
-                done = self.run(guest.name, "true", limit_s=min(limit_s, _TELL_LIMIT_S))
-                reason = done.stderr.strip()
+                result = self.run(guest.name, "true", limit_s=min(limit_s, _REQUEST_TIMEOUT_S))
+                reason = result.stderr.strip()
             except B2ctError as error:
                 reason = error.message
             else:
-                if done.returncode == 0:
+                if result.returncode == 0:
                     return
             if refusal := sudo_refusal(reason):
                 hint = "use -K with b2ct rehearse; b2ct lab needs base_sudo_nopasswd: true"
@@ -235,18 +268,18 @@ class Lab:
 
     def down(self) -> None:
         """End every process of the lab, and delete its files."""
-        main_process = self.keeper
-        if main_process is not None:
+        supervisor_process = self.supervisor
+        if supervisor_process is not None:
             with contextlib.suppress(B2ctError):
-                self._keeper("end")
+                self._ask_supervisor("end")
             deadline = time.monotonic() + 20
-            while main_process.alive and time.monotonic() < deadline:
+            while supervisor_process.alive and time.monotonic() < deadline:
                 time.sleep(0.05)
-            main_process.kill()
+            supervisor_process.kill()
         for guest in self.running.guests:
-            left = running.noted_process(guest.folder / supervisor.PROCESS_FILE)
-            if left is not None:
-                left.kill()
+            leftover_qemu = running.read_process_file(guest.folder / supervisor.PROCESS_FILE)
+            if leftover_qemu is not None:
+                leftover_qemu.kill()
         shutil.rmtree(self.running.sockets, ignore_errors=True)
         shutil.rmtree(self.folder, ignore_errors=True)
 
@@ -255,21 +288,21 @@ class Lab:
     def power(self, name: str, action: str) -> str:
         """Switch a guest ``on``, ``off`` (at once) or ``reboot`` it; or return its ``status``.
 
-        ``begin`` is its first start; see :mod:`b2ct.lab.keeper`.
+        ``start_guests`` is its first start; see :mod:`b2ct.lab.keeper`.
         """
         self.running.guest(name)
-        return self._keeper(action, name)
+        return self._ask_supervisor(action, name)
 
     def pull(self, name: str, card: str) -> None:
-        """Pull the cable of a network card; it stays pulled when the guest is powered on again."""
-        self._link(name, card, up=False)
+        """Pull the cable of a NIC; it stays pulled when the guest is powered on again."""
+        self._set_link(name, card, up=False)
 
     def plug(self, name: str, card: str) -> None:
-        """Plug in the cable of a network card again."""
-        self._link(name, card, up=True)
+        """Plug the cable of a NIC back in."""
+        self._set_link(name, card, up=True)
 
-    def _link(self, name: str, card: str, *, up: bool) -> None:
-        set_cable(self.running.guest(name), card, up=up)
+    def _set_link(self, name: str, nic: str, *, up: bool) -> None:
+        set_cable(self.running.guest(name), nic, up=up)
 
     def freeze(self, name: str) -> None:
         """Stop a guest's processors: its power is on, but it does nothing."""
@@ -284,26 +317,27 @@ class Lab:
 
         To break a single path of a LUN is like pulling one cable of the SAN.
         """
-        bad = {
+        failing_node = {
             "driver": "blkdebug",
             "node-name": f"{disk}-bad",
             "image": f"{disk}-file",
             "inject-error": [
-                {"event": "none", "iotype": kind, "errno": 5, "once": False, "immediately": True}
+                {"event": "none", "iotype": io_type, "errno": 5, "once": False, "immediately": True}
                 # Not "flush": QEMU must flush the disk before it can be repaired again.
-                for kind in ("read", "write", "discard", "write-zeroes")
+                for io_type in ("read", "write", "discard", "write-zeroes")
             ],
         }
-        self.monitor(name, "blockdev-add", **bad)
-        self._reopen(name, disk, f"{disk}-bad")
+        self.monitor(name, "blockdev-add", **failing_node)
+        self._set_backing_node(name, disk, f"{disk}-bad")
 
     def mend_disk(self, name: str, disk: str) -> None:
-        """Let a broken disk work again."""
-        self._reopen(name, disk, f"{disk}-file")
+        """Repair a disk that :meth:`break_disk` has broken."""
+        self._set_backing_node(name, disk, f"{disk}-file")
         self.monitor(name, "blockdev-del", **{"node-name": f"{disk}-bad"})
 
-    def _reopen(self, name: str, disk: str, below: str) -> None:
-        option = {"driver": "raw", "node-name": disk, "file": below}
+    def _set_backing_node(self, name: str, disk: str, block_node: str) -> None:
+        """Reopen a guest's disk on top of another QEMU block node."""
+        option = {"driver": "raw", "node-name": disk, "file": block_node}
         self.monitor(name, "blockdev-reopen", options=[option])
 
     def monitor(self, name: str, command: str, **arguments: Any) -> Any:  # noqa: ANN401 - JSON
@@ -313,10 +347,10 @@ class Lab:
     def process(self, name: str) -> Process | None:
         """Return the process of a guest's QEMU, if it runs."""
         file = self.running.guest(name).folder / supervisor.PROCESS_FILE
-        process = running.noted_process(file)
+        process = running.read_process_file(file)
         return process if process is not None and process.alive else None
 
-    # --- ssh, and requests to the keeper -----------------------------------------------------
+    # --- ssh, and requests to the supervisor -------------------------------------------------
 
     def ssh_argv(self, name: str, user: str | None = None) -> list[str]:
         """Return the ssh command for a node; a remote command may be appended."""
@@ -340,7 +374,7 @@ class Lab:
         try:
             for _ in range(2):
                 with debug.timed("ssh", name, command) as call:
-                    done = subprocess.run(
+                    result = subprocess.run(
                         [*argv, "--", shlex.join(script)],
                         input=stdin,
                         stdin=subprocess.DEVNULL if stdin is None else None,
@@ -349,29 +383,29 @@ class Lab:
                         timeout=limit_s,
                         check=False,
                     )
-                    call.outcome = f"exit code {done.returncode}"
+                    call.outcome = f"exit code {result.returncode}"
                 # Try again if the shared connection has just ended: the command did not run.
-                if done.returncode != _SSH_FAILED or _NO_SESSION not in done.stderr:
+                if result.returncode != _SSH_FAILED or _NO_SESSION not in result.stderr:
                     break
-            return done
+            return result
         except subprocess.TimeoutExpired:
             raise B2ctError(f"{name}: still running after {limit_s:.0f} s: {command}") from None
 
-    def _keeper(self, action: str, name: str = "") -> str:
-        """Send a request to the lab's keeper, and return its answer."""
+    def _ask_supervisor(self, action: str, name: str = "") -> str:
+        """Send a request to the lab's supervisor, and return its reply."""
         try:
-            with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as link:
-                link.settimeout(60)
-                link.connect(str(self.running.sockets / running.CONTROL))
-                link.sendall(f"{action} {name}\n".encode())
-                with link.makefile("r", encoding="utf-8") as stream:
-                    verdict, _, answer = stream.readline().strip().partition(" ")
+            with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as connection:
+                connection.settimeout(60)
+                connection.connect(str(self.running.sockets / running.CONTROL_SOCKET))
+                connection.sendall(f"{action} {name}\n".encode())
+                with connection.makefile("r", encoding="utf-8") as stream:
+                    status, _, answer = stream.readline().strip().partition(" ")
         except OSError as error:
             raise B2ctError(
                 f"the lab {self.running.name} does not run ({error.strerror or error})",
                 "start it with: b2ct lab up SITE",
             ) from error
-        if verdict != "OK":
+        if status != "OK":
             raise B2ctError(answer or "the lab's keeper gave no answer")
         return answer
 

@@ -15,23 +15,23 @@ from pathlib import Path
 from typing import Final
 
 from b2ct.errors import B2ctError
-from b2ct.image.bootstrap import demand_room
+from b2ct.image.bootstrap import require_free_space
 from b2ct.lab import inventory, running
 from b2ct.lab.identity import identity
-from b2ct.lab.image import Golden, Image
-from b2ct.lab.plan import Guest, Plan, SharedDisk
-from b2ct.lab.qemu import OVMF_VARIABLES, PROGRAM, GuestResources, Wire, argv
-from b2ct.lab.running import Running, RunningGuest
+from b2ct.lab.image import GuestImage, SavedVm
+from b2ct.lab.plan import Guest, LabPlan, SharedDisk
+from b2ct.lab.qemu import OVMF_VARIABLES, QEMU_PROGRAM, GuestResources, Wire, guest_argv
+from b2ct.lab.running import LabDescription, RunningGuest
 from b2ct.model import Site
 from b2ct.system.ssh_keys import new_key, write_private
 from b2ct.system.workstation import is_debian, socket_place
 
 IDENTITY_FILE: Final = "identity.json"
-LUNS: Final = "luns"
-#: Free disk space for each guest, in bytes: its disks and logs grow by as much in a normal run.
-_ROOM_A_GUEST: Final = 1 << 30
-_PROGRAMS: Final = {
-    PROGRAM: "qemu-system-x86",
+LUNS_FOLDER: Final = "luns"
+#: Free disk space needed per guest: its disks and logs grow by this much in a normal run.
+_BYTES_PER_GUEST: Final = 1 << 30
+_PACKAGE_BY_PROGRAM: Final = {
+    QEMU_PROGRAM: "qemu-system-x86",
     "qemu-img": "qemu-utils",
     "setpriv": "util-linux",
     "ssh": "openssh-client",
@@ -40,8 +40,8 @@ _PROGRAMS: Final = {
 
 
 def require_programs() -> None:
-    """Raise an error if a program is missing."""
-    for program, package in _PROGRAMS.items():
+    """Raise an error if a program that a lab needs is not installed."""
+    for program, package in _PACKAGE_BY_PROGRAM.items():
         if shutil.which(program) is None:
             raise B2ctError(
                 f"{program} is not installed; a lab needs it",
@@ -50,7 +50,7 @@ def require_programs() -> None:
 
 
 def require_uefi() -> None:
-    """Raise an error if UEFI for virtual machines is missing."""
+    """Raise an error if OVMF, the UEFI firmware for VMs, is not installed."""
     if not OVMF_VARIABLES.exists():
         raise B2ctError(
             "lab.yml wants servers with UEFI, which is not installed for VMs",
@@ -58,13 +58,14 @@ def require_uefi() -> None:
         )
 
 
-def require_memory(plan: Plan) -> None:
+def require_memory(plan: LabPlan) -> None:
     """Raise an error if the host has too little free memory for the guests."""
-    needed = sum(guest.memory_mib + 128 for guest in plan.guests)
-    free = free_memory_mib()
-    if free < needed:
+    needed_mib = sum(guest.memory_mib + 128 for guest in plan.guests)
+    free_mib = free_memory_mib()
+    if free_mib < needed_mib:
         raise B2ctError(
-            f"{len(plan.guests)} nodes need {needed} MiB of memory, and {free} MiB are free",
+            f"{len(plan.guests)} nodes need {needed_mib} MiB of memory, and {free_mib}"
+            " MiB are free",
             "use less memory or fewer nodes: set memory or nodes in lab.yml",
         )
 
@@ -75,23 +76,23 @@ def free_memory_mib() -> int:
     return next(int(line.split()[1]) >> 10 for line in lines if line.startswith("MemAvailable:"))
 
 
-def make(
+def create_lab(
     site: Site,
     site_file: Path,
-    plan: Plan,
+    plan: LabPlan,
     *,
-    image: Image,
+    image: GuestImage,
     folder: Path,
     accel: str,
-    saved: Mapping[str, Golden],
-) -> Running:
-    """Create a lab in a new folder.
+    saved: Mapping[str, SavedVm],
+) -> LabDescription:
+    """Create a lab's disks, keys and inventory in a new folder; return its description.
 
-    :param saved: guests that resume from a saved machine; the others boot.
+    :param saved: the saved VM from which each guest resumes; guests without one boot.
     """
     folder.parent.mkdir(parents=True, exist_ok=True)
-    room = len(plan.guests) * _ROOM_A_GUEST
-    demand_room(folder.parent, room, "XDG_STATE_HOME", "a lab of this size")
+    needed_bytes = len(plan.guests) * _BYTES_PER_GUEST
+    require_free_space(folder.parent, needed_bytes, "XDG_STATE_HOME", "a lab of this size")
     folder.mkdir(mode=0o700)
     sockets = Path(tempfile.mkdtemp(prefix="b2ct-lab-", dir=socket_place()))
     lab_key = new_key(f"b2ct-lab-{plan.name}")
@@ -105,7 +106,7 @@ def make(
     for guest, port in zip(plan.guests, ports[1:], strict=True):
         host_key = new_key(guest.node.fqdn)
         known_hosts.append(f"{guest.name} {host_key.public}")
-        settings = identity(
+        identity_data = identity(
             site,
             guest,
             lab_key=lab_key.public,
@@ -114,20 +115,20 @@ def make(
             token=token,
         )
         guests.append(
-            _guest(
+            _create_guest(
                 guest,
                 image=image,
-                lab=folder,
+                lab_dir=folder,
                 sockets=sockets,
-                port=port,
+                ssh_port=port,
                 accel=accel,
                 wires=wires,
                 saved=saved.get(guest.name),
             )
         )
-        write_private(guests[-1].folder / IDENTITY_FILE, json.dumps(settings))
+        write_private(guests[-1].folder / IDENTITY_FILE, json.dumps(identity_data))
     (folder / inventory.KNOWN_HOSTS).write_text("".join(known_hosts))
-    lab = Running(
+    description = LabDescription(
         name=plan.name,
         site_file=site_file.absolute(),
         user=site.site.admins[0].name,
@@ -139,107 +140,120 @@ def make(
         guests=tuple(guests),
         self_test_s=plan.self_test_s,
     )
-    running.write(folder, lab)
-    inventory.write_inventory(folder, lab)
-    return lab
+    running.write_description(folder, description)
+    inventory.write_inventory(folder, description)
+    return description
 
 
-def _guest(
+def _create_guest(
     guest: Guest,
     *,
-    image: Image,
-    lab: Path,
+    image: GuestImage,
+    lab_dir: Path,
     sockets: Path,
-    port: int,
+    ssh_port: int,
     accel: str,
     wires: tuple[Wire, ...],
-    saved: Golden | None,
+    saved: SavedVm | None,
 ) -> RunningGuest:
-    folder = lab / guest.name
+    """Create a guest's folder and disks; return its QEMU command line, files and ports."""
+    folder = lab_dir / guest.name
     folder.mkdir(mode=0o700)
     (sockets / guest.name).mkdir(mode=0o700)
     resources = GuestResources(
-        lab=lab.parent.name,
+        lab=lab_dir.parent.name,
         accel=accel,
         kernel=image.kernel,
         initrd=image.initrd,
         root=folder / "root.qcow2",
         own=folder / "own.raw",
-        luns=lab / LUNS,
+        luns=lab_dir / LUNS_FOLDER,
         console_log=folder / "console.log",
         sockets=sockets / guest.name,
-        ssh_port=port,
+        ssh_port=ssh_port,
         wires=wires,
     )
     if saved is not None:
-        overlay(resources.root, saved.root, "qcow2")
+        create_overlay(resources.root, saved.root, "qcow2")
     else:
-        overlay(resources.root, image.root, "raw")
-    if guest.own_disk:
-        sparse_file(resources.own, guest.own_disk)
+        create_overlay(resources.root, image.root, "raw")
+    if guest.local_disk_bytes:
+        create_sparse_file(resources.own, guest.local_disk_bytes)
     return RunningGuest(
         name=guest.name,
-        argv=tuple(argv(guest, resources)),
+        argv=tuple(guest_argv(guest, resources)),
         sockets=resources.sockets,
         folder=folder,
-        ssh_port=port,
+        ssh_port=ssh_port,
         memory_mib=guest.memory_mib,
         resume=saved.state if saved is not None else None,
     )
 
 
-def lay_out_saved(guest: Guest, name: str, *, image: Image, folder: Path, accel: str) -> Running:
-    """Create a lab with a single unnamed machine, which has a guest's hardware and gets saved."""
+def create_golden_lab(
+    guest: Guest, name: str, *, image: GuestImage, folder: Path, accel: str
+) -> LabDescription:
+    """Create a lab with a single generic VM that has a guest's hardware, for saving it."""
     folder.mkdir(mode=0o700)
     make_disks(folder, guest.disks)
-    blank = dataclasses.replace(guest, node=dataclasses.replace(guest.node, name=name))
-    ssh, power = free_ports(2)
+    generic_guest = dataclasses.replace(guest, node=dataclasses.replace(guest.node, name=name))
+    ssh_port, power_port = free_ports(2)
     sockets = Path(tempfile.mkdtemp(prefix="b2ct-lab-", dir=socket_place()))
     wires = tuple(
-        new_wire() for _ in range(1 + max((card.segment for card in guest.cards), default=0))
+        new_wire() for _ in range(1 + max((nic.segment for nic in guest.nics), default=0))
     )
-    lab = Running(
+    description = LabDescription(
         name=name,
         site_file=folder,
         user="root",
         accel=accel,
         sockets=sockets,
-        power_port=power,
+        power_port=power_port,
         token=secrets.token_urlsafe(24),
         segments=(),
         guests=(
-            _guest(
-                blank,
+            _create_guest(
+                generic_guest,
                 image=image,
-                lab=folder,
+                lab_dir=folder,
                 sockets=sockets,
-                port=ssh,
+                ssh_port=ssh_port,
                 accel=accel,
                 wires=wires,
                 saved=None,
             ),
         ),
     )
-    running.write(folder, lab)
-    return lab
+    running.write_description(folder, description)
+    return description
 
 
 def make_disks(folder: Path, disks: Iterable[SharedDisk]) -> None:
     """Create the shared disks of a lab."""
-    (folder / LUNS).mkdir()
+    (folder / LUNS_FOLDER).mkdir()
     for disk in disks:
-        sparse_file(folder / LUNS / f"{disk.name}.raw", disk.size)
+        create_sparse_file(folder / LUNS_FOLDER / f"{disk.name}.raw", disk.size)
 
 
-def overlay(target: Path, below: Path, form: str) -> None:
-    """Create an overlay: a disk with the content of another one, which its writes do not change."""
-    command = ["qemu-img", "create", "-q", "-f", "qcow2", "-F", form, "-b", str(below)]
-    done = subprocess.run([*command, str(target)], capture_output=True, text=True, check=False)
-    if done.returncode != 0:
-        raise B2ctError(f"qemu-img cannot create {target}: {done.stderr.strip()}")
+def create_overlay(target: Path, backing_file: Path, backing_format: str) -> None:
+    """Create a qcow2 overlay, whose writes leave the backing disk unchanged."""
+    command = [
+        "qemu-img",
+        "create",
+        "-q",
+        "-f",
+        "qcow2",
+        "-F",
+        backing_format,
+        "-b",
+        str(backing_file),
+    ]
+    result = subprocess.run([*command, str(target)], capture_output=True, text=True, check=False)
+    if result.returncode != 0:
+        raise B2ctError(f"qemu-img cannot create {target}: {result.stderr.strip()}")
 
 
-def sparse_file(path: Path, size: int) -> None:
+def create_sparse_file(path: Path, size: int) -> None:
     """Create a file of zeros that takes no space yet."""
     with path.open("xb") as stream:
         os.truncate(stream.fileno(), size)
@@ -255,8 +269,8 @@ def free_ports(count: int) -> list[int]:
 
 
 def new_wire() -> Wire:
-    """Return a random multicast group from the range for private use."""
-    one, two, three = secrets.token_bytes(3)
+    """Return a new virtual network: a random private multicast group and a free UDP port."""
+    octet2, octet3, octet4 = secrets.token_bytes(3)
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
         probe.bind(("127.0.0.1", 0))
-        return Wire(f"239.{one}.{two}.{three}", int(probe.getsockname()[1]))
+        return Wire(f"239.{octet2}.{octet3}.{octet4}", int(probe.getsockname()[1]))

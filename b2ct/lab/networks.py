@@ -1,4 +1,4 @@
-"""The networks of a site in a lab, which has neither InfiniBand nor further routers."""
+"""A site's networks adapted to a lab, which has neither InfiniBand nor extra routers."""
 
 from __future__ import annotations
 
@@ -12,18 +12,21 @@ _JUMBO_MTU: Final = 9000
 def lab_networks(site: Site) -> dict[str, Network]:
     """Return the networks that differ in a lab, by name.
 
-    One of InfiniBand is Ethernet, and the routes of a service network lead over its gateway.
+    InfiniBand networks become Ethernet, and the routes of a service network go through its gateway.
     """
-    changed = {name: _in_lab(network) for name, network in site.networks.items()}
-    return {name: one for name, one in changed.items() if one != site.networks[name]}
+    adapted = {name: _adapted_to_lab(network) for name, network in site.networks.items()}
+    return {name: network for name, network in adapted.items() if network != site.networks[name]}
 
 
-def _in_lab(network: Network) -> Network:
+def _adapted_to_lab(network: Network) -> Network:
+    """Return a network with Ethernet for InfiniBand, and service routes via its gateway."""
     changes: dict[str, Any] = {}
     if network.infiniband is not None:
         changes |= {"infiniband": None, "mtu": min(network.mtu, _JUMBO_MTU)}
-    for version, side in network.sides.items():
-        if network.purpose is Purpose.SERVICE and side.gateway and side.routes:
-            routes = tuple(one.model_copy(update={"via": side.gateway}) for one in side.routes)
-            changes[f"ipv{version}"] = side.model_copy(update={"routes": routes})
+    for version, ip_config in network.sides.items():
+        if network.purpose is Purpose.SERVICE and ip_config.gateway and ip_config.routes:
+            routes = tuple(
+                route.model_copy(update={"via": ip_config.gateway}) for route in ip_config.routes
+            )
+            changes[f"ipv{version}"] = ip_config.model_copy(update={"routes": routes})
     return network.model_copy(update=changes)

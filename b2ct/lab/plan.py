@@ -1,4 +1,4 @@
-"""Plan the virtual machines for a site: their cards, networks and disks."""
+"""Plan the VMs for a site's lab: their NICs, networks and disks."""
 
 from __future__ import annotations
 
@@ -14,16 +14,16 @@ from b2ct.text.suggest import did_you_mean
 
 #: The release of the guests' image, the only one that b2ct builds.
 RELEASE: Final = ReleaseId.DEBIAN_12
-#: The MAC address of the card to the host; it is the same in every guest, and set in the image.
+#: The MAC address of the NIC to the host; it is the same in every guest, and set in the image.
 HOST_MAC: Final = "52:54:00:b2:c7:00"
-#: Serial number of the node's own disk, and the space on it for LVM's metadata.
-OWN_DISK: Final = "b2ctown"
-_LVM_ROOM: Final = 16 << 20
+#: The serial number of a node's local disk, and the space on it for LVM's metadata.
+LOCAL_DISK_SERIAL: Final = "b2ctown"
+_LVM_METADATA_BYTES: Final = 16 << 20
 
 
 @dataclass(frozen=True)
-class Card:
-    """A network card of a guest. ``segment`` counts the lab's private networks from 0."""
+class Nic:
+    """A NIC of a guest. ``segment`` is the index of the lab's private network that it is on."""
 
     name: str
     mac: str
@@ -47,10 +47,10 @@ class SharedDisk:
 
 @dataclass(frozen=True)
 class Guest:
-    """One node as a virtual machine. ``volumes`` are DRBD's, on a disk of the node's own."""
+    """One node as a VM. ``volumes`` are the sizes of its DRBD volumes, on its local disk."""
 
     node: ResolvedNode
-    cards: tuple[Card, ...]
+    nics: tuple[Nic, ...]
     volumes: Mapping[str, int]
     disks: tuple[SharedDisk, ...]
     memory_mib: int
@@ -63,14 +63,14 @@ class Guest:
         return self.node.name
 
     @property
-    def own_disk(self) -> int:
-        """Bytes of the node's own disk; 0 without one."""
-        return sum(self.volumes.values()) + _LVM_ROOM if self.volumes else 0
+    def local_disk_bytes(self) -> int:
+        """The size of the local disk for DRBD volumes; 0 if the guest needs none."""
+        return sum(self.volumes.values()) + _LVM_METADATA_BYTES if self.volumes else 0
 
 
 @dataclass(frozen=True)
-class Plan:
-    """All guests of a lab. ``segments`` names the networks of each private network."""
+class LabPlan:
+    """All guests of a lab. ``segments`` lists the site networks on each private network."""
 
     name: str
     guests: tuple[Guest, ...]
@@ -80,18 +80,21 @@ class Plan:
 
     @property
     def disks(self) -> tuple[SharedDisk, ...]:
-        """The shared disks, each once."""
+        """The shared disks of all guests, without duplicates."""
         return tuple(dict.fromkeys(disk for guest in self.guests for disk in guest.disks))
 
 
-def plan(site: Site, settings: Settings, releases: Collection[ReleaseId] = (RELEASE,)) -> Plan:
-    """Return the plan of the virtual machines for a site.
+def plan_lab(
+    site: Site, settings: Settings, releases: Collection[ReleaseId] = (RELEASE,)
+) -> LabPlan:
+    """Return the plan of the VMs for a site.
 
-    :param releases: those that the machines can have.
-    :raises B2ctError: a node of another release, a lab.yml that names unknown nodes.
+    ``releases`` are the releases that the VMs can run.
+
+    :raises B2ctError: a node has another release, or lab.yml names an unknown node.
     """
-    of_luns = [node for lun in settings.luns.values() for node in lun.nodes]
-    for name in (*settings.nodes, *settings.watchdogs, *of_luns):
+    lun_nodes = [node for lun in settings.luns.values() for node in lun.nodes]
+    for name in (*settings.nodes, *settings.watchdogs, *lun_nodes):
         if name not in site.nodes:
             raise B2ctError(
                 f"lab.yml names {name!r}, which is not a node of the site",
@@ -107,34 +110,32 @@ def plan(site: Site, settings: Settings, releases: Collection[ReleaseId] = (RELE
                 f" {' and '.join(releases)}",
                 f"give the node 'release: {RELEASE.value}', or leave it out: lab.yml, nodes",
             )
-    segments = _segments(nodes)
-    return Plan(
+    segments = _network_segments(nodes)
+    return LabPlan(
         site.site.name,
-        tuple(_guest(site, node, segments, settings) for node in nodes),
+        tuple(_plan_guest(site, node, segments, settings) for node in nodes),
         tuple(tuple(sorted(names)) for names in segments),
         settings.self_test,
     )
 
 
-def _guest(
+def _plan_guest(
     site: Site, node: ResolvedNode, segments: list[frozenset[str]], settings: Settings
 ) -> Guest:
-    cards = []
+    nics = []
     macs = guest_macs(site, node)
     for link in node.links:
-        segment = next(
-            number for number, names in enumerate(segments) if link.network_name in names
-        )
-        cards += [Card(name, macs[name], segment) for name in node.cards_of(link.device)]
+        segment = next(index for index, names in enumerate(segments) if link.network_name in names)
+        nics += [Nic(name, macs[name], segment) for name in node.cards_of(link.device)]
     disks = [
-        _disk(site, name, lun)
+        _plan_shared_disk(site, name, lun)
         for name, lun in settings.luns.items()
         if not lun.nodes or node.name in lun.nodes
     ]
     return Guest(
         node,
-        tuple(dict.fromkeys(cards)),
-        _volumes(node),
+        tuple(dict.fromkeys(nics)),
+        _drbd_volume_sizes(node),
         tuple(disks),
         settings.memory,
         settings.cpus,
@@ -142,14 +143,14 @@ def _guest(
     )
 
 
-def _disk(site: Site, name: str, lun: Lun) -> SharedDisk:
+def _plan_shared_disk(site: Site, name: str, lun: Lun) -> SharedDisk:
     """Return a shared disk; settings that lab.yml lacks come from the site's ``san`` or ``sbd``."""
-    described = {
+    site_luns = {
         **(site.san.luns if site.san is not None else {}),
         **(site.sbd.disks if site.sbd is not None else {}),
     }
-    known = described.get(name)
-    wwid = lun.wwid or (known.wwid if known is not None else None)
+    site_lun = site_luns.get(name)
+    wwid = lun.wwid or (site_lun.wwid if site_lun is not None else None)
     if wwid is None:
         raise B2ctError(
             f"lab.yml: the disk {name} has no WWID, and site.yml has no LUN of that name",
@@ -160,15 +161,16 @@ def _disk(site: Site, name: str, lun: Lun) -> SharedDisk:
             f"the LUN {name} has the WWID {wwid} in site.yml, which no disk of QEMU can have",
             "in a lab's site.yml a WWID is 35 and 15 digits 0 to f",
         )
-    if known is not None and known.wwid != wwid:
+    if site_lun is not None and site_lun.wwid != wwid:
         raise B2ctError(
-            f"the disk {name} has the WWID {wwid} in lab.yml, but {known.wwid} in site.yml",
+            f"the disk {name} has the WWID {wwid} in lab.yml, but {site_lun.wwid} in site.yml",
             "remove the WWID from lab.yml",
         )
-    return SharedDisk(name, lun.size, wwid, lun.paths or (known.paths if known else 2))
+    return SharedDisk(name, lun.size, wwid, lun.paths or (site_lun.paths if site_lun else 2))
 
 
-def _volumes(node: ResolvedNode) -> dict[str, int]:
+def _drbd_volume_sizes(node: ResolvedNode) -> dict[str, int]:
+    """Return the size of each DRBD volume of a node; raise if a lab cannot provide them."""
     sizes = {}
     for name, volume in node.volumes.items():
         if volume.purpose is VolumePurpose.DRBD:
@@ -186,25 +188,26 @@ def _volumes(node: ResolvedNode) -> dict[str, int]:
     return sizes
 
 
-def _segments(nodes: Iterable[ResolvedNode]) -> list[frozenset[str]]:
-    """Group networks that share a card or bond on some node: they need the same wire."""
+def _network_segments(nodes: Iterable[ResolvedNode]) -> list[frozenset[str]]:
+    """Group the networks that share a NIC or bond on any node: they need the same segment."""
     groups: list[frozenset[str]] = []
     for node in nodes:
-        wires: dict[str, set[str]] = {}
+        networks_by_device: dict[str, set[str]] = {}
         for link in node.links:
-            wires.setdefault(link.device, set()).add(link.network_name)
-        for wire in wires.values():
-            joined = frozenset(wire).union(*(group for group in groups if group & wire))
-            groups = [group for group in groups if not group & wire] + [joined]
+            networks_by_device.setdefault(link.device, set()).add(link.network_name)
+        for networks in networks_by_device.values():
+            merged = frozenset(networks).union(*(group for group in groups if group & networks))
+            groups = [group for group in groups if not group & networks] + [merged]
     return groups
 
 
 def guest_macs(site: Site, node: ResolvedNode) -> dict[str, str]:
-    """Return the MAC addresses of a node's guest: those of site.yml, and made-up ones."""
-    cards = (card for link in node.links for card in node.cards_of(link.device))
-    return {**{card: _mac(site.site.name, node.name, card) for card in cards}, **node.macs}
+    """Return a guest's MAC addresses by NIC: those of site.yml, and generated ones."""
+    nics = (nic for link in node.links for nic in node.cards_of(link.device))
+    return {**{nic: _stable_mac(site.site.name, node.name, nic) for nic in nics}, **node.macs}
 
 
-def _mac(site: str, node: str, card: str) -> str:
-    digest = hashlib.sha256(f"{site}/{node}/{card}".encode()).hexdigest()
+def _stable_mac(site: str, node: str, nic: str) -> str:
+    """Return a QEMU MAC address derived from the names of the site, node and NIC."""
+    digest = hashlib.sha256(f"{site}/{node}/{nic}".encode()).hexdigest()
     return f"52:54:00:{digest[:2]}:{digest[2:4]}:{digest[4:6]}"

@@ -14,31 +14,34 @@ from b2ct.errors import B2ctError
 from b2ct.system.process import Deadline
 
 
-def ask(path: Path, request: Mapping[str, Any], deadline: Deadline, *, what: str) -> None:
-    """Send a request and wait until the guest has done it.
+def send_request(
+    socket_path: Path, request: Mapping[str, Any], deadline: Deadline, *, activity: str
+) -> None:
+    """Send a request to a guest's agent, and wait until the guest has carried it out.
 
-    :param what: the action, for error messages.
-    :raises B2ctError: the guest did not answer in time, or could not do it.
+    ``activity`` describes the request in error messages.
+
+    :raises B2ctError: the guest did not answer in time, or reported an error.
     """
     ticket = f"{time.monotonic_ns():x}"
     try:
-        with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as link:
-            link.connect(str(path))
-            link.sendall(json.dumps({**request, "ticket": ticket}).encode() + b"\n")
-            rest = b""
+        with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as connection:
+            connection.connect(str(socket_path))
+            connection.sendall(json.dumps({**request, "ticket": ticket}).encode() + b"\n")
+            partial_line = b""
             while not deadline.over:
-                if not select.select([link], [], [], 1)[0]:
+                if not select.select([connection], [], [], 1)[0]:
                     continue
-                chunk = link.recv(65536)
+                chunk = connection.recv(65536)
                 if not chunk:
-                    raise B2ctError(f"{what}: the VM ended", "see its console.log")
-                *lines, rest = (rest + chunk).split(b"\n")
+                    raise B2ctError(f"{activity}: the VM ended", "see its console.log")
+                *lines, partial_line = (partial_line + chunk).split(b"\n")
                 for line in lines:
-                    answer = json.loads(line)
-                    if answer.get("ticket") == ticket:
-                        if "error" in answer:
-                            raise B2ctError(f"{what}: {answer['error']}")
+                    reply = json.loads(line)
+                    if reply.get("ticket") == ticket:
+                        if "error" in reply:
+                            raise B2ctError(f"{activity}: {reply['error']}")
                         return
     except (OSError, ValueError) as error:
-        raise B2ctError(f"{what}: {error}", "see its console.log") from error
-    raise B2ctError(f"{what}: no answer in time", "see its console.log")
+        raise B2ctError(f"{activity}: {error}", "see its console.log") from error
+    raise B2ctError(f"{activity}: no answer in time", "see its console.log")

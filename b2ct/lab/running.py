@@ -14,8 +14,8 @@ from iso_builder.atomic import atomic_output
 from iso_builder.formats import refuse_newer
 
 RUNNING_FILE: Final = "lab.json"
-KEEPER_FILE: Final = "keeper.json"
-CONTROL: Final = "control"
+SUPERVISOR_FILE: Final = "keeper.json"
+CONTROL_SOCKET: Final = "control"
 #: The address at which guests reach the loopback of their host, by QEMU's default.
 HOST: Final = "10.0.2.2"
 
@@ -30,14 +30,14 @@ class RunningGuest:
     folder: Path
     ssh_port: int
     memory_mib: int
-    #: The saved state from which it resumes at its first start; without one it boots.
+    #: The saved VM state from which the guest resumes at its first start; without one it boots.
     resume: Path | None = None
-    #: More arguments for a first start with the install key.
+    #: Extra QEMU arguments for the first start, from the installer USB key.
     install: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
-class Running:
+class LabDescription:
     """The description of a lab. ``token`` is the password of the power switch."""
 
     name: str
@@ -61,29 +61,29 @@ class Running:
         for guest in self.guests:
             if guest.name == name:
                 return guest
-        known = ", ".join(guest.name for guest in self.guests)
-        raise B2ctError(f"the lab {self.name} has no node {name!r}", f"it has {known}")
+        guest_names = ", ".join(guest.name for guest in self.guests)
+        raise B2ctError(f"the lab {self.name} has no node {name!r}", f"it has {guest_names}")
 
 
-def write(folder: Path, running: Running) -> None:
+def write_description(folder: Path, running: LabDescription) -> None:
     """Write the description of a lab, readable by its owner only."""
     text = json.dumps(dataclasses.asdict(running), indent=1, default=str)
-    with atomic_output(folder / RUNNING_FILE, mode=0o600) as part:
-        part.write_text(text + "\n", encoding="utf-8")
+    with atomic_output(folder / RUNNING_FILE, mode=0o600) as temp_file:
+        temp_file.write_text(text + "\n", encoding="utf-8")
 
 
-def read(folder: Path) -> Running | None:
-    """Return the lab of a folder; None if there is none, or it was not completed."""
+def read_description(folder: Path) -> LabDescription | None:
+    """Return the lab description in a folder; None if there is no completely created lab."""
     try:
         data = json.loads((folder / RUNNING_FILE).read_text(encoding="utf-8"))
         refuse_newer(data, folder / RUNNING_FILE, B2ctError)
         data.pop("format", None)  # format 1 is written without it: b2ct 0.2.0 refuses other keys
-        guests = tuple(_guest(guest) for guest in data.pop("guests"))
+        guests = tuple(_guest_from_json(guest) for guest in data.pop("guests"))
         segments = tuple(tuple(names) for names in data.pop("segments"))
         gateway = tuple(data.pop("gateway", ()))
         for key in ("site_file", "sockets"):
             data[key] = Path(data[key])
-        return Running(guests=guests, segments=segments, gateway=gateway, **data)
+        return LabDescription(guests=guests, segments=segments, gateway=gateway, **data)
     except FileNotFoundError:
         return None
     except (OSError, ValueError, KeyError, TypeError) as error:
@@ -92,7 +92,7 @@ def read(folder: Path) -> Running | None:
         ) from None
 
 
-def _guest(data: dict[str, Any]) -> RunningGuest:
+def _guest_from_json(data: dict[str, Any]) -> RunningGuest:
     for key in ("sockets", "folder", "resume"):
         data[key] = Path(data[key]) if data[key] else None
     for key in ("argv", "install"):
@@ -100,14 +100,14 @@ def _guest(data: dict[str, Any]) -> RunningGuest:
     return RunningGuest(**data)
 
 
-def note_process(file: Path, process: Process) -> None:
-    """Write a process to a file."""
-    with atomic_output(file, mode=0o600) as part:
-        part.write_text(json.dumps(dataclasses.asdict(process)) + "\n", encoding="utf-8")
+def write_process_file(file: Path, process: Process) -> None:
+    """Record a process in a JSON file, so that later commands can find it."""
+    with atomic_output(file, mode=0o600) as temp_file:
+        temp_file.write_text(json.dumps(dataclasses.asdict(process)) + "\n", encoding="utf-8")
 
 
-def noted_process(file: Path) -> Process | None:
-    """Return the process that a file names, or None. It may have ended."""
+def read_process_file(file: Path) -> Process | None:
+    """Return the process recorded in a file, or None. The process may have ended."""
     try:
         return Process(**json.loads(file.read_text(encoding="utf-8")))
     except (OSError, ValueError, TypeError):

@@ -41,7 +41,7 @@ class Lun(Model):
 
 
 class Settings(Model):
-    """How large the machines of a lab are, and which disks they share."""
+    """How large the VMs of a lab are, and which disks they share."""
 
     format: Format = Field(
         1, description="Format of this file; b2ct refuses one newer than its own"
@@ -67,7 +67,7 @@ def read_settings(site_file: Path) -> Settings:
 
     :raises ProblemsError: with every problem of the file.
     """
-    return _read(site_file)[0]
+    return _read_lab_yml(site_file)[0]
 
 
 def check_settings(site_file: Path, site: Site | None) -> tuple[Note, ...]:
@@ -76,8 +76,8 @@ def check_settings(site_file: Path, site: Site | None) -> tuple[Note, ...]:
     :param site: None where site.yml has problems of its own.
     :raises ProblemsError: with every problem of the file.
     """
-    settings, document = _read(site_file)
-    lists: dict[YamlPath, tuple[str, ...]] = {
+    settings, document = _read_lab_yml(site_file)
+    node_lists: dict[YamlPath, tuple[str, ...]] = {
         ("nodes",): settings.nodes,
         ("watchdogs",): settings.watchdogs,
         **{("luns", name, "nodes"): lun.nodes for name, lun in settings.luns.items()},
@@ -89,7 +89,7 @@ def check_settings(site_file: Path, site: Site | None) -> tuple[Note, ...]:
             f"{dotted(path)}: {name!r} is not a node of the site",
             did_you_mean(name, site.nodes),
         )
-        for path, names in lists.items()
+        for path, names in node_lists.items()
         for position, name in enumerate(names)
         if site is not None and name not in site.nodes
     ]
@@ -98,7 +98,8 @@ def check_settings(site_file: Path, site: Site | None) -> tuple[Note, ...]:
     return document.notes
 
 
-def _read(site_file: Path) -> tuple[Settings, Document]:
+def _read_lab_yml(site_file: Path) -> tuple[Settings, Document]:
+    """Return lab.yml's validated settings and parsed document; the file may be absent."""
     file = site_file.parent / SETTINGS_FILE
     text = decode(read_bytes(file, hint="correct or remove it"), str(file)) if file.exists() else ""
     document = read_document(text, str(file), Settings)

@@ -1,4 +1,4 @@
-"""The site file of a lab: that of the site, without what would act on real machines.
+"""The site file of a lab: the site's own, without anything that would act on real servers.
 
 Guests reach the network of their host. With the site's own fence devices, they would switch real
 servers off; with its iSCSI portals and datastores, they would write to real disks.
@@ -14,7 +14,7 @@ import yaml
 
 from b2ct.errors import B2ctError, Problem, ProblemsError
 from b2ct.lab.networks import lab_networks
-from b2ct.lab.outside import cut_off, is_on_link
+from b2ct.lab.outside import is_on_link, remove_outside_servers
 from b2ct.lab.plan import guest_macs
 from b2ct.load import LoadedSite, check_text
 from b2ct.load.document import parse
@@ -24,9 +24,9 @@ from b2ct.model import SBD_AGENT, ResolvedNode, Site
 from b2ct.model.nodes.kernel import Kernel
 
 #: The fence agent for the lab's power switch.
-AGENT: Final = "fence_b2ctlab"
-#: Sections that a part of a site cannot do without.
-_NEEDED: Final = frozenset(
+FENCE_AGENT: Final = "fence_b2ctlab"
+#: Sections that are never left out, even if only some nodes are rehearsed.
+_REQUIRED_SECTIONS: Final = frozenset(
     {"plugin", "site", "networks", "install", "opennebula", "hardware", "nodes"}
 )
 
@@ -35,8 +35,8 @@ _NEEDED: Final = frozenset(
 class LabSite:
     """The text of a lab's site file.
 
-    ``left_out`` are the sections that need other nodes, and ``cut_off`` the places that named
-    servers outside the lab.
+    ``left_out`` are the sections removed because they need other nodes. ``cut_off`` are the
+    settings changed because they named servers outside the lab.
     """
 
     text: str
@@ -53,50 +53,56 @@ def lab_site(loaded: LoadedSite, guests: Collection[str], *, rehearsal: bool) ->
     site = loaded.site
     file = str(loaded.path)
     text = decode(read_bytes(loaded.path), file)
-    changes = {
-        name: _hardware(site, node, rehearsal=rehearsal) for name, node in site.resolved.items()
+    overrides = {
+        name: _node_overrides(site, node, rehearsal=rehearsal)
+        for name, node in site.resolved.items()
     }
     left_out: tuple[str, ...] = ()
     data = parse_site(text, file).data
-    outside = cut_off(site, data, guests)
+    cut_off_paths = remove_outside_servers(site, data, guests)
     networks = lab_networks(site)
-    # The lab's file is in another folder, so it needs the text of the authorities.
-    if outside or networks or any(changes.values()) or site.site.trust:
+    # The lab's site file is in another folder, so the CA certificates must be inlined.
+    if cut_off_paths or networks or any(overrides.values()) or site.site.trust:
         for name, network in networks.items():
             data["networks"][name] = network.model_dump(mode="json", exclude_defaults=True)
-        data["nodes"] = {name: node | changes[name] for name, node in data["nodes"].items()}
+        data["nodes"] = {name: node | overrides[name] for name, node in data["nodes"].items()}
         for hardware in data.get("hardware", {}).values():
             hardware.pop("serial_console", None)
-        site, left_out = _leave_out(loaded, data, site.nodes.keys() - guests if rehearsal else ())
+        site, left_out = _remove_nodes(
+            loaded, data, site.nodes.keys() - guests if rehearsal else ()
+        )
         text = _dump(data)
     refuse_real_disks(site, guests)
-    return LabSite(text, left_out, outside)
+    return LabSite(text, left_out, cut_off_paths)
 
 
-def _hardware(site: Site, node: ResolvedNode, *, rehearsal: bool) -> dict[str, Any]:
-    """Return the keys in which a guest differs from its node."""
-    # The install key of a rehearsal has written the network's files with these addresses.
-    keys: dict[str, Any] = {"macs": guest_macs(site, node)} if rehearsal else {}
+def _node_overrides(site: Site, node: ResolvedNode, *, rehearsal: bool) -> dict[str, Any]:
+    """Return the site.yml settings in which a guest differs from its node."""
+    # A rehearsal's installer has written the network files with these MAC addresses.
+    overrides: dict[str, Any] = {"macs": guest_macs(site, node)} if rehearsal else {}
     if node.kernel != Kernel():
         # Only the guests of a rehearsal have a boot loader.
-        arguments = list(guest_arguments(node)) if rehearsal else []
-        keys |= {"kernel_arguments": arguments, "passthrough": [], "serial_console": None}
-    if any(device.agent != AGENT for device in node.fence_from_outside):
-        agents = (SBD_AGENT if device.agent == SBD_AGENT else AGENT for device in node.fence)
-        keys["fence"] = [{"agent": agent} for agent in dict.fromkeys(agents)]
-    return keys
+        arguments = list(guest_kernel_arguments(node)) if rehearsal else []
+        overrides |= {"kernel_arguments": arguments, "passthrough": [], "serial_console": None}
+    if any(device.agent != FENCE_AGENT for device in node.fence_from_outside):
+        agents = (SBD_AGENT if device.agent == SBD_AGENT else FENCE_AGENT for device in node.fence)
+        overrides["fence"] = [{"agent": agent} for agent in dict.fromkeys(agents)]
+    return overrides
 
 
-def guest_arguments(node: ResolvedNode) -> tuple[str, ...]:
-    """Return a node's own kernel arguments, without huge pages: they would fill a guest."""
-    return tuple(one for one in node.kernel.own_arguments if "hugepage" not in one)
+def guest_kernel_arguments(node: ResolvedNode) -> tuple[str, ...]:
+    """Return a node's own kernel arguments, except huge pages, which would fill a guest's RAM."""
+    return tuple(argument for argument in node.kernel.own_arguments if "hugepage" not in argument)
 
 
-def _leave_out(
-    loaded: LoadedSite, data: dict[str, Any], others: Collection[str]
+def _remove_nodes(
+    loaded: LoadedSite, data: dict[str, Any], removed_nodes: Collection[str]
 ) -> tuple[Site, tuple[str, ...]]:
-    """Remove nodes from the data, then the sections that ``b2ct check`` refuses without them."""
-    for name in others:
+    """Remove nodes from the data, then the sections that ``b2ct check`` refuses without them.
+
+    Return the resulting site, and the names of the removed sections.
+    """
+    for name in removed_nodes:
         del data["nodes"][name]
         if name in loaded.site.opennebula.hosts:
             del data["opennebula"]["hosts"][name]
@@ -104,24 +110,32 @@ def _leave_out(
     while True:
         text = _dump(data)
         try:
-            return check_text(text, loaded.path), tuple(one for one in sections if one not in data)
+            return check_text(text, loaded.path), tuple(
+                section_name for section_name in sections if section_name not in data
+            )
         except ProblemsError as error:
-            refused = _sections(text, error.problems) - _NEEDED
-            if not refused:
-                what = f"the other nodes cannot be deployed without {', '.join(sorted(others))}:"
+            refused_sections = _sections_with_problems(text, error.problems) - _REQUIRED_SECTIONS
+            if not refused_sections:
+                heading = (
+                    "the other nodes cannot be deployed without"
+                    f" {', '.join(sorted(removed_nodes))}:"
+                )
                 raise B2ctError(
-                    "\n  ".join([what, *(problem.message for problem in error.problems)]),
+                    "\n  ".join([heading, *(problem.message for problem in error.problems)]),
                     "rehearse more nodes, or only their installation: --until install",
                 ) from None
-            for section in refused:
+            for section in refused_sections:
                 del data[section]
 
 
-def _sections(text: str, problems: Collection[Problem]) -> set[str]:
-    """Return the sections in whose lines the problems are."""
+def _sections_with_problems(text: str, problems: Collection[Problem]) -> set[str]:
+    """Return the top-level sections of a YAML text that contain the problems' lines."""
     document = parse(text, "")
-    begins = {document.line((section,)): section for section in document.data}
-    return {begins[max(line for line in begins if line <= one.line)] for one in problems}
+    section_by_line = {document.line((section,)): section for section in document.data}
+    return {
+        section_by_line[max(line for line in section_by_line if line <= problem.line)]
+        for problem in problems
+    }
 
 
 def _dump(data: dict[str, Any]) -> str:

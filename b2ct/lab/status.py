@@ -1,17 +1,17 @@
-"""The status of a lab and its machines."""
+"""The status of a lab and its VMs."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 from pathlib import Path
 
-from b2ct.lab.inventory import FOLDER
+from b2ct.lab.inventory import INVENTORY_FOLDER
 from b2ct.lab.lab import Lab
 
 
 @dataclass(frozen=True)
 class NodeStatus:
-    """One machine. ``cpu_s`` are the CPU seconds since it was switched on."""
+    """The status of one VM. ``cpu_s`` is its CPU time in seconds since power-on."""
 
     name: str
     power: str
@@ -24,7 +24,7 @@ class NodeStatus:
 
 @dataclass(frozen=True)
 class LabStatus:
-    """A lab and its machines."""
+    """The status of a lab and its VMs."""
 
     lab: str
     running: bool
@@ -36,20 +36,20 @@ class LabStatus:
 
     @property
     def all_on(self) -> bool:
-        """Whether every machine is on."""
+        """Whether every VM is powered on."""
         return all(node.power == "on" for node in self.nodes)
 
 
 def status(lab: Lab) -> LabStatus:
     """Return the status of a lab."""
-    runs = lab.keeper is not None
+    is_running = lab.supervisor is not None
     nodes = []
     for guest in lab.running.guests:
         qemu = lab.process(guest.name)
         nodes.append(
             NodeStatus(
                 name=guest.name,
-                power=lab.power(guest.name, "status") if runs else "off",
+                power=lab.power(guest.name, "status") if is_running else "off",
                 pid=qemu.pid if qemu else None,
                 ssh_port=guest.ssh_port,
                 memory_mib=guest.memory_mib,
@@ -59,10 +59,10 @@ def status(lab: Lab) -> LabStatus:
         )
     return LabStatus(
         lab.running.name,
-        runs,
+        is_running,
         lab.running.accel,
         lab.folder,
-        lab.folder / FOLDER,
+        lab.folder / INVENTORY_FOLDER,
         lab.running.power_port,
         tuple(nodes),
     )

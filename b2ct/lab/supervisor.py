@@ -1,11 +1,12 @@
-"""The keeper: the main process of a lab, which starts the guests and acts as their power switch.
+"""The supervisor: a lab's main process, which starts the guests and is their power switch.
 
 ``python -m b2ct.lab.keeper FOLDER`` runs it. Every guest is its child and ends with it. It accepts
 requests at a TCP port on the loopback for fence agents (10.0.2.2 for the guests), as lines ``TOKEN
 ACTION NODE``; and at a Unix socket that only the lab's owner can use, as lines ``ACTION NODE``. The
 answer is ``OK TEXT`` or ``ERROR TEXT``.
 
-It has a single thread, because the kernel ends a guest together with the thread that started it.
+The supervisor has a single thread, because the kernel ends a guest together with the thread that
+started it.
 """
 
 from __future__ import annotations
@@ -24,74 +25,74 @@ from pathlib import Path
 from typing import Final
 
 from b2ct.errors import B2ctError
-from b2ct.lab import running as runs
-from b2ct.lab.cables import keep_pulled
+from b2ct.lab import running as lab_state
+from b2ct.lab.cables import restore_pulled_cables
 from b2ct.lab.monitor import qmp
 from b2ct.lab.qemu import QMP
-from b2ct.lab.running import Running, RunningGuest
+from b2ct.lab.running import LabDescription, RunningGuest
 from b2ct.system.process import process, tied
 
 #: The actions of fence agents.
 FENCE_ACTIONS: Final = ("on", "off", "reboot", "status", "monitor", "list")
-#: The actions of the lab's owner: also to start a guest for the first time, and to end the lab.
-OWN_ACTIONS: Final = (*FENCE_ACTIONS, "begin", "end")
-_LONGEST_LINE: Final = 512
-_LOOK_EVERY_S: Final = 1.0
+#: The lab's owner may also start a guest for the first time (begin), and end the lab (end).
+OWNER_ACTIONS: Final = (*FENCE_ACTIONS, "begin", "end")
+_MAX_REQUEST_BYTES: Final = 512
+_POLL_INTERVAL_S: Final = 1.0
 PROCESS_FILE: Final = "qemu.json"
 
 
-class Switch:
+class PowerSwitch:
     """The power switch of all guests."""
 
-    def __init__(self, running: Running, log: Callable[[str], None]) -> None:
+    def __init__(self, running: LabDescription, log: Callable[[str], None]) -> None:
         self._running = running
         self._log = log
-        self._alive: dict[str, subprocess.Popen[bytes]] = {}
-        #: When the simulated self-test of a guest's firmware ends; only for guests that are in it.
-        self._self_tests: dict[str, float] = {}
+        self._qemu_processes: dict[str, subprocess.Popen[bytes]] = {}
+        #: For each guest in its simulated firmware self-test, the time at which that ends.
+        self._self_test_ends: dict[str, float] = {}
 
     def status(self, name: str) -> str:
-        """Return ``on`` or ``off``."""
-        self.forget_ended()
-        return "on" if self._running.guest(name).name in self._alive else "off"
+        """Return a guest's power state: ``on`` or ``off``."""
+        self.reap_exited()
+        return "on" if self._running.guest(name).name in self._qemu_processes else "off"
 
-    def on(self, name: str, *, begin: bool = False) -> str:
-        """Start a guest unless it runs already.
+    def on(self, name: str, *, first_start: bool = False) -> str:
+        """Start a guest's QEMU, unless it is already running.
 
-        :param begin: it is the first start: resume from a saved machine, or install from the key,
-            without a self-test.
+        :param first_start: resume from a saved VM or install from the USB key, and skip the
+        self-test.
         """
         guest = self._running.guest(name)
         if self.status(name) == "on":
             return "on"
         argv = [*guest.argv]
-        if begin and guest.resume is not None:
+        if first_start and guest.resume is not None:
             argv += ["-incoming", f"exec:zstd -dcq {guest.resume}"]
-        if begin:
+        if first_start:
             argv += guest.install
-        tests = not begin and self._running.self_test_s > 0
-        if tests:
+        needs_self_test = not first_start and self._running.self_test_s > 0
+        if needs_self_test:
             argv.append("-S")
-        with (guest.folder / "qemu.err").open("wb") as errors:
+        with (guest.folder / "qemu.err").open("wb") as error_log:
             child = subprocess.Popen(
-                tied(argv), stdin=subprocess.DEVNULL, stdout=errors, stderr=errors
+                tied(argv), stdin=subprocess.DEVNULL, stdout=error_log, stderr=error_log
             )
-        self._alive[name] = child
-        qemu = process(child.pid)
-        if qemu is not None:
-            runs.note_process(guest.folder / PROCESS_FILE, qemu)
+        self._qemu_processes[name] = child
+        qemu_process = process(child.pid)
+        if qemu_process is not None:
+            lab_state.write_process_file(guest.folder / PROCESS_FILE, qemu_process)
         self._log(f"{name}: on (process {child.pid})")
-        if tests:
-            self._self_tests[name] = time.monotonic() + self._running.self_test_s
-        keep_pulled(guest)
+        if needs_self_test:
+            self._self_test_ends[name] = time.monotonic() + self._running.self_test_s
+        restore_pulled_cables(guest)
         return "on"
 
     def off(self, name: str) -> str:
         """Cut a guest's power; it may be off already."""
         guest = self._running.guest(name)
         if self.status(name) == "on":
-            child = self._alive.pop(name)
-            self._self_tests.pop(name, None)
+            child = self._qemu_processes.pop(name)
+            self._self_test_ends.pop(name, None)
             child.kill()
             child.wait()
             self._log(f"{name}: off")
@@ -100,24 +101,25 @@ class Switch:
         (guest.folder / PROCESS_FILE).unlink(missing_ok=True)
         return "off"
 
-    def forget_ended(self) -> None:
+    def reap_exited(self) -> None:
         """Log guests whose QEMU ended by itself, and count them as off."""
-        for name, child in list(self._alive.items()):
-            code = child.poll()
-            if code is not None:
-                del self._alive[name]
-                self._self_tests.pop(name, None)
+        for name, child in list(self._qemu_processes.items()):
+            exit_code = child.poll()
+            if exit_code is not None:
+                del self._qemu_processes[name]
+                self._self_test_ends.pop(name, None)
                 guest = self._running.guest(name)
                 (guest.folder / PROCESS_FILE).unlink(missing_ok=True)
                 self._log(
-                    f"{name}: ended by itself ({code}){_last_error(self._running.guest(name))}"
+                    f"{name}: ended by itself"
+                    f" ({exit_code}){_qemu_error_suffix(self._running.guest(name))}"
                 )
 
-    def start_tested(self) -> None:
-        """Start the guests whose self-test has ended."""
+    def resume_after_self_test(self) -> None:
+        """Unpause the guests whose simulated firmware self-test has ended."""
         now = time.monotonic()
-        for name in [name for name, due in self._self_tests.items() if due <= now]:
-            del self._self_tests[name]
+        for name in [name for name, ends_at in self._self_test_ends.items() if ends_at <= now]:
+            del self._self_test_ends[name]
             try:
                 qmp(self._running.guest(name).sockets / QMP, "cont")
                 self._log(f"{name}: starts after its self-test")
@@ -126,20 +128,21 @@ class Switch:
 
     def all_off(self) -> None:
         """Cut the power of every guest."""
-        for child in self._alive.values():
+        for child in self._qemu_processes.values():
             child.kill()
-        for name in list(self._alive):
-            self._alive[name].wait()
-            del self._alive[name]
+        for name in list(self._qemu_processes):
+            self._qemu_processes[name].wait()
+            del self._qemu_processes[name]
 
 
-def _last_error(guest: RunningGuest) -> str:
+def _qemu_error_suffix(guest: RunningGuest) -> str:
+    """Return ": " and the last line of the guest's QEMU error log; "" if that is empty."""
     errors = (guest.folder / "qemu.err").read_text(errors="replace").strip()
     return f": {errors.splitlines()[-1]}" if errors else ""
 
 
-def run_action(switch: Switch, running: Running, action: str, name: str) -> str:
-    """Run one action and return the answer.
+def run_action(switch: PowerSwitch, running: LabDescription, action: str, name: str) -> str:
+    """Run one power action on the named guest, and return the reply.
 
     :raises B2ctError: the lab has no such node.
     """
@@ -152,21 +155,21 @@ def run_action(switch: Switch, running: Running, action: str, name: str) -> str:
     if action in ("off", "reboot"):
         switch.off(name)
     if action in ("on", "reboot", "begin"):
-        switch.on(name, begin=action == "begin")
+        switch.on(name, first_start=action == "begin")
     return switch.status(name)
 
 
-class Keeper:
-    """The server for requests, at the TCP port and at the socket."""
+class Supervisor:
+    """Serves power requests from fence agents (TCP) and the lab's owner (Unix socket)."""
 
     def __init__(self, folder: Path) -> None:
-        running = runs.read(folder)
+        running = lab_state.read_description(folder)
         if running is None:
             raise B2ctError(f"{folder} is not the folder of a lab")
         self._running = running
         self._log_stream = (folder / "keeper.log").open("a", encoding="utf-8")
-        self._switch = Switch(running, self._log)
-        self._ending = False
+        self._switch = PowerSwitch(running, self._log)
+        self._stopping = False
         self._selector = selectors.DefaultSelector()
         #: What was received from each client so far.
         self._received: dict[socket.socket, bytes] = {}
@@ -178,30 +181,30 @@ class Keeper:
 
     def serve(self) -> None:
         """Answer requests until the lab ends; then cut the power of every guest."""
-        for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
-            signal.signal(number, self._end)
-        fence = socket.create_server(("127.0.0.1", self._running.power_port))
-        own = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
-        control = self._running.sockets / runs.CONTROL
-        control.unlink(missing_ok=True)  # a killed keeper leaves it
-        own.bind(str(control))
-        own.listen(16)
+        for signal_number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
+            signal.signal(signal_number, self._request_stop)
+        fence_listener = socket.create_server(("127.0.0.1", self._running.power_port))
+        owner_listener = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
+        control_path = self._running.sockets / lab_state.CONTROL_SOCKET
+        control_path.unlink(missing_ok=True)  # left behind by a killed supervisor
+        owner_listener.bind(str(control_path))
+        owner_listener.listen(16)
         gateway = self._start_gateway()
         try:
-            for listener, is_own in ((fence, False), (own, True)):
+            for listener, from_owner in ((fence_listener, False), (owner_listener, True)):
                 listener.setblocking(False)
-                self._selector.register(listener, selectors.EVENT_READ, ("listener", is_own))
+                self._selector.register(listener, selectors.EVENT_READ, ("listener", from_owner))
             self._log(f"the lab {self._running.name} begins")
-            while not self._ending:
-                for key, _ in self._selector.select(_LOOK_EVERY_S):
-                    kind, is_own = key.data
+            while not self._stopping:
+                for key, _ in self._selector.select(_POLL_INTERVAL_S):
+                    kind, from_owner = key.data
                     assert isinstance(key.fileobj, socket.socket)
                     if kind == "listener":
-                        self._accept(key.fileobj, is_own=is_own)
+                        self._accept(key.fileobj, from_owner=from_owner)
                     else:
-                        self._receive(key.fileobj, is_own=is_own)
-                self._switch.forget_ended()
-                self._switch.start_tested()
+                        self._receive(key.fileobj, from_owner=from_owner)
+                self._switch.reap_exited()
+                self._switch.resume_after_self_test()
         finally:
             self._switch.all_off()
             if gateway is not None:
@@ -214,64 +217,69 @@ class Keeper:
             return None
         return subprocess.Popen(tied([*self._running.gateway]), stdin=subprocess.DEVNULL)
 
-    def _end(self, *_: object) -> None:
-        self._ending = True
+    def _request_stop(self, *_: object) -> None:
+        self._stopping = True
 
-    def _accept(self, listener: socket.socket, *, is_own: bool) -> None:
+    def _accept(self, listener: socket.socket, *, from_owner: bool) -> None:
         with contextlib.suppress(OSError):
             client, _ = listener.accept()
             client.setblocking(False)
             self._received[client] = b""
-            self._selector.register(client, selectors.EVENT_READ, ("client", is_own))
+            self._selector.register(client, selectors.EVENT_READ, ("client", from_owner))
 
-    def _receive(self, client: socket.socket, *, is_own: bool) -> None:
+    def _receive(self, client: socket.socket, *, from_owner: bool) -> None:
+        """Read from a client; once its request line is complete, reply and disconnect."""
         chunk = b""
         with contextlib.suppress(OSError):
-            chunk = client.recv(_LONGEST_LINE)
+            chunk = client.recv(_MAX_REQUEST_BYTES)
         self._received[client] += chunk
         line, newline, _ = self._received[client].partition(b"\n")
         if newline:
             with contextlib.suppress(OSError):
-                client.sendall(self._answer(line.decode(errors="replace"), is_own=is_own))
-        if newline or not chunk or len(self._received[client]) > _LONGEST_LINE:
+                client.sendall(
+                    self._handle_request(line.decode(errors="replace"), from_owner=from_owner)
+                )
+        if newline or not chunk or len(self._received[client]) > _MAX_REQUEST_BYTES:
             del self._received[client]
             self._selector.unregister(client)
             client.close()
 
-    def _answer(self, line: str, *, is_own: bool) -> bytes:
-        words = line.split()
-        if not is_own:
-            token = words.pop(0) if words else ""
+    def _handle_request(self, line: str, *, from_owner: bool) -> bytes:
+        """Authenticate and run a request line; return the ``OK`` or ``ERROR`` reply."""
+        fields = line.split()
+        if not from_owner:
+            token = fields.pop(0) if fields else ""
             if not hmac.compare_digest(token.encode(), self._running.token.encode()):
                 self._log("refused: wrong token")
                 return b"ERROR wrong token\n"
-        action, name = (*words, "", "")[:2]
-        if action not in (OWN_ACTIONS if is_own else FENCE_ACTIONS):
+        action, name = (*fields, "", "")[:2]
+        if action not in (OWNER_ACTIONS if from_owner else FENCE_ACTIONS):
             return f"ERROR unknown action {action}\n".encode()
         if action == "end":
-            self._ending = True
+            self._stopping = True
             return b"OK ending\n"
-        begun = time.monotonic()
+        started_at = time.monotonic()
         try:
             result = run_action(self._switch, self._running, action, name)
         except (B2ctError, OSError) as error:
             self._log(f"{action} {name}: {error}")
             return f"ERROR {error}\n".encode()
         if action not in ("status", "monitor", "list"):
-            took = time.monotonic() - begun
+            elapsed_s = time.monotonic() - started_at
             self._log(
-                f"{name}: {action} by {'the owner' if is_own else 'a fence agent'}, {took:.2f} s"
+                f"{name}: {action} by {'the owner' if from_owner else 'a fence agent'},"
+                f" {elapsed_s:.2f} s"
             )
         return f"OK {result}\n".encode()
 
 
 def main() -> None:
-    """Run the keeper of a lab until the lab ends."""
+    """Record this process in the lab's folder, and supervise the lab until it ends."""
     folder = Path(sys.argv[1])
-    own = process(int(Path("/proc/self").readlink().name))
-    assert own is not None
-    runs.note_process(folder / runs.KEEPER_FILE, own)
-    Keeper(folder).serve()
+    this_process = process(int(Path("/proc/self").readlink().name))
+    assert this_process is not None
+    lab_state.write_process_file(folder / lab_state.SUPERVISOR_FILE, this_process)
+    Supervisor(folder).serve()
 
 
 if __name__ == "__main__":

@@ -18,16 +18,16 @@ from typing import Final
 #: QEMU's default network. The host has its address 2, the name server 3, and the servers follow.
 SUBNET: Final = IPv4Network("10.0.2.0/24")
 HOST = 2
-NAME_SERVER = 3
-FIRST_SERVER = 4
+NAME_SERVER_INDEX = 3
+FIRST_SERVER_INDEX = 4
 
-_IPV4 = b"\x08\x00"
-_ARP = b"\x08\x06"
-_IPV6 = b"\x86\xdd"
+_ETHERTYPE_IPV4 = b"\x08\x00"
+_ETHERTYPE_ARP = b"\x08\x06"
+_ETHERTYPE_IPV6 = b"\x86\xdd"
 #: The MAC address of the translator, on both sides; the filter passes frames that are sent to it.
 _MAC: Final = bytes.fromhex("525600000064")
 #: Where TCP and UDP have their checksum.
-_CHECKSUM_AT: Final[dict[int, int]] = {socket.IPPROTO_TCP: 16, socket.IPPROTO_UDP: 6}
+_CHECKSUM_OFFSET: Final[dict[int, int]] = {socket.IPPROTO_TCP: 16, socket.IPPROTO_UDP: 6}
 _SOLICITATION = 135
 _ADVERTISEMENT = 136
 _SYN: Final = 0x02
@@ -35,33 +35,40 @@ _SYN: Final = 0x02
 Frames = Iterator[tuple[bool, bytes]]
 
 
-def _sum(data: bytes) -> int:
+def _word_sum(data: bytes) -> int:
     """Return the sum of 16-bit words in ones' complement (RFC 1071); 0 stands for 0xFFFF, too."""
     return int.from_bytes(data + bytes(len(data) % 2)) % 0xFFFF
 
 
 def _checksum(data: bytes) -> bytes:
-    return (-_sum(data) % 0xFFFF).to_bytes(2)
+    return (-_word_sum(data) % 0xFFFF).to_bytes(2)
 
 
-def _readdressed(protocol: int, payload: bytes, old: bytes, new: bytes) -> bytes:
-    """Return a TCP or UDP packet with the checksum for another source and destination."""
-    at = _CHECKSUM_AT[protocol]
-    value = (_sum(payload[at : at + 2]) + _sum(old) - _sum(new)) % 0xFFFF
+def _with_updated_checksum(
+    protocol: int, payload: bytes, old_addresses: bytes, new_addresses: bytes
+) -> bytes:
+    """Return a TCP or UDP packet with its checksum adjusted to new IP addresses."""
+    offset = _CHECKSUM_OFFSET[protocol]
+    checksum = (
+        _word_sum(payload[offset : offset + 2])
+        + _word_sum(old_addresses)
+        - _word_sum(new_addresses)
+    ) % 0xFFFF
     # In UDP, a checksum of 0 means that none was computed.
-    return payload[:at] + (value or 0xFFFF).to_bytes(2) + payload[at + 2 :]
+    return payload[:offset] + (checksum or 0xFFFF).to_bytes(2) + payload[offset + 2 :]
 
 
-def _ipv6(mac: bytes, addresses: bytes, protocol: int, payload: bytes) -> bytes:
-    head = struct.pack("!IHBB", 6 << 28, len(payload), protocol, 255)
-    return mac + _MAC + _IPV6 + head + addresses + payload
+def _ipv6_frame(mac: bytes, addresses: bytes, protocol: int, payload: bytes) -> bytes:
+    """Return an Ethernet frame to ``mac`` with an IPv6 packet; ``addresses`` is src + dst."""
+    header = struct.pack("!IHBB", 6 << 28, len(payload), protocol, 255)
+    return mac + _MAC + _ETHERTYPE_IPV6 + header + addresses + payload
 
 
-def _discovery(mac: bytes, addresses: bytes, message: bytes) -> bytes:
-    """Return the frame of a message of neighbour discovery (RFC 4861)."""
-    pseudo = addresses + struct.pack("!II", len(message), socket.IPPROTO_ICMPV6)
-    message = message[:2] + _checksum(pseudo + message) + message[4:]
-    return _ipv6(mac, addresses, socket.IPPROTO_ICMPV6, message)
+def _discovery_frame(mac: bytes, addresses: bytes, message: bytes) -> bytes:
+    """Return the frame for a neighbour discovery message (RFC 4861), with its checksum."""
+    pseudo_header = addresses + struct.pack("!II", len(message), socket.IPPROTO_ICMPV6)
+    message = message[:2] + _checksum(pseudo_header + message) + message[4:]
+    return _ipv6_frame(mac, addresses, socket.IPPROTO_ICMPV6, message)
 
 
 class Translator:
@@ -73,78 +80,99 @@ class Translator:
 
     def __init__(self, addresses: Sequence[str]) -> None:
         packed = [IPv6Address(address).packed for address in addresses]
-        self._own = packed[:2]
-        self._ipv4 = {one: SUBNET[number].packed for number, one in enumerate(packed, HOST)}
-        self._ipv6 = {four: six for six, four in self._ipv4.items()}
-        self._macs: dict[bytes, bytes] = {}
-        #: Frames without their first six bytes, until their server has told its MAC address.
-        self._waiting: dict[bytes, deque[bytes]] = {}
+        self._gateway_addresses = packed[:2]
+        self._ipv4_by_ipv6 = {ipv6: SUBNET[index].packed for index, ipv6 in enumerate(packed, HOST)}
+        self._ipv6_by_ipv4 = {ipv4: ipv6 for ipv6, ipv4 in self._ipv4_by_ipv6.items()}
+        self._mac_by_ipv6: dict[bytes, bytes] = {}
+        #: Frames without a destination MAC, queued by IPv6 address until that server's MAC is
+        #: known.
+        self._pending_frames: dict[bytes, deque[bytes]] = {}
 
     def from_servers(self, frame: bytes) -> Frames:
-        """Yield what becomes of a frame that a server has sent to the gateway or to everybody."""
-        if frame[12:14] != _IPV6 or len(frame) < 54:
+        """Yield the frames to send for a server's frame to the gateway or a multicast group.
+
+        Neighbour solicitations for the gateway are answered here. TCP and UDP to the gateway are
+        translated to IPv4.
+        """
+        if frame[12:14] != _ETHERTYPE_IPV6 or len(frame) < 54:
             return
         mac = frame[6:12]
         protocol = frame[20]
         source = frame[22:38]
         target = frame[38:54]
         payload = frame[54 : 54 + int.from_bytes(frame[18:20])]
-        self._macs[source] = mac
-        for waiting in self._waiting.pop(source, ()):
-            yield True, mac + waiting
-        is_question = protocol == socket.IPPROTO_ICMPV6 and payload[:1] == bytes([_SOLICITATION])
-        asked = payload[8:24]
-        if is_question and asked not in self._own and not asked.startswith(b"\xfe\x80"):
-            return  # QEMU has addresses of its own in the subnet, which a server may have, too
-        if is_question and asked in self._own and any(source):
+        self._mac_by_ipv6[source] = mac
+        for pending in self._pending_frames.pop(source, ()):
+            yield True, mac + pending
+        is_solicitation = protocol == socket.IPPROTO_ICMPV6 and payload[:1] == bytes(
+            [_SOLICITATION]
+        )
+        solicited = payload[8:24]
+        if (
+            is_solicitation
+            and solicited not in self._gateway_addresses
+            and not solicited.startswith(b"\xfe\x80")
+        ):
+            return  # QEMU would answer for its own addresses, which a server may have too
+        if is_solicitation and solicited in self._gateway_addresses and any(source):
             # QEMU would not answer for a link-local gateway. Flags: router, solicited, override.
-            answer = struct.pack("!BxxxB3x", _ADVERTISEMENT, 0xE0) + asked + b"\x02\x01" + _MAC
-            yield True, _discovery(mac, asked + source, answer)
-        elif target not in self._own or protocol not in _CHECKSUM_AT:
+            advertisement = (
+                struct.pack("!BxxxB3x", _ADVERTISEMENT, 0xE0) + solicited + b"\x02\x01" + _MAC
+            )
+            yield True, _discovery_frame(mac, solicited + source, advertisement)
+        elif target not in self._gateway_addresses or protocol not in _CHECKSUM_OFFSET:
             yield False, frame
-        elif sender := self._ipv4.get(source) or self._add(source):
-            addresses = sender + self._ipv4[target]
-            head = struct.pack("!BxHxxHBB", 0x45, 20 + len(payload), 0x4000, 64, protocol)
-            head += _checksum(head + addresses) + addresses
-            payload = _readdressed(protocol, payload, source + target, addresses)
-            # QEMU's MAC address has its IPv4 address in it.
-            yield False, b"\x52\x55" + addresses[4:] + _MAC + _IPV4 + head + payload
+        elif source_ipv4 := self._ipv4_by_ipv6.get(source) or self._allocate_ipv4(source):
+            addresses = source_ipv4 + self._ipv4_by_ipv6[target]
+            header = struct.pack("!BxHxxHBB", 0x45, 20 + len(payload), 0x4000, 64, protocol)
+            header += _checksum(header + addresses) + addresses
+            payload = _with_updated_checksum(protocol, payload, source + target, addresses)
+            # QEMU's MAC address is 52:55 followed by its IPv4 address.
+            yield False, b"\x52\x55" + addresses[4:] + _MAC + _ETHERTYPE_IPV4 + header + payload
 
-    def _add(self, address: bytes) -> bytes | None:
-        """Give a further address, such as a link-local one, a place if one is free."""
-        number = HOST + len(self._ipv4)
-        if number >= SUBNET.num_addresses - 1:
+    def _allocate_ipv4(self, address: bytes) -> bytes | None:
+        """Map another IPv6 address, e.g. link-local, to a free IPv4 one; None if full."""
+        index = HOST + len(self._ipv4_by_ipv6)
+        if index >= SUBNET.num_addresses - 1:
             return None
-        self._ipv4[address] = SUBNET[number].packed
-        self._ipv6[SUBNET[number].packed] = address
-        return self._ipv4[address]
+        self._ipv4_by_ipv6[address] = SUBNET[index].packed
+        self._ipv6_by_ipv4[SUBNET[index].packed] = address
+        return self._ipv4_by_ipv6[address]
 
     def from_qemu(self, frame: bytes) -> Frames:
-        """Yield what becomes of a frame of QEMU's network."""
-        if frame[12:14] == _IPV6:
+        """Yield the frames to send for one from QEMU: pass IPv6, translate IPv4, answer ARP."""
+        if frame[12:14] == _ETHERTYPE_IPV6:
             yield True, frame
-        elif frame[12:14] == _IPV4:
+        elif frame[12:14] == _ETHERTYPE_IPV4:
             yield from self._to_server(frame[14:])
-        elif frame[12:14] == _ARP and frame[21] == 1 and frame[38:42] in self._ipv6:
-            answer = frame[14:21] + b"\x02" + _MAC + frame[38:42] + frame[22:32]
-            yield False, frame[6:12] + _MAC + _ARP + answer
+        elif (
+            frame[12:14] == _ETHERTYPE_ARP and frame[21] == 1 and frame[38:42] in self._ipv6_by_ipv4
+        ):
+            arp_reply = frame[14:21] + b"\x02" + _MAC + frame[38:42] + frame[22:32]
+            yield False, frame[6:12] + _MAC + _ETHERTYPE_ARP + arp_reply
 
     def _to_server(self, packet: bytes) -> Frames:
-        source = self._ipv6.get(packet[12:16])
-        target = self._ipv6.get(packet[16:20])
+        """Translate an IPv4 packet to IPv6; queue it and solicit the server's MAC if needed."""
+        source = self._ipv6_by_ipv4.get(packet[12:16])
+        target = self._ipv6_by_ipv4.get(packet[16:20])
         protocol = packet[9]
         is_fragment = int.from_bytes(packet[6:8]) & 0x3FFF
-        if source is None or target is None or protocol not in _CHECKSUM_AT or is_fragment:
+        if source is None or target is None or protocol not in _CHECKSUM_OFFSET or is_fragment:
             return
         payload = packet[(packet[0] & 15) * 4 : int.from_bytes(packet[2:4])]
-        payload = _readdressed(protocol, payload, packet[12:20], source + target)
-        frame = _ipv6(b"", source + target, protocol, payload)
-        # Each connection asks again, because a server's MAC address changes with a new bridge.
-        is_new = protocol == socket.IPPROTO_TCP and payload[13] == _SYN
-        if target in self._macs and not is_new:
-            yield True, self._macs[target] + frame
+        payload = _with_updated_checksum(protocol, payload, packet[12:20], source + target)
+        frame = _ipv6_frame(b"", source + target, protocol, payload)
+        # Solicit for each new connection, because a server's MAC address changes with a new bridge.
+        is_new_connection = protocol == socket.IPPROTO_TCP and payload[13] == _SYN
+        if target in self._mac_by_ipv6 and not is_new_connection:
+            yield True, self._mac_by_ipv6[target] + frame
             return
-        self._waiting.setdefault(target, deque(maxlen=16)).append(frame)
-        group = IPv6Address("ff02::1:ff00:0").packed[:13] + target[13:]
-        question = struct.pack("!B7x", _SOLICITATION) + target + b"\x01\x01" + _MAC
-        yield True, _discovery(b"\x33\x33" + group[12:], source + group, question)
+        self._pending_frames.setdefault(target, deque(maxlen=16)).append(frame)
+        multicast_group = IPv6Address("ff02::1:ff00:0").packed[:13] + target[13:]
+        solicitation = struct.pack("!B7x", _SOLICITATION) + target + b"\x01\x01" + _MAC
+        yield (
+            True,
+            _discovery_frame(
+                b"\x33\x33" + multicast_group[12:], source + multicast_group, solicitation
+            ),
+        )

@@ -1,1 +1,1 @@
-"""What b2ct made for a site, and site.yml no longer has."""
+"""Leftovers: things that b2ct created for a site and that site.yml no longer lists."""

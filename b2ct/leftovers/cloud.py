@@ -1,4 +1,4 @@
-"""Leftovers inside OpenNebula: what its record has, and site.yml no longer."""
+"""Leftovers in OpenNebula: objects that b2ct recorded there and site.yml no longer lists."""
 
 from __future__ import annotations
 
@@ -22,58 +22,63 @@ if TYPE_CHECKING:
     from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.lost import Lost
 
 _STANDBY: Final = "standby"
-_CALL: Final = packing.script("oned_remove")
+_REMOVE_SCRIPT: Final = packing.script("oned_remove")
 
 
 def find(hosts: RemoteHosts, fleet: Fleet) -> Iterator[Leftover | Unknown]:
-    """Return the leftovers that the active front-end has, if it is among the nodes."""
-    asked = [one for one in fleet.targets if _may_be_active(one)]
-    unknown = []
-    for target in asked:
+    """Yield the active front-end's leftovers, if it is among the fleet's targets."""
+    frontends = [candidate for candidate in fleet.targets if _may_be_active_frontend(candidate)]
+    failures = []
+    for target in frontends:
         try:
-            found = _look(hosts, target, at_once=False)
+            leftovers = _query_frontend(hosts, target, at_once=False)
         except B2ctError as error:
-            unknown.append(Unknown(target.name, f"OpenNebula's objects: {error}"))
+            failures.append(Unknown(target.name, f"OpenNebula's objects: {error}"))
             continue
-        if found is not None:
-            yield from (leftover for leftover, _lost in found)
+        if leftovers is not None:
+            yield from (leftover for leftover, _orphan in leftovers)
             return
-    if len(asked) > 1 and not unknown:
-        unknown.append(Unknown(asked[0].name, "OpenNebula is active on no node of the HA pair"))
-    yield from unknown
+    if len(frontends) > 1 and not failures:
+        failures.append(
+            Unknown(frontends[0].name, "OpenNebula is active on no node of the HA pair")
+        )
+    yield from failures
 
 
 def remove(hosts: RemoteHosts, fleet: Fleet, leftover: Leftover) -> None:
-    """Remove a leftover, if it still is one and nothing uses it.
+    """Remove a leftover, if it is still a leftover and nothing uses it.
 
     :raises B2ctError: it could not be removed.
     """
-    target = next(one for one in fleet.targets if one.name == leftover.node)
-    found = _look(hosts, target, at_once=True)
-    if found is None:
+    target = next(candidate for candidate in fleet.targets if candidate.name == leftover.node)
+    leftovers = _query_frontend(hosts, target, at_once=True)
+    if leftovers is None:
         raise B2ctError(f"OpenNebula is no longer active on {target.name}", "run this again")
-    for present, lost in found:
-        if present.ident != leftover.ident:
+    for current, orphan in leftovers:
+        if current.ident != leftover.ident:
             continue
-        label = f"the {present.kind} {present.name}"
-        if present.blocked:
-            raise B2ctError(f"{label} cannot be removed: {present.blocked}")
-        if present.detail != leftover.detail:
+        label = f"the {current.kind} {current.name}"
+        if current.blocked:
+            raise B2ctError(f"{label} cannot be removed: {current.blocked}")
+        if current.detail != leftover.detail:
             raise B2ctError(f"{label} has changed since it was shown", "run this again")
-        calls = json.dumps([(step.method, step.arguments) for step in lost.steps])
-        done = hosts.run(target.name, _python(target, _CALL, calls), timeout_s=DELETION_S + 60)
-        if done.code != 0:
-            raise B2ctError(f"{label} was not removed: {_last_line(done.reason)}")
+        calls = json.dumps([(step.method, step.arguments) for step in orphan.steps])
+        result = hosts.run(
+            target.name, _script_command(target, _REMOVE_SCRIPT, calls), timeout_s=DELETION_S + 60
+        )
+        if result.code != 0:
+            raise B2ctError(f"{label} was not removed: {_last_line(result.reason)}")
 
 
-def _may_be_active(target: Target) -> bool:
+def _may_be_active_frontend(target: Target) -> bool:
     keys = ("opennebula_objects_whole_site", "opennebula_objects_here")
     return all(target.variables.get(key) for key in keys)
 
 
-def _python(target: Target, program: str, *words: str) -> str:
-    front = Frontend.of(target.name, target.variables)
-    arguments = (front.endpoint, front.auth_file, front.ca_file, *words)
+def _script_command(target: Target, program: str, *extra_args: str) -> str:
+    """Return the shell command that runs a Python script with a front-end's API settings."""
+    frontend = Frontend.of(target.name, target.variables)
+    arguments = (frontend.endpoint, frontend.auth_file, frontend.ca_file, *extra_args)
     return shlex.join(("python3", "-c", program, *arguments))
 
 
@@ -81,42 +86,51 @@ def _last_line(text: str) -> str:
     return printable(text.rpartition("\n")[2])
 
 
-def _look(
+def _query_frontend(
     hosts: RemoteHosts, target: Target, *, at_once: bool
 ) -> list[tuple[Leftover, Lost]] | None:
-    """Return the leftovers of a front-end; None if it is the standby of a pair.
+    """Return a front-end's leftovers with their orphans; None on an HA pair's standby.
 
-    :param at_once: whether a leftover is in use also if only other leftovers use it.
+    :param at_once: count a leftover as in use even if only other leftovers use it.
     """
     from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import lost
 
     auth_file = Frontend.of(target.name, target.variables).auth_file
-    script = [f"test -e {shlex.quote(auth_file)} || exit 0"]  # it is not installed yet
+    script = [f"test -e {shlex.quote(auth_file)} || exit 0"]  # OpenNebula is not installed yet
     if address := target.variables["opennebula_objects_failover_address"]:
         script.append(f"{vip_query_command(address)} | grep -q . || {{ echo {_STANDBY}; exit; }}")
-    done = hosts.run(target.name, "\n".join([*script, _python(target, probe())]))
-    if done.code != 0:
-        raise B2ctError(_last_line(done.reason))
-    if done.text in ("", _STANDBY):
-        return None if done.text else []
-    compared = compare(read_answer(done.text), target.variables)
-    rest = (
-        *lost.address_ranges(compared, named=True),
-        *lost.address_ranges(compared, named=False),
-        *lost.limits(compared),
-        *lost.objects(compared, at_once=at_once),
+    result = hosts.run(target.name, "\n".join([*script, _script_command(target, probe())]))
+    if result.code != 0:
+        raise B2ctError(_last_line(result.reason))
+    if result.text in ("", _STANDBY):
+        return None if result.text else []
+    comparison = compare(read_answer(result.text), target.variables)
+    other_orphans = (
+        *lost.address_ranges(comparison, named=True),
+        *lost.address_ranges(comparison, named=False),
+        *lost.limits(comparison),
+        *lost.objects(comparison, at_once=at_once),
     )
     return [
-        *((_leftover(target, one, access=True), one) for one in lost.access(compared)),
-        *((_leftover(target, one, access=False), one) for one in rest),
+        *(
+            (_to_leftover(target, orphan, access=True), orphan)
+            for orphan in lost.access(comparison)
+        ),
+        *((_to_leftover(target, orphan, access=False), orphan) for orphan in other_orphans),
     ]
 
 
-def _leftover(target: Target, lost: Lost, *, access: bool) -> Leftover:
-    blocked = f"it is used by {', '.join(lost.users)}" if lost.users else ""
-    if access and lost.kind == "user":  # a deployment also notes whom to enable again
+def _to_leftover(target: Target, orphan: Lost, *, access: bool) -> Leftover:
+    """Return the ``Leftover`` for an orphan; ``access`` says that it still grants access."""
+    blocked = f"it is used by {', '.join(orphan.users)}" if orphan.users else ""
+    if access and orphan.kind == "user":  # a deployment also records whom to re-enable
         blocked = "b2ct deploy must disable the user first"
-    kind = lost.kind.replace(" ", "-")
-    users = (Leftover(target.name, its.replace(" ", "-"), name) for its, name in lost.after)
-    after = tuple(user.ident for user in users)
-    return Leftover(target.name, kind, lost.name, lost.detail, lost.data, access, blocked, after)
+    kind = orphan.kind.replace(" ", "-")
+    dependents = (
+        Leftover(target.name, dependent_kind.replace(" ", "-"), name)
+        for dependent_kind, name in orphan.after
+    )
+    after = tuple(dependent.ident for dependent in dependents)
+    return Leftover(
+        target.name, kind, orphan.name, orphan.detail, orphan.data, access, blocked, after
+    )

@@ -1,4 +1,4 @@
-"""A leftover, and what a source of leftovers can do."""
+"""The data model of leftovers, and the interface of the modules that find them."""
 
 from __future__ import annotations
 
@@ -12,18 +12,19 @@ from b2ct.remote.hosts import RemoteHosts
 
 @dataclass(frozen=True)
 class Leftover:
-    """Something that b2ct made, and that site.yml no longer has."""
+    """Something that b2ct created and that site.yml no longer lists."""
 
-    #: The node that has it; for an object of OpenNebula, the control node that was asked.
+    #: The node that has it; for an OpenNebula object, the control node that was queried.
     node: str
     #: One word, such as ``service`` or ``image``.
     kind: str
     name: str
     #: What it is or what its removal does, in a few words.
     detail: str = ""
-    #: Its removal destroys data, and needs a consent that names it.
+    #: Whether removing it destroys data, and so needs the user's consent by ``ident``.
     data: bool = False
-    #: It still lets someone in: the next deployment withdraws that, and until then `verify` fails.
+    #: Whether it still grants access. The next deployment withdraws that; until then `verify`
+    #: fails.
     access: bool = False
     #: Why it cannot be removed now; empty if it can.
     blocked: str = ""
@@ -32,20 +33,20 @@ class Leftover:
 
     @property
     def ident(self) -> str:
-        """The name by which a consent names it."""
+        """The ID ``NODE:KIND:NAME``, with which the user consents to its removal."""
         return f"{self.node}:{self.kind}:{self.name}"
 
 
 @dataclass(frozen=True)
 class Unknown:
-    """A node on which a source could not look."""
+    """A node that could not be searched for leftovers, and why."""
 
     node: str
     reason: str
 
 
-class Source(Protocol):
-    """A module that finds and removes one sort of leftovers.
+class LeftoverSource(Protocol):
+    """A module that finds and removes one category of leftovers.
 
     ``hosts`` has a connection to each of ``fleet.targets``, the nodes that the user selected.
     """
@@ -53,13 +54,13 @@ class Source(Protocol):
     def find(self, hosts: RemoteHosts, fleet: Fleet) -> Iterable[Leftover | Unknown]:
         """Return the leftovers in the order in which they can be removed; change nothing.
 
-        Every deployment calls this, so it runs one command a node at most.
+        Every deployment calls this, so it runs at most one command per node.
         """
 
     def remove(self, hosts: RemoteHosts, fleet: Fleet, leftover: Leftover) -> None:
-        """Remove a leftover that ``find`` returned; one that is gone already is no error.
+        """Remove a leftover that ``find`` returned; it is no error if it is already gone.
 
-        If it is interrupted, ``find`` must still return what is left.
+        If the removal is interrupted, ``find`` must still return what is left.
 
         :raises B2ctError: it could not be removed.
         """

@@ -1,6 +1,6 @@
 """The leftovers on nodes: accounts, services and their data.
 
-What counts as one is decided on the node, by the code in plugins/module_utils/leftovers. The role
+The code in plugins/module_utils/leftovers decides on the node what counts as a leftover. The role
 ``base`` withdraws access with the same code.
 """
 
@@ -20,8 +20,8 @@ from b2ct.node.packing import script_of
 from b2ct.remote.fleet import Fleet, Target
 from b2ct.remote.hosts import CommandResult, RemoteHosts
 
-#: The variables that tell what belongs on a node.
-VARIABLES: Final = (
+#: The role variables that say what belongs on a node.
+SENT_VARIABLES: Final = (
     *("base_admins", "batch_users", "vm_network_gateway", "rocci_enabled", "base_packages"),
     *("monitoring_enabled", "monitoring_server", "monitoring_nrpe_hosts"),
     *("opennebula_frontend_fenced_hosts", "opennebula_frontend_workers"),
@@ -30,56 +30,76 @@ VARIABLES: Final = (
     *("opennebula_frontend_paced_workers", "opennebula_frontend_image_cache_percent"),
     *("usage_apel", "usage_purge_after_days", "batch_shares"),
 )
-#: Lists of which only the names are sent, as the rest has secrets; and the names of other roles.
-_NAMED: Final = {"tls_certificates": (), "drbd_resources": (), "base_repositories": PINNED_REPOS}
+#: Lists whose entries hold secrets, so only their names are sent; each with extra names that belong
+#: to other roles.
+_NAME_ONLY_LISTS: Final = {
+    "tls_certificates": (),
+    "drbd_resources": (),
+    "base_repositories": PINNED_REPOS,
+}
 #: Time limit of a removal: a cache has millions of files.
-_REMOVE_S: Final = 3600.0
+_REMOVE_TIMEOUT_S: Final = 3600.0
 
 
 def find(hosts: RemoteHosts, fleet: Fleet) -> Iterator[Leftover | Unknown]:
     """Iterate over the leftovers of all nodes."""
-    commands = {target.name: command(target, fleet) for target in fleet.targets}
-    for node, done in hosts.run_each(commands).items():
-        yield from read_answer(node, done)
+    commands = {target.name: search_command(target, fleet) for target in fleet.targets}
+    for node, result in hosts.run_each(commands).items():
+        yield from parse_search_result(node, result)
 
 
 def remove(hosts: RemoteHosts, fleet: Fleet, leftover: Leftover) -> None:
-    """Remove a leftover, if the node still takes it for one."""
-    (target,) = (one for one in fleet.targets if one.name == leftover.node)
-    request = command(target, fleet, remove=[leftover.kind, leftover.name])
-    for found in read_answer(target.name, hosts.run(target.name, request, timeout_s=_REMOVE_S)):
-        if isinstance(found, Unknown):
-            raise B2ctError(found.reason)
+    """Remove a leftover, if the node still regards it as one."""
+    (target,) = (candidate for candidate in fleet.targets if candidate.name == leftover.node)
+    remove_command = search_command(target, fleet, remove=[leftover.kind, leftover.name])
+    for finding in parse_search_result(
+        target.name, hosts.run(target.name, remove_command, timeout_s=_REMOVE_TIMEOUT_S)
+    ):
+        if isinstance(finding, Unknown):
+            raise B2ctError(finding.reason)
 
 
-def command(target: Target, fleet: Fleet, remove: list[str] | None = None) -> str:
-    """Return the command that lists a node's leftovers, and removes the one of a kind and name."""
-    site = {name: target.variables[name] for name in VARIABLES if name in target.variables}
-    site |= {
+def search_command(target: Target, fleet: Fleet, remove: list[str] | None = None) -> str:
+    """Return the command that lists a node's leftovers, and removes ``[kind, name]`` if given."""
+    site_data = {
+        name: target.variables[name] for name in SENT_VARIABLES if name in target.variables
+    }
+    site_data |= {
         "group_names": target.groups,
         "nodes": fleet.groups["all"],
         "ansible_user": target.connection.user,
-        "nfs_paths": [one["path"] for one in target.variables.get("nfs_client_mounts", ())],
+        "nfs_paths": [mount["path"] for mount in target.variables.get("nfs_client_mounts", ())],
         "ceph_secret": target.variables.get("ceph_client_libvirt_uuid", ""),
     }
-    for name in _NAMED.keys() & target.variables.keys():
-        site[name] = [*(one["name"] for one in target.variables[name]), *_NAMED[name]]
+    for name in _NAME_ONLY_LISTS.keys() & target.variables.keys():
+        site_data[name] = [
+            *(entry["name"] for entry in target.variables[name]),
+            *_NAME_ONLY_LISTS[name],
+        ]
     for role in {"pair_heartbeat", "pair_pacemaker"}.intersection(target.groups):
-        old = [old for old, new in plain_aliases(Kind.VARIABLE).items() if new == f"{role}_units"]
-        site["pair_units"] = target.variables.get(old[0], target.variables.get(f"{role}_units"))
+        old_names = [
+            old_name
+            for old_name, new_name in plain_aliases(Kind.VARIABLE).items()
+            if new_name == f"{role}_units"
+        ]
+        site_data["pair_units"] = target.variables.get(
+            old_names[0], target.variables.get(f"{role}_units")
+        )
     python = str(target.variables.get("ansible_python_interpreter", ""))
     program = script_of(collection_folder("plugins") / "module_utils/leftovers/search.py")
-    text = json.dumps({"site": site, "remove": remove})
-    return shlex.join([python if python.startswith("/") else "python3", "-c", program, text])
+    request_json = json.dumps({"site": site_data, "remove": remove})
+    return shlex.join(
+        [python if python.startswith("/") else "python3", "-c", program, request_json]
+    )
 
 
-def read_answer(node: str, done: CommandResult) -> list[Leftover | Unknown]:
-    """Return the leftovers in the output of :func:`command`, or why there is no answer."""
-    last = (done.reason.splitlines() or ["no answer"])[-1]
+def parse_search_result(node: str, result: CommandResult) -> list[Leftover | Unknown]:
+    """Return the leftovers in the output of :func:`search_command`, or why it failed."""
+    last_line = (result.reason.splitlines() or ["no answer"])[-1]
     try:
-        answer: Mapping[str, Any] = {"error": last} if done.code else json.loads(last)
+        answer: Mapping[str, Any] = {"error": last_line} if result.code else json.loads(last_line)
     except ValueError:
-        answer = {"error": last}
+        answer = {"error": last_line}
     if "error" in answer:
         return [Unknown(node, answer["error"])]
     return [Leftover(node, **fields) for fields in answer["leftovers"]]

@@ -9,34 +9,42 @@ from typing import Any
 from b2ct.leftovers.model import Leftover, Unknown
 
 
-def line(leftover: Leftover) -> str:
-    """Return a leftover in one line."""
+def format_leftover(leftover: Leftover) -> str:
+    """Return a one-line description of a leftover."""
     tags = "  [access]" * leftover.access + "  [data]" * leftover.data
     detail = f"  {leftover.detail}" if leftover.detail else ""
     blocked = f"; it stays: {leftover.blocked}" if leftover.blocked else ""
     return f"{leftover.ident}{tags}{detail}{blocked}"
 
 
-def text(leftovers: Iterable[Leftover], unknown: Iterable[Unknown], *, advice: bool = True) -> str:
-    """Return a line for each leftover and for each node that did not tell; else nothing."""
-    found = list(leftovers)
-    lines = ["No longer in site.yml:", *(f"  {line(one)}" for one in found)] if found else []
-    if advice and any(one.access for one in found):
+def format_report(
+    leftovers: Iterable[Leftover], failures: Iterable[Unknown], *, advice: bool = True
+) -> str:
+    """Return a line for each leftover and for each node that could not be searched."""
+    listed = list(leftovers)
+    lines = (
+        ["No longer in site.yml:", *(f"  {format_leftover(leftover)}" for leftover in listed)]
+        if listed
+        else []
+    )
+    if advice and any(leftover.access for leftover in listed):
         lines.append("b2ct deploy withdraws what is marked [access].")
-    if advice and any(not one.access and not one.blocked for one in found):
+    if advice and any(not leftover.access and not leftover.blocked for leftover in listed):
         lines.append("b2ct prune removes leftovers.")
-    lines += [f"Not searched for leftovers: {one.node}: {one.reason}" for one in unknown]
-    return "".join(f"{one}\n" for one in lines)
+    lines += [
+        f"Not searched for leftovers: {failure.node}: {failure.reason}" for failure in failures
+    ]
+    return "".join(f"{line}\n" for line in lines)
 
 
-def row(leftover: Leftover) -> dict[str, Any]:
-    """Return a leftover for JSON."""
+def leftover_json(leftover: Leftover) -> dict[str, Any]:
+    """Return a leftover as a JSON object, with its ``id``."""
     return {"id": leftover.ident, **asdict(leftover)}
 
 
-def as_json(leftovers: Iterable[Leftover], unknown: Iterable[Unknown]) -> dict[str, Any]:
-    """Return the keys that every command adds to its JSON."""
+def as_json(leftovers: Iterable[Leftover], failures: Iterable[Unknown]) -> dict[str, Any]:
+    """Return the keys about leftovers that every command adds to its JSON output."""
     return {
-        "leftovers": [row(one) for one in leftovers],
-        "leftovers_unknown": [asdict(one) for one in unknown],
+        "leftovers": [leftover_json(leftover) for leftover in leftovers],
+        "leftovers_unknown": [asdict(failure) for failure in failures],
     }

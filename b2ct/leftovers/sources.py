@@ -1,4 +1,4 @@
-"""All sources of leftovers, asked together."""
+"""Search all sources of leftovers at once."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from typing import Final
 
 from b2ct.errors import B2ctError
 from b2ct.leftovers import cloud, nodes
-from b2ct.leftovers.model import Leftover, Source, Unknown
+from b2ct.leftovers.model import Leftover, LeftoverSource, Unknown
 from b2ct.model import Site
 from b2ct.remote.connection import socket_folder
 from b2ct.remote.fleet import Fleet, SelectedHosts
@@ -19,67 +19,76 @@ from b2ct.remote.hosts import RemoteHosts
 from b2ct.system.process import contained
 
 #: In the order in which their leftovers are removed.
-SOURCES: Final[tuple[Source, ...]] = (cloud, nodes)
+SOURCES: Final[tuple[LeftoverSource, ...]] = (cloud, nodes)
 
 
 @dataclass(frozen=True)
-class Found:
-    """The leftovers of some nodes, each with its source, and where nobody could look."""
+class SearchResult:
+    """The leftovers of some nodes, each with its source, and the searches that failed."""
 
-    leftovers: Mapping[Leftover, Source]
+    leftovers: Mapping[Leftover, LeftoverSource]
     unknown: tuple[Unknown, ...] = ()
 
-    def keeping_data(self, consents: Collection[str]) -> Found:
-        """Block what is used by leftovers that stay: those with data that no consent names."""
-        staying: set[str] = set()
+    def keeping_data(self, consents: Collection[str]) -> SearchResult:
+        """Return a copy in which leftovers are blocked if a remaining leftover uses them.
+
+        A leftover remains if it is blocked, or holds data and is not named in ``consents``.
+        """
+        remaining: set[str] = set()
         leftovers = {}
         for leftover, source in self.leftovers.items():
-            users = ", ".join(ident for ident in leftover.after if ident in staying)
-            blocked = leftover.blocked or (users and f"it is used by {users}")
+            dependents = ", ".join(ident for ident in leftover.after if ident in remaining)
+            blocked = leftover.blocked or (dependents and f"it is used by {dependents}")
             if blocked or (leftover.data and leftover.ident not in consents):
-                staying.add(leftover.ident)
+                remaining.add(leftover.ident)
             leftovers[replace(leftover, blocked=blocked)] = source
         return replace(self, leftovers=leftovers)
 
 
 @contextlib.contextmanager
 def connect(site: Site, fleet: Fleet, shared: Path | None = None) -> Iterator[RemoteHosts]:
-    """Open connections to the nodes of a fleet, and leave none of them behind.
+    """Yield ssh connections to the nodes of a fleet, and close them all afterwards.
 
-    :param shared: the folder of the caller's ssh connections, which are used.
+    :param shared: the caller's folder of ssh control sockets, whose connections are reused.
     """
-    with socket_folder() as own, contained():
-        connections = {one.name: one.connection for one in fleet.targets}
-        yield RemoteHosts(site, connections, shared or own)
+    with socket_folder() as own_sockets, contained():
+        connections = {target.name: target.connection for target in fleet.targets}
+        yield RemoteHosts(site, connections, shared or own_sockets)
 
 
-def search(site: Site, fleet: Fleet, shared: Path | None = None) -> Found:
+def search(site: Site, fleet: Fleet, shared: Path | None = None) -> SearchResult:
     """Connect to the nodes of a fleet, and return their leftovers."""
     with connect(site, fleet, shared) as hosts:
         return find(hosts, fleet)
 
 
 def search_selected(
-    site: Site, selected: SelectedHosts, silent: Collection[str], shared: Path | None = None
-) -> Found:
-    """Return the leftovers of the hosts of a run, without asking the ``silent`` ones again."""
+    site: Site, selected: SelectedHosts, unreachable: Collection[str], shared: Path | None = None
+) -> SearchResult:
+    """Return the leftovers of a run's hosts, without retrying the ``unreachable`` ones."""
     try:
         fleet = selected.fleet()
     except B2ctError as error:
         # Ansible may reach hosts that b2ct itself does not.
-        return Found({}, tuple(Unknown(name, error.message) for name in selected.hosts))
-    targets = tuple(one for one in fleet.targets if one.name not in silent)
-    found = search(site, replace(fleet, targets=targets), shared)
-    missed = (Unknown(name, "it does not answer") for name in selected.hosts if name in silent)
-    return Found(found.leftovers, (*found.unknown, *missed))
+        return SearchResult({}, tuple(Unknown(name, error.message) for name in selected.hosts))
+    targets = tuple(target for target in fleet.targets if target.name not in unreachable)
+    result = search(site, replace(fleet, targets=targets), shared)
+    skipped = (
+        Unknown(name, "it does not answer") for name in selected.hosts if name in unreachable
+    )
+    return SearchResult(result.leftovers, (*result.unknown, *skipped))
 
 
-def find(hosts: RemoteHosts, fleet: Fleet) -> Found:
-    """Ask all sources at the same time."""
+def find(hosts: RemoteHosts, fleet: Fleet) -> SearchResult:
+    """Query all sources in parallel, and merge their leftovers and failures."""
     with ThreadPoolExecutor() as pool:
-        answers = list(pool.map(lambda source: list(source.find(hosts, fleet)), SOURCES))
-    pairs = [(one, source) for source, found in zip(SOURCES, answers, strict=True) for one in found]
-    return Found(
-        {one: source for one, source in pairs if isinstance(one, Leftover)},
-        tuple(dict.fromkeys(one for one, _ in pairs if isinstance(one, Unknown))),
+        findings_by_source = list(pool.map(lambda source: list(source.find(hosts, fleet)), SOURCES))
+    pairs = [
+        (finding, source)
+        for source, findings in zip(SOURCES, findings_by_source, strict=True)
+        for finding in findings
+    ]
+    return SearchResult(
+        {finding: source for finding, source in pairs if isinstance(finding, Leftover)},
+        tuple(dict.fromkeys(finding for finding, _ in pairs if isinstance(finding, Unknown))),
     )

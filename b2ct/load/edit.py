@@ -1,4 +1,4 @@
-"""Change a site file in its text: everything else in it stays as it is, byte for byte.
+"""Edit a site file as text, so that everything else in it stays the same, byte for byte.
 
 (ruamel.yaml keeps comments, too, but moves those that follow a section into its last entry, and
 writes some untouched lines anew.)
@@ -15,15 +15,15 @@ import yaml
 
 from b2ct.documents.yaml_path import YamlPath
 
-_TEXT: Final = "tag:yaml.org,2002:str"
-#: Text that needs no quotes, in a list or mapping on one line either.
-_PLAIN: Final = re.compile(r"[\w./][\w./@+=-]*(?: [\w./@+=-]+)*")
-#: The number of entries that a section on one line has at most.
-_ON_ONE_LINE: Final = 4
+_STR_TAG: Final = "tag:yaml.org,2002:str"
+#: Text that needs no quotes, even inside a flow list or mapping.
+_UNQUOTED_TEXT: Final = re.compile(r"[\w./][\w./@+=-]*(?: [\w./@+=-]+)*")
+#: The maximum number of entries in a section that is written on one line.
+_MAX_FLOW_ENTRIES: Final = 4
 
 
 class _Dumper(yaml.SafeDumper):
-    """Writes as people write site files: short sections on one line, and double quotes."""
+    """Writes YAML in the style of site files: short sections on one line, double quotes."""
 
     def ignore_aliases(self, data: Any) -> bool:  # noqa: ANN401 - PyYAML's signature
         return True
@@ -39,21 +39,23 @@ class _Dumper(yaml.SafeDumper):
     def represent_mapping(self, *args: Any, **kwargs: Any) -> yaml.MappingNode:  # noqa: ANN401 - as above
         node = super().represent_mapping(*args, **kwargs)
         if not self.default_flow_style:
-            plain = all(isinstance(value, yaml.ScalarNode) for _, value in node.value)
-            node.flow_style = plain and len(node.value) <= _ON_ONE_LINE
+            only_scalars = all(isinstance(value, yaml.ScalarNode) for _, value in node.value)
+            node.flow_style = only_scalars and len(node.value) <= _MAX_FLOW_ENTRIES
         return node
 
 
 def _represent_text(dumper: _Dumper, value: str) -> yaml.Node:
-    is_text = dumper.resolve(yaml.ScalarNode, value, (True, False)) == _TEXT  # type: ignore[no-untyped-call] # PyYAML has no types for it
-    plain = is_text and _PLAIN.fullmatch(value)
-    return dumper.represent_scalar(_TEXT, value, None if plain else '"')
+    """Represent a string without quotes if that is unambiguous, else in double quotes."""
+    is_text = dumper.resolve(yaml.ScalarNode, value, (True, False)) == _STR_TAG  # type: ignore[no-untyped-call] # PyYAML has no types for it
+    is_plain = is_text and _UNQUOTED_TEXT.fullmatch(value)
+    return dumper.represent_scalar(_STR_TAG, value, None if is_plain else '"')
 
 
 _Dumper.add_representer(str, _represent_text)
 
 
 def _dump(value: object, *, flow: bool) -> str:
+    """Return a value as YAML without a trailing newline; with ``flow``, on one line."""
     text: str = yaml.dump(
         value,
         Dumper=_Dumper,
@@ -65,13 +67,13 @@ def _dump(value: object, *, flow: bool) -> str:
     return text.removesuffix("\n").removesuffix("\n...")
 
 
-def one_line(value: object) -> str:
+def to_flow_yaml(value: object) -> str:
     """Return a value as YAML on one line."""
     return _dump(value, flow=True)
 
 
 def node_at(text: str, path: YamlPath) -> yaml.Node | None:
-    """Return the value at a path; None if it is not written there, but comes from an alias."""
+    """Return the YAML node at a path; None if it is not written there, e.g. is merged in."""
     node: yaml.Node | None = yaml.compose(text, getattr(yaml, "CSafeLoader", yaml.SafeLoader))
     for step in path:
         if not isinstance(node, yaml.MappingNode):
@@ -94,40 +96,41 @@ def add_entries(
     if not isinstance(section, yaml.MappingNode):
         return add_entries(text, path[:-1], {str(path[-1]): dict(entries)})
     if section.flow_style:
-        # At its beginning: at its end there may be a comma, or a comment.
-        begin = section.start_mark.index + 1
+        # Insert at the beginning: at the end there may be a comma or a comment.
+        insert_at = section.start_mark.index + 1
         comma = ", " if section.value else ""
         flow_entries = _dump(dict(entries), flow=True)[1:-1]  # without the braces
-        return text[:begin] + flow_entries + comma + text[begin:]
+        return text[:insert_at] + flow_entries + comma + text[insert_at:]
     newline = "\r\n" if "\r\n" in text else "\n"
     first_key, _ = section.value[0]
-    column = first_key.start_mark.column
+    indent = first_key.start_mark.column
     lines = text[: section.end_mark.index].splitlines(keepends=True)
-    # The block ends where the next one begins: leave the comments before that to it.
-    while not lines[-1].strip() or _is_comment_of_next(lines[-1], column):
+    # The block ends where the next one begins; the comments before that belong to the next.
+    while not lines[-1].strip() or _is_outdented_comment(lines[-1], indent):
         lines.pop()
     end = sum(map(len, lines))
     if not lines[-1].endswith("\n"):
         lines.append(newline)
     last_key, _ = section.value[-1]
-    first_of_last = last_key.start_mark.line
-    spaced = len(section.value) > 1 and not lines[first_of_last - 1].strip()
+    last_entry_line = last_key.start_mark.line
+    has_blank_lines = len(section.value) > 1 and not lines[last_entry_line - 1].strip()
     for key, value in entries.items():
-        written = _dump({key: value}, flow=False).split("\n")
+        entry_lines = _dump({key: value}, flow=False).split("\n")
         if comments and key in comments:
-            written[0] += f"  # {comments[key]}"
-        if spaced:
+            entry_lines[0] += f"  # {comments[key]}"
+        if has_blank_lines:
             lines.append(newline)
-        lines += [f"{' ' * column}{line}{newline}" for line in written]
+        lines += [f"{' ' * indent}{line}{newline}" for line in entry_lines]
     return "".join(lines) + text[end:]
 
 
-def _is_comment_of_next(line: str, column: int) -> bool:
+def _is_outdented_comment(line: str, column: int) -> bool:
+    """Return whether a line is a comment indented less than ``column``."""
     return line.lstrip().startswith("#") and len(line) - len(line.lstrip()) < column
 
 
 def replace_value(text: str, path: YamlPath, value: str) -> str | None:
-    """Replace a scalar; None if it is not written at ``path``, but comes from an alias."""
+    """Return the text with a scalar replaced; None if no scalar is written at ``path``."""
     node = node_at(text, path)
     if not isinstance(node, yaml.ScalarNode):
         return None

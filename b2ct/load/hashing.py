@@ -8,12 +8,12 @@ import re
 from typing import Final
 
 #: sha512-crypt rounds: a guess takes about 40 ms, and all supported releases accept them.
-ROUNDS: Final = 100_000
+CRYPT_ROUNDS: Final = 100_000
 #: grub-mkpasswd-pbkdf2's own defaults (GRUB manual, "Invoking grub-mkpasswd-pbkdf2").
 _GRUB_ROUNDS: Final = 10_000
 _GRUB_BYTES: Final = 64
-_SALT_LETTERS: Final = "./0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
-#: Whole hashes in the formats of crypt(5): yescrypt, sha512 and sha256. Media take no weaker one.
+_SALT_ALPHABET: Final = "./0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
+#: Complete crypt(5) hashes: yescrypt, sha512 and sha256. Install media accept no weaker ones.
 CRYPT_HASH: Final = re.compile(
     r"""\$y\$[./\w]+\$[./\w]{0,86}\$[./\w]{43}
     | \$6\$(?:rounds=\d+\$)?[./\w+=-]{1,16}\$[./\w]{86}
@@ -21,11 +21,12 @@ CRYPT_HASH: Final = re.compile(
     re.VERBOSE | re.ASCII,
 )
 GRUB_HASH: Final = re.compile(r"grub\.pbkdf2\.sha512\.\d+\.[0-9A-Fa-f]+\.[0-9A-Fa-f]{128}")
-#: How hashes begin, also cut and weak ones.
-LIKE_A_HASH: Final = re.compile(r"\$(?:[156]|2[aby]|y)\$[^$]+\$.{16}|grub\.pbkdf2\.")
+#: Matches the start of any hash, including truncated and weak ones.
+HASH_PREFIX: Final = re.compile(r"\$(?:[156]|2[aby]|y)\$[^$]+\$.{16}|grub\.pbkdf2\.")
 
 
-def _seed(site: str, account: str) -> bytes:
+def _salt_seed(site: str, account: str) -> bytes:
+    """Return deterministic salt bytes for an account of a site."""
     return hashlib.sha512(f"b2ct\0{site}\0{account}".encode()).digest()
 
 
@@ -39,8 +40,8 @@ def sha512_crypt(password: str, site: str, account: str) -> str:
         return password
     from passlib.hash import sha512_crypt as scheme
 
-    salt = "".join(_SALT_LETTERS[byte & 63] for byte in _seed(site, account)[:16])
-    hashed: str = scheme.using(salt=salt, rounds=ROUNDS).hash(password)
+    salt = "".join(_SALT_ALPHABET[byte & 63] for byte in _salt_seed(site, account)[:16])
+    hashed: str = scheme.using(salt=salt, rounds=CRYPT_ROUNDS).hash(password)
     return hashed
 
 
@@ -49,6 +50,6 @@ def grub_pbkdf2(password: str, site: str) -> str:
     """Return the hash ``grub.pbkdf2.sha512.…``, with a salt made of the site's name."""
     if GRUB_HASH.fullmatch(password):
         return password
-    salt = _seed(site, "bootloader")[:_GRUB_BYTES]
+    salt = _salt_seed(site, "bootloader")[:_GRUB_BYTES]
     digest = hashlib.pbkdf2_hmac("sha512", password.encode(), salt, _GRUB_ROUNDS, _GRUB_BYTES)
     return f"grub.pbkdf2.sha512.{_GRUB_ROUNDS}.{salt.hex().upper()}.{digest.hex().upper()}"

@@ -1,4 +1,4 @@
-"""Check the files of a site's own steps: its script and its playbooks."""
+"""Check a site's custom steps: its install script and its playbooks."""
 
 from __future__ import annotations
 
@@ -16,16 +16,19 @@ from b2ct.load.text import decode, syntax_problems
 from b2ct.model import Site
 from b2ct.model.nodes.own_steps import read_own_file, read_script
 
-_LARGEST: Final = 8 << 20
-_OF_A_PLAY: Final = frozenset({"hosts", "import_playbook", "ansible.builtin.import_playbook"})
+_MAX_PLAYBOOK_BYTES: Final = 8 << 20
+_PLAY_KEYS: Final = frozenset({"hosts", "import_playbook", "ansible.builtin.import_playbook"})
 
 
 def own_step_faults(site: Site, document: Document) -> Iterator[Fault]:
-    """Yield what is wrong with the files. Commands that do not need them work all the same."""
+    """Yield a ``Fault`` for each problem in the site's install script and playbooks.
+
+    They are faults, not errors, so that commands that do not need these files still work.
+    """
     files: dict[YamlPath, Path] = {
-        ("site", "playbooks", stage, number): file
+        ("site", "playbooks", stage, index): file
         for stage, playbooks in site.site.playbooks.stages.items()
-        for number, file in enumerate(playbooks)
+        for index, file in enumerate(playbooks)
     }
     if site.install.script:
         files["install", "script"] = Path(site.install.script)
@@ -43,13 +46,14 @@ def own_step_faults(site: Site, document: Document) -> Iterator[Fault]:
 
 
 def check_playbook(file: Path) -> None:
-    """Raise an error unless a file is a list of plays. Ansible judges what is in them."""
-    text = decode(read_own_file(file, _LARGEST), str(file))
-    if problems := list(_problems(text, file)):
+    """Raise an error unless a file is a list of plays; their content is left to Ansible."""
+    text = decode(read_own_file(file, _MAX_PLAYBOOK_BYTES), str(file))
+    if problems := list(_playbook_problems(text, file)):
         raise ProblemsError(problems)
 
 
-def _problems(text: str, file: Path) -> Iterator[Problem]:
+def _playbook_problems(text: str, file: Path) -> Iterator[Problem]:
+    """Yield a playbook's syntax errors and its plays without hosts; skip encrypted ones."""
     if text.startswith("$ANSIBLE_VAULT;"):
         return
     try:
@@ -63,5 +67,5 @@ def _problems(text: str, file: Path) -> Iterator[Problem]:
         return
     for play in plays.value:
         keys = [str(key.value) for key, _ in play.value] if play.id == "mapping" else []
-        if _OF_A_PLAY.isdisjoint(keys) and "<<" not in keys:
+        if _PLAY_KEYS.isdisjoint(keys) and "<<" not in keys:
             yield Problem(str(file), play.start_mark.line + 1, "this play has no hosts", hint)

@@ -1,6 +1,6 @@
-"""Make a site from a file with faults, without the faulty parts, so that the rules can still run.
+"""Build a site from the valid parts of an invalid file, so that the rules can still check it.
 
-The result is never handed to anything but the rules: a file with a fault never loads.
+The result is passed only to the rules: an invalid file never loads.
 """
 
 from __future__ import annotations
@@ -14,9 +14,9 @@ from b2ct.documents.yaml_path import YamlPath
 from b2ct.load.explain import data_path
 from b2ct.model import Site
 
-_ROUNDS: Final = 12
-#: Replacements for faulty values that a site needs.
-_STAND_IN: Final[dict[str, Any]] = {
+_MAX_ROUNDS: Final = 12
+#: Placeholders for required values that are invalid or missing.
+_PLACEHOLDERS: Final[dict[str, Any]] = {
     "plugin": "b2ct.cloud.site",
     "site": {
         "name": "x",
@@ -36,25 +36,26 @@ _STAND_IN: Final[dict[str, Any]] = {
 }
 
 
-#: Replacements for values that each entry of a section needs.
-_STAND_IN_EACH: Final[dict[tuple[str, str], Any]] = {
+#: Placeholders for values that each entry of a section requires.
+_ENTRY_PLACEHOLDERS: Final[dict[tuple[str, str], Any]] = {
     ("networks", "purpose"): "private",
     ("nodes", "roles"): ["hypervisor"],
 }
 
 
-def _stand_in(path: YamlPath) -> Any:  # noqa: ANN401 - raw YAML
-    if len(path) == 3 and (path[0], path[2]) in _STAND_IN_EACH:
-        return _STAND_IN_EACH[str(path[0]), str(path[2])]
-    here: Any = _STAND_IN
+def _placeholder_for(path: YamlPath) -> Any:  # noqa: ANN401 - raw YAML
+    """Return the placeholder for a required value at a path; None if there is none."""
+    if len(path) == 3 and (path[0], path[2]) in _ENTRY_PLACEHOLDERS:
+        return _ENTRY_PLACEHOLDERS[str(path[0]), str(path[2])]
+    current: Any = _PLACEHOLDERS
     for step in path:
-        if not isinstance(here, dict) or step not in here:
+        if not isinstance(current, dict) or step not in current:
             return None
-        here = here[step]
-    return here
+        current = current[step]
+    return current
 
 
-def _replaced(data: Any, path: YamlPath, value: Any) -> Any:  # noqa: ANN401 - raw YAML
+def _with_value_at(data: Any, path: YamlPath, value: Any) -> Any:  # noqa: ANN401 - raw YAML
     """Return a copy of the data with another value at a path; None removes the key."""
     if not path:
         return value
@@ -65,18 +66,18 @@ def _replaced(data: Any, path: YamlPath, value: Any) -> Any:  # noqa: ANN401 - r
     if len(path) == 1 and value is None:
         copy.pop(str(step), None)
     else:
-        copy[str(step)] = _replaced(copy.get(str(step), {}), path[1:], value)
+        copy[str(step)] = _with_value_at(copy.get(str(step), {}), path[1:], value)
     return copy
 
 
 def _faulty_paths(errors: Iterable[Mapping[str, Any]], data: Any) -> set[YamlPath]:  # noqa: ANN401
-    """Return the paths to leave out: never a list entry, which would renumber the others."""
+    """Return the paths to drop or replace; a whole list for a bad entry, to keep indexes."""
     faulty = set()
     for error in errors:
         path = data_path(error["loc"], data)
         if error["type"] == "missing":
             missing = (*path, error["loc"][-1])
-            if _stand_in(missing) is not None:
+            if _placeholder_for(missing) is not None:
                 path = missing
         for position, step in enumerate(path):
             if isinstance(step, int):
@@ -92,18 +93,18 @@ def without_faults(data: Any, error: ValidationError) -> tuple[Site, frozenset[Y
 
     Return None when too little is left to check.
     """
-    broken: set[YamlPath] = set()
+    broken_paths: set[YamlPath] = set()
     if not isinstance(data, dict):
         return None
-    for _ in range(_ROUNDS):
+    for _ in range(_MAX_ROUNDS):
         faulty_paths = _faulty_paths(error.errors(include_url=False), data)
         for path in sorted(faulty_paths, key=len, reverse=True):
-            broken.add(path)
-            data = _replaced(data, path, _stand_in(path))
+            broken_paths.add(path)
+            data = _with_value_at(data, path, _placeholder_for(path))
         if not isinstance(data, dict):
             return None
         try:
-            return Site.model_validate(data), frozenset(broken)
-        except ValidationError as again:
-            error = again
+            return Site.model_validate(data), frozenset(broken_paths)
+        except ValidationError as next_error:
+            error = next_error
     return None

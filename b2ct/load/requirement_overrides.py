@@ -11,32 +11,32 @@ from b2ct.load.variable_files import plain_variables
 from b2ct.model import Site
 from b2ct.model.nodes.requirements import Override
 
-_MEMORY: Final = "precheck_memory_mb"
-_VIRTUALIZATION: Final = "precheck_virtualization"
-#: What Ansible takes for true.
-_TRUE: Final = frozenset({"y", "yes", "on", "1", "true", "t"})
+_MEMORY_VARIABLE: Final = "precheck_memory_mb"
+_VIRTUALIZATION_VARIABLE: Final = "precheck_virtualization"
+#: The strings that Ansible converts to true.
+_TRUE_SPELLINGS: Final = frozenset({"y", "yes", "on", "1", "true", "t"})
 
 
 def read_overrides(folder: Path, site: Site) -> Iterator[Override]:
-    """Iterate over the overrides beside a site file; a later one wins, as in Ansible.
+    """Yield the hardware requirement overrides beside a site file; later ones win.
 
-    A value that only Ansible can work out, such as a template, is left to the precheck: the
+    A value that only Ansible can evaluate, such as a template, is left to the precheck: the
     installer then requires nothing.
     """
-    for place, name, nodes in _owners(folder, site):
-        variables = plain_variables(place, name, (_MEMORY, _VIRTUALIZATION))
+    for vars_folder, name, nodes in _variable_scopes(folder, site):
+        variables = plain_variables(vars_folder, name, (_MEMORY_VARIABLE, _VIRTUALIZATION_VARIABLE))
         memory_mb = virtualization = None
-        if _MEMORY in variables:
-            text = str(variables[_MEMORY])
+        if _MEMORY_VARIABLE in variables:
+            text = str(variables[_MEMORY_VARIABLE])
             memory_mb = int(text) if text.isdecimal() else 0
-        if _VIRTUALIZATION in variables:
-            virtualization = str(variables[_VIRTUALIZATION]).lower() in _TRUE
+        if _VIRTUALIZATION_VARIABLE in variables:
+            virtualization = str(variables[_VIRTUALIZATION_VARIABLE]).lower() in _TRUE_SPELLINGS
         if variables:
             yield Override(name, frozenset(nodes), memory_mb, virtualization)
 
 
-def _owners(folder: Path, site: Site) -> Iterator[tuple[Path, str, tuple[str, ...]]]:
-    """Iterate over the groups and nodes, each with the folder of its variables and its nodes."""
+def _variable_scopes(folder: Path, site: Site) -> Iterator[tuple[Path, str, tuple[str, ...]]]:
+    """Yield (vars folder, name, nodes) for each group and node, lowest precedence first."""
     group_vars = folder / "group_vars"
     host_vars = folder / "host_vars"
     if group_vars.is_dir():

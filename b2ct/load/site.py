@@ -14,19 +14,19 @@ from b2ct.check.report import merge_notes
 from b2ct.errors import B2ctError, Fault, Note, Problem, ProblemsError
 from b2ct.load.document import Document
 from b2ct.load.explain import explain
-from b2ct.load.other_files import PLAIN_INVENTORY, other_file_problem
+from b2ct.load.other_files import PLAIN_INVENTORY_HINT, other_file_problem
 from b2ct.load.own_steps import own_step_faults
 from b2ct.load.repair import without_faults
 from b2ct.load.requirement_overrides import read_overrides
 from b2ct.load.text import decode
-from b2ct.load.trust import with_authorities
+from b2ct.load.trust import with_ca_certificates
 from b2ct.load.typed import read_document
 from b2ct.model import Site
 from b2ct.text.suggest import nearest
 
 SITE_FILE: Final = "site.yml"
 MAX_BYTES: Final = 32 << 20
-_NAME_A_SITE: Final = "name a site's folder or its site.yml"
+_NAME_A_SITE_HINT: Final = "name a site's folder or its site.yml"
 
 
 @dataclass(frozen=True)
@@ -61,13 +61,13 @@ def read_site(path: Path) -> LoadedSite:
 
 
 def check_text(text: str, file: Path) -> Site:
-    """Check the text of a site file that is not written yet."""
+    """Check the text of a site file before it is written, and return its site."""
     return check_document(parse_site(text, str(file)), file).site
 
 
 def parse_site(text: str, file: str) -> Document:
-    """Parse the text of a site file; each value has the type of its key."""
-    return with_authorities(read_document(text, file, Site))
+    """Parse a site file's text, converting each value to the type that its key expects."""
+    return with_ca_certificates(read_document(text, file, Site))
 
 
 def check_document(document: Document, file: Path) -> LoadedSite:
@@ -85,14 +85,14 @@ def check_document(document: Document, file: Path) -> LoadedSite:
     site: Site | None = None
     try:
         site = Site.model_validate(document.data, context={"folder": file.parent})
-        broken: frozenset[tuple[str | int, ...]] = frozenset()
+        broken_paths: frozenset[tuple[str | int, ...]] = frozenset()
     except ValidationError as error:
         problems += explain(error.errors(include_url=False), document)
-        rest = without_faults(document.data, error)
-        if rest is not None:
-            site, broken = rest
+        valid_part = without_faults(document.data, error)
+        if valid_part is not None:
+            site, broken_paths = valid_part
     if site is not None:
-        report = Report(site, document.file, document, broken | document.reported)
+        report = Report(site, document.file, document, broken_paths | document.reported)
         check(report)
         problems += report.problems
         notes = merge_notes((*document.notes, *report.notes), site.nodes)
@@ -109,44 +109,47 @@ def site_file(path: Path) -> Path:
             path = path / SITE_FILE
         mode = path.stat().st_mode
     except FileNotFoundError:
-        raise B2ctError(f"{path} does not exist", _where_else(path)) from None
+        raise B2ctError(f"{path} does not exist", _missing_site_hint(path)) from None
     except (OSError, ValueError) as error:
-        raise _unreadable(path, error, _NAME_A_SITE) from None
+        raise _unreadable_error(path, error, _NAME_A_SITE_HINT) from None
     if not stat.S_ISREG(mode):
-        raise B2ctError(f"{path} is not a regular file", _NAME_A_SITE)
+        raise B2ctError(f"{path} is not a regular file", _NAME_A_SITE_HINT)
     return path
 
 
-def read_bytes(file: Path, limit: int = MAX_BYTES, hint: str = _NAME_A_SITE) -> bytes:
-    """Read a file of reasonable size. ``hint`` says what to name instead of an unreasonable one."""
+def read_bytes(file: Path, limit: int = MAX_BYTES, hint: str = _NAME_A_SITE_HINT) -> bytes:
+    """Read a file of at most ``limit`` bytes; ``hint`` goes into the error if that fails."""
     try:
         with file.open("rb") as stream:
             raw = stream.read(limit + 1)
     except OSError as error:
-        raise _unreadable(file, error, hint) from None
+        raise _unreadable_error(file, error, hint) from None
     if len(raw) > limit:
         raise B2ctError(f"{file} is larger than {limit >> 20} MiB", hint)
     return raw
 
 
-def _unreadable(path: Path, error: OSError | ValueError, hint: str) -> B2ctError:
+def _unreadable_error(path: Path, error: OSError | ValueError, hint: str) -> B2ctError:
     reason = (error.strerror if isinstance(error, OSError) else None) or str(error)
     return B2ctError(f"cannot read {path}: {reason}", hint)
 
 
-def _where_else(path: Path) -> str:
+def _missing_site_hint(path: Path) -> str:
+    """Return a hint for a site path that does not exist, such as a similar folder's name."""
     folder = path.parent if path.name == SITE_FILE else path
     try:
         if path.name == SITE_FILE and folder.is_dir():
             if (folder / "site.yaml").is_file():
                 return f"rename {folder / 'site.yaml'} to {SITE_FILE}"
             if inventory := min(folder.glob("hosts*"), default=None):
-                return PLAIN_INVENTORY.format(file=inventory)
+                return PLAIN_INVENTORY_HINT.format(file=inventory)
             return f"the folder has no {SITE_FILE}; create one with: b2ct new {folder.name}"
-        beside = [item.name for item in folder.parent.iterdir() if (item / SITE_FILE).is_file()]
+        sibling_sites = [
+            item.name for item in folder.parent.iterdir() if (item / SITE_FILE).is_file()
+        ]
     except OSError:
-        beside = []
-    near = nearest(folder.name, beside)
-    if near is not None:
-        return f"did you mean {folder.parent / near}?"
+        sibling_sites = []
+    closest = nearest(folder.name, sibling_sites)
+    if closest is not None:
+        return f"did you mean {folder.parent / closest}?"
     return f"create a new site with: b2ct new {folder.name}"

@@ -1,7 +1,7 @@
-"""Accept other spellings of a value, if they have one meaning.
+"""Accept other spellings of a value, if they are unambiguous.
 
-Only values that the model refuses are looked at, so no accepted value changes its meaning. The
-type of the key then chooses among the spellings, so a new key needs no code here.
+Only values that the model refuses are examined, so no accepted value changes its meaning. The type
+of the key then chooses among the spellings, so a new key needs no code here.
 """
 
 from __future__ import annotations
@@ -21,9 +21,9 @@ from b2ct.load.explain import data_path
 from b2ct.model.marks import CaseMatters, Unit
 from b2ct.model.vault_values import vault_variable
 
-#: A longer value is a key or a certificate, which nobody types.
-_LONGEST: Final = 255
-#: What people type, and what it stands for.
+#: A longer value is a key or a certificate, which nobody types by hand.
+_MAX_VALUE_LENGTH: Final = 255
+#: Patterns that people type, each with its canonical form.
 _REWRITES: Final = (
     (r"(/.*?)/+", r"\1"),
     (r"(\d:\d\d)(?::00)?", r"0\1"),
@@ -33,172 +33,205 @@ _REWRITES: Final = (
     (r"(?i)(mon|tue|wed|thu|fri|sat|sun)(?:s|nes|rs|ur)?day", r"\1"),
 )
 _HOST_AND_PORT: Final = re.compile(r"(?P<host>[^:\s]+|\[[0-9A-Fa-f:.]+\]):(?P<port>[0-9]{1,5})")
-#: In place of a list, these words may be meant as an answer, and not as its only entry.
-_NO_ENTRY: Final = frozenset({"none", "no", "false", "off"})
-_EACH_ENTRY: Final = frozenset({"all", "any", "*", "yes", "true", "on"})
+#: In place of a list, these words may mean "no entry" or "every entry", not a single entry.
+_MEANS_NONE: Final = frozenset({"none", "no", "false", "off"})
+_MEANS_ALL: Final = frozenset({"all", "any", "*", "yes", "true", "on"})
 
 
-def respelt(document: Document, model: type[BaseModel]) -> Document:
-    """Return the document with the spellings that ``model`` takes."""
+def normalize_spellings(document: Document, model: type[BaseModel]) -> Document:
+    """Return the document with refused values rewritten to spellings that ``model`` accepts."""
     try:
         model.model_validate(document.data)
     except ValidationError as error:
-        refused = {data_path(one["loc"], document.data) for one in error.errors(include_url=False)}
+        refused_paths = {
+            data_path(detail["loc"], document.data) for detail in error.errors(include_url=False)
+        }
     else:
         return document
-    speller = _Speller(document, refused - document.reported)
-    data = speller.walk(document.data, model, ())
+    normalizer = _SpellingNormalizer(document, refused_paths - document.reported)
+    data = normalizer.walk(document.data, model, ())
     return replace(
         document,
         data=data,
-        problems=(*document.problems, *speller.problems.values()),
-        reported=document.reported.union(speller.problems),
+        problems=(*document.problems, *normalizer.problems.values()),
+        reported=document.reported.union(normalizer.problems),
     )
 
 
-class _Speller:
+class _SpellingNormalizer:
+    """Rewrites the refused values of a document, and records ambiguous ones as problems."""
+
     def __init__(self, document: Document, refused: set[YamlPath]) -> None:
         self.document = document
-        self.ways = {path[:end] for path in refused for end in range(len(path) + 1)}
+        self.affected_paths = {path[:end] for path in refused for end in range(len(path) + 1)}
         self.problems: dict[YamlPath, Problem] = {}
 
-    def walk(self, value: Any, kind: Any, path: YamlPath) -> Any:  # noqa: ANN401 - raw YAML
-        if path not in self.ways or kind is None:
+    def walk(self, value: Any, annotation: Any, path: YamlPath) -> Any:  # noqa: ANN401 - raw YAML
+        """Return a value with the refused parts inside it rewritten to accepted spellings."""
+        if path not in self.affected_paths or annotation is None:
             return value
         if isinstance(value, dict):
-            value = self._with_port(value, kind, path)
+            value = self._split_endpoint_port(value, annotation, path)
             return {
-                key: self.walk(part, shape.marked(kind, key), (*path, key))
-                for key, part in value.items()
+                key: self.walk(child, shape.annotated_child_type(annotation, key), (*path, key))
+                for key, child in value.items()
             }
-        if (entry := shape.entry(kind)) is None:
-            return _spelling(value, kind, path) if isinstance(value, str) else value
+        if (entry_type := shape.list_entry_type(annotation)) is None:
+            return _accepted_spelling(value, annotation, path) if isinstance(value, str) else value
         if isinstance(value, list):
             entries = []
             for position, item in enumerate(value):
-                entries += self._in_list(item, entry, (*path, position))
+                entries += self._normalize_list_item(item, entry_type, (*path, position))
             return entries
         is_text = isinstance(value, str) and value.strip()
-        return self._as_list(value, kind, path) if is_text else value
+        return self._text_as_list(value, annotation, path) if is_text else value
 
-    def _with_port(self, section: dict[str, Any], kind: Any, path: YamlPath) -> dict[str, Any]:  # noqa: ANN401 - a type
+    def _split_endpoint_port(
+        self, section: dict[str, Any], annotation: Any, path: YamlPath
+    ) -> dict[str, Any]:  # noqa: ANN401 - a type
         """Split an ``endpoint: HOST:PORT``, as WireGuard writes it, in a section with a port."""
-        found = _HOST_AND_PORT.fullmatch(str(section.get("endpoint")).strip())
-        if found is None or shape.step(kind, "port")[1] is None:
+        match = _HOST_AND_PORT.fullmatch(str(section.get("endpoint")).strip())
+        if match is None or shape.child_type(annotation, "port")[1] is None:
             return section
-        port = int(found["port"])
+        port = int(match["port"])
         if section.get("port", port) != port:
-            choices = f"port: {port}", f"endpoint: {found['host']}"
-            self._refuse((*path, "endpoint"), "its port differs from the setting port", *choices)
-        return section | {"endpoint": found["host"].strip("[]"), "port": port}
+            choices = f"port: {port}", f"endpoint: {match['host']}"
+            self._report_ambiguity(
+                (*path, "endpoint"), "its port differs from the setting port", *choices
+            )
+        return section | {"endpoint": match["host"].strip("[]"), "port": port}
 
-    def _as_list(self, value: str, kind: Any, path: YamlPath) -> Any:  # noqa: ANN401 - raw YAML
-        entry = shape.entry(kind)
-        word = value.strip()
-        if word.lower() in _NO_ENTRY | _EACH_ENTRY and shape.takes(entry, word):
-            if word.lower() in _NO_ENTRY:
+    def _text_as_list(self, value: str, annotation: Any, path: YamlPath) -> Any:  # noqa: ANN401 - raw YAML
+        """Convert a string to the list that its key expects; report ambiguous ones like "all"."""
+        entry_type = shape.list_entry_type(annotation)
+        text = value.strip()
+        if text.lower() in _MEANS_NONE | _MEANS_ALL and shape.accepts(entry_type, text):
+            if text.lower() in _MEANS_NONE:
                 meaning, spelling = "no entry", "[]"
             else:
                 meaning, spelling = "every entry", "each of them"
-            message = f"{word!r} can mean {meaning}, or one of this name"
-            self._refuse(path, message, spelling, f"[{word}]")
+            message = f"{text!r} can mean {meaning}, or one of this name"
+            self._report_ambiguity(path, message, spelling, f"[{text}]")
             return value
-        entries = self._entries(word, entry, path)
-        # A key that reads a text by itself says best what is wrong with it.
-        reads_text = shape.marks(kind, BeforeValidator)
-        return value if reads_text and not shape.takes(kind, entries) else entries
+        entries = self._split_entries(text, entry_type, path)
+        # A key whose validator parses strings itself gives the best error message.
+        parses_text = shape.marks(annotation, BeforeValidator)
+        return value if parses_text and not shape.accepts(annotation, entries) else entries
 
-    def _in_list(self, value: Any, entry: Any, path: YamlPath) -> list[Any]:  # noqa: ANN401 - raw YAML
-        if path in self.ways and isinstance(value, str) and not shape.takes(entry, value):
-            entries = self._entries(value.strip(), entry, path)
-            return entries if len(entries) == 1 or _all_fit(entry, entries) else [value]
-        return [self.walk(value, entry, path)]
+    def _normalize_list_item(self, value: Any, entry_type: Any, path: YamlPath) -> list[Any]:  # noqa: ANN401 - raw YAML
+        """Return the entries for one list item: several if it is a comma-separated string."""
+        if (
+            path in self.affected_paths
+            and isinstance(value, str)
+            and not shape.accepts(entry_type, value)
+        ):
+            entries = self._split_entries(value.strip(), entry_type, path)
+            return entries if len(entries) == 1 or _all_accepted(entry_type, entries) else [value]
+        return [self.walk(value, entry_type, path)]
 
-    def _entries(self, text: str, entry: Any, path: YamlPath) -> list[Any]:  # noqa: ANN401 - a type
-        """Return the entries of a list that is written as one text."""
-        whole = _spelling(text, entry, path)
-        fits = shape.takes(entry, whole)
+    def _split_entries(self, text: str, entry_type: Any, path: YamlPath) -> list[Any]:  # noqa: ANN401 - a type
+        """Split a comma-separated string into list entries; report an ambiguous comma."""
+        single_entry = _accepted_spelling(text, entry_type, path)
+        whole_is_valid = shape.accepts(entry_type, single_entry)
         pieces = [piece for piece in text.split(",") if piece.strip()]
-        entries = [_spelling(piece.strip(), entry, path) for piece in pieces]
-        if len(pieces) < 2 or not _all_fit(entry, entries):
-            return [whole] if fits or not entries else entries
-        # An entry of this type may have a comma of its own.
+        entries = [_accepted_spelling(piece.strip(), entry_type, path) for piece in pieces]
+        if len(pieces) < 2 or not _all_accepted(entry_type, entries):
+            return [single_entry] if whole_is_valid or not entries else entries
+        # An entry of this type may itself contain a comma.
         for position in range(len(pieces) - 1):
             joined = ",".join(pieces[position : position + 2]).strip()
-            if int in shape.alternatives(entry) and re.fullmatch(r"\d{1,3},\d{3}", joined):
+            if int in shape.alternatives(entry_type) and re.fullmatch(r"\d{1,3},\d{3}", joined):
                 joined = joined.replace(",", "")
-            if shape.takes(entry, joined):
-                two = ", ".join(piece.strip() for piece in pieces[position : position + 2])
-                self._refuse(
+            if shape.accepts(entry_type, joined):
+                as_two_entries = ", ".join(
+                    piece.strip() for piece in pieces[position : position + 2]
+                )
+                self._report_ambiguity(
                     path,
                     "a comma can part two entries, or belong to one",
-                    f"[{two}]",
+                    f"[{as_two_entries}]",
                     f'["{joined}"]',
                 )
                 break
         return entries
 
-    def _refuse(self, path: YamlPath, message: str, one: str, other: str) -> None:
+    def _report_ambiguity(
+        self, path: YamlPath, message: str, first_option: str, second_option: str
+    ) -> None:
+        """Record a problem that asks the user to choose between two spellings."""
         self.problems[path] = Problem(
             self.document.file,
             self.document.line(path),
             f"{dotted(path)}: {message}",
-            f"write {one} or {other}, whichever you mean",
+            f"write {first_option} or {second_option}, whichever you mean",
         )
 
 
-def _all_fit(kind: Any, values: list[Any]) -> bool:  # noqa: ANN401 - a type
-    return all(shape.takes(kind, value) for value in values)
+def _all_accepted(annotation: Any, values: list[Any]) -> bool:  # noqa: ANN401 - a type
+    return all(shape.accepts(annotation, value) for value in values)
 
 
-def _spelling(text: str, kind: Any, path: YamlPath) -> Any:  # noqa: ANN401 - raw YAML
-    """Return the spelling of a text that a type takes; the text itself if there is none."""
-    if len(text) > _LONGEST or shape.takes(kind, text):
+def _accepted_spelling(text: str, annotation: Any, path: YamlPath) -> Any:  # noqa: ANN401 - raw YAML
+    """Return a spelling of a string that a type accepts; the string itself if none is."""
+    if len(text) > _MAX_VALUE_LENGTH or shape.accepts(annotation, text):
         return text
     key = next((step for step in reversed(path) if isinstance(step, str)), "")
-    for form in _forms(text.strip(), kind, key):
-        for one in (form, *_cases(form, kind), *_numbers(form, kind)):
-            if shape.takes(kind, one):
-                return one
+    for form in _rewritten_forms(text.strip(), annotation, key):
+        for candidate in (
+            form,
+            *_case_variants(form, annotation),
+            *_float_variants(form, annotation),
+        ):
+            if shape.accepts(annotation, candidate):
+                return candidate
     return text
 
 
-def _forms(text: str, kind: Any, key: str) -> Iterator[str]:  # noqa: ANN401 - a type
+def _rewritten_forms(text: str, annotation: Any, key: str) -> Iterator[str]:  # noqa: ANN401 - a type
+    """Yield a string and its canonical rewrites, e.g. without a unit or its key's name."""
     yield text
-    for pattern, usual in _REWRITES:
-        if found := re.fullmatch(pattern, text):
-            yield found.expand(usual)
-    # Only where nothing but the name of a vault variable fits: elsewhere it would become the value.
-    if (variable := vault_variable(text)) and not shape.takes(kind, f"other_{variable}"):
+    for pattern, replacement in _REWRITES:
+        if match := re.fullmatch(pattern, text):
+            yield match.expand(replacement)
+    # Only if the key accepts nothing but a vault variable's name: elsewhere the name would become
+    # the value.
+    if (variable := vault_variable(text)) and not shape.accepts(annotation, f"other_{variable}"):
         yield variable
-    for unit in shape.marks(kind, Unit):
+    for unit in shape.marks(annotation, Unit):
         yield unit.without(text) or text
-    # RAID1 and VLAN 30
-    found = re.fullmatch(rf"{re.escape(key)}[ _-]?(\d+)", text, re.IGNORECASE)
-    if found and shape.takes(kind, int(found[1])):
-        yield found[1]
+    # A number prefixed with its key, such as RAID1 or VLAN 30.
+    match = re.fullmatch(rf"{re.escape(key)}[ _-]?(\d+)", text, re.IGNORECASE)
+    if match and shape.accepts(annotation, int(match[1])):
+        yield match[1]
 
 
-def _cases(text: str, kind: Any) -> Iterator[str]:  # noqa: ANN401 - a type
-    """Iterate over the text in other letter cases, as far as the case has no meaning."""
-    if shape.marks(kind, CaseMatters) or not text.isascii():
+def _case_variants(text: str, annotation: Any) -> Iterator[str]:  # noqa: ANN401 - a type
+    """Yield a string in other letter cases, unless case matters for the type."""
+    if shape.marks(annotation, CaseMatters) or not text.isascii():
         return
-    plain = re.sub("[ _]", "-", text.lower())
-    yield from (one for one in shape.choices(kind) if one.lower().replace("_", "-") == plain)
-    scheme, colon, rest = text.partition(":")
+    normalized = re.sub("[ _]", "-", text.lower())
+    yield from (
+        choice
+        for choice in shape.choices(annotation)
+        if choice.lower().replace("_", "-") == normalized
+    )
+    scheme, colon, after_scheme = text.partition(":")
     if colon and scheme.isalnum():
-        yield f"{scheme.lower()}:{rest}"
-    for other in (text.lower(), text.upper(), text.capitalize()):
-        # A type that takes any letter in both cases tells them apart.
-        mixed = (
-            other[:at] + letter.swapcase() + other[at + 1 :]
-            for at, letter in enumerate(other)
+        yield f"{scheme.lower()}:{after_scheme}"
+    for recased in (text.lower(), text.upper(), text.capitalize()):
+        # If the type also accepts a mixed-case variant, it is case-sensitive: do not guess.
+        mixed_case = (
+            recased[:index] + letter.swapcase() + recased[index + 1 :]
+            for index, letter in enumerate(recased)
             if letter.isalpha()
         )
-        if shape.takes(kind, other) and not any(shape.takes(kind, one) for one in mixed):
-            yield other
+        if shape.accepts(annotation, recased) and not any(
+            shape.accepts(annotation, variant) for variant in mixed_case
+        ):
+            yield recased
 
 
-def _numbers(text: str, kind: Any) -> Iterator[float]:  # noqa: ANN401 - a type
-    if float in shape.alternatives(kind) and re.fullmatch(r"\d+(\.\d+)?", text):
+def _float_variants(text: str, annotation: Any) -> Iterator[float]:  # noqa: ANN401 - a type
+    """Yield the string as a float, if it is a number and the type allows floats."""
+    if float in shape.alternatives(annotation) and re.fullmatch(r"\d+(\.\d+)?", text):
         yield float(text)

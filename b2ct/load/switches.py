@@ -1,4 +1,4 @@
-"""What OpenNebula reads as a switch or as an amount, among attributes that are otherwise text.
+"""The attributes that OpenNebula reads as booleans or quantities; all others are text.
 
 The names are from its oned.conf, its drivers and its template reference. Some of its scripts
 compare with YES in capitals, so ``yes`` is not passed on as it is written.
@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from typing import Final
 
-SWITCH: Final = re.compile(
+BOOLEAN_ATTRIBUTE: Final = re.compile(
     r"""ACPI | ALLOW_(?:DOWNLOADS|ORPHANS) | APIC | ARGUMENTS_STDIN | ATS | AUTOMATIC_\w*VLAN_ID
     | AUTOSTART | B2CT_EPHEMERAL | BACKUP_VOLATILE | CACHE_ENABLE | CLEANUP_MEMORY_ON_STOP | CLONE
     | COLD_MIGRATE | CONTEXT_ALLOW_ETH_UPDATES | CPU_HOT_ADD_ENABLED | DATASTORE_CAPACITY_CHECK
@@ -24,7 +24,7 @@ SWITCH: Final = re.compile(
     | USE_VMS_LOCATION | VM_SUBMIT_ON_HOLD | ZERO_LVM_ON_(?:CREATE|DELETE)""",
     re.VERBOSE,
 )
-#: Their digits may be written in groups: 10_240.
-AMOUNT: Final = re.compile(
+#: Attributes that hold a quantity, whose digits may be grouped: 10_240.
+QUANTITY_ATTRIBUTE: Final = re.compile(
     r"\w*(?:CPU|MEM|MEMORY|SIZE|_MB|_MAX|_SEC|_BW|_KB|_COST|_TIME|MTU|VLAN_ID)"
 )

@@ -9,8 +9,10 @@ import yaml
 
 from b2ct.errors import Problem, ProblemsError
 
-#: Control characters that YAML 1.1 allows nowhere (its 5.1); NUL would end libyaml's input.
-_FORBIDDEN: Final = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\x7f\ud800-\udfff\ufffe\uffff]")
+#: Control characters that YAML 1.1 forbids (section 5.1); NUL would end libyaml's input.
+_FORBIDDEN_CHARACTER: Final = re.compile(
+    "[\x00-\x08\x0b\x0c\x0e-\x1f\x7f\ud800-\udfff\ufffe\uffff]"
+)
 #: Splits a text into the lines that libyaml counts, each with its end.
 LINE_END: Final = re.compile(r"(?<=[\n\x85\u2028\u2029])|(?<=\r)(?!\n)")
 
@@ -28,14 +30,14 @@ def decode(raw: bytes, file: str) -> str:
             [Problem(file, line, f"byte 0x{byte:02x} is not UTF-8", "save the file as UTF-8")]
         ) from None
     problems = []
-    for found in _FORBIDDEN.finditer(text):
-        line = text.count("\n", 0, found.start()) + 1
-        code = f"U+{ord(found[0]):04X}"
+    for match in _FORBIDDEN_CHARACTER.finditer(text):
+        line = text.count("\n", 0, match.start()) + 1
+        code_point = f"U+{ord(match[0]):04X}"
         problems.append(
             Problem(
                 file,
                 line,
-                f"control character {code} is not allowed in text",
+                f"control character {code_point} is not allowed in text",
                 "remove it from this line",
             )
         )
@@ -49,13 +51,13 @@ def decode(raw: bytes, file: str) -> str:
 #: Quotes that word processors and web pages put in place of " and '.
 OPENING_QUOTES: Final = ("\u201c", "\u201d", "\u201e", "\u2018", "\u2019", "\u201a")
 CLOSING_QUOTES: Final = ("\u201c", "\u201d", "\u2018", "\u2019")
-CURLY_QUOTES: Final = (
+CURLY_QUOTES_PROBLEM: Final = (
     "these are typographic quotes, which YAML reads as part of the text",
     'write " instead',
 )
 #: Spaces that YAML does not read as spaces: non-breaking ones, and those without width.
-HARD_BLANK: Final = re.compile("[\u00a0\u2007\u202f\u200b\u2060\ufeff]")
-HARD_BLANKS: Final = (
+INVISIBLE_SPACE: Final = re.compile("[\u00a0\u2007\u202f\u200b\u2060\ufeff]")
+INVISIBLE_SPACE_PROBLEM: Final = (
     "this line has a non-breaking or invisible space, which YAML reads as a letter",
     "type the line again with ordinary spaces",
 )
@@ -76,10 +78,13 @@ _COMMON_MISTAKES: Final = (
         re.compile(r"^[ ]*\t", re.MULTILINE),
         ("this line is indented with a tab", "YAML allows only spaces"),
     ),
-    # Within a value it does no harm.
-    (re.compile(rf"^(?:[^#\n]*[:,{{\[-])?[ ]*{HARD_BLANK.pattern}", re.MULTILINE), HARD_BLANKS),
+    # Within a value, such a space is harmless.
+    (
+        re.compile(rf"^(?:[^#\n]*[:,{{\[-])?[ ]*{INVISIBLE_SPACE.pattern}", re.MULTILINE),
+        INVISIBLE_SPACE_PROBLEM,
+    ),
 )
-#: These messages repeat nothing of the file.
+#: These messages quote nothing from the file, so they cannot leak a secret.
 COMMON_MESSAGES: Final = frozenset(message for _, (message, _) in _COMMON_MISTAKES)
 
 
@@ -87,13 +92,16 @@ COMMON_MESSAGES: Final = frozenset(message for _, (message, _) in _COMMON_MISTAK
 MAX_DEPTH: Final = 64
 #: libyaml's own error message at 1,000 levels; it comes before b2ct can count them.
 _LIBYAML_TOO_DEEP = "maximum nesting depth"
-TOO_DEEP: Final = (f"nested more than {MAX_DEPTH} levels deep", "look for a missing bracket")
+TOO_DEEP_PROBLEM: Final = (
+    f"nested more than {MAX_DEPTH} levels deep",
+    "look for a missing bracket",
+)
 
 
 def syntax_problems(error: yaml.YAMLError, text: str, file: str) -> list[Problem]:
-    """Return a syntax error as problems: one for each line with a common mistake, else one."""
+    """Return a problem for each line with a common mistake, or else one for the YAML error."""
     for pattern, message_and_hint in _COMMON_MISTAKES:
-        lines = [text.count("\n", 0, found.start()) + 1 for found in pattern.finditer(text)]
+        lines = [text.count("\n", 0, match.start()) + 1 for match in pattern.finditer(text)]
         if lines:
             return [Problem(file, line, *message_and_hint) for line in lines[:20]]
     context = getattr(error, "context", None)
@@ -101,11 +109,11 @@ def syntax_problems(error: yaml.YAMLError, text: str, file: str) -> list[Problem
     line = mark.line + 1 if mark is not None else 0
     problem = getattr(error, "problem", None) or str(error).splitlines()[0]
     if _LIBYAML_TOO_DEEP in f"{problem} {context}":
-        return [Problem(file, line, *TOO_DEEP)]
-    started = getattr(error, "context_mark", None)
+        return [Problem(file, line, *TOO_DEEP_PROBLEM)]
+    context_mark = getattr(error, "context_mark", None)
     message = f"this is not valid YAML: {problem}"
-    if context and started is not None:
-        message += f" ({context} on line {started.line + 1})"
+    if context and context_mark is not None:
+        message += f" ({context} on line {context_mark.line + 1})"
     return [Problem(file, line, message, _SYNTAX_HINTS.get(problem, _SYNTAX_HINT))]
 
 

@@ -1,4 +1,4 @@
-"""Read the files of certificate authorities that ``site.trust`` names."""
+"""Read the CA certificate files that ``site.trust`` names."""
 
 from __future__ import annotations
 
@@ -14,18 +14,18 @@ from b2ct.model.nodes.proxy import PEM_BEGIN
 _MAX_BYTES: Final = 1 << 20
 
 
-def with_authorities(document: Document) -> Document:
-    """Return the document with the text of each such file in place of its name."""
-    general = document.data.get("site") if isinstance(document.data, dict) else None
-    if not isinstance(general, dict) or not isinstance(general.get("trust"), list):
+def with_ca_certificates(document: Document) -> Document:
+    """Return the document with each file name in ``site.trust`` replaced by its content."""
+    site_section = document.data.get("site") if isinstance(document.data, dict) else None
+    if not isinstance(site_section, dict) or not isinstance(site_section.get("trust"), list):
         return document
-    entries = list(general["trust"])
+    entries = list(site_section["trust"])
     problems = {}
     for position, name in enumerate(entries):
         if not isinstance(name, str) or PEM_BEGIN in name:
             continue
         try:
-            entries[position] = _read(Path(document.file).parent / name)
+            entries[position] = _read_certificate(Path(document.file).parent / name)
         except (OSError, ValueError) as error:
             path = ("site", "trust", position)
             problems[path] = Problem(
@@ -36,13 +36,13 @@ def with_authorities(document: Document) -> Document:
             )
     return replace(
         document,
-        data={**document.data, "site": {**general, "trust": entries}},
+        data={**document.data, "site": {**site_section, "trust": entries}},
         problems=(*document.problems, *problems.values()),
         reported=document.reported.union(problems),
     )
 
 
-def _read(file: Path) -> str:
+def _read_certificate(file: Path) -> str:
     if file.stat().st_size > _MAX_BYTES or not file.is_file():
         raise ValueError("it is not a file of at most 1 MiB")
     return file.read_text("ascii", "replace")

@@ -1,7 +1,7 @@
 """Read each value of a document as the type of its key says, not as YAML guesses.
 
-YAML 1.1 makes 6.1 of ``6.10``, 24 of ``030``, false of ``no``, and a number in base 60 of a MAC
-address. Here a value is the text that was written, unless its key takes a number or a truth value.
+YAML 1.1 reads ``6.10`` as 6.1, ``030`` as 24, ``no`` as false, and a MAC address as a number in
+base 60. Here a value is the text that was written, unless its key takes a number or a boolean.
 """
 
 from __future__ import annotations
@@ -18,14 +18,14 @@ from b2ct.documents.yaml_path import YamlPath, dotted
 from b2ct.errors import Fault, NewerFormatError, Note, Problem
 from b2ct.load import shape
 from b2ct.load.document import Document, parse
-from b2ct.load.spellings import respelt
-from b2ct.load.switches import AMOUNT, SWITCH
+from b2ct.load.spellings import normalize_spellings
+from b2ct.load.switches import BOOLEAN_ATTRIBUTE, QUANTITY_ATTRIBUTE
 from b2ct.model.marks import Doubt
 from b2ct.model.types import FORMAT, decimal_comma
 
 _LEADING_ZERO: Final = re.compile(r"[-+]?0[0-9_]+")
-_GROUPED: Final = re.compile(r"[1-9]\d{0,2}(?:_\d{3})+")
-_THOUSANDS: Final = re.compile(r"[1-9]\d{0,2}\.000")
+_GROUPED_DIGITS: Final = re.compile(r"[1-9]\d{0,2}(?:_\d{3})+")
+_DOT_AS_THOUSANDS: Final = re.compile(r"[1-9]\d{0,2}\.000")
 _ONED_SETTINGS: Final = ("opennebula", "settings")
 
 
@@ -34,22 +34,22 @@ def read_document(text: str, file: str, model: type[BaseModel]) -> Document:
 
     :raises ProblemsError: it is not valid YAML, or has a newer format.
     """
-    refuse_newer(text, file, "format")
-    return respelt(typed(parse(text, file), model), model)
+    refuse_newer_format(text, file, "format")
+    return normalize_spellings(apply_model_types(parse(text, file), model), model)
 
 
-def refuse_newer(text: str, file: str, key: str) -> None:
-    """Refuse a file of a newer format. The text is searched: such a file might not even parse."""
-    found = re.search(rf"""^["']?{key}["']? *:\s+["']?(\d{{1,9}})\b""", text, re.MULTILINE)
-    if found and int(found[1]) > FORMAT:
-        line = text.count("\n", 0, found.start()) + 1
-        message = f"this file has format {found[1]}, and this b2ct reads only format {FORMAT}"
+def refuse_newer_format(text: str, file: str, format_key: str) -> None:
+    """Refuse a file of a newer format, by searching its text: it might not even parse."""
+    match = re.search(rf"""^["']?{format_key}["']? *:\s+["']?(\d{{1,9}})\b""", text, re.MULTILINE)
+    if match and int(match[1]) > FORMAT:
+        line = text.count("\n", 0, match.start()) + 1
+        message = f"this file has format {match[1]}, and this b2ct reads only format {FORMAT}"
         raise NewerFormatError([Problem(file, line, message, "install a newer b2ct")])
 
 
-def typed(document: Document, model: type[BaseModel]) -> Document:
-    """Return the document with the values that the keys of ``model`` take."""
-    reader = _Reader(document)
+def apply_model_types(document: Document, model: type[BaseModel]) -> Document:
+    """Return the document with each value converted to the type that ``model`` expects."""
+    reader = _TypedReader(document)
     data = reader.read(document.written, model, (), None)
     return replace(
         document,
@@ -61,103 +61,126 @@ def typed(document: Document, model: type[BaseModel]) -> Document:
 
 
 @functools.cache
-def _marked(field: FieldInfo) -> Any:  # noqa: ANN401 - a type
+def _annotated_type(field: FieldInfo) -> Any:  # noqa: ANN401 - a type
     return field.rebuild_annotation()
 
 
 @functools.cache
-def _doubts(kind: Any) -> list[Doubt]:  # noqa: ANN401 - a type
-    return shape.marks(kind, Doubt)
+def _doubt_marks(annotation: Any) -> list[Doubt]:  # noqa: ANN401 - a type
+    return shape.marks(annotation, Doubt)
 
 
-class _Reader:
+class _TypedReader:
+    """Converts a document's values to the model's types, and collects problems and notes."""
+
     def __init__(self, document: Document) -> None:
         self.document = document
         self.problems: dict[YamlPath, Problem] = {}
         self.notes: list[Note] = []
 
-    def read(self, value: Any, kind: Any, path: YamlPath, text: str | None) -> Any:  # noqa: ANN401 - raw YAML
+    def read(self, value: Any, annotation: Any, path: YamlPath, text: str | None) -> Any:  # noqa: ANN401 - raw YAML
+        """Return a value converted to a type, recursively; ``text`` is a scalar's source."""
         if not isinstance(value, dict | list):
             if text is None or value is None:
                 return value
-            return self._scalar(value, kind, path, text)
-        entry = shape.entry(kind) if isinstance(value, dict) else None
-        if entry and any(shape.step(entry, key)[1] for key in value):  # the only one of a list
-            return [self.read(value, entry, (*path, 0), None)]
+            return self._read_scalar(value, annotation, path, text)
+        entry_type = shape.list_entry_type(annotation) if isinstance(value, dict) else None
+        # a lone mapping stands for a one-entry list
+        if entry_type and any(shape.child_type(entry_type, key)[1] for key in value):
+            return [self.read(value, entry_type, (*path, 0), None)]
         texts = self.document.texts(value)
-        parts = {}
+        converted = {}
         items = value.items() if isinstance(value, dict) else enumerate(value)
-        for key, part in items:
-            below, field = shape.step(kind, key)
-            parts[key] = self.read(part, below, (*path, key), texts.get(key))
-            if isinstance(part, str):
-                self._doubt(part, _marked(field) if field else below, (*path, key))
+        for key, child in items:
+            child_annotation, field = shape.child_type(annotation, key)
+            converted[key] = self.read(child, child_annotation, (*path, key), texts.get(key))
+            if isinstance(child, str):
+                self._note_doubtful_value(
+                    child, _annotated_type(field) if field else child_annotation, (*path, key)
+                )
         if isinstance(value, list):
-            return list(parts.values())
-        for key, pieces in self.document.after_commas(value).items():
-            if all(shape.step(kind, piece)[1] for piece in pieces):  # keys, left empty
-                parts |= {piece: None for piece in pieces if piece not in parts}
+            return list(converted.values())
+        for key, stray_items in self.document.after_commas(value).items():
+            # keys without values
+            if all(shape.child_type(annotation, stray_item)[1] for stray_item in stray_items):
+                converted |= {
+                    stray_item: None for stray_item in stray_items if stray_item not in converted
+                }
             else:
-                first = texts.get(key, str(value[key]))
-                self._comma((*path, key), [first, *pieces], shape.step(kind, key)[0])
-        return parts
+                first_item = texts.get(key, str(value[key]))
+                self._report_stray_comma(
+                    (*path, key), [first_item, *stray_items], shape.child_type(annotation, key)[0]
+                )
+        return converted
 
-    def _doubt(self, text: str, kind: Any, path: YamlPath) -> None:  # noqa: ANN401 - a type
-        for doubt in _doubts(kind):
-            if (found := doubt.about(text)) and shape.takes(kind, text):
+    def _note_doubtful_value(self, text: str, annotation: Any, path: YamlPath) -> None:  # noqa: ANN401 - a type
+        """Add a note or fault if the type's ``Doubt`` marks find a valid string suspicious."""
+        for doubt in _doubt_marks(annotation):
+            if (message_and_hint := doubt.about(text)) and shape.accepts(annotation, text):
                 severity = Fault if doubt.is_fault else Note
-                message, hint = found
-                self.notes.append(severity(*self._at(path, message), hint))
+                message, hint = message_and_hint
+                self.notes.append(severity(*self._located(path, message), hint))
 
-    def _comma(self, path: YamlPath, pieces: list[str], kind: Any) -> None:  # noqa: ANN401 - a type
-        whole = ",".join(pieces)
-        takes_text = str in shape.alternatives(kind)
+    def _report_stray_comma(self, path: YamlPath, pieces: list[str], annotation: Any) -> None:  # noqa: ANN401 - a type
+        """Report a value in braces that a comma has split, as in ``{key: a,b}``."""
+        joined = ",".join(pieces)
+        takes_text = str in shape.alternatives(annotation)
         message = f"between {{ and }} a comma ends the value, so {pieces[1]!r} has no key"
-        hint = f'put a value with a comma in quotes: "{whole}"'
-        if shape.entry(kind):
+        hint = f'put a value with a comma in quotes: "{joined}"'
+        if shape.list_entry_type(annotation):
             hint = f"put a list in brackets: [{', '.join(pieces)}]"
-        elif comma := decimal_comma(whole):
-            message, decimal_hint = comma
+        elif decimal_problem := decimal_comma(joined):
+            message, decimal_hint = decimal_problem
             hint = f"{decimal_hint}, or {hint}" if takes_text else decimal_hint
-        self.problems[path] = Problem(*self._at(path, message), hint)
+        self.problems[path] = Problem(*self._located(path, message), hint)
 
-    def _at(self, path: YamlPath, message: str) -> tuple[str, int, str]:
+    def _located(self, path: YamlPath, message: str) -> tuple[str, int, str]:
+        """Return the file, line and path-prefixed message for a problem or note at a path."""
         return self.document.file, self.document.line(path), f"{dotted(path)}: {message}"
 
-    def _scalar(self, value: float, kind: Any, path: YamlPath, text: str) -> Any:  # noqa: ANN401 - raw YAML
-        """Read what YAML takes for a number or a truth value."""
-        kinds = list(shape.alternatives(kind))
-        if str in kinds and int in kinds:
-            return self._free(value, path, text)
-        if int in kinds or float in kinds:
-            return self._number(value, path, text, whole=float not in kinds)
-        return value if bool in kinds else text
+    def _read_scalar(self, value: float, annotation: Any, path: YamlPath, text: str) -> Any:  # noqa: ANN401 - raw YAML
+        """Convert a scalar that YAML read as a number or boolean to the type of its key."""
+        allowed_types = list(shape.alternatives(annotation))
+        if str in allowed_types and int in allowed_types:
+            return self._read_untyped(value, path, text)
+        if int in allowed_types or float in allowed_types:
+            return self._read_number(value, path, text, integers_only=float not in allowed_types)
+        return value if bool in allowed_types else text
 
-    def _number(self, value: float, path: YamlPath, text: str, *, whole: bool) -> float:
+    def _read_number(
+        self, value: float, path: YamlPath, text: str, *, integers_only: bool
+    ) -> float:
+        """Return a number, reading ``030`` as decimal; flag ``1:30`` and ``1.000`` as faults."""
         if _LEADING_ZERO.fullmatch(text) and len(text) < 32:
             number = int(text.replace("_", ""))
             if number != value:
                 message = f"{text} is read as {number}; b2ct 0.2.0 and older read it as {value}"
-                self.notes.append(Note(*self._at(path, message), "write it without the zero"))
+                self.notes.append(Note(*self._located(path, message), "write it without the zero"))
             return number
         if ":" in text:
             message = f"{text} is not a plain number"
-            self.notes.append(Fault(*self._at(path, message), f"write {value} if you mean that"))
-        elif whole and _THOUSANDS.fullmatch(text):
+            self.notes.append(
+                Fault(*self._located(path, message), f"write {value} if you mean that")
+            )
+        elif integers_only and _DOT_AS_THOUSANDS.fullmatch(text):
             message = f"{text} can mean {int(value)} or {text.replace('.', '')}"
-            self.notes.append(Fault(*self._at(path, message), "write it without the dot"))
+            self.notes.append(Fault(*self._located(path, message), "write it without the dot"))
         return value
 
-    def _free(self, value: float, path: YamlPath, text: str) -> Any:  # noqa: ANN401 - raw YAML
-        """Read an attribute, a setting or an option, whose type b2ct does not know."""
+    def _read_untyped(self, value: float, path: YamlPath, text: str) -> Any:  # noqa: ANN401 - raw YAML
+        """Read an OpenNebula attribute, a setting or an option, whose type b2ct does not know.
+
+        The source text is kept wherever YAML's reading would change it, except for grouped digits
+        in quantities, and for booleans.
+        """
         key = next(step for step in reversed(path) if isinstance(step, str))
         if not isinstance(value, bool):
-            is_quantity = path[1] == "settings" or AMOUNT.fullmatch(key)
-            if str(value) == text or (is_quantity and _GROUPED.fullmatch(text)):
+            is_quantity = path[1] == "settings" or QUANTITY_ATTRIBUTE.fullmatch(key)
+            if str(value) == text or (is_quantity and _GROUPED_DIGITS.fullmatch(text)):
                 return value
             return text
         is_true_or_false = text.lower() in ("true", "false")
-        if not SWITCH.fullmatch(key):
+        if not BOOLEAN_ATTRIBUTE.fullmatch(key):
             return value if is_true_or_false else text
         if path[:2] != _ONED_SETTINGS:
             return value
@@ -165,5 +188,5 @@ class _Reader:
             return "YES" if value else "NO"
         if value:
             message = f"{text} is written to oned.conf as 1, which oned reads as NO"
-            self.notes.append(Fault(*self._at(path, message), "write YES"))
+            self.notes.append(Fault(*self._located(path, message), "write YES"))
         return value

@@ -1,12 +1,12 @@
-"""The field's usual words for b2ct's settings and values, for hints."""
+"""Common synonyms of b2ct's settings and values, for "did you mean" hints."""
 
 from __future__ import annotations
 
 from collections.abc import Collection
 from typing import Final
 
-#: b2ct's word, and what admins may write for it. A word can have one meaning in each section.
-_WORDS: Final = {
+#: b2ct's name, and what admins may write instead. A synonym can mean one thing per section.
+_SYNONYMS: Final = {
     "board": "bmc ipmi idrac ilo redfish",
     "control": "frontend front_end controller head master",
     "hypervisor": "compute kvm host",
@@ -46,7 +46,9 @@ _WORDS: Final = {
 }
 
 
-def own_word(word: str, known: Collection[str]) -> str | None:
-    """Return the name among ``known`` that a usual word stands for."""
-    plain = word.lower().replace("-", "_")
-    return next((name for name in known if plain in _WORDS.get(name, "").split()), None)
+def name_for_synonym(synonym: str, valid_names: Collection[str]) -> str | None:
+    """Return the name in ``valid_names`` that a synonym stands for, or None."""
+    normalized = synonym.lower().replace("-", "_")
+    return next(
+        (name for name in valid_names if normalized in _SYNONYMS.get(name, "").split()), None
+    )

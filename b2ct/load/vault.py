@@ -19,47 +19,47 @@ from b2ct.documents.leaves import leaves
 from b2ct.errors import B2ctError, Note, Problem, ProblemsError
 from b2ct.inventory import NeededSecret, needed_secrets
 from b2ct.inventory.secrets import (
-    ADMINS,
-    BACKUP,
-    BOARDS,
-    BOOTLOADER,
-    FENCES,
-    ROOT,
+    ADMIN_PASSWORDS,
+    BACKUP_PASSWORD,
+    BMC_PASSWORDS,
+    BOOTLOADER_PASSWORD,
+    FENCE_PASSWORDS,
+    ROOT_PASSWORD,
     SECRET_RULES,
-    VPN,
-    check_needed,
+    VPN_KEY,
+    check_required_secret,
     check_secret,
 )
 from b2ct.load.document import COMMA_IN_KEY, Document, parse
-from b2ct.load.hashing import CRYPT_HASH, GRUB_HASH, LIKE_A_HASH, grub_pbkdf2, sha512_crypt
+from b2ct.load.hashing import CRYPT_HASH, GRUB_HASH, HASH_PREFIX, grub_pbkdf2, sha512_crypt
 from b2ct.load.text import decode
-from b2ct.load.typed import refuse_newer
-from b2ct.load.vault_passwords import HOW_TO_GIVE, Vault, VaultOptions
-from b2ct.load.vault_text import FORMAT_KEY, exact_text, unreadable
+from b2ct.load.typed import refuse_newer_format
+from b2ct.load.vault_passwords import PASSWORD_HINT, Vault, VaultOptions
+from b2ct.load.vault_text import FORMAT_KEY, redacted_syntax_problem, with_quoted_secrets
 from b2ct.model import Site
 from b2ct.model.nodes.own_steps import NO_SECRETS, read_script
 from b2ct.model.nodes.releases import Family
 from b2ct.text.suggest import did_you_mean, distance, nearest, quoted
 
 VAULT_FILE: Final = "vault.yml"
-#: What marks a file that is encrypted as a whole.
-_HEADER: Final = b"$ANSIBLE_VAULT;"
-#: How the messages of the parser begin that quote a value.
-_QUOTING: Final = ("the tag ", "a space is missing", COMMA_IN_KEY)
-#: A shorter value of the vault may be in a script by chance.
-_TELLING: Final = 6
+#: The header of a file that is encrypted as a whole.
+_VAULT_HEADER: Final = b"$ANSIBLE_VAULT;"
+#: The beginnings of the parser's messages that quote a value.
+_VALUE_QUOTING_MESSAGES: Final = ("the tag ", "a space is missing", COMMA_IN_KEY)
+#: A vault value shorter than this may occur in a script by chance.
+_MIN_LEAK_LENGTH: Final = 6
 
 
 @dataclass(frozen=True)
 class Secrets:
-    """The decrypted passwords of a site's logins. Its ``repr`` shows none of them."""
+    """A site's decrypted passwords and keys. Its ``repr`` shows none of them."""
 
     site_name: str
     root_password: SecretStr | None = None
     admin_passwords: Mapping[str, SecretStr] = field(default_factory=dict)
     bootloader_password: SecretStr | None = None
-    #: Those of management boards and of fence devices, by node.
-    board_passwords: Mapping[str, SecretStr] = field(default_factory=dict)
+    #: The passwords of the BMCs and of the fence devices, by node.
+    bmc_passwords: Mapping[str, SecretStr] = field(default_factory=dict)
     fence_passwords: Mapping[str, SecretStr] = field(default_factory=dict)
     backup_password: SecretStr | None = None
     oneadmin_password: SecretStr | None = None
@@ -97,18 +97,22 @@ def check_vault(
     :raises B2ctError: it cannot be read.
     """
     file = folder / VAULT_FILE
-    raw = _read(file)
+    raw = _read_if_exists(file)
     if raw is None:
         needed = needed_secrets(site) if site is not None else ()
-        lacking = [need.name for need in needed if not may_stand_elsewhere(need, folder)]
+        missing_names = [
+            needed_secret.name
+            for needed_secret in needed
+            if not may_be_set_elsewhere(needed_secret, folder)
+        ]
         message = "does not exist, so root and the admins have no passwords"
-        if lacking:
-            message += f", and b2ct deploy will need {' and '.join(lacking)}"
+        if missing_names:
+            message += f", and b2ct deploy will need {' and '.join(missing_names)}"
         hint = "install media can be built without it; create it with: b2ct vault create"
         hint += f" {quoted(file)}"
         return (Note(str(file), 0, message, hint),)
-    if not raw.lstrip().startswith(_HEADER) and b"!vault" not in raw:
-        _document(raw, file, VaultOptions(), None)  # raises: it is not encrypted
+    if not raw.lstrip().startswith(_VAULT_HEADER) and b"!vault" not in raw:
+        _decrypt_document(raw, file, VaultOptions(), None)  # raises: it is not encrypted
         return ()
     vault = Vault(options or VaultOptions(), file)
     if vault.failures and not vault.has_passwords:
@@ -119,23 +123,27 @@ def check_vault(
                 str(file),
                 0,
                 "its contents were not checked: no vault password is given",
-                HOW_TO_GIVE,
+                PASSWORD_HINT,
             ),
         )
     if site is None:
         return ()
-    document = _document(raw, file, options or VaultOptions(), site)
-    problems = _unfit(site, document, file)
+    document = _decrypt_document(raw, file, options or VaultOptions(), site)
+    problems = _role_secret_problems(site, document, file)
     notes: list[Note] = []
-    install_keys = {FORMAT_KEY, ROOT, ADMINS, BOOTLOADER, BOARDS}
+    install_keys = {FORMAT_KEY, ROOT_PASSWORD, ADMIN_PASSWORDS, BOOTLOADER_PASSWORD, BMC_PASSWORDS}
     if isinstance(document.data, dict) and document.data.keys() <= install_keys:
-        # A vault for the installation only is as good as none; the precheck demands the rest.
-        notes = [Note(one.file, 0, f"for b2ct deploy, {one.message}", one.hint) for one in problems]
+        # Treat a vault for the installation only like a missing one; the precheck requires the
+        # rest.
+        notes = [
+            Note(problem.file, 0, f"for b2ct deploy, {problem.message}", problem.hint)
+            for problem in problems
+        ]
         problems = []
-    problems += _unusable_hashes(site, document)
-    problems += _unusable_board_passwords(site, document)
+    problems += _hash_problems(site, document)
+    problems += _bmc_password_problems(site, document)
     try:
-        _secrets(document, site, notes)
+        _parse_secrets(document, site, notes)
     except ProblemsError as error:
         problems += error.problems
     if problems:
@@ -143,60 +151,70 @@ def check_vault(
     return tuple(notes)
 
 
-def _unfit(site: Site, document: Document, file: Path) -> list[Problem]:
-    """Return problems of the secrets that the roles of this site take from the vault."""
+def _role_secret_problems(site: Site, document: Document, file: Path) -> list[Problem]:
+    """Return the problems of the secrets that this site's roles take from the vault."""
     data = document.data if isinstance(document.data, dict) else {}
     problems = []
     for secret in needed_secrets(site):
-        if secret.name not in data and may_stand_elsewhere(secret, file.parent):
+        if secret.name not in data and may_be_set_elsewhere(secret, file.parent):
             continue
         value = data.get(secret.name)
-        for fault in check_needed(secret.name, value, str(file), secret.keys, lines=secret.lines):
+        for fault in check_required_secret(
+            secret.name, value, str(file), secret.keys, lines=secret.lines
+        ):
             line = document.line(fault.path) if fault.path[0] in data else 0
             problems.append(Problem(document.file, line, fault.message, fault.hint))
     return problems
 
 
-def _unusable_board_passwords(site: Site, document: Document) -> Iterator[Problem]:
-    """Iterate over the problems of the boards' passwords; only `b2ct install` demands one."""
-    given = document.data.get(BOARDS, {}) if isinstance(document.data, dict) else {}
-    if not isinstance(given, dict):
-        message = f"{BOARDS} must map nodes to passwords"
-        yield Problem(document.file, document.line((BOARDS,)), message, "write 'node: password'")
+def _bmc_password_problems(site: Site, document: Document) -> Iterator[Problem]:
+    """Yield the problems of the BMC passwords; only `b2ct install` requires them to exist."""
+    passwords = document.data.get(BMC_PASSWORDS, {}) if isinstance(document.data, dict) else {}
+    if not isinstance(passwords, dict):
+        message = f"{BMC_PASSWORDS} must map nodes to passwords"
+        yield Problem(
+            document.file, document.line((BMC_PASSWORDS,)), message, "write 'node: password'"
+        )
         return
-    for node in given.keys() & site.nodes.keys():
-        for fault in check_secret((BOARDS, node), given[node], document.file):
+    for node in passwords.keys() & site.nodes.keys():
+        for fault in check_secret((BMC_PASSWORDS, node), passwords[node], document.file):
             yield Problem(document.file, document.line(fault.path), fault.message, fault.hint)
 
 
-def _unusable_hashes(site: Site, document: Document) -> Iterator[Problem]:
-    """Iterate over hashes that a service would take for the password, or a release cannot read."""
+def _hash_problems(site: Site, document: Document) -> Iterator[Problem]:
+    """Yield a problem for each hash that would become a password, or a release cannot read."""
     data = document.data if isinstance(document.data, dict) else {}
     # libxcrypt has yescrypt since 4.3; EL 8 has 4.1.
-    old = [one.title for one in site.releases if one.family is Family.EL and one.major < 9]
+    without_yescrypt = [
+        release.title
+        for release in site.releases
+        if release.family is Family.EL and release.major < 9
+    ]
     for name in SECRET_RULES.keys() & data.keys():
-        for text in filter(CRYPT_HASH.fullmatch, _texts(data[name])):
-            where = document.file, document.line((name,))
-            if name not in (ROOT, ADMINS, BOOTLOADER):
+        for text in filter(CRYPT_HASH.fullmatch, _string_leaves(data[name])):
+            location = document.file, document.line((name,))
+            if name not in (ROOT_PASSWORD, ADMIN_PASSWORDS, BOOTLOADER_PASSWORD):
                 message = f"{name} holds a hash, which would become the password"
-                yield Problem(*where, message, "give the password itself")
-            elif old and text.startswith("$y$"):
-                message = f"{name} holds a hash of yescrypt, which {old[0]} cannot read"
-                yield Problem(*where, message, "create one with: openssl passwd -6")
+                yield Problem(*location, message, "give the password itself")
+            elif without_yescrypt and text.startswith("$y$"):
+                message = (
+                    f"{name} holds a hash of yescrypt, which {without_yescrypt[0]} cannot read"
+                )
+                yield Problem(*location, message, "create one with: openssl passwd -6")
 
 
-def may_stand_elsewhere(need: NeededSecret, folder: Path) -> bool:
-    """Whether a file of group_vars or host_vars names the secret, or is encrypted."""
+def may_be_set_elsewhere(needed_secret: NeededSecret, folder: Path) -> bool:
+    """Return whether a file in group_vars or host_vars names the secret, or is encrypted."""
     files = [
         file
-        for place in ("group_vars", "host_vars")
-        for file in (folder / place).rglob("*")
+        for subfolder in ("group_vars", "host_vars")
+        for file in (folder / subfolder).rglob("*")
         if file.is_file()
     ]
-    names = [name.encode() for name in (need.name, *need.variables)]
+    names = [name.encode() for name in (needed_secret.name, *needed_secret.variables)]
     for file in files:
         raw = file.read_bytes()
-        if raw.startswith(_HEADER) or any(name in raw for name in names):
+        if raw.startswith(_VAULT_HEADER) or any(name in raw for name in names):
             return True
     return False
 
@@ -217,10 +235,10 @@ def load_secrets(folder: Path, site: Site, options: VaultOptions | None = None) 
     if not folder.is_dir():
         folder = folder.parent
     file = folder / VAULT_FILE
-    raw = _read(file)
+    raw = _read_if_exists(file)
     if raw is None:
         return Secrets(site.site.name)
-    return _secrets(_document(raw, file, options or VaultOptions(), site), site)
+    return _parse_secrets(_decrypt_document(raw, file, options or VaultOptions(), site), site)
 
 
 def vault_texts(folder: Path, options: VaultOptions) -> list[str] | None:
@@ -229,16 +247,16 @@ def vault_texts(folder: Path, options: VaultOptions) -> list[str] | None:
     :raises ProblemsError: the password is wrong, or the file is damaged.
     """
     file = folder / VAULT_FILE
-    raw = _read(file)
+    raw = _read_if_exists(file)
     vault = Vault(options, file)
     if raw is not None and not vault.has_passwords:
         return None
-    data = None if raw is None else _document(raw, file, options, None).data
+    data = None if raw is None else _decrypt_document(raw, file, options, None).data
     passwords = [secret.bytes.decode(errors="replace") for _, secret in vault.passwords]
     return [*passwords, *(str(leaf) for leaf in leaves(data) if isinstance(leaf, str))]
 
 
-def _read(file: Path) -> bytes | None:
+def _read_if_exists(file: Path) -> bytes | None:
     try:
         return file.read_bytes()
     except FileNotFoundError:
@@ -247,64 +265,75 @@ def _read(file: Path) -> bytes | None:
         raise B2ctError(f"cannot read {file}: {error.strerror}", "check its permissions") from None
 
 
-def _document(raw: bytes, file: Path, options: VaultOptions, site: Site | None) -> Document:
-    name = str(file)
-    if raw.lstrip().startswith(_HEADER):
-        clear = Vault(options, file).decrypt(raw.strip())
-        needed = [need.name for need in needed_secrets(site)] if site else []
-        return _without_pieces(parse(exact_text(clear, name, needed), name))
+def _decrypt_document(raw: bytes, file: Path, options: VaultOptions, site: Site | None) -> Document:
+    """Decrypt and parse vault.yml, encrypted whole or per value; refuse plain text."""
+    file_name = str(file)
+    if raw.lstrip().startswith(_VAULT_HEADER):
+        plaintext = Vault(options, file).decrypt(raw.strip())
+        needed_names = (
+            [needed_secret.name for needed_secret in needed_secrets(site)] if site else []
+        )
+        return _redact_problems(
+            parse(with_quoted_secrets(plaintext, file_name, needed_names), file_name)
+        )
     vault: Vault | None = None
 
     def decrypt(text: str) -> str:
+        """Decrypt one ``!vault`` value, opening the vault on first use."""
         nonlocal vault
         vault = vault or Vault(options, file)
-        clear = vault.decrypt(text.strip().encode())
+        plaintext = vault.decrypt(text.strip().encode())
         try:
-            return _Decrypted(clear.decode("utf-8"))
+            return _Decrypted(plaintext.decode("utf-8"))
         except UnicodeDecodeError:
             raise B2ctError(f"{file}: a decrypted value is not UTF-8 text") from None
 
-    text = decode(raw, name)
-    refuse_newer(text, name, FORMAT_KEY)
-    document = parse(text, name, {"!vault": decrypt})
+    text = decode(raw, file_name)
+    refuse_newer_format(text, file_name, FORMAT_KEY)
+    document = parse(text, file_name, {"!vault": decrypt})
     if vault is None and document.data is not None:
         raise ProblemsError(
             [
                 Problem(
-                    name,
+                    file_name,
                     0,
                     "is not encrypted",
                     f"encrypt it with: b2ct vault encrypt {quoted(file)}",
                 )
             ]
         )
-    _refuse_clear_values(document, file)
+    _refuse_plaintext_values(document, file)
     return document
 
 
-def _without_pieces(document: Document) -> Document:
-    """Report passwords that YAML has taken apart, by their line only."""
+def _redact_problems(document: Document) -> Document:
+    """Report passwords that YAML has split or misread by line only, without quoting them."""
     data = document.data if isinstance(document.data, dict) else {}
-    lines = [one.line for one in document.problems if one.message.startswith(_QUOTING)]
-    problems = [one for one in document.problems if one.line not in lines]
-    lines += [
+    redacted_lines = [
+        problem.line
+        for problem in document.problems
+        if problem.message.startswith(_VALUE_QUOTING_MESSAGES)
+    ]
+    problems = [problem for problem in document.problems if problem.line not in redacted_lines]
+    redacted_lines += [
         document.line((name,)) for name in SECRET_RULES if document.after_commas(data.get(name))
     ]
-    problems += [unreadable(document.file, line) for line in lines]
+    problems += [redacted_syntax_problem(document.file, line) for line in redacted_lines]
     return replace(document, problems=tuple(problems))
 
 
-def _refuse_clear_values(document: Document, file: Path) -> None:
+def _refuse_plaintext_values(document: Document, file: Path) -> None:
     """Refuse a file in which only some values are encrypted."""
     if not isinstance(document.data, dict):
         return
     problems: list[Problem] = []
 
     def walk(value: Any, path: tuple[str | int, ...]) -> None:  # noqa: ANN401 - raw YAML
+        """Record a problem for each unencrypted value at or below a path."""
         if isinstance(value, dict | list):
             items = value.items() if isinstance(value, dict) else enumerate(value)
-            for key, part in items:
-                walk(part, (*path, key))
+            for key, child in items:
+                walk(child, (*path, key))
         elif value is not None and not isinstance(value, _Decrypted):
             problems.append(
                 Problem(
@@ -322,7 +351,7 @@ def _refuse_clear_values(document: Document, file: Path) -> None:
         raise ProblemsError(problems)
 
 
-class _Reader:
+class _PasswordReader:
     """Reads secrets out of a document; messages name the variable, never its value."""
 
     def __init__(self, document: Document) -> None:
@@ -334,25 +363,29 @@ class _Reader:
         self.problems.append(Problem(self.document.file, self.document.line(path), message, hint))
 
     def password(self, value: Any, *path: str) -> SecretStr | None:  # noqa: ANN401 - raw YAML
+        """Validate a password or hash and return it; None after reporting a problem.
+
+        A weak password is accepted, with a note.
+        """
         for fault in check_secret(path, value, self.document.file):
             if not fault.weak:
                 self.report(path, fault.message, fault.hint)
                 return None
             line = self.document.line(path)
             self.notes.append(Note(self.document.file, line, fault.message, fault.hint))
-        if path[0] == BOOTLOADER:
-            whole, maker = GRUB_HASH, "grub-mkpasswd-pbkdf2"
+        if path[0] == BOOTLOADER_PASSWORD:
+            hash_pattern, hash_command = GRUB_HASH, "grub-mkpasswd-pbkdf2"
         else:
-            whole, maker = CRYPT_HASH, "openssl passwd -6"
-        if LIKE_A_HASH.match(value) and not whole.fullmatch(value):
+            hash_pattern, hash_command = CRYPT_HASH, "openssl passwd -6"
+        if HASH_PREFIX.match(value) and not hash_pattern.fullmatch(value):
             message = f"{'.'.join(path)} is a hash that is cut, weak or of another kind"
-            self.report(path, message, f"give the password, or all that {maker} prints")
+            self.report(path, message, f"give the password, or all that {hash_command} prints")
             return None
         return SecretStr(str(value))
 
 
-def _secrets(document: Document, site: Site, notes: list[Note] | None = None) -> Secrets:
-    """Return the secrets of the logins; add advice about weak ones to ``notes``."""
+def _parse_secrets(document: Document, site: Site, notes: list[Note] | None = None) -> Secrets:
+    """Return the validated secrets of a vault; add advice about weak ones to ``notes``."""
     data = document.data if document.data is not None else {}
     if not isinstance(data, dict):
         raise ProblemsError(
@@ -361,86 +394,101 @@ def _secrets(document: Document, site: Site, notes: list[Note] | None = None) ->
                     document.file,
                     1,
                     "this is not a mapping of variables",
-                    f"begin with '{ROOT}: …'",
+                    f"begin with '{ROOT_PASSWORD}: …'",
                 )
             ]
         )
-    reader = _Reader(document)
-    reader.problems += [*document.problems, *_in_script(data, site)]
-    root = reader.password(data[ROOT], ROOT) if ROOT in data else None
-    bootloader = reader.password(data[BOOTLOADER], BOOTLOADER) if BOOTLOADER in data else None
-    backup = reader.password(data[BACKUP], BACKUP) if BACKUP in data else None
-    admins = _admin_passwords(data.get(ADMINS, {}), site, reader)
+    reader = _PasswordReader(document)
+    reader.problems += [*document.problems, *_secrets_in_script(data, site)]
+    root = reader.password(data[ROOT_PASSWORD], ROOT_PASSWORD) if ROOT_PASSWORD in data else None
+    bootloader = (
+        reader.password(data[BOOTLOADER_PASSWORD], BOOTLOADER_PASSWORD)
+        if BOOTLOADER_PASSWORD in data
+        else None
+    )
+    backup = (
+        reader.password(data[BACKUP_PASSWORD], BACKUP_PASSWORD) if BACKUP_PASSWORD in data else None
+    )
+    admins = _admin_passwords(data.get(ADMIN_PASSWORDS, {}), site, reader)
     for name in data:
-        near = None if name in SECRET_RULES else nearest(name, SECRET_RULES)
+        closest = None if name in SECRET_RULES else nearest(name, SECRET_RULES)
         if (
-            near is not None
-            and distance(name.lower(), near) <= 2
-            and all(need.name != name for need in needed_secrets(site))
+            closest is not None
+            and distance(name.lower(), closest) <= 2
+            and all(needed_secret.name != name for needed_secret in needed_secrets(site))
         ):
-            reader.report((name,), f"unknown variable {name!r}", f"did you mean {near!r}?")
+            reader.report((name,), f"unknown variable {name!r}", f"did you mean {closest!r}?")
     if reader.problems:
         raise ProblemsError(reader.problems)
     if notes is not None:
         notes += reader.notes
-    boards = _by_node(data, BOARDS)
-    fences = _by_node(data, FENCES)
+    bmc_passwords = _passwords_by_node(data, BMC_PASSWORDS)
+    fence_passwords = _passwords_by_node(data, FENCE_PASSWORDS)
     oneadmin = data.get("vault_oneadmin_password")
     oneadmin = SecretStr(str(oneadmin)) if isinstance(oneadmin, str) else None
-    vpn = data.get(VPN)
+    vpn = data.get(VPN_KEY)
     return Secrets(
-        site.site.name, root, admins, bootloader, boards, fences, backup, oneadmin,
+        site.site.name, root, admins, bootloader, bmc_passwords, fence_passwords, backup, oneadmin,
         SecretStr(vpn) if isinstance(vpn, str) else None,
     )  # fmt: skip
 
 
-def _by_node(data: Mapping[str, Any], name: str) -> dict[str, SecretStr]:
-    """Return the usable passwords of a variable with one for each node."""
-    given = data.get(name)
-    if not isinstance(given, dict):
+def _passwords_by_node(data: Mapping[str, Any], name: str) -> dict[str, SecretStr]:
+    """Return the non-empty passwords in a vault variable that maps nodes to passwords."""
+    passwords = data.get(name)
+    if not isinstance(passwords, dict):
         return {}
     return {
         str(node): SecretStr(str(value))
-        for node, value in given.items()
+        for node, value in passwords.items()
         if isinstance(value, str) and value
     }
 
 
-def _in_script(data: dict[str, Any], site: Site) -> Iterator[Problem]:
-    """Yield the secrets that the site's script would bring onto a medium."""
+def _secrets_in_script(data: dict[str, Any], site: Site) -> Iterator[Problem]:
+    """Yield a problem for each vault value that the install script would put on a medium."""
     try:
         script = read_script(Path(site.install.script)) if site.install.script else b""
     except B2ctError:
         return  # the command that needs the script reports it
     for name, value in data.items():
         candidates: set[str] = set()
-        for vault_string in _texts(value):
+        for vault_string in _string_leaves(value):
             # In "user:password" credentials, the password alone is a leak too.
             candidates.update((vault_string, vault_string.partition(":")[2]))
         for text in candidates:
             secret = text.strip().encode()
-            if len(secret) >= _TELLING and (place := script.find(secret)) >= 0:
-                line = script.count(b"\n", 0, place) + 1
+            if len(secret) >= _MIN_LEAK_LENGTH and (offset := script.find(secret)) >= 0:
+                line = script.count(b"\n", 0, offset) + 1
                 message = f"this line has a value of {name}"
                 yield Problem(str(site.install.script), line, message, NO_SECRETS)
 
 
-def _admin_passwords(section: Any, site: Site, reader: _Reader) -> dict[str, SecretStr]:  # noqa: ANN401
+def _admin_passwords(section: Any, site: Site, reader: _PasswordReader) -> dict[str, SecretStr]:  # noqa: ANN401
+    """Return the valid passwords by admin, and report names that are not the site's admins."""
     if not isinstance(section, dict):
-        reader.report((ADMINS,), f"{ADMINS} must map names to passwords", "write 'name: password'")
+        reader.report(
+            (ADMIN_PASSWORDS,),
+            f"{ADMIN_PASSWORDS} must map names to passwords",
+            "write 'name: password'",
+        )
         return {}
-    known = [admin.name for admin in site.site.admins]
+    admin_names = [admin.name for admin in site.site.admins]
     passwords = {}
     for name, value in section.items():
-        if name not in known:
-            hint = did_you_mean(name, known)
-            reader.report((ADMINS, name), f"{ADMINS}: {name!r} is not an admin of the site", hint)
+        if name not in admin_names:
+            hint = did_you_mean(name, admin_names)
+            reader.report(
+                (ADMIN_PASSWORDS, name),
+                f"{ADMIN_PASSWORDS}: {name!r} is not an admin of the site",
+                hint,
+            )
             continue
-        password = reader.password(value, ADMINS, name)
+        password = reader.password(value, ADMIN_PASSWORDS, name)
         if password is not None:
             passwords[name] = password
     return passwords
 
 
-def _texts(value: Any) -> list[str]:  # noqa: ANN401 - raw YAML
+def _string_leaves(value: Any) -> list[str]:  # noqa: ANN401 - raw YAML
     return [str(leaf) for leaf in leaves(value) if isinstance(leaf, str) and leaf]

@@ -1,4 +1,4 @@
-"""The decrypted text of vault.yml, made to mean the same to b2ct and to Ansible."""
+"""Prepare the decrypted text of vault.yml so that b2ct and Ansible read the same values."""
 
 from __future__ import annotations
 
@@ -12,16 +12,16 @@ from b2ct.errors import NewerFormatError, Problem, ProblemsError
 from b2ct.inventory.secrets import SECRET_RULES
 from b2ct.load.document import parse
 from b2ct.load.text import COMMON_MESSAGES, LINE_END, decode
-from b2ct.load.typed import refuse_newer
+from b2ct.load.typed import refuse_newer_format
 
 #: Names the format of the file. It is no secret, so it does not begin with ``vault_``.
 FORMAT_KEY: Final = "b2ct_vault_format"
-_PASSWORD: Final = re.compile(r"vault_\w*(?:password|passphrase|secret|token)s?")
-_CORE: Final = "tag:yaml.org,2002:"
+_PASSWORD_VARIABLE: Final = re.compile(r"vault_\w*(?:password|passphrase|secret|token)s?")
+_CORE_TAG_PREFIX: Final = "tag:yaml.org,2002:"
 
 
-def exact_text(clear: bytes, file: str, needed: Collection[str]) -> str:
-    """Return the text with quotes around each secret that YAML would not read as a text.
+def with_quoted_secrets(plaintext: bytes, file: str, needed: Collection[str]) -> str:
+    """Return the text with quotes around each secret that YAML would not read as a string.
 
     The admin's other variables keep YAML's types, because playbooks may count on them.
 
@@ -29,33 +29,37 @@ def exact_text(clear: bytes, file: str, needed: Collection[str]) -> str:
     :raises ProblemsError: it is not valid YAML, or has a newer format.
     """
     try:
-        text = decode(clear, file)
-        refuse_newer(text, file, FORMAT_KEY)
-        parse(text, file)  # within its limits, composing is safe
+        text = decode(plaintext, file)
+        refuse_newer_format(text, file, FORMAT_KEY)
+        parse(text, file)  # enforces size limits, so composing is safe
         root = yaml.compose(text, getattr(yaml, "CSafeLoader", yaml.SafeLoader))
     except yaml.YAMLError as error:  # such as an anchor that is defined twice
         mark = getattr(error, "problem_mark", None)
-        raise ProblemsError([unreadable(file, mark.line + 1 if mark else 1)]) from None
+        raise ProblemsError([redacted_syntax_problem(file, mark.line + 1 if mark else 1)]) from None
     except NewerFormatError:
         raise
     except ProblemsError as error:
-        raise ProblemsError(_without_secrets(one) for one in error.problems) from None
+        raise ProblemsError(_without_secrets(problem) for problem in error.problems) from None
     if not isinstance(root, yaml.MappingNode):
         return text
-    secrets = [
+    secret_nodes = [
         value
         for key, value in root.value
-        if (name := str(key.value)) in needed or name in SECRET_RULES or _PASSWORD.fullmatch(name)
+        if (name := str(key.value)) in needed
+        or name in SECRET_RULES
+        or _PASSWORD_VARIABLE.fullmatch(name)
     ]
-    rows = LINE_END.split(text)
-    for line, end, word in sorted(_misread(secrets), reverse=True):
-        if rows[line][:end].endswith(word):
-            rows[line] = f"{rows[line][: end - len(word)]}'{word}'{rows[line][end:]}"
-    return "".join(rows)
+    lines = LINE_END.split(text)
+    for line_index, end_column, scalar in sorted(_non_string_scalars(secret_nodes), reverse=True):
+        if lines[line_index][:end_column].endswith(scalar):
+            lines[line_index] = (
+                f"{lines[line_index][: end_column - len(scalar)]}'{scalar}'{lines[line_index][end_column:]}"
+            )
+    return "".join(lines)
 
 
-def unreadable(file: str, line: int) -> Problem:
-    """Return a problem of syntax with its line only: the parser's words could repeat a secret."""
+def redacted_syntax_problem(file: str, line: int) -> Problem:
+    """Return a syntax problem with only its line: the parser's message could quote a secret."""
     return Problem(
         file,
         0,
@@ -66,8 +70,9 @@ def unreadable(file: str, line: int) -> Problem:
 
 
 def _without_secrets(problem: Problem) -> Problem:
+    """Return a parser problem, keeping its message only if that cannot quote a secret."""
     if problem.message not in COMMON_MESSAGES:
-        return unreadable(problem.file, problem.line)
+        return redacted_syntax_problem(problem.file, problem.line)
     return Problem(
         problem.file,
         0,
@@ -76,16 +81,18 @@ def _without_secrets(problem: Problem) -> Problem:
     )
 
 
-def _misread(nodes: list[yaml.Node]) -> set[tuple[int, int, str]]:
-    """Return line, last column and text of the keys and values that YAML takes for no text."""
-    found = set()
+def _non_string_scalars(nodes: list[yaml.Node]) -> set[tuple[int, int, str]]:
+    """Return (line, end column, text) of each key or value that YAML reads as a non-string."""
+    scalars = set()
     while nodes:
         node = nodes.pop()
         if isinstance(node, yaml.MappingNode):
             for key, value in node.value:
-                nodes += [value] if key.tag == f"{_CORE}merge" else [key, value]
+                nodes += [value] if key.tag == f"{_CORE_TAG_PREFIX}merge" else [key, value]
         elif isinstance(node, yaml.SequenceNode):
             nodes += node.value
-        elif node.tag.startswith(_CORE) and node.tag.removeprefix(_CORE) not in ("str", "null"):
-            found.add((node.end_mark.line, node.end_mark.column, node.value))
-    return found
+        elif node.tag.startswith(_CORE_TAG_PREFIX) and node.tag.removeprefix(
+            _CORE_TAG_PREFIX
+        ) not in ("str", "null"):
+            scalars.add((node.end_mark.line, node.end_mark.column, node.value))
+    return scalars

@@ -1,4 +1,4 @@
-"""A site file without one of its nodes."""
+"""Remove a node from a site file's data and text."""
 
 from __future__ import annotations
 
@@ -19,11 +19,12 @@ from b2ct.model import Site
 
 
 @dataclass(frozen=True)
-class Without:
-    """What a site file is without a node.
+class NodeRemoval:
+    """The result of removing a node from a site file.
 
-    ``site`` is None if it has ``problems``. ``lines`` are those at which the node's entries begin.
-    ``text`` is None if their removal would change more, as with an anchor that others use.
+    ``site`` is None if the result has ``problems``. ``lines`` are the lines at which the node's
+    entries begin. ``text`` is the new content of the file, or None if removing the entries would
+    change more, as with an anchor that others use. ``before`` is the old content.
     """
 
     site: Site | None
@@ -33,97 +34,100 @@ class Without:
     before: bytes
 
 
-def without_node(file: Path, name: str) -> Without:
-    """Take a node out of a site file that has no problems; nothing is written."""
+def without_node(file: Path, name: str) -> NodeRemoval:
+    """Compute a valid site file without the named node; nothing is written."""
     raw = read_bytes(file)
-    text = before = decode(raw, str(file))
+    text = original_text = decode(raw, str(file))
     document = parse_site(text, str(file))
     data = document.data
-    paths = list(_entries(document.data, name, ()))
+    paths = list(_paths_of_node(document.data, name, ()))
     for path in paths:
-        data = _pruned(data, path)
-    known = {note.message for note in check_document(document, file).notes}
+        data = _without_path(data, path)
+    existing_notes = {note.message for note in check_document(document, file).notes}
     try:
         loaded = check_document(replace(document, data=data), file)
         site: Site | None = loaded.site
         problems: tuple[Problem, ...] = tuple(
-            Problem(one.file, one.line, one.message, one.hint)
-            for one in loaded.notes
-            if isinstance(one, Fault) and one.message not in known
+            Problem(note.file, note.line, note.message, note.hint)
+            for note in loaded.notes
+            if isinstance(note, Fault) and note.message not in existing_notes
         )
     except ProblemsError as error:
         site = None
         problems = error.problems
     try:
         for path in paths:
-            text = _cut(text, path, name)
-        is_right = parse_site(text, str(file)).data == data
+            text = _cut_entry(text, path, name)
+        text_matches_data = parse_site(text, str(file)).data == data
     except (ProblemsError, yaml.YAMLError):
-        is_right = False
-    bom = raw[: len(raw) - len(before.encode())]
-    written = bom + text.encode() if is_right else None
+        text_matches_data = False
+    bom = raw[: len(raw) - len(original_text.encode())]
+    new_content = bom + text.encode() if text_matches_data else None
     lines = tuple(sorted({document.line(path) for path in paths}))
-    return Without(None if problems else site, problems, lines, written, raw)
+    return NodeRemoval(None if problems else site, problems, lines, new_content, raw)
 
 
-def _entries(data: object, name: str, path: YamlPath) -> Iterator[YamlPath]:
-    """Iterate over the node's entries in sections and lists of nodes.
+def _paths_of_node(data: object, name: str, path: YamlPath) -> Iterator[YamlPath]:
+    """Yield the paths of a node's entries in the sections and lists that name nodes.
 
-    The last node of a list stays, and so is reported: an empty list means "all".
+    The last node of a list is not removed, and so is reported later: an empty list means "all".
     """
     key = path[-1] if path else ""
     in_lvs = path[:1] == ("lvs",) and key in {"servers", "directors", "weights"}
-    of_nodes = key == "nodes" or path == ("opennebula", "hosts") or in_lvs
-    if isinstance(data, list | dict) and of_nodes:
+    holds_nodes = key == "nodes" or path == ("opennebula", "hosts") or in_lvs
+    if isinstance(data, list | dict) and holds_nodes:
         if isinstance(data, dict) and name in data:
             yield (*path, name) if len(data) > 1 or key == "nodes" else path
         elif isinstance(data, list) and name in data and len(data) > 1:
             yield (*path, data.index(name))
     elif isinstance(data, dict):
         for step, value in data.items():
-            for found in _entries(value, name, (*path, step)):
+            for entry_path in _paths_of_node(value, name, (*path, step)):
                 # Remove a section along with its only entry: an empty section would be null.
-                is_only_entry = path and len(data) == 1 and found == (*path, step)
-                yield path if is_only_entry else found
+                is_only_entry = path and len(data) == 1 and entry_path == (*path, step)
+                yield path if is_only_entry else entry_path
 
 
-def _pruned(data: Any, path: YamlPath) -> Any:  # noqa: ANN401 - raw YAML
+def _without_path(data: Any, path: YamlPath) -> Any:  # noqa: ANN401 - raw YAML
+    """Return a copy of the data without the entry at a path."""
     copy = data.copy()
     if path[1:]:
-        copy[path[0]] = _pruned(data[path[0]], path[1:])
+        copy[path[0]] = _without_path(data[path[0]], path[1:])
     else:
         del copy[path[0]]
     return copy
 
 
-def _cut(text: str, path: YamlPath, name: str) -> str:
-    """Remove an entry, with the comments inside of it. The caller checks the result."""
+def _cut_entry(text: str, path: YamlPath, name: str) -> str:
+    """Remove an entry and its comments from YAML text. The caller checks the result."""
     parent = node_at(text, path[:-1])
     if not isinstance(parent, yaml.CollectionNode):
         return text
     is_list = isinstance(parent, yaml.SequenceNode)
-    pairs = [(one, one) for one in parent.value] if is_list else parent.value
-    for first, last in pairs:
-        if first.value != (name if is_list else path[-1]):
+    pairs = [(item, item) for item in parent.value] if is_list else parent.value
+    for first_node, last_node in pairs:
+        if first_node.value != (name if is_list else path[-1]):
             continue
-        begin = first.start_mark.index
-        line = text.rfind("\n", 0, begin) + 1
+        entry_start = first_node.start_mark.index
+        line_start = text.rfind("\n", 0, entry_start) + 1
         if not parent.flow_style:
-            depth = len(text[line:]) - len(text[line:].lstrip(" "))
-            inside = rf"(?:(?:[ \t]*(?:#.*)?\r?\n)* {{{depth + 1},}}\S.*\n?)*"
-            entry = re.compile(rf".*\n?{inside}").match(text, line)
+            indent = len(text[line_start:]) - len(text[line_start:].lstrip(" "))
+            nested_lines = rf"(?:(?:[ \t]*(?:#.*)?\r?\n)* {{{indent + 1},}}\S.*\n?)*"
+            entry = re.compile(rf".*\n?{nested_lines}").match(text, line_start)
             assert entry is not None
-            before = text[:line]
+            before = text[:line_start]
             after = text[entry.end() :]
-            spaced = re.search(r"(\n|:[ \t]*)\r?\n\Z", before)
-            return before + (re.sub(r"\A\r?\n", "", after) if spaced else after)
-        before = text[:begin]
-        after = text[last.end_mark.index :]
+            follows_gap = re.search(r"(\n|:[ \t]*)\r?\n\Z", before)
+            return before + (re.sub(r"\A\r?\n", "", after) if follows_gap else after)
+        before = text[:entry_start]
+        after = text[last_node.end_mark.index :]
         if comma := re.match(r"[ \t]*,[ \t]*", after):
             after = after[comma.end() :]
         else:
             before = re.sub(r",[ \t]*\Z", "", before)
-        if not text[line:begin].strip() and (rest := re.match(r"[ \t]*(#.*)?\r?\n", after)):
-            return text[:line] + after[rest.end() :]
+        if not text[line_start:entry_start].strip() and (
+            line_end := re.match(r"[ \t]*(#.*)?\r?\n", after)
+        ):
+            return text[:line_start] + after[line_end.end() :]
         return before + after
     return text

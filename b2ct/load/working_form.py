@@ -1,4 +1,4 @@
-"""Rewrite a value that has the wrong shape, such as a list for a section, for a hint."""
+"""Rewrite a value of the wrong shape, such as a list in place of a section, for a hint."""
 
 from __future__ import annotations
 
@@ -12,123 +12,132 @@ from pydantic import BaseModel
 
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.load import shape
-from b2ct.load.edit import one_line
+from b2ct.load.edit import to_flow_yaml
 from b2ct.model import Disk, FenceDevice, Network, Volume
 from b2ct.model.networks.addresses import Subnet4
 from b2ct.model.nodes.bmc import Board
 from b2ct.model.types import HostOrAddress
 
-#: Of a longer form, the hint would be hard to read.
-_LONGEST: Final = 160
-#: Sections that require nothing, with the settings that a bare value is meant for.
+#: A longer form would make the hint hard to read.
+_MAX_FORM_LENGTH: Final = 160
+#: Sections without required settings, and the setting that a bare value probably means.
 _MAIN_SETTINGS: Final = {"opennebula": ["version"], "node_defaults": ["roles"]}
-#: Example names for the entries of a section; ``{}`` counts.
+#: Example names for the entries of a section; ``{}`` is replaced by a counter.
 _EXAMPLE_NAMES: Final = {"luns": "disk{}", "disks": "disk{}", "service_addresses": "control"}
 _USUAL_VOLUMES: Final = {"root": {"mount": "/"}, "swap": {"purpose": "swap"}}
 _SERVICE: Final = "service"
 
 
-def working_form(value: object, path: YamlPath, data: object, root: type[BaseModel]) -> str:
-    """Return the value as its setting takes it, on one line; empty if that is not known.
+def corrected_form(value: object, path: YamlPath, data: object, root: type[BaseModel]) -> str:
+    """Return a value rewritten to the shape its setting expects, as one line of YAML.
+
+    Return "" if no such form is known.
 
     :param data: the whole file, for the names of its networks and NICs.
     """
-    form = _fitted(value, shape.at(path, root)[0], path, data)
-    text = "" if form is None else one_line(form).replace('"…"', "…")
-    return text if len(text) <= _LONGEST else ""
+    form = _reshape(value, shape.type_at(path, root)[0], path, data)
+    text = "" if form is None else to_flow_yaml(form).replace('"…"', "…")
+    return text if len(text) <= _MAX_FORM_LENGTH else ""
 
 
-def _fitted(value: object, kind: Any, path: YamlPath, data: object) -> Any:  # noqa: ANN401 - raw YAML
+def _reshape(value: object, annotation: Any, path: YamlPath, data: object) -> Any:  # noqa: ANN401 - raw YAML
+    """Return a value reshaped to the list, section or mapping of a type; None if unknown."""
     if isinstance(value, dict):
-        return _as_list(value, kind)
+        return _as_list(value, annotation)
     entries = value if isinstance(value, list) else [value]
     if not entries or not all(isinstance(entry, str | int | float) for entry in entries):
         return None
-    if model := shape.section(kind):
+    if model := shape.section_model(annotation):
         return _as_section(value, model, path)
-    mapping = next(
-        (option for option in shape.alternatives(kind) if get_origin(option) is dict), None
+    mapping_type = next(
+        (option for option in shape.alternatives(annotation) if get_origin(option) is dict), None
     )
-    return _as_named(entries, get_args(mapping)[1], path, data) if mapping else None
+    return (
+        _as_named_entries(entries, get_args(mapping_type)[1], path, data) if mapping_type else None
+    )
 
 
-def _as_named(
+def _as_named_entries(
     entries: list[Any],
-    entry_kind: Any,  # noqa: ANN401 - a type
+    entry_type: Any,  # noqa: ANN401 - a type
     path: YamlPath,
     data: object,
 ) -> dict[str, Any] | None:
-    """Return the entries with the names that they lack."""
+    """Turn a list into the mapping that a setting expects, with a guessed name per entry."""
     if path[-1] == "bonds":
         return {"bond0": {"members": entries}} if len(entries) > 1 else None
-    if path[-1] == "options" and (pairs := _pairs(entries)):
+    if path[-1] == "options" and (pairs := _parse_options(entries)):
         return pairs
     form = {}
-    names = _names(entries, path, data)
+    names = _entry_names(entries, path, data)
     for name, entry in zip(names, entries, strict=False):
-        fits = shape.takes(entry_kind, entry)
-        form[name] = entry if fits else _fitted(entry, entry_kind, (*path, name), data)
+        fits = shape.accepts(entry_type, entry)
+        form[name] = entry if fits else _reshape(entry, entry_type, (*path, name), data)
     return form if len(form) == len(entries) and None not in form.values() else None
 
 
-def _as_list(section: dict[str, Any], kind: Any) -> list[Any] | None:  # noqa: ANN401 - a type
-    """Return the list that is the only setting of a section, or the section's named entries."""
+def _as_list(section: dict[str, Any], annotation: Any) -> list[Any] | None:  # noqa: ANN401 - a type
+    """Turn a mapping into a list: its only value, or its entries with a ``name`` key."""
     values = list(section.values())
-    if len(values) == 1 and isinstance(values[0], list) and shape.takes(kind, values[0]):
+    if len(values) == 1 and isinstance(values[0], list) and shape.accepts(annotation, values[0]):
         return values[0]
-    model = shape.section(shape.entry(kind))
+    model = shape.section_model(shape.list_entry_type(annotation))
     if model and "name" in model.model_fields and all(isinstance(entry, dict) for entry in values):
         return [{"name": name, **dict.fromkeys(entry, "…")} for name, entry in section.items()]
     return None
 
 
-def _pairs(entries: list[Any]) -> dict[str, str]:
-    """Return options that are written as on a command line; a secret is not repeated."""
-    pairs = [word.partition("=") for entry in entries for word in str(entry).split()]
+def _parse_options(entries: list[Any]) -> dict[str, str]:
+    """Parse ``name=value`` options into a mapping without passwords; {} if malformed."""
+    pairs = [option.partition("=") for entry in entries for option in str(entry).split()]
     if not all(name and value for name, _, value in pairs):
         return {}
     return {name: value for name, _, value in pairs if "pass" not in name}
 
 
 def _as_section(value: object, model: type[BaseModel], path: YamlPath) -> dict[str, Any] | None:
-    if form := _usual_form(value, model, path):
+    """Wrap a bare value in the section that ``model`` expects; None if that is ambiguous."""
+    if form := _special_section_form(value, model, path):
         return form
     fields = model.model_fields
     required = [name for name, field in fields.items() if field.is_required()]
     if isinstance(value, list) and "nodes" in fields:
         return {**dict.fromkeys(required, "…"), "nodes": value}
     candidates = required or _MAIN_SETTINGS.get(str(path[-1]) if path else "", [])
-    for setting in (value, [value]):
-        fitting = [
+    for setting_value in (value, [value]):
+        matching_fields = [
             name
             for name in candidates
-            if name in fields and shape.takes(fields[name].rebuild_annotation(), setting)
+            if name in fields and shape.accepts(fields[name].rebuild_annotation(), setting_value)
         ]
-        if len(fitting) == 1:
-            return {fitting[0]: setting}
+        if len(matching_fields) == 1:
+            return {matching_fields[0]: setting_value}
     return None
 
 
-def _usual_form(value: object, model: type[BaseModel], path: YamlPath) -> dict[str, Any] | None:
-    """Return the section for a value that needs more than one setting around it."""
+def _special_section_form(
+    value: object, model: type[BaseModel], path: YamlPath
+) -> dict[str, Any] | None:
+    """Return the section for a bare disk, BMC, fence device, network or volume value."""
     text = value if isinstance(value, str) else ""
     if model is Disk:
         return _as_disk(value if isinstance(value, list) else [value])
     if model is Board and re.fullmatch(r"[\w.:/{}-]+", text):
         return {"url": f"https://{text.rpartition('//')[2]}"}
-    if model is FenceDevice and "." in text and shape.takes(HostOrAddress, text):
+    if model is FenceDevice and "." in text and shape.accepts(HostOrAddress, text):
         return {"agent": "fence_ipmilan", "options": {"ip": text, "username": "…", "lanplus": True}}
-    if model is Network and shape.takes(Subnet4, text):
+    if model is Network and shape.accepts(Subnet4, text):
         return {
             "purpose": "service" if path[-1] == _SERVICE else "private",
             "ipv4": {"subnet": text},
         }
-    if model is Volume and path[-1] in _USUAL_VOLUMES and shape.takes(Volume, {"size": text}):
+    if model is Volume and path[-1] in _USUAL_VOLUMES and shape.accepts(Volume, {"size": text}):
         return {"size": text, **_USUAL_VOLUMES[str(path[-1])]}
     return None
 
 
 def _as_disk(names: list[Any]) -> dict[str, Any] | None:
+    """Return the ``disk`` section for one drive name, or a RAID 1 for two; else None."""
     drives = [_as_drive(str(name).rpartition("/")[2]) for name in names]
     if len(drives) > 2 or not all(drives):
         return None
@@ -138,6 +147,7 @@ def _as_disk(names: list[Any]) -> dict[str, Any] | None:
 
 
 def _as_drive(name: str) -> dict[str, Any]:
+    """Return the setting that selects a drive by a name such as ``sda``; {} if unknown."""
     if re.match(r"(?:pci|platform|acpi)-", name):
         return {"by_path": name}
     if re.match(r"(?:wwn|nvme|ata|scsi)-", name):
@@ -151,52 +161,62 @@ def _as_drive(name: str) -> dict[str, Any]:
     return {}
 
 
-def _names(entries: list[Any], path: YamlPath, data: object) -> Iterator[str]:
-    """Iterate over names for the entries of a section, where a list would not be one of names."""
+def _entry_names(entries: list[Any], path: YamlPath, data: object) -> Iterator[str]:
+    """Yield plausible keys for a list's entries, e.g. NIC names for ``macs``."""
     key = str(path[-1])
     if key == "macs":
-        node = _at(data, path[:-1])
-        profile = _at(node, ("hardware",)) or _at(data, ("node_defaults", "hardware"))
-        hardware = _at(data, ("hardware", str(profile)))
-        nics = (*_nics(hardware), *_nics(node), *(f"eno{port}" for port in range(1, 9)))
+        node = _value_at(data, path[:-1])
+        profile = _value_at(node, ("hardware",)) or _value_at(data, ("node_defaults", "hardware"))
+        hardware = _value_at(data, ("hardware", str(profile)))
+        nics = (*_nic_names(hardware), *_nic_names(node), *(f"eno{port}" for port in range(1, 9)))
         yield from dict.fromkeys(nics)
     elif key == "addresses":
         yield from (_network_of(entry, data) for entry in entries)
-    elif key == "attach" and not any(_at(data, ("networks", str(entry))) for entry in entries):
+    elif key == "attach" and not any(
+        _value_at(data, ("networks", str(entry))) for entry in entries
+    ):
         yield _network_of("", data)
     elif key in _EXAMPLE_NAMES:
         yield from map(_EXAMPLE_NAMES[key].format, count(1))
 
 
-def _nics(machine: object) -> list[str]:
-    bonds = _entries(machine, "bonds")
-    lists = [_at(machine, ("nics",)), *(_at(bond, ("members",)) for bond in bonds.values())]
-    listed = chain.from_iterable(names for names in lists if isinstance(names, list))
-    attached = (_at(link, ("device",)) for link in _entries(machine, "attach").values())
+def _nic_names(section: object) -> list[str]:
+    """Return the NIC names in the raw section of a node or hardware profile."""
+    bonds = _mapping_at(section, "bonds")
+    name_lists = [
+        _value_at(section, ("nics",)),
+        *(_value_at(bond, ("members",)) for bond in bonds.values()),
+    ]
+    listed = chain.from_iterable(names for names in name_lists if isinstance(names, list))
+    attached = (_value_at(link, ("device",)) for link in _mapping_at(section, "attach").values())
     return [nic for nic in (*listed, *attached) if isinstance(nic, str) and nic not in bonds]
 
 
 def _network_of(address: object, data: object) -> str:
-    """Return the network with an address, else the service network."""
-    networks = _entries(data, "networks")
+    """Return the name of the network that contains an address, else the service network."""
+    networks = _mapping_at(data, "networks")
     for name, network in networks.items():
         for version in ("ipv4", "ipv6"):
             try:
-                subnet = ip_network(str(_at(network, (version, "subnet"))))
+                subnet = ip_network(str(_value_at(network, (version, "subnet"))))
                 if ip_interface(str(address)).ip in subnet:
                     return name
             except ValueError:
                 continue
-    service = (name for name, network in networks.items() if _at(network, ("purpose",)) == _SERVICE)
-    return next(service, _SERVICE)
+    service_names = (
+        name for name, network in networks.items() if _value_at(network, ("purpose",)) == _SERVICE
+    )
+    return next(service_names, _SERVICE)
 
 
-def _entries(section: object, key: str) -> Mapping[str, object]:
-    entries = _at(section, (key,))
+def _mapping_at(section: object, key: str) -> Mapping[str, object]:
+    """Return the mapping under a key of raw data; {} if there is none."""
+    entries = _value_at(section, (key,))
     return entries if isinstance(entries, dict) else {}
 
 
-def _at(data: object, path: YamlPath) -> object:
+def _value_at(data: object, path: YamlPath) -> object:
+    """Return the value at a path in raw data; None if there is none."""
     for step in path:
         data = data.get(step) if isinstance(data, dict) else None
     return data

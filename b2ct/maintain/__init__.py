@@ -1,1 +1,1 @@
-"""Work in many steps on a running site. It orders what the rooms below can do."""
+"""Multi-step operations on a running site, built from the packages in the layers below."""

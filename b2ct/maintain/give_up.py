@@ -38,7 +38,7 @@ _WAYS: Final[Mapping[str, GiveUp]] = {
     "database restore": restore_dump.give_up,
     "shutdown": _never("only a startup starts what it has stopped"),
     "startup": _leaving("services and VMs that it has not started stay off until a startup"),
-    "rotate": rotate.give_up,
+    "rotate": rotate.abandon_rotation,
 }
 
 

@@ -13,8 +13,8 @@ from pathlib import Path
 
 from b2ct.derived.sources import media_sources
 from b2ct.errors import B2ctError
-from b2ct.image.build import ensure
-from b2ct.image.recipe import RAID_PACKAGE, has_raid, recipe
+from b2ct.image.build import ensure_image
+from b2ct.image.recipe import RAID_PACKAGE, has_raid, system_recipe
 from b2ct.image.revocations import refuse_revoked
 from b2ct.image.store import Image
 from b2ct.media.plan import KICKSTART_DIR, Selection, select_nodes
@@ -200,7 +200,7 @@ def choose_images(
         built or was revoked.
     """
     releases = select_nodes(site, request, among=DEBIAN_RELEASES, several=True).releases
-    images = tuple(ensure(recipe(site, release), progress) for release in releases)
+    images = tuple(ensure_image(system_recipe(site, release), progress) for release in releases)
     for image in images:
         refuse_revoked(image)
     return images

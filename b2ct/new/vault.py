@@ -9,8 +9,17 @@ from pathlib import Path
 from typing import Final
 
 from b2ct.inventory import NeededSecret, needed_secrets
-from b2ct.inventory.secrets import ADMINS, BACKUP, BOARDS, BOOTLOADER, FENCES, ROOT, VPN, rule_for
-from b2ct.load.vault import VAULT_FILE, may_stand_elsewhere
+from b2ct.inventory.secrets import (
+    ADMIN_PASSWORDS,
+    BACKUP_PASSWORD,
+    BMC_PASSWORDS,
+    BOOTLOADER_PASSWORD,
+    FENCE_PASSWORDS,
+    ROOT_PASSWORD,
+    VPN_KEY,
+    rule_for,
+)
+from b2ct.load.vault import VAULT_FILE, may_be_set_elsewhere
 from b2ct.model import Site
 
 CHAP: Final = "vault_san_chap_password"
@@ -36,15 +45,15 @@ _GENERATORS: Final[Mapping[str, Callable[[], str]]] = {
     "vault_opennebula_db_password": _password,
     "vault_opennebula_user_passwords": _password,
     "vault_ec2_secrets": _password,
-    BACKUP: _password,
-    FENCES: _password,
+    BACKUP_PASSWORD: _password,
+    FENCE_PASSWORDS: _password,
     CHAP: lambda: _password()[:_CHAP_LENGTH],
-    VPN: _wireguard_key,
+    VPN_KEY: _wireguard_key,
 }
 _ADVICE: Final = {
-    FENCES: "Replace these with the passwords of the BMCs.",
+    FENCE_PASSWORDS: "Replace these with the passwords of the BMCs.",
     CHAP: "Set it on the array, or replace it with the array's.",
-    BACKUP: "For a repository that exists, replace it with that repository's.",
+    BACKUP_PASSWORD: "For a repository that exists, replace it with that repository's.",
 }
 
 
@@ -57,15 +66,15 @@ def vault_text(site: Site, folder: Path | None = None) -> str:
     lines = [
         f"# Passwords of the site {site.site.name}.",
         f"# Change them with: b2ct vault edit {VAULT_FILE}",
-        f"{ROOT}: {_password()}",
-        f"{ADMINS}:",
+        f"{ROOT_PASSWORD}: {_password()}",
+        f"{ADMIN_PASSWORDS}:",
         *(f"  {admin.name}: {_password()}" for admin in site.site.admins),
         "# Required to edit boot entries; remove it for no boot menu password:",
-        f"{BOOTLOADER}: {_password()}",
+        f"{BOOTLOADER_PASSWORD}: {_password()}",
     ]
     for need in _needs(site):
         lines.append(f"# For {rule_for(need.name).purpose}:")
-        if folder is not None and may_stand_elsewhere(need, folder):
+        if folder is not None and may_be_set_elsewhere(need, folder):
             lines += _left_open(need, "Fill it in, unless group_vars or host_vars have it.")
         elif need.name in _GENERATORS:
             lines += [f"# {_ADVICE[need.name]}"] if need.name in _ADVICE else []
@@ -79,10 +88,10 @@ def _needs(site: Site) -> Iterator[NeededSecret]:
     """Iterate over the secrets of the roles, then over those that only commands read."""
     yield from needed_secrets(site)
     if site.backup is not None:
-        yield NeededSecret(BACKUP, (), ())
+        yield NeededSecret(BACKUP_PASSWORD, (), ())
     boards = [name for name, node in site.resolved.items() if node.board and not node.board.fences]
     if boards:
-        yield NeededSecret(BOARDS, (), tuple(boards))
+        yield NeededSecret(BMC_PASSWORDS, (), tuple(boards))
 
 
 def _entry(need: NeededSecret, value: Callable[[], str]) -> list[str]:

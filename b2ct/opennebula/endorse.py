@@ -15,7 +15,7 @@ from xml.etree.ElementTree import Element
 
 from b2ct.errors import B2ctError
 from b2ct.image.desktop.disks import Disk, require_qemu_img
-from b2ct.image.desktop.scratch import fill, scratch_files
+from b2ct.image.desktop.scratch import scratch_files, write_sparse
 from b2ct.image.sharing.minisign import public_key
 from b2ct.image.sharing.publish import md5_of, publish
 from b2ct.image.sharing.qcow2 import prepared_disk
@@ -132,7 +132,9 @@ def _offered_appliance(oned: Oned, appliance_id: int) -> Element:
 
 def _download(transfer: Transfer, appliance: Element, file: IO[bytes]) -> Disk:
     what = f"appliance {id_of(appliance)}"
-    fill(file, transfer.read(f"{appliances.FOLDER}/{appliances.file_name(appliance)}", what))
+    write_sparse(
+        file, transfer.read(f"{appliances.FOLDER}/{appliances.file_name(appliance)}", what)
+    )
     if md5_of(Path(f"/proc/self/fd/{file.fileno()}")) != text_of(appliance, "MD5"):
         raise B2ctError(f"{what} does not match its checksum", "ask its owner to publish it again")
     if text_of(appliance, "FORMAT") == "raw":

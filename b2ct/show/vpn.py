@@ -12,7 +12,7 @@ from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
 
 from b2ct.derived.vpn import site_vpn_network
 from b2ct.errors import B2ctError
-from b2ct.inventory.secrets import VPN, check_secret, rule_for
+from b2ct.inventory.secrets import VPN_KEY, check_secret, rule_for
 from b2ct.load import VAULT_FILE, LoadedSite, VaultOptions, load_secrets
 
 
@@ -46,10 +46,10 @@ def handover(loaded: LoadedSite, vault: VaultOptions) -> Handover:
         )
     file = loaded.path.with_name(VAULT_FILE)
     key = load_secrets(loaded.path, site, vault).vpn_key
-    if key is None or any(check_secret((VPN,), key.get_secret_value(), str(file))):
+    if key is None or any(check_secret((VPN_KEY,), key.get_secret_value(), str(file))):
         raise B2ctError(
-            f"{file}: {VPN} {rule_for(VPN).message if key else 'is missing'}",
-            f"add it with b2ct vault edit; {rule_for(VPN).hint}",
+            f"{file}: {VPN_KEY} {rule_for(VPN_KEY).message if key else 'is missing'}",
+            f"add it with b2ct vault edit; {rule_for(VPN_KEY).hint}",
         )
     private = X25519PrivateKey.from_private_bytes(base64.b64decode(key.get_secret_value()))
     raw = private.public_key().public_bytes(

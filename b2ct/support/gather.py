@@ -18,7 +18,7 @@ from b2ct.deploy.state import state_folder
 from b2ct.load.site import parse_site
 from b2ct.load.text import decode
 from b2ct.load.vault import vault_texts
-from b2ct.load.vault_passwords import HOW_TO_GIVE
+from b2ct.load.vault_passwords import PASSWORD_HINT
 from b2ct.maintain import status
 from b2ct.maintain.site import RunningSite
 from b2ct.remote.fleet import Target
@@ -63,7 +63,7 @@ def gather(
     files = {name: text_filter.state(text) for name, text in found.state.items()}
     problems = [text_filter.state(problem) for problem in found.problems]
     if secrets is None:
-        return files, [*problems, f"logs and site.yml need the vault password; {HOW_TO_GIVE}"]
+        return files, [*problems, f"logs and site.yml need the vault password; {PASSWORD_HINT}"]
     files |= {name: text_filter.state(text) for name, text in found.code.items()}
     site = running.site
     names = (site.site.name, site.site.domain, *site.nodes, *site.networks, *site.hardware)

@@ -30,7 +30,7 @@ def text(report: Report, *, verbose: bool = True, all_details: bool = False) -> 
     lines = list(_root_causes(root_causes))
     for host in report.hosts:
         lines += _host(host, alike, root_causes, verbose=verbose)
-    lines += leftovers.text(report.leftovers, report.not_searched).splitlines()
+    lines += leftovers.format_report(report.leftovers, report.not_searched).splitlines()
     lines += _reach(report, verbose=verbose)
     lines.append(summary(report))
     return "\n".join(lines) + "\n"

@@ -64,7 +64,7 @@ def _kind(site: Site, below: str | None) -> str:
 
 def _behind_nat(site: Site, opened: list[tuple[ResolvedNode, Ports]]) -> Iterable[Opening]:
     names = {node.address: name for name, node in site.resolved.items()}
-    for row in vm_network.open_ports(site, opened):
+    for row in vm_network.nat_exceptions(site, opened):
         host = names.get(row["address"], row["address"])
         yield Opening(row["name"], (host,), row["protocol"], tuple(row["ports"]))
 

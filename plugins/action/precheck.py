@@ -109,7 +109,7 @@ def _unfit(
     if not secrets:
         return
     # The inventory that names them comes from the same package.
-    from b2ct.inventory.secrets import check_needed
+    from b2ct.inventory.secrets import check_required_secret
 
     variables = task_vars["hostvars"][task_vars["inventory_hostname"]]
     vault = Path(str(task_vars.get("inventory_dir") or ".")) / "vault.yml"
@@ -125,7 +125,7 @@ def _unfit(
         for variable in secret.get("variables") or [name]:
             value = _value(variables, variable)
             lines = bool(secret.get("lines"))
-            for fault in check_needed(name, value, str(vault), keys, lines=lines):
+            for fault in check_required_secret(name, value, str(vault), keys, lines=lines):
                 yield problem(fault.message, fault.hint)
 
 

@@ -8,7 +8,7 @@ from typing import Any
 from ansible.errors import AnsibleFilterError
 
 try:
-    from b2ct.inventory.roles.network import interfaces_of
+    from b2ct.inventory.roles.network import parse_interfaces
     from b2ct.render.debian import network as debian
     from b2ct.render.el import network_files as el
 except ImportError as error:
@@ -81,7 +81,7 @@ def network_files(
             " use the Ansible that comes with b2ct, see docs/guides/install-b2ct.md"
         )
     try:
-        interfaces = interfaces_of(host, variables, servers, search)
+        interfaces = parse_interfaces(host, variables, servers, search)
     except ValueError as error:
         raise AnsibleFilterError(f"network_interfaces of {host}: {error}") from None
     if backend == "NetworkManager":

@@ -107,8 +107,8 @@ try:
     from b2ct.inventory import inventory as inventory_of
     from b2ct.inventory.shared import SITE_FILE, STORES, Reference
     from b2ct.load import VAULT_FILE, load_site
-    from b2ct.load.typed import refuse_newer
-    from b2ct.load.vault_text import FORMAT_KEY, exact_text
+    from b2ct.load.typed import refuse_newer_format
+    from b2ct.load.vault_text import FORMAT_KEY, with_quoted_secrets
     from b2ct.model import Site
 except ImportError as error:
     MISSING: ImportError | None = error
@@ -257,10 +257,12 @@ class InventoryModule(BaseInventoryPlugin):
         if whole:
             # The same texts as the install media get: 0123 is not the number 83.
             clear = self.loader._vault.decrypt(raw.strip())
-            text = exact_text(clear, str(file), [need.name for need in needed_secrets(site)])
+            text = with_quoted_secrets(
+                clear, str(file), [need.name for need in needed_secrets(site)]
+            )
             variables = self.loader.load(text, file_name=str(file), show_content=False)
         else:
-            refuse_newer(raw.decode("utf-8", "replace"), str(file), FORMAT_KEY)
+            refuse_newer_format(raw.decode("utf-8", "replace"), str(file), FORMAT_KEY)
             variables = self.loader.load_from_file(str(file))
         if variables is None:
             return {}

@@ -16,7 +16,7 @@ from pydantic import SecretStr
 
 from b2ct.bmc import isos
 from b2ct.cli import main
-from b2ct.lab.qemu import FASTER
+from b2ct.lab.qemu import SPEEDUP_ARGUMENTS
 from b2ct.load import Secrets
 from tests.boot.installer import blank_disk, digest
 from tests.boot.qemu import Drive, Machine, free_port
@@ -62,9 +62,9 @@ def test_from_the_board_to_ssh(tmp_path: Path, ssh_key: Path, monkeypatch) -> No
 
     monkeypatch.setenv("B2CT_BASE_DIR", str(STORE))
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
-    faster = functools.partial(isos.MediumRequest, kernel_arguments=FASTER["tcg"])
+    faster = functools.partial(isos.MediumRequest, kernel_arguments=SPEEDUP_ARGUMENTS["tcg"])
     monkeypatch.setattr(isos, "MediumRequest", faster)
-    secrets = Secrets("lab", board_passwords={"server1": SecretStr(PASSWORD)})
+    secrets = Secrets("lab", bmc_passwords={"server1": SecretStr(PASSWORD)})
     monkeypatch.setattr("b2ct.commands.install.load_secrets", lambda *_: secrets)
     # It would end the virtual server, which this process starts while the command runs.
     monkeypatch.setattr("b2ct.system.process.contained", contextlib.nullcontext)

@@ -14,9 +14,9 @@ from click.testing import CliRunner
 
 from b2ct.cli import main
 from b2ct.image.archive import read_archive
-from b2ct.image.build import build
-from b2ct.image.recipe import recipes
-from b2ct.image.store import SYSTEM
+from b2ct.image.build import build_image
+from b2ct.image.recipe import site_recipes
+from b2ct.image.store import SQUASHFS_FILE
 from b2ct.load import load_site
 from b2ct.model import Question
 from iso_builder.progress import silent
@@ -83,13 +83,13 @@ def test_two_builds_give_the_same_image(
     tmp_path: Path, mirror, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (tmp_path / "site.yml").write_text(site_text(mirror.address, SSH_KEY))
-    (recipe,) = recipes(load_site(tmp_path / "site.yml"))
+    (recipe,) = site_recipes(load_site(tmp_path / "site.yml"))
     packages = read_archive(recipe.release)
     hashes = []
     for store in ("first", "second"):
         monkeypatch.setenv("B2CT_BASE_DIR", str(tmp_path / store))
-        files = build(recipe, packages, silent).manifest.files
-        hashes.append({name: files[name] for name in (SYSTEM, *STARTERS)})
+        files = build_image(recipe, packages, silent).manifest.files
+        hashes.append({name: files[name] for name in (SQUASHFS_FILE, *STARTERS)})
     assert hashes[0] == hashes[1]
 
 

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from b2ct.image.build import ensure
-from b2ct.image.recipe import recipes
-from b2ct.lab.qemu import FASTER
+from b2ct.image.build import ensure_image
+from b2ct.image.recipe import site_recipes
+from b2ct.lab.qemu import SPEEDUP_ARGUMENTS
 from b2ct.load import load_site
 from b2ct.media.make import make_iso_from_image
 from b2ct.media.request import MediumRequest
@@ -29,8 +29,8 @@ def iso(tmp_path_factory: pytest.TempPathFactory) -> Path:
     site = load_site(folder / "site.yml").without_requirements()
     with pytest.MonkeyPatch.context() as environment:
         environment.setenv("B2CT_BASE_DIR", str(STORE))
-        images = [ensure(recipe, silent) for recipe in recipes(site)]
-    request = MediumRequest(everything=True, kernel_arguments=FASTER["tcg"])
+        images = [ensure_image(recipe, silent) for recipe in site_recipes(site)]
+    request = MediumRequest(everything=True, kernel_arguments=SPEEDUP_ARGUMENTS["tcg"])
     return make_iso_from_image(site, RootHash(), request, images, folder / "cd.iso", keys={}).out
 
 

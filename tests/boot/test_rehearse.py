@@ -20,7 +20,7 @@ from pydantic import SecretStr
 
 from b2ct.lab.inventory import KEY_FILE
 from b2ct.lab.lab import Lab
-from b2ct.lab.rehearse import equip
+from b2ct.lab.rehearse import equip_servers
 from b2ct.load import Secrets
 from tests.boot.installer import (
     GATEWAY,
@@ -346,7 +346,7 @@ def test_a_server_installs_itself_after_a_power_cut(tmp_path: Path) -> None:
 
         running = Lab.at(lab)
         assert running is not None
-        equip(running)
+        equip_servers(running)
         assert ssh.run("sudo fence_b2ctlab --action=status --plug=server1") == "Status: ON"
         assert set(ssh.run("cat /sys/class/net/bond0/bonding/slaves").split()) == {"lan1", "lan2"}
 

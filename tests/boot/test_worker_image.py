@@ -17,7 +17,7 @@ import pytest
 from click.testing import CliRunner
 
 from b2ct.cli import main
-from b2ct.image.archive import Vendor
+from b2ct.image.archive import ThirdPartyRepo
 from b2ct.image.workers import cvmfs
 from b2ct.image.workers.debian import worker_image
 from b2ct.load import load_site
@@ -46,15 +46,15 @@ def image():
     signing = (signer.folder / signer.key_file).read_bytes()
     keyring = extract_key(signing, signer.fingerprint, "the tests' key")
 
-    def read_vendor(site: Site, release: Release) -> tuple[Vendor, bytes]:
+    def read_vendor(site: Site, release: Release) -> tuple[ThirdPartyRepo, bytes]:
         suite = f"{release.suite}-prod"
         state = (folder / f"apt/dists/{suite}/InRelease").read_bytes()
-        return Vendor("cernvm", address, suite, keyring), state
+        return ThirdPartyRepo("cernvm", address, suite, keyring), state
 
     with server, pytest.MonkeyPatch.context() as patch:
         patch.setenv("B2CT_BASE_DIR", str(STORE))
         patch.setenv("no_proxy", "127.0.0.1")
-        patch.setattr(cvmfs, "read_vendor", read_vendor)
+        patch.setattr(cvmfs, "read_apt_repository", read_vendor)
         begin = time.monotonic()
         done = CliRunner().invoke(main, ["image", "build", str(EXAMPLE), "--worker", "--json"])
         server.shutdown()

@@ -15,7 +15,7 @@ from click.testing import CliRunner
 from b2ct.cli import main
 from b2ct.derived.stratum_ones import host_of, site_server_urls
 from b2ct.inventory import inventory
-from b2ct.leftovers.nodes import VARIABLES
+from b2ct.leftovers.nodes import SENT_VARIABLES
 from b2ct.load import load_site
 from b2ct.model import Site
 from b2ct.model.types import Model
@@ -64,7 +64,7 @@ def services_of(site: Site) -> Iterator[str]:
     """Yield the services of the nodes. A name or a number can switch one on, too."""
     generated = inventory(site)
     for node, own_variables in generated.host_variables.items():
-        variables = dict.fromkeys(VARIABLES) | generated.site_variables | own_variables
+        variables = dict.fromkeys(SENT_VARIABLES) | generated.site_variables | own_variables
         groups = [group.name for group in generated.groups if node in group.hosts]
         for name, service in SERVICES.items():
             if service.has_member(groups) and service.is_switched_on(variables):

@@ -3,7 +3,7 @@
 import yaml
 
 from b2ct.derived.wiring import wirings
-from b2ct.lab.plan import plan
+from b2ct.lab.plan import plan_lab
 from b2ct.lab.settings import read_settings
 from b2ct.lab.site import lab_site
 from b2ct.load import check_text, read_site
@@ -19,9 +19,9 @@ def test_the_lab_can_run_it(tmp_path):
     (tmp_path / "lab.yml").write_text(yaml.safe_dump(variant.lab_settings()))
     loaded = read_site(tmp_path)
     assert [str(note) for note in loaded.notes if "networks" in note.message] == []
-    planned = plan(loaded.site, read_settings(loaded.path), [real.RELEASE.id])
+    planned = plan_lab(loaded.site, read_settings(loaded.path), [real.RELEASE.id])
     assert [names[0] for names in planned.segments] == [SERVICE_BRIDGE]
-    assert [len(guest.cards) for guest in planned.guests] == [1, 2, 2]
+    assert [len(guest.nics) for guest in planned.guests] == [1, 2, 2]
     site = check_text(lab_site(loaded, loaded.site.nodes, rehearsal=False).text, loaded.path)
     drivers = [wirings(site)[name].driver for name in bonded_site.NETWORKS]
     assert drivers == ["fw", "fw", "802.1Q", "802.1Q", "vxlan"]

@@ -6,7 +6,7 @@ import re
 import pytest
 import yaml
 
-from b2ct.lab.plan import plan
+from b2ct.lab.plan import plan_lab
 from b2ct.lab.settings import read_settings
 from b2ct.lab.site import lab_site
 from b2ct.load import read_site
@@ -25,7 +25,7 @@ def test_a_variant_passes_check_and_keeps_its_storage_in_the_lab(name, tmp_path)
     assert problems == []
     assert [note for note in notes if "scheduler" in note or "tm_mad" in note] == []
     loaded = read_site(tmp_path)
-    assert len(plan(loaded.site, read_settings(loaded.path), [real.RELEASE.id]).guests) == 3
+    assert len(plan_lab(loaded.site, read_settings(loaded.path), [real.RELEASE.id]).guests) == 3
     assert lab_site(loaded, loaded.site.nodes, rehearsal=False).cut_off == ()
     assert all(hasattr(datastore_stages, f"test_{stage}") for stage in variant.stages)
 

@@ -12,9 +12,9 @@ from typing import Any
 import pytest
 from pydantic import TypeAdapter
 
-from b2ct.image.revocations import Publisher
+from b2ct.image.revocations import PublisherState
 from b2ct.image.store import Manifest as ImageManifest
-from b2ct.lab.running import Running
+from b2ct.lab.running import LabDescription
 from b2ct.node.programs.overflow import ledger
 from b2ct.remote.record import Entry
 from b2ct.vendor.store import Record as MediaRecord
@@ -83,14 +83,14 @@ def read_json(file: Path) -> Any:
 def test_released_media_record_and_lab_keep_every_field(stored: Path) -> None:
     (record_file,) = stored.glob("store/records/*.json")
     assert_round_trip(MediaRecord, read_json(record_file))
-    assert_round_trip(Running, read_json(stored / "lab/lab.json"))
+    assert_round_trip(LabDescription, read_json(stored / "lab/lab.json"))
 
 
 @since("0.2.0")
 def test_released_image_manifest_and_publishers_keep_every_field(stored: Path) -> None:
     (manifest_file,) = stored.glob("store/images/*/manifest.json")
     assert_round_trip(ImageManifest, read_json(manifest_file))
-    assert_round_trip(dict[str, Publisher], read_json(stored / "store/images/publishers.json"))
+    assert_round_trip(dict[str, PublisherState], read_json(stored / "store/images/publishers.json"))
 
 
 @since("0.4.0")

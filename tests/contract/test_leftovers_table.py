@@ -8,7 +8,7 @@ from pathlib import Path
 import yaml
 
 from b2ct.inventory.groups import GROUP_NAMES
-from b2ct.leftovers.nodes import VARIABLES
+from b2ct.leftovers.nodes import SENT_VARIABLES
 from b2ct.model.opennebula.lines import LINES
 from plugins.module_utils.leftovers.services import SERVICES
 
@@ -60,7 +60,7 @@ def test_the_table_names_what_the_roles_write() -> None:
     for one in SERVICES.values():
         for path in (one.mark, one.text, one.block, *one.doors, *one.files, *one.units):
             assert VARIABLE.sub("", path) in roles, path
-        assert set(one.switches) <= set(VARIABLES)
+        assert set(one.switches) <= set(SENT_VARIABLES)
         assert set(one.groups.split()) <= GROUP_NAMES
         assert one.data in roles or one.data in {"/etc/b2ct/ca", "/var/lib/pacemaker/cib"}
 

@@ -18,7 +18,7 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.record impor
 
 from b2ct.deploy import on_host
 from b2ct.image.revocations import revocations
-from b2ct.image.store import images
+from b2ct.image.store import stored_images
 from b2ct.lab import running
 from b2ct.node.packing import script
 from b2ct.node.programs import usage
@@ -45,13 +45,13 @@ def test_base_media(stored, monkeypatch):
 @since("0.2.0")
 def test_system_images_and_revocations(stored, monkeypatch):
     monkeypatch.setenv("B2CT_BASE_DIR", str(stored / "store"))
-    assert [image.manifest.release for image in images()] == ["debian-13"]
+    assert [image.manifest.release for image in stored_images()] == ["debian-13"]
     assert revocations() == {"1" * 64: "a hole"}
 
 
 @since("0.1.0")
 def test_lab(stored):
-    assert running.read(stored / "lab").guest("node1").ssh_port == 2222
+    assert running.read_description(stored / "lab").guest("node1").ssh_port == 2222
 
 
 @since("0.1.0")

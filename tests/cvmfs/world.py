@@ -227,7 +227,8 @@ class World:
         high, low = divmod(next(self._numbers), 250)
         box = Box(self._mounts, f"10.30.{high + 1}.{low + 1}/16", "10.30.0.1")
         own = {
-            one.path: File("\n".join(one.lines) + "\n") for one in cvmfs.files(site or self.site)
+            one.path: File("\n".join(one.lines) + "\n")
+            for one in cvmfs.config_files(site or self.site)
         }
         shutil.rmtree(box.root / "etc/cvmfs", ignore_errors=True)
         box.write(self._client | own)

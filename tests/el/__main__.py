@@ -21,7 +21,7 @@ import click
 
 from b2ct.cli import exit_with_error
 from b2ct.errors import B2ctError
-from b2ct.lab.accel import accelerator
+from b2ct.lab.accel import choose_accelerator
 from b2ct.lab.make import free_memory_mib, free_ports
 from b2ct.load import VaultOptions, load_secrets, load_site
 from b2ct.render.el.facts import FACTS
@@ -162,7 +162,7 @@ def run(product: Product, base: VerifiedBase, folder: Path, options: Options) ->
     secrets = load_secrets(site_file, site, vault)
     kernel = medium.write_kernel(base.path, folder / "kernel.img")
     # Every Machine of tests/boot/qemu.py heeds it.
-    os.environ["B2CT_TEST_ACCEL"] = accelerator(kernel, click.echo)
+    os.environ["B2CT_TEST_ACCEL"] = choose_accelerator(kernel, click.echo)
     servers = [
         Server(site.resolved[name], folder, port, case.firmware[name])
         for name, port in ports.items()

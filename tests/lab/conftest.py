@@ -56,8 +56,8 @@ def make_lab(tmp_path_factory: pytest.TempPathFactory, lab_clock: Clock) -> Iter
         lab_clock.note(f"{name}: image and saved machine", begun, _children_s() - before)
         begun = time.monotonic()
         labs.append(lab)
-        lab.start_keeper(with_me=True)
-        lab.begin(lambda what, done, total: None)
+        lab.start_supervisor(end_with_caller=True)
+        lab.start_guests(lambda what, done, total: None)
         lab_clock.note(f"{name}: {len(lab.running.guests)} nodes ready", begun, qemu_s(lab))
         return lab
 

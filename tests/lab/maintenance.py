@@ -14,7 +14,7 @@ from click.testing import CliRunner
 
 from b2ct import verify
 from b2ct.cli import main
-from b2ct.lab.inventory import FOLDER
+from b2ct.lab.inventory import INVENTORY_FOLDER
 from b2ct.lab.lab import Lab
 from b2ct.maintain.site import RunningSite
 from tests.lab.runs import BOOT_ID, told, until
@@ -57,7 +57,7 @@ class Life:
 
     def b2ct(self, command: str, *words: str, code: int = 0) -> str:
         begun = time.monotonic()
-        argv = [command, str(self.lab.folder / FOLDER), *words]
+        argv = [command, str(self.lab.folder / INVENTORY_FOLDER), *words]
         done = CliRunner().invoke(main, argv, catch_exceptions=False)
         told(f"{command}: {time.monotonic() - begun:.0f} s\n{done.output}")
         assert done.exit_code == code, done.output

@@ -7,7 +7,7 @@ import subprocess
 from pathlib import Path
 
 from b2ct.lab.lab import Lab
-from b2ct.lab.make import LUNS
+from b2ct.lab.make import LUNS_FOLDER
 
 #: With its newline it has 16 bytes, so that each sector begins with it.
 MARKER = "b2ct-stale-data"
@@ -32,7 +32,7 @@ def fill_free_blocks(image: Path) -> None:
 
 
 def luns(lab: Lab) -> list[Path]:
-    return sorted((lab.folder / LUNS).iterdir())
+    return sorted((lab.folder / LUNS_FOLDER).iterdir())
 
 
 def fill_disks(lab: Lab) -> None:

@@ -127,8 +127,8 @@ def pair_lab(site: Path, folder: Path) -> Iterator[Lab]:
         (copy / name).write_text((copy / name).read_text().replace(old, new))
     lab = real.new_lab(copy, lab_folder(copy / "site.yml", site.name), real.pair_image())
     try:
-        lab.start_keeper()
-        lab.begin(silent)
+        lab.start_supervisor()
+        lab.start_guests(silent)
         yield lab
     finally:
         lab.down()

@@ -18,12 +18,12 @@ from pathlib import Path
 import yaml
 
 from b2ct.image.archive import read_archive
-from b2ct.image.bootstrap import bootstrap, mmdebstrap, workplace
+from b2ct.image.bootstrap import bootstrap, build_directory, mmdebstrap
 from b2ct.image.service_packages import service_packages
 from b2ct.lab import image, make
-from b2ct.lab.accel import accelerator
+from b2ct.lab.accel import choose_accelerator
 from b2ct.lab.lab import Lab
-from b2ct.lab.plan import plan
+from b2ct.lab.plan import plan_lab
 from b2ct.lab.running import HOST
 from b2ct.lab.settings import read_settings
 from b2ct.load import read_site
@@ -64,7 +64,7 @@ def _dependencies(site: Site, *packages: str) -> set[str]:
     return {name for name in names if not name.startswith("opennebula")}
 
 
-def site_image(site: Site) -> image.Image:
+def site_image(site: Site) -> image.GuestImage:
     """Return a disk with Debian's packages for the site, because apt is slow in emulation.
 
     It has nothing of OpenNebula: each node must make its own keys, as a server does.
@@ -81,20 +81,20 @@ def site_image(site: Site) -> image.Image:
     return _image_with(sorted(packages))
 
 
-def pair_image() -> image.Image:
+def pair_image() -> image.GuestImage:
     """Return a disk for an HA pair of either engine, without OpenNebula."""
     packages = {name for name in image.packages() if not _UNUSED.fullmatch(name)}
     return _image_with(sorted(packages | _OF_PACEMAKER))
 
 
-def _image_with(packages: list[str]) -> image.Image:
+def _image_with(packages: list[str]) -> image.GuestImage:
     digest = hashlib.sha256(f"{image.recipe_hash()} {packages} {MARKER}".encode()).hexdigest()
     folder = image.cache_folder() / f"image-{RELEASE.suite}-{digest[:16]}"
     if not folder.is_dir():
         folder.parent.mkdir(parents=True, exist_ok=True)
         with (
             tempfile.TemporaryDirectory(dir=folder.parent) as temporary,
-            workplace(image.RECIPE) as place,
+            build_directory(image.GUEST_FILES) as place,
         ):
             result = Path(temporary, "image")
             result.mkdir()
@@ -106,22 +106,22 @@ def _image_with(packages: list[str]) -> image.Image:
             argv = mmdebstrap(str(RELEASE.suite), "apt", packages, *hooks)
             packing = image.pack_argv(result)
             archive = read_archive(RELEASE)
-            bootstrap("the lab", argv, packing, archive, place=place, progress=silent)
-            fill_free_blocks(image.Image(result).root)
+            bootstrap("the lab", argv, packing, archive, build_dir=place, progress=silent)
+            fill_free_blocks(image.GuestImage(result).root)
             result.rename(folder)
-    return image.Image(folder)
+    return image.GuestImage(folder)
 
 
-def new_lab(site: Path, folder: Path, disk: image.Image | None = None) -> Lab:
+def new_lab(site: Path, folder: Path, disk: image.GuestImage | None = None) -> Lab:
     """Return a lab whose machines are as after their installation, and still off."""
     loaded = read_site(site)
-    planned = plan(loaded.site, read_settings(loaded.path), [RELEASE.id, image.RELEASE.id])
+    planned = plan_lab(loaded.site, read_settings(loaded.path), [RELEASE.id, image.RELEASE.id])
     make.require_memory(planned)
     disk = disk or site_image(loaded.site)
-    accel = accelerator(disk.kernel, told)
+    accel = choose_accelerator(disk.kernel, told)
     lab = Lab(
         folder,
-        make.make(
+        make.create_lab(
             loaded.site, loaded.path, planned, image=disk, folder=folder, accel=accel, saved={}
         ),
     )

@@ -17,7 +17,7 @@ from pathlib import Path
 import pytest
 
 from b2ct.errors import B2ctError
-from b2ct.lab.inventory import FOLDER
+from b2ct.lab.inventory import INVENTORY_FOLDER
 from b2ct.lab.lab import Lab
 from b2ct.lab.open import create, lab_folder
 from b2ct.load import read_site
@@ -52,8 +52,8 @@ def lab_of(site: Path, folder: Path) -> Iterator[Lab]:
     lab = create(loaded, lab_folder(loaded.path, loaded.site.site.name), told)
     try:
         fill_disks(lab)
-        lab.start_keeper()
-        lab.begin(silent)
+        lab.start_supervisor()
+        lab.start_guests(silent)
         yield lab
     finally:
         lab.down()
@@ -144,7 +144,7 @@ class StorageLab:
 
     @property
     def site(self) -> Path:
-        return self.lab.folder / FOLDER
+        return self.lab.folder / INVENTORY_FOLDER
 
     @property
     def log(self) -> Path:

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from b2ct.lab.qemu import FASTER, PROGRAM
+from b2ct.lab.qemu import QEMU_PROGRAM, SPEEDUP_ARGUMENTS
 from tests.containers.places import ROOT
 from tests.support.media.initrd import cpio_newc, kernel_image
 
@@ -43,9 +43,15 @@ def initrd() -> bytes:
 def console(tmp_path_factory: pytest.TempPathFactory) -> str:
     file = tmp_path_factory.mktemp("cgroup-v2") / "initrd"
     file.write_bytes(initrd())
-    kernel_line = ["console=ttyS0", "quiet", "panic=-1", "mitigations=off", *FASTER["tcg"]]
+    kernel_line = [
+        "console=ttyS0",
+        "quiet",
+        "panic=-1",
+        "mitigations=off",
+        *SPEEDUP_ARGUMENTS["tcg"],
+    ]
     argv = [
-        PROGRAM, "-nodefaults", "-display", "none", "-no-reboot", "-m", "1024",
+        QEMU_PROGRAM, "-nodefaults", "-display", "none", "-no-reboot", "-m", "1024",
         "-serial", f"file:{file.with_name('console')}", "-device", "virtio-rng-pci",
         "-kernel", kernel_image(), "-initrd", file, "-append", " ".join(kernel_line),
         "-virtfs", "local,path=/,mount_tag=host,security_model=none,readonly=on,multidevs=remap",

@@ -26,7 +26,7 @@ from xml.etree import ElementTree
 import pytest
 
 from b2ct.clusters.switch import RESOURCE_GROUP
-from b2ct.lab.inventory import FOLDER
+from b2ct.lab.inventory import INVENTORY_FOLDER
 from b2ct.lab.lab import Lab
 from tests.lab import real
 from tests.lab.cloud import nodes as machines
@@ -75,7 +75,7 @@ class Cloud:
 
     @property
     def site(self) -> Path:
-        return self.lab.folder / FOLDER
+        return self.lab.folder / INVENTORY_FOLDER
 
     def b2ct(self, command: str, *words: str) -> str:
         begun = time.monotonic()
@@ -180,7 +180,7 @@ class Client:
 def installed(folder: Path) -> Lab:
     """Return a lab whose machines run, and are as after their installation."""
     lab = real.new_lab(folder / "site", folder / "lab")
-    lab.start_keeper(with_me="B2CT_TEST_KEEP" not in os.environ)
+    lab.start_supervisor(end_with_caller="B2CT_TEST_KEEP" not in os.environ)
     machines.boot(lab)
     for node in NODES:
         machines.prepare(lab, node)

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from b2ct.errors import B2ctError
-from b2ct.lab.inventory import FOLDER
+from b2ct.lab.inventory import INVENTORY_FOLDER
 from b2ct.lab.lab import Lab
 from tests.lab import runs
 from tests.lab.conftest import Clock, MakeLab, qemu_s
@@ -146,7 +146,7 @@ def test_a_broken_path_fails_and_is_mended(lab: Lab) -> None:
 
 
 def test_ansible_reaches_the_nodes(lab: Lab) -> None:
-    inventory = lab.folder / FOLDER / "site.yml"
+    inventory = lab.folder / INVENTORY_FOLDER / "site.yml"
     done = subprocess.run(
         [sys.executable, "-m", "ansible", "adhoc", "-i", str(inventory), "all", "--become",
          "-m", "ansible.builtin.command", "-a", "id -un"],
@@ -172,7 +172,7 @@ def test_a_node_fences_the_other(lab: Lab, lab_clock: Clock) -> None:
     begun = time.monotonic()
     said(lab, "node1", fence.format("on"))
     guest = lab.running.guest("node2")
-    lab.greet(guest)
+    lab.await_boot(guest)
     lab.await_ssh(guest)
     again = lab.process("node2")
     assert again is not None
@@ -203,7 +203,7 @@ def _boot_id(lab: Lab, name: str) -> str:
 
 
 def test_down_leaves_nothing(lab: Lab, lab_clock: Clock) -> None:
-    processes = [lab.process("node1"), lab.process("node2"), lab.keeper]
+    processes = [lab.process("node1"), lab.process("node2"), lab.supervisor]
     assert all(processes)
     used = qemu_s(lab)
     begun = time.monotonic()

@@ -208,7 +208,7 @@ def test_the_key_changes_and_a_member_leaves_with_nobody_fenced(cluster, tmp_pat
         return cluster.run("node1", "corosync-quorumtool -s | grep Ring")
 
     before = ring()
-    for _ in killed_again_and_again(lambda: rotate.cluster_key(cluster.running), [], 5, 3):
+    for _ in killed_again_and_again(lambda: rotate.plan_cluster_key(cluster.running), [], 5, 3):
         assert ring() == before
     # A member that starts with its file is let in; so the others use the new key.
     assert cluster.run("node3", "cat /etc/corosync/authkey") != OLD
@@ -261,7 +261,7 @@ def test_heartbeat_rejects_no_packet_while_its_key_changes(members, monkeypatch)
     until(lambda: log(*pair).count("Initial resource acquisition complete") >= 2, 60)
 
     def plan():
-        rotate._heartbeat(members.running, pair, work := Work())
+        rotate._plan_heartbeat_key(members.running, pair, work := Work())
         return work
 
     for work in killed_again_and_again(plan, [], 5, 2):

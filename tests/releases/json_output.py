@@ -36,7 +36,7 @@ from b2ct.discover.record import ListedServer
 from b2ct.image.store import Image
 from b2ct.lab.status import LabStatus
 from b2ct.leftovers import report as leftovers_report
-from b2ct.leftovers.sources import Found
+from b2ct.leftovers.sources import SearchResult
 from b2ct.maintain.backups.dumps import Dumps
 from b2ct.maintain.backups.restic import open_restic
 from b2ct.maintain.backups.saved import Saved, whole_backups
@@ -164,7 +164,7 @@ def media_commands() -> dict[str, list[Any]]:
 
 
 def deployment_commands() -> dict[str, list[Any]]:
-    found = example(Found)
+    found = example(SearchResult)
     leftovers = leftovers_report.as_json(found.leftovers, found.unknown)
     plan = example(Plan, unknown=(example(Unknown), example(Unknown, host="")))
     errors = dict.fromkeys(found.leftovers, ANY_TEXT)

@@ -27,9 +27,9 @@ from b2ct.deploy import on_host
 from b2ct.deploy.lock import Holder
 from b2ct.discover.record import ServerRecord
 from b2ct.image.recipe import Recipe
-from b2ct.image.revocations import Publisher
+from b2ct.image.revocations import PublisherState
 from b2ct.image.store import Manifest as ImageManifest
-from b2ct.lab.running import Running
+from b2ct.lab.running import LabDescription
 from b2ct.lab.settings import Settings as LabSettings
 from b2ct.maintain.backups.saved import About, Saved, mark_tags
 from b2ct.maintain.updates.upgrade_steps import Fact
@@ -121,13 +121,13 @@ def stored_files() -> dict[str, list[Any]]:
         "catalogue entry": [fields_of(FileEntry), fields_of(NetbootEntry)],
         "helper service state": [json.loads(rounds.state_of([], 1))],
         "image manifest.json": [fields_of(ImageManifest), {"settings": example(Recipe).settings()}],
-        "lab.json": [fields_of(Running)],
+        "lab.json": [fields_of(LabDescription)],
         "lab.yml": [fields_of(LabSettings)],
         "lab process file": [fields_of(Process)],
         "lock file": [json.loads(example(Holder).as_json())],
         "managed objects document": [decoded_record(objects.arguments[1])],
         "media manifest.json": [json.loads(example(MediaManifest).text())],
-        "publishers.json": [{ANY_TEXT: fields_of(Publisher)}],
+        "publishers.json": [{ANY_TEXT: fields_of(PublisherState)}],
         "quarantine document": [quarantine_record()],
         "resumable download": [fields_of(_Resume)],
         "role declaration": [fields_of(Declaration)],

@@ -18,7 +18,7 @@ from pathlib import Path
 
 from b2ct.collection.stages import STAGES
 from b2ct.errors import B2ctError
-from b2ct.lab.inventory import FOLDER, write_inventory
+from b2ct.lab.inventory import INVENTORY_FOLDER, write_inventory
 from b2ct.lab.lab import Lab
 from b2ct.verify.denials import SUMMARISE, read_denials
 from tests.lab.real import served
@@ -59,7 +59,7 @@ class Run:
         # Not `b2ct deploy`, which cannot overrule the variables of a role.
         argv = [sys.executable, "-m", "ansible", "playbook"]
         argv += [f"playbooks/{stage}.yml" for stage in self.site.stages]
-        argv += ["--inventory", str(self.lab.folder / FOLDER / "site.yml")]
+        argv += ["--inventory", str(self.lab.folder / INVENTORY_FOLDER / "site.yml")]
         argv += ["--extra-vars", json.dumps({**self.variables, **self.site.variables})]
         log = self.lab.folder.with_name("ansible.log")
         with log.open("w") as stream:
@@ -71,7 +71,7 @@ class Run:
 
     def verify(self) -> None:
         only = (f"--only={area}" for area in self.site.areas)
-        done = b2ct("verify", str(self.lab.folder / FOLDER), *only)
+        done = b2ct("verify", str(self.lab.folder / INVENTORY_FOLDER), *only)
         self.lab.folder.with_name("verify.log").write_text(done.stdout + done.stderr)
         assert done.returncode == 0, done.stdout + done.stderr
 
@@ -97,7 +97,7 @@ class Run:
             while self.lab.run(node, BOOT_ID).stdout.strip() in ("", before):
                 assert not deadline.over, f"{node} does not restart"
                 time.sleep(5)
-            self.lab.greet(guest)
+            self.lab.await_boot(guest)
             self.servers()
             self.site.settle(self.lab)
 
@@ -111,7 +111,7 @@ def _run(name: str, site: Site, policy: Path, steps: list[str], *, keep: bool) -
     """Return whether all steps pass."""
     folder = _FOLDER / f"{name}-{policy.name}"
     lab = Lab.at(folder / "lab")
-    if lab is not None and not (keep and lab.keeper):
+    if lab is not None and not (keep and lab.supervisor):
         lab.down()
         lab = None
     if lab is None:
@@ -122,10 +122,10 @@ def _run(name: str, site: Site, policy: Path, steps: list[str], *, keep: bool) -
         guests.write_site(name, folder / "site", address, authorities)
         lab = lab or guests.new_lab(folder / "site", policy, folder / "lab")
         try:
-            if not lab.keeper:
-                lab.start_keeper(with_me=not keep)
+            if not lab.supervisor:
+                lab.start_supervisor(end_with_caller=not keep)
             write_inventory(lab.folder, lab.running)
-            if not _passes(f"{name}: start", lambda: lab.begin(lambda *_: None)):
+            if not _passes(f"{name}: start", lambda: lab.start_guests(lambda *_: None)):
                 return False
             run = Run(name, site, lab, _OFFLINE | outside.variables(folder / "packages", address))
             passed = []

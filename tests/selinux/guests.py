@@ -11,9 +11,9 @@ import yaml
 
 from b2ct.derived.interfaces import interfaces
 from b2ct.lab import make, running
-from b2ct.lab.accel import accelerator
+from b2ct.lab.accel import choose_accelerator
 from b2ct.lab.lab import Lab
-from b2ct.lab.plan import Guest, plan
+from b2ct.lab.plan import Guest, plan_lab
 from b2ct.lab.settings import read_settings
 from b2ct.load import read_site
 from b2ct.model import ReleaseId, Site
@@ -59,18 +59,18 @@ def write_site(name: str, target: Path, repository: str, authorities: list[str])
 def new_lab(site: Path, policy: Path, folder: Path) -> Lab:
     """Return a lab whose guests are still off."""
     loaded = read_site(site)
-    planned = plan(loaded.site, read_settings(loaded.path), [ReleaseId.ALMALINUX_9])
+    planned = plan_lab(loaded.site, read_settings(loaded.path), [ReleaseId.ALMALINUX_9])
     make.require_programs()
     make.require_memory(planned)
     disk = image.ensure(policy)
-    accel = accelerator(disk.kernel, told)
-    made = make.make(
+    accel = choose_accelerator(disk.kernel, told)
+    made = make.create_lab(
         loaded.site, loaded.path, planned, image=disk, folder=folder, accel=accel, saved={}
     )
     for guest in planned.guests:
         _use_network_manager(loaded.site, guest, folder / guest.name / make.IDENTITY_FILE)
     made = dataclasses.replace(made, guests=tuple(map(_with_selinux, made.guests)))
-    running.write(folder, made)
+    running.write_description(folder, made)
     lab = Lab(folder, made)
     fill_disks(lab)
     return lab
@@ -85,7 +85,7 @@ def _with_selinux(guest: running.RunningGuest) -> running.RunningGuest:
 def _use_network_manager(site: Site, guest: Guest, file: Path) -> None:
     """Replace Debian's network files in a guest's identity with those of the kickstart."""
     devices = interfaces(site, guest.node)
-    macs = {card.name: card.mac for card in guest.cards}
+    macs = {card.name: card.mac for card in guest.nics}
     of_debian = {one.path for one in network_files(devices)}
     identity = json.loads(file.read_text())
     identity["files"] = [one for one in identity["files"] if one["path"] not in of_debian] + [

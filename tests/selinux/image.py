@@ -44,18 +44,18 @@ def _bootstrap(folder: Path) -> None:
     listed = yaml.safe_load(_PACKAGES.read_text()).values()
     names = " ".join(one[0] if isinstance(one, list) else one for one in listed)
     hooks = (
-        f'sh {lab.RECIPE}/early.sh "$1"',
+        f'sh {lab.GUEST_FILES}/early.sh "$1"',
         f'INITRD=No chroot "$1" apt-get --yes --quiet install {names}',
         'mkdir -p "$1/etc/iscsi" "$1/etc/libvirt"',
-        f'sh {lab.RECIPE}/setup.sh "$1"',
+        f'sh {lab.GUEST_FILES}/setup.sh "$1"',
     )
     images.bootstrap(_CONTAINER, folder, [f"--customize-hook={hook}" for hook in hooks])
 
 
-def ensure(policy: Path) -> lab.Image:
+def ensure(policy: Path) -> lab.GuestImage:
     """Return the disk with a policy; build it if there is none."""
     shaped = [RECIPES / name for name in ("debian-base.txt", "el-base.yml", "el-shape.sh")]
-    recipe = [_PACKAGES, el.key_file(), *shaped, *sorted(lab.RECIPE.iterdir())]
+    recipe = [_PACKAGES, el.key_file(), *shaped, *sorted(lab.GUEST_FILES.iterdir())]
     system = _cached("selinux-system", recipe, _bootstrap)
     with locked("el-repository"):
         repository = el.update(system / "state")
@@ -73,4 +73,4 @@ def ensure(policy: Path) -> lab.Image:
 
     files = sorted(file for file in policy.rglob("*") if file.is_file())
     sources = [*recipe, _SHAPE, repository / "repodata/repomd.xml", *files]
-    return lab.Image(_cached("selinux-image", sources, pack))
+    return lab.GuestImage(_cached("selinux-image", sources, pack))

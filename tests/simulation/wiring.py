@@ -108,7 +108,7 @@ class Wiring:
             restore_files.feed: self._feed,
             restic.open_restic: lambda *_: self.world.repository,
             load.load_secrets: lambda *_: SimpleNamespace(oneadmin_password=None),
-            known_hosts.lookup: lambda _: known_hosts.Lookup(),
+            known_hosts.host_key_lookup: lambda _: known_hosts.HostKeyLookup(),
             site.contained: contextlib.nullcontext,
             connection.socket_folder: lambda: contextlib.nullcontext(Path()),
             import_module("concurrent.futures").ThreadPoolExecutor: _AtOnce,

@@ -18,7 +18,7 @@ from b2ct.derived.cloud_resolved import address_ranges, nat_network
 from b2ct.derived.wiring import Wiring, wirings
 from b2ct.derived.workers_resolved import lease_subnets, worker_only_networks
 from b2ct.documents.yaml_path import YamlPath
-from b2ct.inventory.virtual_networks import against_spoofing
+from b2ct.inventory.virtual_networks import anti_spoofing_attributes
 from b2ct.model import Site
 from b2ct.model.services.workers import StartedBy
 
@@ -188,7 +188,7 @@ def _share_l2_segment(site: Site, wiring: Wiring, other: Wiring) -> bool:
 
 def is_filtered(site: Site, wiring: Wiring) -> bool:
     """Return whether a virtual network's VMs can send only from their own addresses."""
-    default_filters = against_spoofing(
+    default_filters = anti_spoofing_attributes(
         wiring.section, address_ranges(site, wiring.name, wiring.section)
     )
     attributes = default_filters | wiring.section.attributes

@@ -13,7 +13,7 @@ from b2ct.derived.stratum_ones import domain_of, port_of, server_urls
 from b2ct.derived.wiring import Wiring, wirings
 from b2ct.derived.workers_resolved import lease_subnets
 from b2ct.documents.yaml_path import YamlPath
-from b2ct.inventory.roles.cache import caches, clients
+from b2ct.inventory.roles.cache import cache_addresses, client_networks
 from b2ct.model import Site
 from b2ct.model.opennebula.cloud import FILTERING
 from b2ct.model.ports import SQUID_PORT
@@ -45,7 +45,7 @@ def check_cvmfs_reachable(report: Report) -> None:
         )
         cache_obstacles = [
             _obstacle_to_cache(site, wiring, leased_blocks, address)
-            for address in caches(site).values()
+            for address in cache_addresses(site).values()
         ]
         cache_obstacle = _obstacle_if_all_blocked(cache_obstacles)
         if direct_obstacle and (cache_obstacle or not cache_obstacles):
@@ -121,7 +121,7 @@ def _obstacle_to_cache(
     )
     if not is_on_link and not _has_gateway(site, wiring, address.version):
         return _no_gateway_obstacle(wiring, address.version)
-    admitted_subnets = [ip_network(text) for text in clients(site)]
+    admitted_subnets = [ip_network(text) for text in client_networks(site)]
     for block in source_blocks:
         if not any(block[0] in subnet and block[-1] in subnet for subnet in admitted_subnets):
             return f"the cache refuses the address {block[0]}", "add their subnet to squid.clients"

@@ -1,1 +1,1 @@
-"""The files in which desktop programs keep virtual machines: VMDK, VDI, VHDX, qcow2 and OVA."""
+"""The VM file formats of desktop hypervisors: VMDK, VDI, VHDX, qcow2 and OVA."""

@@ -1,7 +1,7 @@
-"""Tell the format of a disk file from its header, and refuse one that refers to other files.
+"""Detect a disk file's format from its header, and refuse disks that refer to other files.
 
-qemu-img cannot be asked: even ``qemu-img info`` opens the extents of a VMDK. The layouts are those
-that QEMU reads in block/vmdk.c, vdi.c, vhdx.c and qcow2.c.
+qemu-img cannot be used for this: even ``qemu-img info`` opens the extents of a VMDK. The layouts
+are those that QEMU reads in block/vmdk.c, vdi.c, vhdx.c and qcow2.c.
 """
 
 from __future__ import annotations
@@ -15,15 +15,17 @@ from uuid import UUID
 from b2ct.errors import B2ctError
 
 SECTOR: Final = 512
-_VMDK_LARGEST_DESCRIPTOR: Final = 1 << 20
+_VMDK_MAX_DESCRIPTOR_BYTES: Final = 1 << 20
 _VMDK_DIRECTORY_AT_END: Final = (1 << 64) - 1
-_VHDX_REGIONS: Final = 192 << 10
+_VHDX_REGION_TABLE: Final = 192 << 10
 _VHDX_METADATA: Final = UUID("8b7ca206-4790-4b9a-b8fe-575f050f886e").bytes_le
 _VHDX_PARAMETERS: Final = UUID("caa16737-fa36-4d43-b3b6-33f0aa44e76b").bytes_le
-_VHDX_MOST_ENTRIES: Final = 2047
-_SNAPSHOT: Final = "it has only the changes to a parent disk, as snapshots and linked clones do"
-_SPLIT: Final = "it is one file of a disk that consists of several"
-_ONE_FILE: Final = {
+_VHDX_MAX_ENTRIES: Final = 2047
+_SNAPSHOT_REASON: Final = (
+    "it has only the changes to a parent disk, as snapshots and linked clones do"
+)
+_SPLIT_REASON: Final = "it is one file of a disk that consists of several"
+_SINGLE_FILE_HINTS: Final = {
     "vmdk": (
         "export the VM as an OVA, or convert it to one file: vmware-vdiskmanager -r OLD -t 0 NEW"
     ),
@@ -33,7 +35,7 @@ _ONE_FILE: Final = {
 }
 
 
-def damaged(name: str, reason: str) -> B2ctError:
+def damaged_error(name: str, reason: str) -> B2ctError:
     """Return the error for a file that cannot be read completely."""
     return B2ctError(
         f"{name} is damaged or incomplete: {reason}",
@@ -42,24 +44,24 @@ def damaged(name: str, reason: str) -> B2ctError:
 
 
 def disk_format(file: IO[bytes], name: str) -> str:
-    """Return qemu-img's name for the format of a disk that is complete in one file.
+    """Return qemu-img's name for the format of a self-contained disk file.
 
-    :raises B2ctError: it is not such a disk.
+    :raises B2ctError: the file is not such a disk.
     """
-    start = os.pread(file.fileno(), 4 * SECTOR, 0)
+    header = os.pread(file.fileno(), 4 * SECTOR, 0)
     try:
-        if start.startswith(b"KDMV"):
-            kind, reference = "vmdk", _vmdk(file)
-        elif start.startswith(b"vhdxfile"):
-            kind, reference = "vhdx", _vhdx(file)
-        elif start.startswith(b"QFI\xfb"):
-            kind, reference = "qcow2", _qcow2(file)
-        elif start[64:68] == b"\x7f\x10\xda\xbe":
-            kind, reference = "vdi", _vdi(file)
-        elif b"createType" in start or start.startswith(b"COWD"):
-            kind = "vmdk"
-            reference = _SPLIT
-        elif re.search(rb"<(\w+:)?Envelope\b", start):
+        if header.startswith(b"KDMV"):
+            format_name, dependency = "vmdk", _vmdk_dependency(file)
+        elif header.startswith(b"vhdxfile"):
+            format_name, dependency = "vhdx", _vhdx_dependency(file)
+        elif header.startswith(b"QFI\xfb"):
+            format_name, dependency = "qcow2", _qcow2_dependency(file)
+        elif header[64:68] == b"\x7f\x10\xda\xbe":
+            format_name, dependency = "vdi", _vdi_dependency(file)
+        elif b"createType" in header or header.startswith(b"COWD"):
+            format_name = "vmdk"
+            dependency = _SPLIT_REASON
+        elif re.search(rb"<(\w+:)?Envelope\b", header):
             raise B2ctError(
                 f"{name} refers to other files: an OVF only describes a VM",
                 "pack it with its disks: tar -cf NAME.ova NAME.ovf DISK.vmdk",
@@ -70,58 +72,70 @@ def disk_format(file: IO[bytes], name: str) -> str:
                 "unpack it if it is compressed, or export the VM as an OVA",
             )
     except (struct.error, OverflowError):
-        raise damaged(name, "a part of its header or tables is missing") from None
-    if reference:
-        raise B2ctError(f"{name} refers to other files: {reference}", _ONE_FILE[kind])
-    return kind
+        raise damaged_error(name, "a part of its header or tables is missing") from None
+    if dependency:
+        raise B2ctError(
+            f"{name} refers to other files: {dependency}", _SINGLE_FILE_HINTS[format_name]
+        )
+    return format_name
 
 
-def _fields(file: IO[bytes], offset: int, layout: str) -> tuple[Any, ...]:
+def _unpack_at(file: IO[bytes], offset: int, layout: str) -> tuple[Any, ...]:
     return struct.unpack(layout, os.pread(file.fileno(), struct.calcsize(layout), offset))
 
 
-def _vmdk(file: IO[bytes]) -> str:
-    capacity, directory = _fields(file, 0, "<12xQ36xQ448x")
-    # QEMU reads the descriptor here, wherever the header puts it, and up to the first zero.
-    text = os.pread(file.fileno(), _VMDK_LARGEST_DESCRIPTOR, SECTOR).partition(b"\0")[0]
-    if b"parentFileNameHint" in text or re.search(rb'(?im)^parentCID[ ="]++(?!f{8})', text):
-        return _SNAPSHOT
-    extents = re.findall(rb"(?m)^[ \t]*(?:RW|RDONLY|NOACCESS)[ \t]+\d+[ \t]+(\w+)", text)
-    # Without a capacity QEMU opens the files that the descriptor names; with one it opens none.
+def _vmdk_dependency(file: IO[bytes]) -> str:
+    """Return why a VMDK depends on other files, or "" if it is self-contained."""
+    capacity, directory_sector = _unpack_at(file, 0, "<12xQ36xQ448x")
+    # QEMU always reads the descriptor from sector 1 up to the first NUL, whatever the header says.
+    descriptor = os.pread(file.fileno(), _VMDK_MAX_DESCRIPTOR_BYTES, SECTOR).partition(b"\0")[0]
+    if b"parentFileNameHint" in descriptor or re.search(
+        rb'(?im)^parentCID[ ="]++(?!f{8})', descriptor
+    ):
+        return _SNAPSHOT_REASON
+    extents = re.findall(rb"(?m)^[ \t]*(?:RW|RDONLY|NOACCESS)[ \t]+\d+[ \t]+(\w+)", descriptor)
+    # QEMU opens the files that the descriptor names only if the header has no capacity.
     if not capacity or extents != [b"SPARSE"]:
-        return _SPLIT
-    if directory != _VMDK_DIRECTORY_AT_END:
-        # Beyond the file's end QEMU would read an empty directory, and so an empty disk.
-        _fields(file, directory * SECTOR, "<I")
+        return _SPLIT_REASON
+    if directory_sector != _VMDK_DIRECTORY_AT_END:
+        # Fail if the grain directory is past the end of the file: QEMU would see an empty disk.
+        _unpack_at(file, directory_sector * SECTOR, "<I")
     return ""
 
 
-def _vdi(file: IO[bytes]) -> str:
-    (kind,) = _fields(file, 76, "<I")
-    (parents,) = _fields(file, 424, "32s")
+def _vdi_dependency(file: IO[bytes]) -> str:
+    """Return why a VDI depends on other files, or "" if it is self-contained."""
+    (image_type,) = _unpack_at(file, 76, "<I")
+    (parent_uuids,) = _unpack_at(file, 424, "32s")
     dynamic = 1
     fixed = 2
-    return _SNAPSHOT if kind not in {dynamic, fixed} or any(parents) else ""
+    return _SNAPSHOT_REASON if image_type not in {dynamic, fixed} or any(parent_uuids) else ""
 
 
-def _vhdx(file: IO[bytes]) -> str:
-    def place(table: int, guid: bytes, layout: str) -> int:
-        for number in range(_VHDX_MOST_ENTRIES):
-            entry, offset = _fields(file, table + 32 * number, layout)
-            if entry == guid:
+def _vhdx_dependency(file: IO[bytes]) -> str:
+    """Return why a VHDX depends on other files, or "" if it is self-contained."""
+
+    def find_offset(table_start: int, guid: bytes, layout: str) -> int:
+        """Return the offset stored under a GUID in the table that starts at ``table_start``."""
+        for index in range(_VHDX_MAX_ENTRIES):
+            entry_guid, offset = _unpack_at(file, table_start + 32 * index, layout)
+            if entry_guid == guid:
                 return int(offset)
         raise struct.error
 
-    metadata = place(_VHDX_REGIONS + 16, _VHDX_METADATA, "<16sQ")
-    parameters_offset = metadata + place(metadata + 32, _VHDX_PARAMETERS, "<16sI")
-    (flags,) = _fields(file, parameters_offset, "<4xI")
-    has_parent = 1 << 1
-    return _SNAPSHOT if flags & has_parent else ""
+    metadata_offset = find_offset(_VHDX_REGION_TABLE + 16, _VHDX_METADATA, "<16sQ")
+    parameters_offset = metadata_offset + find_offset(
+        metadata_offset + 32, _VHDX_PARAMETERS, "<16sI"
+    )
+    (flags,) = _unpack_at(file, parameters_offset, "<4xI")
+    has_parent_flag = 1 << 1
+    return _SNAPSHOT_REASON if flags & has_parent_flag else ""
 
 
-def _qcow2(file: IO[bytes]) -> str:
-    version, backing, features = _fields(file, 4, ">IQ56xQ")
-    external_data = 1 << 2
-    if version >= 3 and features & external_data:
-        return _SPLIT
-    return _SNAPSHOT if backing else ""
+def _qcow2_dependency(file: IO[bytes]) -> str:
+    """Return why a qcow2 depends on other files, or "" if it is self-contained."""
+    version, backing_file_offset, features = _unpack_at(file, 4, ">IQ56xQ")
+    external_data_flag = 1 << 2
+    if version >= 3 and features & external_data_flag:
+        return _SPLIT_REASON
+    return _SNAPSHOT_REASON if backing_file_offset else ""

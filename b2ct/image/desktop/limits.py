@@ -1,4 +1,4 @@
-"""How large a machine from somebody else may be."""
+"""Size limits for an imported, untrusted VM."""
 
 from __future__ import annotations
 
@@ -6,18 +6,18 @@ from typing import Final
 
 from b2ct.errors import B2ctError
 
-MOST_DISKS: Final = 64
-_LARGEST_DISK: Final = 16 << 40
-UNPACK_IT: Final = "if you trust it, unpack it yourself, and name its disks"
+MAX_DISKS: Final = 64
+_MAX_DISK_BYTES: Final = 16 << 40
+UNPACK_HINT: Final = "if you trust it, unpack it yourself, and name its disks"
 
 
-def too_large(name: str, reason: str, hint: str = UNPACK_IT) -> B2ctError:
+def too_large_error(name: str, reason: str, hint: str = UNPACK_HINT) -> B2ctError:
     """Return the error for a file that would take too much time, memory or space."""
     return B2ctError(f"{name} is too large: {reason}", hint)
 
 
-def demand_possible_disk(name: str, capacity: int) -> None:
-    """Raise :class:`B2ctError` if a disk has too many bytes for its guest."""
-    if capacity > _LARGEST_DISK:
-        reason = f"it is a disk of more than {_LARGEST_DISK >> 40} TiB"
-        raise too_large(name, reason, "make the disk smaller, and export the VM again")
+def require_sane_capacity(name: str, capacity: int) -> None:
+    """Raise :class:`B2ctError` if a disk's virtual size in bytes exceeds the limit."""
+    if capacity > _MAX_DISK_BYTES:
+        reason = f"it is a disk of more than {_MAX_DISK_BYTES >> 40} TiB"
+        raise too_large_error(name, reason, "make the disk smaller, and export the VM again")

@@ -1,4 +1,4 @@
-"""Large temporary files. They have no name: others cannot change them, and a kill leaves none."""
+"""Large unnamed temporary files: others cannot change them, and a kill leaves none behind."""
 
 from __future__ import annotations
 
@@ -12,34 +12,36 @@ from b2ct.errors import B2ctError
 from iso_builder.copying import write_all
 from iso_builder.progress import Progress
 
-BLOCK: Final = 1 << 20
-#: Returns a new, empty file.
-Scratch = Callable[[], IO[bytes]]
+BLOCK_BYTES: Final = 1 << 20
+#: A function that returns a new, empty temporary file.
+ScratchFactory = Callable[[], IO[bytes]]
 
 
 @contextlib.contextmanager
-def scratch_files() -> Iterator[Scratch]:
-    """Make files that exist until they are closed, or until the block ends."""
+def scratch_files() -> Iterator[ScratchFactory]:
+    """Yield a function that creates temporary files, all closed when the block ends."""
     with contextlib.ExitStack() as files:
 
-        def new() -> IO[bytes]:
-            with _writing():
-                return files.enter_context(tempfile.TemporaryFile(dir=_folder(), buffering=0))
+        def new_file() -> IO[bytes]:
+            with _translate_write_errors():
+                return files.enter_context(
+                    tempfile.TemporaryFile(dir=_scratch_folder(), buffering=0)
+                )
 
-        yield new
+        yield new_file
 
 
-def _folder() -> str:
+def _scratch_folder() -> str:
     return os.environ.get("TMPDIR") or "/var/tmp"  # noqa: S108 - /tmp is often in memory
 
 
 @contextlib.contextmanager
-def _writing() -> Iterator[None]:
+def _translate_write_errors() -> Iterator[None]:
     try:
         yield
     except OSError as error:
         raise B2ctError(
-            f"cannot write to {_folder()}: {error.strerror}",
+            f"cannot write to {_scratch_folder()}: {error.strerror}",
             "set TMPDIR to a folder with free space for twice the data of the disks",
         ) from None
 
@@ -49,22 +51,22 @@ def size_of(file: IO[bytes]) -> int:
     return os.fstat(file.fileno()).st_size
 
 
-def blocks(file: IO[bytes], what: str, size: int, progress: Progress) -> Iterator[bytes]:
-    """Read a file from its beginning."""
+def read_blocks(file: IO[bytes], label: str, size: int, progress: Progress) -> Iterator[bytes]:
+    """Yield a file's blocks from its beginning, and report progress under ``label``."""
     file.seek(0)
-    while block := file.read(BLOCK):
+    while block := file.read(BLOCK_BYTES):
         yield block
-        progress(what, file.tell(), size)
+        progress(label, file.tell(), size)
 
 
-def fill(file: IO[bytes], content: Iterable[bytes]) -> IO[bytes]:
-    """Write to an empty file, with holes in place of zeros, and return it."""
+def write_sparse(file: IO[bytes], content: Iterable[bytes]) -> IO[bytes]:
+    """Write blocks to an empty file, with holes for all-zero blocks; return the file."""
     size = 0
     for block in content:
         if block != bytes(len(block)):
-            with _writing():
+            with _translate_write_errors():
                 write_all(file.fileno(), block, size)
         size += len(block)
-    with _writing():
+    with _translate_write_errors():
         file.truncate(size)
     return file

@@ -1,1 +1,1 @@
-"""Images for other sites and from them: signed folders, and the marketplace."""
+"""Share images between sites: signed folders, and the OpenNebula marketplace."""

@@ -26,7 +26,7 @@ from pydantic import TypeAdapter, ValidationError
 
 from b2ct.errors import B2ctError
 from b2ct.image.sharing.minisign import key_id, verify
-from b2ct.image.store import MANIFESTS, Kind, Manifest, main_file
+from b2ct.image.store import MANIFEST_ADAPTER, Kind, Manifest, main_file
 from b2ct.vendor.add import copy_verified
 from b2ct.vendor.catalogue import check_address
 from b2ct.vendor.checksums import parse_checksums
@@ -37,22 +37,22 @@ from b2ct.vendor.signature import SignatureError
 from iso_builder.formats import refuse_newer
 from iso_builder.progress import Progress
 
-SIGNATURE: Final = "SHA256SUMS.minisig"
-#: The format of a list's name, which has the time of its signature.
-LIST: Final = "SHA256SUMS-%Y%m%dT%H%M%SZ"
-_SIGNATURE: Final = re.compile(
+SIGNATURE_FILE: Final = "SHA256SUMS.minisig"
+#: The strftime format of a checksum list's file name, which holds the signing time.
+LIST_NAME_FORMAT: Final = "SHA256SUMS-%Y%m%dT%H%M%SZ"
+_SIGNATURE_PATTERN: Final = re.compile(
     r"untrusted comment: .*\n"
     r"(?P<signature>R[UW][A-Za-z0-9+/]{97}=)\n"
     r"trusted comment: (?:.*\s)?file:(?P<list>SHA256SUMS-\w+)(?:\s.*)?\n"
     r"[A-Za-z0-9+/]{86}==\n?"
 )
 _PLAIN_NAME: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]*")
-_WRONG_PLACE: Final = "is this the right address? b2ct image publish writes the files there"
+_WRONG_ADDRESS_HINT: Final = "is this the right address? b2ct image publish writes the files there"
 
 
 @dataclass(frozen=True)
-class Folder:
-    """A folder on this machine, for example on a stick."""
+class LocalFolder:
+    """A folder of published images on this workstation, for example on a USB key."""
 
     path: Path
 
@@ -62,16 +62,16 @@ class Folder:
     def read(self, name: str) -> bytes:
         """Return the content of a small file."""
         if not (self.path / name).is_file():
-            raise B2ctError(f"there is no file {self.path / name}", _WRONG_PLACE)
+            raise B2ctError(f"there is no file {self.path / name}", _WRONG_ADDRESS_HINT)
         return read_small_file(self.path / name)
 
     def fetch(self, name: str, target: Path, sha256: str, progress: Progress) -> None:
-        """Copy a file."""
+        """Copy a file to ``target``, and verify its SHA256."""
         copy_verified(self.path / name, target, sha256, progress)
 
 
-class Web:
-    """A folder of a web server."""
+class WebFolder:
+    """A folder of published images on a web server."""
 
     def __init__(self, address: str, client: Client | None = None) -> None:
         self._address = address.rstrip("/")
@@ -82,45 +82,47 @@ class Web:
 
     def read(self, name: str) -> bytes:
         """Return the content of a small file."""
-        with _missing():
+        with _hint_if_not_found():
             return self._client.get_small_file(f"{self._address}/{name}")
 
     def fetch(self, name: str, target: Path, sha256: str, progress: Progress) -> None:
-        """Download a file; a later run continues a broken download."""
+        """Download a file and verify its SHA256; a later run resumes an interrupted download."""
         url = f"{self._address}/{name}"
         source = "the publisher's signed list says"
-        with _missing():
+        with _hint_if_not_found():
             download_verified(url, target, sha256, self._client, progress, source=source)
 
 
-#: Where images are published. A file whose SHA256 is not the expected one never has its final name.
-Place = Folder | Web
+#: Where images are published. A fetched file gets its final name only if its SHA256 matches.
+ImageSource = LocalFolder | WebFolder
 
 
 @contextmanager
-def _missing() -> Iterator[None]:
-    """Say what to do about a missing file of a publisher, which is no vendor's."""
+def _hint_if_not_found() -> Iterator[None]:
+    """Re-raise a "not found" error with a hint to check the publisher's address."""
     try:
         yield
     except NotFoundError as error:
-        raise B2ctError(error.message, _WRONG_PLACE) from error
+        raise B2ctError(error.message, _WRONG_ADDRESS_HINT) from error
 
 
-def place(text: str, client: Client | None = None) -> Place:
-    """Return the place that an address or the path of a folder names."""
-    if "://" not in text:
-        return Folder(Path(text))
+def image_source(url_or_path: str, client: Client | None = None) -> ImageSource:
+    """Return the web folder or local folder that a URL or path names."""
+    if "://" not in url_or_path:
+        return LocalFolder(Path(url_or_path))
     try:
-        return Web(check_address(text), client)
+        return WebFolder(check_address(url_or_path), client)
     except ValueError as error:
-        raise B2ctError(f"{text} is not an address of published images", str(error)) from error
+        raise B2ctError(
+            f"{url_or_path} is not an address of published images", str(error)
+        ) from error
 
 
 @dataclass(frozen=True)
 class SignedList:
-    """The list of a place. ``files`` maps names of files to their SHA256.
+    """A publisher's signed checksum list. ``files`` maps file names to their SHA256.
 
-    ``key`` is the public key that has signed it; None if that was not checked.
+    ``key`` is the public key that signed the list; None if the signature was not verified.
     """
 
     name: str
@@ -130,78 +132,85 @@ class SignedList:
     files: dict[str, str]
 
 
-def read_list(place: Place, keys: Mapping[str, str] | None) -> SignedList:
-    """Return the newest list of a place.
+def read_signed_list(source: ImageSource, keys: Mapping[str, str] | None) -> SignedList:
+    """Return the current checksum list of an image source, and verify its signature.
 
-    :param keys: the public keys of which one must have signed the list, by a name for each;
-        None accepts any signature without a check, to show what is there.
+    ``keys`` holds the trusted public keys by name; one of them must have signed the list. None
+    skips the verification, for merely showing what is published.
+
     :raises B2ctError: nothing is published there, or the signature is wrong.
     """
-    signature = place.read(SIGNATURE)
-    match = _SIGNATURE.fullmatch(signature.decode("utf-8", "replace"))
+    signature = source.read(SIGNATURE_FILE)
+    match = _SIGNATURE_PATTERN.fullmatch(signature.decode("utf-8", "replace"))
     try:
-        signed_at = datetime.strptime(match["list"] if match else "", LIST).replace(tzinfo=UTC)
+        signed_at = datetime.strptime(match["list"] if match else "", LIST_NAME_FORMAT).replace(
+            tzinfo=UTC
+        )
     except ValueError:
-        raise B2ctError(f"{place}/{SIGNATURE} is not a signature of images", _WRONG_PLACE) from None
+        raise B2ctError(
+            f"{source}/{SIGNATURE_FILE} is not a signature of images", _WRONG_ADDRESS_HINT
+        ) from None
     assert match is not None
-    signer = key_id(match["signature"])
-    document = place.read(match["list"])
-    public = None
+    signer_id = key_id(match["signature"])
+    list_text = source.read(match["list"])
+    signing_key = None
     if keys is not None:
-        public = next((key for key in keys.values() if key_id(key) == signer), None)
-        if public is None:
-            known = ", ".join(f"{name} ({key_id(key)})" for name, key in keys.items())
+        signing_key = next((key for key in keys.values() if key_id(key) == signer_id), None)
+        if signing_key is None:
+            trusted_keys = ", ".join(f"{name} ({key_id(key)})" for name, key in keys.items())
             raise SignatureError(
-                f"{place} is signed with the key {signer}, which is not one of: {known}",
+                f"{source} is signed with the key {signer_id}, which is not one of: {trusted_keys}",
                 "if the publisher has a new key, get the .pub file from a source that you trust",
             )
-        verify(document, signature, public, str(place))
+        verify(list_text, signature, signing_key, str(source))
     return SignedList(
         name=match["list"],
         signed_at=signed_at,
-        key_id=signer,
-        key=public,
+        key_id=signer_id,
+        key=signing_key,
         files={
-            file.name: file.sha256 for file in parse_checksums(document.decode("utf-8", "replace"))
+            file.name: file.sha256 for file in parse_checksums(list_text.decode("utf-8", "replace"))
         },
     )
 
 
-def read_images(place: Place, files: Mapping[str, str]) -> dict[str, Manifest]:
-    """Return the manifests of a list by the names of the images, the newest first.
+def read_manifests(source: ImageSource, files: Mapping[str, str]) -> dict[str, Manifest]:
+    """Return the manifests in a signed list by image name, newest first.
 
     :param files: the SHA256 of each file of the list, by name.
     """
-    found = {}
+    manifests = {}
     for name, sha256 in files.items():
         if name.endswith(".json") and _PLAIN_NAME.fullmatch(name):
-            text = place.read(name)
+            text = source.read(name)
             if hashlib.sha256(text).hexdigest() != sha256:
                 raise B2ctError(
-                    f"{place}/{name} is not the file of the signed list",
+                    f"{source}/{name} is not the file of the signed list",
                     "use nothing from there, and tell the publisher",
                 )
-            if (manifest := _manifest(text, f"{place}/{name}")) is not None:
-                found[name.partition(".")[0]] = manifest
-    newest_first = sorted(found, key=lambda image_name: found[image_name].date, reverse=True)
-    return {image_name: found[image_name] for image_name in newest_first}
+            if (manifest := _parse_manifest(text, f"{source}/{name}")) is not None:
+                manifests[name.partition(".")[0]] = manifest
+    newest_first = sorted(
+        manifests, key=lambda image_name: manifests[image_name].date, reverse=True
+    )
+    return {image_name: manifests[image_name] for image_name in newest_first}
 
 
 @dataclass(frozen=True)
-class _AnyManifest:
+class _ManifestKind:
     kind: str
 
 
-_ANY_MANIFEST: Final = TypeAdapter(_AnyManifest)
+_MANIFEST_KIND: Final = TypeAdapter(_ManifestKind)
 
 
-def _manifest(text: bytes, origin: str) -> Manifest | None:
-    """Return a manifest; None for a kind of image that only a newer b2ct knows."""
+def _parse_manifest(text: bytes, origin: str) -> Manifest | None:
+    """Parse and validate a manifest; return None for a kind that only a newer b2ct knows."""
     refuse_newer(text, origin, B2ctError)
     try:
-        if _ANY_MANIFEST.validate_json(text).kind not in set(Kind):
+        if _MANIFEST_KIND.validate_json(text).kind not in set(Kind):
             return None
-        manifest = MANIFESTS.validate_json(text)
+        manifest = MANIFEST_ADAPTER.validate_json(text)
         main_file(manifest.files)
     except (ValidationError, KeyError):
         raise B2ctError(f"{origin} is not the manifest of an image", "tell the publisher") from None

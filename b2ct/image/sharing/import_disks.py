@@ -1,4 +1,4 @@
-"""Published images of virtual machines: import those that a site names, see what is revoked."""
+"""Import the published VM images that a site uses, and check which are revoked."""
 
 from __future__ import annotations
 
@@ -7,27 +7,27 @@ from datetime import UTC, datetime
 from typing import Final
 
 from b2ct.errors import B2ctError, Problem, ProblemsError
-from b2ct.image.build import is_sound
-from b2ct.image.revocations import published_image, published_names, publishers
-from b2ct.image.sharing.folder import Place, place
-from b2ct.image.sharing.import_systems import fetch_files, importing, read_trusted
+from b2ct.image.build import is_usable
+from b2ct.image.revocations import known_publishers, published_image, published_names
+from b2ct.image.sharing.folder import ImageSource, image_source
+from b2ct.image.sharing.import_systems import fetch_files, import_lock, read_trusted_manifests
 from b2ct.image.store import Image, Kind, Manifest, store_by_name
 from b2ct.model import Site
 from b2ct.text.console import human_count
 from b2ct.vendor.download import Client, Retries
 from iso_builder.progress import Progress, silent
 
-#: A publisher that does not answer must not hold up a verification.
-_QUICK: Final = Retries(attempts=1)
-_QUICK_S: Final = 10.0
+#: An unreachable publisher must not delay a verification.
+_NO_RETRIES: Final = Retries(attempts=1)
+_REFRESH_TIMEOUT_S: Final = 10.0
 
 
-def import_named(
-    site: Site, source: Place, *, accept_older: bool = False, progress: Progress = silent
+def import_site_vm_images(
+    site: Site, source: ImageSource, *, accept_older: bool = False, progress: Progress = silent
 ) -> tuple[Image, ...]:
-    """Add all published images that ``site.yml`` names to the store, from a copy of their folder.
+    """Import all published VM images in ``site.yml`` from a copy of their publisher's folder.
 
-    :raises B2ctError: it names none, or trusts no publisher.
+    :raises B2ctError: the site uses no published image, or trusts no publisher.
     """
     names = published_names(site)
     if not names or not site.opennebula.publishers:
@@ -42,56 +42,58 @@ def import_named(
 def import_disks(
     site: Site,
     names: Sequence[str],
-    source: Place | None = None,
+    source: ImageSource | None = None,
     *,
     accept_older: bool = False,
     progress: Progress = silent,
 ) -> tuple[Image, ...]:
-    """Add published images of virtual machines to the store.
+    """Add the named published VM images to the store.
 
-    :param source: a copy of a publisher's folder; by default every publisher's own is read.
-    :raises ProblemsError: with every image that nobody offers, or that was revoked.
+    ``source`` is a copy of a publisher's folder; by default, each publisher's own address is read.
+
+    :raises ProblemsError: lists every image that no publisher offers, or that was revoked.
     """
     trusted = site.opennebula.publishers
     if source:
         all_keys = {name: publisher.key for name, publisher in trusted.items()}
-        places = [(source, all_keys)]
+        locations = [(source, all_keys)]
     else:
-        places = [
-            (place(publisher.address), {name: publisher.key}) for name, publisher in trusted.items()
+        locations = [
+            (image_source(publisher.address), {name: publisher.key})
+            for name, publisher in trusted.items()
         ]
-    with importing():
-        offered: dict[str, tuple[Place, Manifest]] = {}
-        reasons = []
-        for where, keys in places:
+    with import_lock():
+        offered: dict[str, tuple[ImageSource, Manifest]] = {}
+        read_errors = []
+        for location, keys in locations:
             try:
-                published = read_trusted(where, keys, accept_older=accept_older)
+                published = read_trusted_manifests(location, keys, accept_older=accept_older)
             except B2ctError as error:
                 if source:
                     raise
-                reasons.append(error.message)
+                read_errors.append(error.message)
             else:
-                offered |= {name: (where, manifest) for name, manifest in published.items()}
+                offered |= {name: (location, manifest) for name, manifest in published.items()}
         problems = [
             Problem(name, 0, *problem)
             for name in names
-            if (problem := _unusable(name, offered, reasons))
+            if (problem := _why_unusable(name, offered, read_errors))
         ]
         if problems:
             raise ProblemsError(problems)
-        return tuple(_get_disk(name, offered, progress) for name in names)
+        return tuple(_ensure_disk_stored(name, offered, progress) for name in names)
 
 
-def _unusable(
-    name: str, offered: Mapping[str, tuple[Place, Manifest]], reasons: Sequence[str]
+def _why_unusable(
+    name: str, offered: Mapping[str, tuple[ImageSource, Manifest]], read_errors: Sequence[str]
 ) -> tuple[str, str] | None:
-    """Return why an image cannot be used, and what to do."""
+    """Return (message, hint) if a published image cannot be used, else None."""
     if name not in offered:
         if published_image(name) is not None:
             return None
-        why = "".join(f"; {reason}" for reason in reasons)
+        details = "".join(f"; {reason}" for reason in read_errors)
         return (
-            f"no publisher of opennebula.publishers offers this image{why}",
+            f"no publisher of opennebula.publishers offers this image{details}",
             "b2ct image list ADDRESS shows the names",
         )
     _, manifest = offered[name]
@@ -105,31 +107,32 @@ def _unusable(
     return None
 
 
-def _get_disk(
-    name: str, offered: Mapping[str, tuple[Place, Manifest]], progress: Progress
+def _ensure_disk_stored(
+    name: str, offered: Mapping[str, tuple[ImageSource, Manifest]], progress: Progress
 ) -> Image:
-    here = published_image(name)
-    if here is not None and (name not in offered or is_sound(here)):
-        return here
-    where, manifest = offered[name]
-    return store_by_name(fetch_files(where, name, manifest, progress), manifest)
+    """Return the stored image, fetching it first if it is missing or unusable."""
+    stored = published_image(name)
+    if stored is not None and (name not in offered or is_usable(stored)):
+        return stored
+    location, manifest = offered[name]
+    return store_by_name(fetch_files(location, name, manifest, progress), manifest)
 
 
-def refresh(site: Site) -> tuple[str, ...]:
-    """Read which cloud images the site's publishers have revoked.
+def refresh_revocations(site: Site) -> tuple[str, ...]:
+    """Fetch the site's publishers' lists to learn which VM images they have revoked.
 
-    Return a text about each publisher that does not answer, with the age of its last known list.
+    Return a message for each unreachable publisher, with the age of its last known list.
     """
-    silent_ones = []
+    unreachable = []
     for name, publisher in site.opennebula.publishers.items():
         try:
-            where = place(publisher.address, Client(_QUICK, _QUICK_S))
-            read_trusted(where, {name: publisher.key}, accept_older=False)
+            location = image_source(publisher.address, Client(_NO_RETRIES, _REFRESH_TIMEOUT_S))
+            read_trusted_manifests(location, {name: publisher.key}, accept_older=False)
         except B2ctError as error:
-            known = publishers().get(publisher.key)
+            state = known_publishers().get(publisher.key)
             age = "this workstation has never read its list"
-            if known is not None and known.read_at is not None:
-                days = (datetime.now(UTC) - known.read_at).days
+            if state is not None and state.read_at is not None:
+                days = (datetime.now(UTC) - state.read_at).days
                 age = f"its list was last read {human_count(days, 'day')} ago"
-            silent_ones.append(f"{name}: {age} ({error.message})")
-    return tuple(silent_ones)
+            unreachable.append(f"{name}: {age} ({error.message})")
+    return tuple(unreachable)

@@ -1,4 +1,4 @@
-"""Import published system images for a site: those whose publisher the site trusts."""
+"""Import published system images from the publishers that a site trusts."""
 
 from __future__ import annotations
 
@@ -9,32 +9,32 @@ from pathlib import Path
 from typing import Final
 
 from b2ct.errors import B2ctError, Problem, ProblemsError
-from b2ct.image.build import digest, existing, is_sound
-from b2ct.image.recipe import Recipe, differences, recipes
-from b2ct.image.revocations import Publisher, publishers, remember
-from b2ct.image.sharing.folder import Place, read_images, read_list
-from b2ct.image.store import Image, Manifest, images_folder, locked_images, store
+from b2ct.image.build import find_stored_image, is_usable, recipe_digest
+from b2ct.image.recipe import Recipe, settings_differences, site_recipes
+from b2ct.image.revocations import PublisherState, known_publishers, record_publisher
+from b2ct.image.sharing.folder import ImageSource, read_manifests, read_signed_list
+from b2ct.image.store import Image, Manifest, add_to_store, images_folder, locked_images
 from b2ct.model import ReleaseId, Site
 from b2ct.vendor.checksums import sha256_of
 from b2ct.vendor.proof import refuse_replay
 from iso_builder.progress import Progress, silent
 
-#: The folder for images that are not complete yet, which a later run continues.
-_ARRIVING: Final = ".arriving"
+#: The folder for incomplete downloads, which a later run resumes.
+_PARTIAL_FOLDER: Final = ".arriving"
 
 
 def import_images(
-    source: Place,
+    source: ImageSource,
     site: Site,
     release: ReleaseId | None = None,
     *,
     accept_older: bool = False,
     progress: Progress = silent,
 ) -> tuple[Image, ...]:
-    """Add the newest image for each release of Debian of the site to the store, or for one.
+    """Import the newest image for each Debian release of the site, or only for ``release``.
 
-    An image in the store that is as new is kept. No file is in an image's folder, and no image in
-    the store, before its SHA256 has been compared with the signed list.
+    A stored image that is at least as new is kept. A file reaches an image's folder, and an image
+    the store, only after its SHA256 has been compared with the signed list.
 
     :raises B2ctError: the site trusts no publisher, or the signature is wrong or too old.
     :raises ProblemsError: with every release for which there is no suitable image.
@@ -47,47 +47,54 @@ def import_images(
             " add the publisher's public key to site.yml, from a source that you trust:"
             " install: {image_keys: {NAME: RW…}}",
         )
-    wanted = recipes(site, release)
-    with importing():
-        published = read_trusted(source, keys, accept_older=accept_older)
-        chosen = [(recipe, _choose(recipe, published, str(source))) for recipe in wanted]
-        if problems := [found for _, found in chosen if isinstance(found, Problem)]:
+    needed_recipes = site_recipes(site, release)
+    with import_lock():
+        published = read_trusted_manifests(source, keys, accept_older=accept_older)
+        choices = [
+            (recipe, _choose_image(recipe, published, str(source))) for recipe in needed_recipes
+        ]
+        if problems := [choice for _, choice in choices if isinstance(choice, Problem)]:
             raise ProblemsError(problems)
         return tuple(
-            _get(source, recipe, name, published[name], progress)
-            for recipe, name in chosen
+            _ensure_stored(source, recipe, name, published[name], progress)
+            for recipe, name in choices
             if isinstance(name, str)
         )
 
 
 @contextmanager
-def importing() -> Iterator[None]:
-    """Lock the store; after a complete import, remove what is left of unfinished ones."""
+def import_lock() -> Iterator[None]:
+    """Lock the image store; after a successful import, remove leftover partial downloads."""
     with locked_images() as folder:
         yield
-        shutil.rmtree(folder / _ARRIVING, ignore_errors=True)
+        shutil.rmtree(folder / _PARTIAL_FOLDER, ignore_errors=True)
 
 
-def read_trusted(
-    source: Place, keys: Mapping[str, str], *, accept_older: bool
+def read_trusted_manifests(
+    source: ImageSource, keys: Mapping[str, str], *, accept_older: bool
 ) -> dict[str, Manifest]:
-    """Return the images of a place, and remember which ones are revoked."""
-    listed = read_list(source, keys)
-    assert listed.key is not None
-    known = publishers().get(listed.key)
-    if known and not accept_older:
-        refuse_replay(str(source), listed.signed_at, known.signed_at)
-    published = read_images(source, listed.files)
-    revoked = {m.sha256: m.revoked for m in published.values() if m.revoked}
-    remember(listed.key, Publisher(listed.signed_at, revoked))
+    """Verify a source's signed list, record its revocations, and return its manifests.
+
+    A list older than the last one seen is refused, unless ``accept_older`` is set.
+    """
+    signed_list = read_signed_list(source, keys)
+    assert signed_list.key is not None
+    previous = known_publishers().get(signed_list.key)
+    if previous and not accept_older:
+        refuse_replay(str(source), signed_list.signed_at, previous.signed_at)
+    published = read_manifests(source, signed_list.files)
+    revoked = {
+        manifest.sha256: manifest.revoked for manifest in published.values() if manifest.revoked
+    }
+    record_publisher(signed_list.key, PublisherState(signed_list.signed_at, revoked))
     return published
 
 
-def _choose(recipe: Recipe, published: dict[str, Manifest], origin: str) -> str | Problem:
-    """Return the name of the newest image that fits, or why there is none.
+def _choose_image(recipe: Recipe, published: dict[str, Manifest], origin: str) -> str | Problem:
+    """Return the name of the newest image that matches a recipe, or a ``Problem`` if none does.
 
-    An image with other settings is never taken: a package more may start a service on every
-    server, and one of another b2ct may lack what the installation needs.
+    An image with other settings is never chosen: an extra package may start a service on every
+    server, and an image from another b2ct version may lack what the installation needs.
     """
     title = recipe.release.title
     images = {
@@ -102,12 +109,16 @@ def _choose(recipe: Recipe, published: dict[str, Manifest], origin: str) -> str 
             f"there is no image of {title}",
             f"build it: b2ct image build SITE --release {recipe.release.id}",
         )
-    fitting = {name: m for name, m in images.items() if m.recipe == digest(recipe)}
-    usable = [name for name, manifest in fitting.items() if not manifest.revoked]
+    matching = {
+        name: manifest
+        for name, manifest in images.items()
+        if manifest.recipe == recipe_digest(recipe)
+    }
+    usable = [name for name, manifest in matching.items() if not manifest.revoked]
     if usable:
         return usable[0]
-    if fitting:
-        name, manifest = next(iter(fitting.items()))
+    if matching:
+        name, manifest = next(iter(matching.items()))
         return Problem(
             origin,
             0,
@@ -115,8 +126,8 @@ def _choose(recipe: Recipe, published: dict[str, Manifest], origin: str) -> str 
             "ask the publisher for a newer one",
         )
     name, manifest = next(iter(images.items()))
-    different = differences(recipe, manifest.settings) if manifest.settings else ()
-    reason = "; ".join(different) or "another version of b2ct has built it"
+    mismatches = settings_differences(recipe, manifest.settings) if manifest.settings else ()
+    reason = "; ".join(mismatches) or "another version of b2ct has built it"
     return Problem(
         origin,
         0,
@@ -125,21 +136,23 @@ def _choose(recipe: Recipe, published: dict[str, Manifest], origin: str) -> str 
     )
 
 
-def _get(source: Place, recipe: Recipe, name: str, manifest: Manifest, progress: Progress) -> Image:
-    """Add an image to the store, unless one that is as new is there."""
-    here = existing(recipe)
-    if here is not None and here.manifest.date >= manifest.date and is_sound(here):
-        return here
-    return store(fetch_files(source, name, manifest, progress), manifest)
+def _ensure_stored(
+    source: ImageSource, recipe: Recipe, name: str, manifest: Manifest, progress: Progress
+) -> Image:
+    """Return the recipe's stored image if it is usable and as new; else fetch and store one."""
+    stored = find_stored_image(recipe)
+    if stored is not None and stored.manifest.date >= manifest.date and is_usable(stored):
+        return stored
+    return add_to_store(fetch_files(source, name, manifest, progress), manifest)
 
 
-def fetch_files(source: Place, name: str, manifest: Manifest, progress: Progress) -> Path:
-    """Get the files of an image into a folder, and return that."""
-    made = images_folder() / _ARRIVING / name
-    made.mkdir(parents=True, exist_ok=True)
+def fetch_files(source: ImageSource, name: str, manifest: Manifest, progress: Progress) -> Path:
+    """Fetch an image's files into a staging folder, and return that folder."""
+    staging_dir = images_folder() / _PARTIAL_FOLDER / name
+    staging_dir.mkdir(parents=True, exist_ok=True)
     for file, sha256 in manifest.files.items():
-        target = made / file
-        # An earlier run may have got it.
+        target = staging_dir / file
+        # An earlier run may have fetched the file already.
         if not target.is_file() or sha256_of(target, progress) != sha256:
             source.fetch(f"{name}.{file}", target, sha256, progress)
-    return made
+    return staging_dir

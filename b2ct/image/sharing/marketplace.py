@@ -1,4 +1,4 @@
-"""The images of a folder as a marketplace of OpenNebula, whose driver ``one`` reads them.
+"""Present a folder of images as an OpenNebula marketplace, for its driver ``one``.
 
 The driver reads the list at ``ADDRESS/appliance``, and the disk of an image at
 ``ADDRESS/appliance/ID/download/0``. A static folder cannot have a file and a folder of one name. So
@@ -12,11 +12,11 @@ from collections.abc import Mapping
 from datetime import datetime
 from typing import Any, Final
 
-from b2ct.image.store import DISK, Manifest
+from b2ct.image.store import DISK_FILE, Manifest
 
-#: The name of the list, which the driver demands.
-LIST: Final = "appliance"
-#: The template that OpenNebula makes with an image; users change it as they like.
+#: The file name that the driver expects for the list of appliances.
+INDEX_FILE: Final = "appliance"
+#: The VM template that OpenNebula creates with an image; users are free to change it.
 _TEMPLATE: Final = {
     "CPU": "1",
     "MEMORY": "1024",
@@ -27,19 +27,20 @@ _TEMPLATE: Final = {
 
 
 def marketplace(images: Mapping[str, Manifest]) -> bytes | None:
-    """Return the list for a folder's images of virtual machines; None if it has none."""
-    listed = [
-        _appliance(name, manifest)
+    """Return the JSON list of a folder's unrevoked VM images; None if there are none."""
+    appliances = [
+        _appliance_entry(name, manifest)
         for name, manifest in images.items()
-        if DISK in manifest.files and not manifest.revoked
+        if DISK_FILE in manifest.files and not manifest.revoked
     ]
-    return json.dumps({"appliances": listed}, indent=1).encode() + b"\n" if listed else None
+    return json.dumps({"appliances": appliances}, indent=1).encode() + b"\n" if appliances else None
 
 
-def _appliance(name: str, manifest: Manifest) -> dict[str, Any]:
+def _appliance_entry(name: str, manifest: Manifest) -> dict[str, Any]:
+    """Return an image's entry in the marketplace's list of appliances."""
     published = datetime.fromisoformat(manifest.published)
     return {
-        "_id": {"$oid": f"../{name}.{DISK}#"},
+        "_id": {"$oid": f"../{name}.{DISK_FILE}#"},
         "name": name,
         "publisher": manifest.publisher,
         "version": manifest.date[:10],

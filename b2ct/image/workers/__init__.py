@@ -1,1 +1,1 @@
-"""Disk images of the virtual workers of organisations."""
+"""Disk images for the worker VMs of organisations."""

@@ -1,4 +1,4 @@
-"""Write a system, which arrives as a tar archive on standard input, into a disk: disk.qcow2.
+"""Write a system, read as a tar archive from standard input, into the disk disk.qcow2.
 
 Usage: python -m b2ct.image.workers.disk FOLDER
 
@@ -16,7 +16,7 @@ import tempfile
 from pathlib import Path
 from typing import Final
 
-from b2ct.image.store import DISK
+from b2ct.image.store import DISK_FILE
 from iso_builder.clock import media_time
 from iso_builder.fat import FatTree
 from iso_builder.key import PARTITION_OFFSET, write_key
@@ -25,21 +25,23 @@ from iso_builder.sources import whole_file
 
 #: The label of the root file system, by which GRUB and the kernel find it.
 LABEL: Final = "b2ct-worker"
-_SIZE: Final = 2 << 30
-#: The place of the second partition in the MBR.
-_SECOND_ENTRY: Final = 446 + 16
+_DISK_BYTES: Final = 2 << 30
+#: The offset of the second partition entry in the MBR.
+_SECOND_ENTRY_OFFSET: Final = 446 + 16
 
 
 def write_disk(tree: Path, disk: Path) -> None:
-    """Write the tree of a system into a new raw disk."""
-    efi = tree / "boot/b2ct-efi"
-    files = {
-        f"/{path.relative_to(efi)}": whole_file(path) for path in efi.rglob("*") if path.is_file()
+    """Write a system's file tree into a new raw disk that boots with UEFI and BIOS."""
+    efi_dir = tree / "boot/b2ct-efi"
+    efi_files = {
+        f"/{path.relative_to(efi_dir)}": whole_file(path)
+        for path in efi_dir.rglob("*")
+        if path.is_file()
     }
     disk.touch()
     geometry = write_key(
         disk,
-        FatTree(files),
+        FatTree(efi_files),
         label="EFI",
         boot_code=(tree / "boot/grub/boot.img").read_bytes()[:CODE_LIMIT],
         active=False,
@@ -47,22 +49,26 @@ def write_disk(tree: Path, disk: Path) -> None:
         slack=1 << 20,
         bits=16,
     )
-    shutil.rmtree(efi)
-    start = PARTITION_OFFSET // SECTOR + geometry.total_sectors
-    sectors = _SIZE // SECTOR - start
-    core = (tree / "boot/grub/core.img").read_bytes()
-    assert SECTOR + len(core) <= PARTITION_OFFSET
+    shutil.rmtree(efi_dir)
+    root_start = PARTITION_OFFSET // SECTOR + geometry.total_sectors
+    root_sectors = _DISK_BYTES // SECTOR - root_start
+    grub_core = (tree / "boot/grub/core.img").read_bytes()
+    assert SECTOR + len(grub_core) <= PARTITION_OFFSET
     with disk.open("r+b") as handle:
-        handle.truncate(_SIZE)
-        handle.seek(_SECOND_ENTRY)
-        handle.write(partition_entry(kind=TYPE_LINUX, start=start, sectors=sectors, active=True))
+        handle.truncate(_DISK_BYTES)
+        handle.seek(_SECOND_ENTRY_OFFSET)
+        handle.write(
+            partition_entry(kind=TYPE_LINUX, start=root_start, sectors=root_sectors, active=True)
+        )
         handle.seek(SECTOR)
-        handle.write(core)
+        handle.write(grub_core)
     # GRUB of Debian 12 cannot read a file system with the newest features.
     options = ["-t", "ext4", "-L", LABEL, "-O", "^metadata_csum_seed,^orphan_file"]
-    extended = f"offset={start * SECTOR},root_owner=0:0,lazy_itable_init=1,lazy_journal_init=1"
-    size = f"{sectors * SECTOR >> 10}k"
-    _run("mke2fs", "-q", *options, "-d", str(tree), "-E", extended, str(disk), size)
+    extended_options = (
+        f"offset={root_start * SECTOR},root_owner=0:0,lazy_itable_init=1,lazy_journal_init=1"
+    )
+    root_size = f"{root_sectors * SECTOR >> 10}k"
+    _run("mke2fs", "-q", *options, "-d", str(tree), "-E", extended_options, str(disk), root_size)
 
 
 def _run(*argv: str) -> None:
@@ -70,7 +76,7 @@ def _run(*argv: str) -> None:
 
 
 def main(folder: Path) -> None:
-    """Read the archive, and write the disk and its size into the folder."""
+    """Read a tar archive from stdin, and write the qcow2 disk and its size into ``folder``."""
     with tempfile.TemporaryDirectory() as work:
         tree = Path(work, "tree")
         disk = Path(work, "disk.raw")
@@ -78,12 +84,12 @@ def main(folder: Path) -> None:
         _run("tar", "-x", "--numeric-owner", "--xattrs", "--xattrs-include=*", "-C", str(tree),
              "--exclude=./dev/*")  # fmt: skip
         write_disk(tree, disk)
-        _run("qemu-img", "convert", "-c", "-O", "qcow2", str(disk), str(folder / DISK))
-    (folder / "unpacked").write_text(str(_SIZE), encoding="ascii")
+        _run("qemu-img", "convert", "-c", "-O", "qcow2", str(disk), str(folder / DISK_FILE))
+    (folder / "unpacked").write_text(str(_DISK_BYTES), encoding="ascii")
 
 
 if __name__ == "__main__":
     try:
         main(Path(sys.argv[1]))
     except subprocess.CalledProcessError:
-        raise SystemExit(1) from None  # the program has said why
+        raise SystemExit(1) from None  # the failed program has printed the reason

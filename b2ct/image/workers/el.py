@@ -1,4 +1,4 @@
-"""The kickstart that makes a virtual machine's disk the image of workers with Enterprise Linux."""
+"""The kickstart that installs an Enterprise Linux worker image onto a VM's disk."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from b2ct.render.logins import refuse_logins
 from b2ct.render.package_access import access_lines
 from b2ct.render.parts import TargetFile
 
-#: The releases of Enterprise Linux that workers can have.
+#: The Enterprise Linux releases that workers can run.
 WORKER_RELEASES: Final = tuple(
     release for release in RELEASES.values() if release.family is Family.EL and release.major >= 9
 )
@@ -35,7 +35,7 @@ _PACKAGES: Final = (
 
 
 def worker_kickstart(site: Site, release: Release) -> Rendered:
-    """Return the validated kickstart. It has no secret: the machine has no passwords.
+    """Return the validated kickstart for workers. It has no secrets: the VM has no passwords.
 
     :raises B2ctError: workers cannot have this release, or the key of the CVMFS client's packages
         cannot be downloaded.
@@ -63,14 +63,14 @@ def worker_kickstart(site: Site, release: Release) -> Rendered:
         client=cvmfs.PACKAGES,
         files=(
             TargetFile("/etc/ssh/sshd_config.d/01-b2ct.conf", "0600", facts.sshd),
-            # A search for other clouds would delay each start.
+            # Probing for other clouds' datasources would delay each boot.
             TargetFile(
                 "/etc/cloud/cloud.cfg.d/90_b2ct.cfg",
                 "0644",
                 ("datasource_list: [OpenNebula, None]",),
             ),
             *cvmfs.yum_files(site, release),
-            *cvmfs.files(site),
+            *cvmfs.config_files(site),
         ),
     )
     refuse_logins(text)

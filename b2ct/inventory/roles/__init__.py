@@ -1,6 +1,6 @@
 """Derive the variables of the Ansible roles, and the ports that they open, from the site.
 
-Each has a module here, and a row in ``PARTS``.
+Each role has a module in this package, and an entry in ``ROLE_SOURCES``.
 
 The name of each variable begins with the role's name, and is declared in the role's
 ``meta/argument_specs.yml``; a contract test checks that. Variables without a setting in site.yml
@@ -51,17 +51,18 @@ from b2ct.inventory.roles import (
     vpn,
     workers_vpn,
 )
-from b2ct.inventory.secrets import needed_by_hosts
+from b2ct.inventory.secrets import secrets_needed_by
 from b2ct.inventory.shared import shared_list
 from b2ct.model import ResolvedNode, Site
 from b2ct.model.service import Ports
 
 
 @dataclass(frozen=True)
-class Part:
-    """The functions that give a role's variables on a node, its ports, and the variables of all.
+class RoleSource:
+    """The functions that derive a role's host variables, open ports and site-wide variables.
 
-    With ``group``, the inventory has that group, which is empty at a site without the service.
+    If ``group`` is set, the inventory has a group of that name, which is empty at a site without
+    the service.
     """
 
     host_variables: Callable[[Site, ResolvedNode], Mapping[str, Any]]
@@ -71,63 +72,67 @@ class Part:
     group_members: Callable[[Site], tuple[str, ...]] = lambda site: ()
 
 
-#: In the order of the stages, then the roles with a group of their own.
-PARTS: Final = (
-    Part(precheck.host_variables),
-    Part(base.host_variables, site_variables=base.site_variables),
-    Part(hardware.host_variables),
-    Part(network.host_variables, site_variables=network.site_variables),
-    Part(cluster.host_variables, cluster.ports),
-    Part(storage_clients.host_variables),
-    Part(tls.host_variables, tls.ports, site_variables=tls.site_variables),
-    Part(fence.host_variables),
-    Part(pair.host_variables, pair.ports),
-    Part(mariadb.host_variables, mariadb.ports),
-    Part(vm_network.host_variables, vm_network.ports),
-    Part(opennebula.host_variables, opennebula.ports),
-    Part(opennebula_objects.host_variables, site_variables=opennebula_objects.site_variables),
-    Part(batch.host_variables, batch.ports),
-    Part(cache.host_variables, cache.ports, site_variables=cache.site_variables),
-    Part(rocci.host_variables, rocci.ports),
-    Part(lvs.host_variables, lvs.ports),
-    Part(monitoring.host_variables, monitoring.ports, site_variables=monitoring.site_variables),
-    Part(identity.host_variables, group="identity", group_members=identity.group_members),
-    Part(usage.host_variables, group="usage", group_members=usage.group_members),
-    Part(idle.host_variables, group="idle", group_members=idle.group_members),
-    Part(ec2.host_variables, group="ec2", group_members=ec2.group_members),
-    Part(
+#: Ordered by deployment stage, followed by the roles that have their own inventory group.
+ROLE_SOURCES: Final = (
+    RoleSource(precheck.host_variables),
+    RoleSource(base.host_variables, site_variables=base.site_variables),
+    RoleSource(hardware.host_variables),
+    RoleSource(network.host_variables, site_variables=network.site_variables),
+    RoleSource(cluster.host_variables, cluster.ports),
+    RoleSource(storage_clients.host_variables),
+    RoleSource(tls.host_variables, tls.ports, site_variables=tls.site_variables),
+    RoleSource(fence.host_variables),
+    RoleSource(pair.host_variables, pair.ports),
+    RoleSource(mariadb.host_variables, mariadb.ports),
+    RoleSource(vm_network.host_variables, vm_network.ports),
+    RoleSource(opennebula.host_variables, opennebula.ports),
+    RoleSource(opennebula_objects.host_variables, site_variables=opennebula_objects.site_variables),
+    RoleSource(batch.host_variables, batch.ports),
+    RoleSource(cache.host_variables, cache.ports, site_variables=cache.site_variables),
+    RoleSource(rocci.host_variables, rocci.ports),
+    RoleSource(lvs.host_variables, lvs.ports),
+    RoleSource(
+        monitoring.host_variables, monitoring.ports, site_variables=monitoring.site_variables
+    ),
+    RoleSource(identity.host_variables, group="identity", group_members=identity.group_members),
+    RoleSource(usage.host_variables, group="usage", group_members=usage.group_members),
+    RoleSource(idle.host_variables, group="idle", group_members=idle.group_members),
+    RoleSource(ec2.host_variables, group="ec2", group_members=ec2.group_members),
+    RoleSource(
         machine_secrets.host_variables,
         group="machine_secrets",
         group_members=machine_secrets.group_members,
     ),
-    Part(jail.host_variables, group="jail", group_members=jail.group_members),
-    Part(ban_list.host_variables, group="ban_list", group_members=ban_list.group_members),
-    Part(marketplace.host_variables, group="marketplace", group_members=marketplace.group_members),
-    Part(grid.host_variables, grid.ports, group="grid", group_members=grid.group_members),
-    Part(vpn.host_variables, vpn.ports, group="vpn", group_members=site_vpn_nodes),
-    Part(
+    RoleSource(jail.host_variables, group="jail", group_members=jail.group_members),
+    RoleSource(ban_list.host_variables, group="ban_list", group_members=ban_list.group_members),
+    RoleSource(
+        marketplace.host_variables, group="marketplace", group_members=marketplace.group_members
+    ),
+    RoleSource(grid.host_variables, grid.ports, group="grid", group_members=grid.group_members),
+    RoleSource(vpn.host_variables, vpn.ports, group="vpn", group_members=site_vpn_nodes),
+    RoleSource(
         workers_vpn.host_variables,
         workers_vpn.ports,
         group="overflow",
         group_members=workers_vpn.group_members,
     ),
-    Part(
+    RoleSource(
         qdevice.host_variables, qdevice.ports, group="qdevice", group_members=qdevice.group_members
     ),
-    Part(san.host_variables, group="san", group_members=san.group_members),
+    RoleSource(san.host_variables, group="san", group_members=san.group_members),
 )
 
 
 def site_variables(site: Site) -> dict[str, Any]:
     """Return the role variables that are the same on every node."""
-    return _merged(part.site_variables(site) for part in PARTS)
+    return _merged(role_source.site_variables(site) for role_source in ROLE_SOURCES)
 
 
 def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
-    """Return the role variables of one node."""
-    variables = _merged(part.host_variables(site, node) for part in PARTS)
+    """Return one node's role variables, including its firewall rules and needed secrets."""
+    variables = _merged(role_source.host_variables(site, node) for role_source in ROLE_SOURCES)
     if "vm_network_gateway" in variables:
-        variables["vm_network_open_ports"] = vm_network.open_ports(site, all_open_ports(site))
+        variables["vm_network_open_ports"] = vm_network.nat_exceptions(site, all_open_ports(site))
     # Old variable names, for playbooks that still read them.
     old_variables = {}
     for alias in old_names(Kind.VARIABLE):
@@ -137,7 +142,7 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
     variables |= old_variables
     firewall_rules = [open_port.as_rule() for open_port in _open_ports(site, node)]
     needed_secrets = []
-    for secret in needed_by_hosts([variables, opennebula_objects.secrets(site, node)]):
+    for secret in secrets_needed_by([variables, opennebula_objects.secrets(site, node)]):
         entry: dict[str, Any] = {
             "name": secret.name,
             "variables": list(secret.variables),
@@ -150,14 +155,14 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
 
 
 def all_open_ports(site: Site) -> list[tuple[ResolvedNode, Ports]]:
-    """Return every node with each of its open ports."""
-    return [(node, one) for node in site.resolved.values() for one in _open_ports(site, node)]
+    """Return a (node, ports) pair for each set of open ports in the site."""
+    return [(node, ports) for node in site.resolved.values() for ports in _open_ports(site, node)]
 
 
 def _open_ports(site: Site, node: ResolvedNode) -> list[Ports]:
     """Return the ports on which the services of a node listen."""
-    return [opened for part in PARTS for opened in part.ports(site, node)]
+    return [ports for role_source in ROLE_SOURCES for ports in role_source.ports(site, node)]
 
 
-def _merged(parts: Iterable[Mapping[str, Any]]) -> dict[str, Any]:
-    return {name: value for part in parts for name, value in part.items()}
+def _merged(mappings: Iterable[Mapping[str, Any]]) -> dict[str, Any]:
+    return {name: value for mapping in mappings for name, value in mapping.items()}

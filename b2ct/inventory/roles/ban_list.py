@@ -10,12 +10,12 @@ from b2ct.model import ResolvedNode, Role, Site
 
 
 def group_members(site: Site) -> tuple[str, ...]:
-    """Return the control nodes; it runs on the one that runs oned."""
+    """Return the control nodes, if the site has a ban list; it runs where oned runs."""
     return site.with_role(Role.CONTROL) if site.ban_list else ()
 
 
 def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
-    """Return the list's address, and what site.yml says of its users."""
+    """Return the ban list's URL and settings, and each user's enabled state and subject DN."""
     if site.ban_list is None or Role.CONTROL not in node.roles:
         return {}
     users = with_workers(site).users
@@ -23,6 +23,6 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
         "ban_list_url": site.ban_list.url,
         "ban_list_max_age_days": site.ban_list.max_age_days,
         "ban_list_proxy": proxy_for(site, site.ban_list.url),
-        "ban_list_users": {name: one.enabled is not False for name, one in users.items()},
-        "ban_list_subjects": {name: one.subject for name, one in users.items() if one.subject},
+        "ban_list_users": {name: user.enabled is not False for name, user in users.items()},
+        "ban_list_subjects": {name: user.subject for name, user in users.items() if user.subject},
     }

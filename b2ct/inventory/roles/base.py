@@ -20,7 +20,7 @@ from b2ct.inventory.roles.mariadb import database_members
 from b2ct.inventory.shared import shared_list, shared_mapping
 from b2ct.model import Family, ResolvedNode, Role, Site
 
-#: Time windows for updates in one night. Members of a larger cluster share a window, but never
+#: The number of update windows per night. Members of a larger cluster may share a window, but never
 #: a majority of them.
 UPDATE_WINDOWS: Final = 4
 
@@ -28,8 +28,8 @@ UPDATE_WINDOWS: Final = 4
 def site_variables(site: Site) -> dict[str, Any]:
     """Return the names, time servers and admins, which are the same on every node."""
     return {
-        "base_hosts": shared_list("base_hosts", _hosts(site)),
-        "base_updates_groups": _update_groups(site),
+        "base_hosts": shared_list("base_hosts", _etc_hosts_entries(site)),
+        "base_updates_groups": _update_windows_by_group(site),
         "base_time_servers": list(site.site.time_servers),
         "base_admins": [
             {"name": admin.name, "comment": admin.full_name, "ssh_keys": list(admin.ssh_keys)}
@@ -39,20 +39,20 @@ def site_variables(site: Site) -> dict[str, Any]:
 
 
 def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
-    """Return a node's host name, as its installer has set it, and its turn for updates.
+    """Return a node's host name, mount options, packages, firewall and update settings.
 
-    The name is the full one on EL, the short one on Debian.
+    The host name is the one that the installer set: the FQDN on EL, the short name on Debian.
     """
-    short = node.release.family is Family.DEBIAN
+    uses_short_name = node.release.family is Family.DEBIAN
     variables: dict[str, Any] = {
-        "base_hostname": node.name if short else node.fqdn,
+        "base_hostname": node.name if uses_short_name else node.fqdn,
         "base_fqdn": node.fqdn,
         "base_mount_options": {
             volume.mount: list(volume.options) for volume in node.volumes.values() if volume.options
         },
         "base_keep_volumes": {name: volume.keep for name, volume in node.volumes.items()},
-        **_repositories(site, node),
-        **_packages(site, node),
+        **_repository_variables(site, node),
+        **_package_variables(site, node),
     }
     if Role.HYPERVISOR in node.roles:
         variables["base_firewall_bridges"] = True
@@ -69,51 +69,55 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
     if node.name in site.ha_nodes and node.release.family is Family.EL:
         # DRBD's module may lag behind the kernel.
         variables["base_updates_kernel"] = False
-    turn = _turns(site).get(node.name, 0) % UPDATE_WINDOWS
+    turn = _update_turns(site).get(node.name, 0) % UPDATE_WINDOWS
     return variables | ({"base_updates_turn": turn} if turn else {})
 
 
-def _packages(site: Site, node: ResolvedNode) -> dict[str, Any]:
-    """Return the site's further packages, and the settings by which the node reaches packages."""
+def _package_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
+    """Return the site's extra packages, and the node's settings for reaching repositories."""
     access = package_access(site, node.release)
     access["proxy_direct"] = access.pop("direct")
     return {
         "base_packages": list(
-            dict.fromkeys(one.name for one in custom_packages(site, node.release))
+            dict.fromkeys(package.name for package in custom_packages(site, node.release))
         ),
         **{f"base_{name}": value for name, value in access.items() if value},
     }
 
 
-def _repositories(site: Site, node: ResolvedNode) -> dict[str, Any]:
-    """Return the site's own repositories, and whether the node needs none of OpenNebula."""
-    sources = [one for one in custom_sources(site, node.release) if one.name not in PINNED_REPOS]
+def _repository_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
+    """Return the site's own repositories, and whether to remove OpenNebula's from the node."""
+    sources = [
+        source for source in custom_sources(site, node.release) if source.name not in PINNED_REPOS
+    ]
     return {
         "base_repositories": [
             {
-                "name": one.name,
-                "url": one.url,
-                "url_type": one.url_type.value,
-                "gpg_key": one.gpg_key,
-                "suite": one.suite,
-                "components": list(one.components),
-                "signed_metadata": one.signed_metadata,
+                "name": source.name,
+                "url": source.url,
+                "url_type": source.url_type.value,
+                "gpg_key": source.gpg_key,
+                "suite": source.suite,
+                "components": list(source.components),
+                "signed_metadata": source.signed_metadata,
             }
-            for one in sources
+            for source in sources
         ],
-        "base_repository_logins": {one.name: one.login for one in sources if one.login},
+        "base_repository_logins": {source.name: source.login for source in sources if source.login},
         "base_remove_opennebula_repository": not needs_opennebula(node.roles),
     }
 
 
 def _redundant_groups(site: Site) -> list[tuple[str, ...]]:
+    """Return the redundant node groups: HA pair, LVS directors, database, quorum voters."""
     directors = site.lvs.directors if site.lvs is not None else ()
     voters = qdevice.group_members(site) or site.cluster_nodes
     return [site.ha_nodes, directors, database_members(site), voters]
 
 
-def _update_groups(site: Site) -> list[dict[str, int]]:
-    turns = _turns(site)
+def _update_windows_by_group(site: Site) -> list[dict[str, int]]:
+    """Return, for each group of redundant nodes, the update window of each member."""
+    turns = _update_turns(site)
     groups = [group for group in _redundant_groups(site) if len(group) > 1]
     return [
         shared_mapping("update_turns", {name: turns[name] % UPDATE_WINDOWS for name in group})
@@ -122,10 +126,11 @@ def _update_groups(site: Site) -> list[dict[str, int]]:
 
 
 @cache_per_site
-def _turns(site: Site) -> dict[str, int]:
-    """Return the turn for updates of each node that has a substitute, such as a cluster's members.
+def _update_turns(site: Site) -> dict[str, int]:
+    """Assign update turns so that no two nodes of a redundant group have the same turn.
 
-    An update can restart a service or break it: the other nodes must still work then.
+    An update can restart or break a service, so the group's other nodes must keep working
+    meanwhile.
     """
     groups = _redundant_groups(site)
     turns: dict[str, int] = {}
@@ -136,28 +141,28 @@ def _turns(site: Site) -> dict[str, int]:
     return turns
 
 
-def _hosts(site: Site) -> list[dict[str, Any]]:
+def _etc_hosts_entries(site: Site) -> list[dict[str, Any]]:
     """Return every fixed address of the site with its names, those of the service network first.
 
     A node's name resolves to its address on the service network. On other networks the node is
     called ``<name>-<network>``.
     """
-    service = []
-    other = []
+    service_entries = []
+    other_entries = []
     for node in site.resolved.values():
         for link in node.links:
             for address in link.fixed:
                 if link.is_service:
-                    service.append({"address": address, "names": [node.fqdn, node.name]})
+                    service_entries.append({"address": address, "names": [node.fqdn, node.name]})
                 else:
                     name = f"{node.name}-{link.network_name.replace('_', '-')}"
                     names = [f"{name}.{site.site.domain}", name]
-                    other.append({"address": address, "names": names})
-    taken = set(site.resolved)
+                    other_entries.append({"address": address, "names": names})
+    node_names = set(site.resolved)
     for network in site.networks.values():
-        for vip, moving in network.service_addresses.items():
-            name = vip.replace("_", "-")
-            if name not in taken:
+        for vip_name, vip_address in network.service_addresses.items():
+            name = vip_name.replace("_", "-")
+            if name not in node_names:
                 names = [f"{name}.{site.site.domain}", name]
-                other.append({"address": str(moving), "names": names})
-    return service + other
+                other_entries.append({"address": str(vip_address), "names": names})
+    return service_entries + other_entries

@@ -11,9 +11,9 @@ from b2ct.derived.starts import paced_workers
 from b2ct.derived.vpn import WORKERS_DEVICE, host_and_port, ownership_tag
 from b2ct.derived.workers_resolved import lease_subnets
 from b2ct.inventory.roles.opennebula import control_nodes
-from b2ct.inventory.roles.opennebula_objects import PASSWORDS
-from b2ct.inventory.roles.workers_vpn import relays
-from b2ct.inventory.secrets import CLOUDS
+from b2ct.inventory.roles.opennebula_objects import USER_PASSWORDS
+from b2ct.inventory.roles.workers_vpn import cache_relays
+from b2ct.inventory.secrets import CLOUD_PASSWORDS
 from b2ct.model import ResolvedNode, Site
 from b2ct.model.ports import (
     NFS_PORT,
@@ -28,13 +28,13 @@ from b2ct.model.services.workers import Workers
 
 
 def batch_members(site: Site) -> tuple[str, ...]:
-    """Return the node of the controller, if Slurm starts workers."""
+    """Return the node of the Slurm controller, if Slurm starts workers."""
     node = batch_node(site)
     return (node,) if node is not None else ()
 
 
 def ports(site: Site, node: ResolvedNode) -> tuple[Ports, ...]:
-    """Return the ports of the controller, for its workers."""
+    """Return the Slurm and NFS ports that the controller opens to its workers."""
     if node.name != batch_node(site):
         return ()
     workers = tuple(worker_addresses(site))
@@ -45,39 +45,41 @@ def ports(site: Site, node: ResolvedNode) -> tuple[Ports, ...]:
 
 
 def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
-    """Return the variables of the controller."""
+    """Return the batch variables if the node is the Slurm controller."""
     if node.name != batch_node(site):
         return {}
-    workers = batch_workers(site)
+    pools = batch_workers(site)
     return {
-        "batch_endpoint": _endpoint(site, node),
-        "batch_pools": [_pool(site, node, name, one) for name, one in workers.items()],
-        "batch_passwords": Secret(PASSWORDS, keys=tuple(workers)),
+        "batch_endpoint": _oned_endpoint(site, node),
+        "batch_pools": [_pool_settings(site, node, name, pool) for name, pool in pools.items()],
+        "batch_passwords": Secret(USER_PASSWORDS, keys=tuple(pools)),
         "batch_networks": worker_addresses(site),
         "batch_users": [
-            {"name": one.name, "comment": one.full_name, "ssh_keys": list(one.ssh_keys)}
-            for one in site.batch.users
+            {"name": user.name, "comment": user.full_name, "ssh_keys": list(user.ssh_keys)}
+            for user in site.batch.users
         ],
         "batch_shares": dict(site.batch.shares),
         "batch_user_groups": _user_groups(site),
         "batch_idle_minutes": site.batch.idle_minutes,
         "batch_settings": dict(site.batch.settings),
-    } | _overflow(site)
+    } | _bursting_variables(site)
 
 
 def _user_groups(site: Site) -> dict[str, str]:
+    """Return the fair-share group of each batch user and grid account that has one."""
     groups = {user.name: user.group for user in site.batch.users if user.group}
     accounts = site.grid.accounts if site.grid else ()
     return groups | {account.login: account.share for account in accounts if account.share}
 
 
-def _overflow(site: Site) -> dict[str, Any]:
+def _bursting_variables(site: Site) -> dict[str, Any]:
+    """Return the variables for cloud bursting: the remote clouds and the workers' VPN."""
     if site.vpn is None or not site.clouds:
         return {}
     tunnel = site.vpn.workers
     return {
         "batch_clouds": [cloud_settings(site, name) for name in site.clouds],
-        "batch_cloud_passwords": Secret(CLOUDS, keys=tuple(site.clouds)),
+        "batch_cloud_passwords": Secret(CLOUD_PASSWORDS, keys=tuple(site.clouds)),
         "batch_networks": [*worker_addresses(site), str(tunnel.subnet)],
         "batch_tunnel": {
             "device": WORKERS_DEVICE,
@@ -87,82 +89,97 @@ def _overflow(site: Site) -> dict[str, Any]:
             "address": str(tunnel.subnet.network_address + 1),
             "port": SIGN_OF_LIFE_PORT,
             "echo_port": TUNNEL_ECHO_PORT,
-            "caches": relays(site),
+            "caches": cache_relays(site),
         },
     }
 
 
 def cloud_settings(site: Site, name: str) -> dict[str, Any]:
-    """Return a cloud as the controller's program reads it, without the password."""
-    one = site.clouds[name]
-    # The rules that refuse other names may not have run yet.
-    home = site.workers.get(one.overflow_of) or next(iter(batch_workers(site).values()))
-    same = {"kind", "user", "type", "parameters", "overflow_of", "hours_per_month"}
-    return one.model_dump(mode="json", include=same) | {
-        "region": one.signing_region,
+    """Return a remote cloud's settings for the bursting program, without the password."""
+    cloud = site.clouds[name]
+    # Fall back to the first pool: the check that refuses unknown pool names may not have run yet.
+    local_pool = site.workers.get(cloud.overflow_of) or next(iter(batch_workers(site).values()))
+    copied_fields = {"kind", "user", "type", "parameters", "overflow_of", "hours_per_month"}
+    return cloud.model_dump(mode="json", include=copied_fields) | {
+        "region": cloud.signing_region,
         "name": name,
         "nodes": name.replace("_", "-"),
-        "number": one.number,
-        "cpus": one.cpu or home.size.cpu,
-        "memory": (one.memory or home.size.memory) >> 20,
-        "lifetime_hours": home.lifetime_hours,
+        "number": cloud.number,
+        "cpus": cloud.cpu or local_pool.size.cpu,
+        "memory": (cloud.memory or local_pool.size.memory) >> 20,
+        "lifetime_hours": local_pool.lifetime_hours,
         "mark": ownership_tag(site, name),
-        "endpoint": f"{one.endpoint}/" if one.kind == "ec2" else one.endpoint,
-        "authority": one.authority or "",
-        "image": one.image or "",
+        "endpoint": f"{cloud.endpoint}/" if cloud.kind == "ec2" else cloud.endpoint,
+        "authority": cloud.authority or "",
+        "image": cloud.image or "",
     }
 
 
-def _endpoint(site: Site, node: ResolvedNode) -> str:
-    """Return the address of oned, which moves with the failover pair."""
-    front = control_nodes(site)[0]
-    found = front_end_pair(site)
-    host = front.address
-    if found is not None:
-        host = str(found.address.ip)
-    elif front.name == node.name:
+def _oned_endpoint(site: Site, node: ResolvedNode) -> str:
+    """Return oned's XML-RPC URL as seen from a node; an HA pair is reached at its VIP."""
+    frontend = control_nodes(site)[0]
+    ha_pair = front_end_pair(site)
+    host = frontend.address
+    if ha_pair is not None:
+        host = str(ha_pair.address.ip)
+    elif frontend.name == node.name:
         return f"http://127.0.0.1:{ONED_PORT}/RPC2"
     if "opennebula" in site.tls.certificates and site.opennebula.names:
-        host = site.opennebula.names[0]  # a public authority certifies no private address
+        host = site.opennebula.names[0]  # a public CA does not certify private addresses
     if ":" in host:
         host = f"[{host}]"
     return f"https://{host}/RPC2"
 
 
-def _pool(site: Site, node: ResolvedNode, name: str, one: Workers) -> dict[str, Any]:
-    network = _network(site, one)
-    own = (link.ipv4 or link.ipv6 for link in node.links if link.network_name == network)
-    address = next((side for side in own if side is not None and not isinstance(side, str)), None)
+def _pool_settings(site: Site, node: ResolvedNode, name: str, pool: Workers) -> dict[str, Any]:
+    """Return a worker pool's settings, with the controller's address on the pool's network."""
+    network = _worker_network(site, pool)
+    node_addresses = (link.ipv4 or link.ipv6 for link in node.links if link.network_name == network)
+    static_address = next(
+        (
+            candidate
+            for candidate in node_addresses
+            if candidate is not None and not isinstance(candidate, str)
+        ),
+        None,
+    )
     return {
         "name": name,
         # Underscores are not allowed in host names.
         "nodes": name.replace("_", "-"),
-        "number": one.number,
-        "cpus": one.size.cpu,
-        "memory": one.size.memory >> 20,
-        "lifetime_hours": one.lifetime_hours,
-        "controller": str(address.ip) if address is not None else node.address,
+        "number": pool.number,
+        "cpus": pool.size.cpu,
+        "memory": pool.size.memory >> 20,
+        "lifetime_hours": pool.lifetime_hours,
+        "controller": str(static_address.ip) if static_address is not None else node.address,
     } | ({"paced": True} if name in paced_workers(site) else {})
 
 
-def _network(site: Site, one: Workers) -> str:
-    """Return the site's network to which workers are connected."""
-    virtual = virtual_networks(site).get(one.network)
-    return (virtual.network if virtual is not None else None) or one.network
+def _worker_network(site: Site, pool: Workers) -> str:
+    """Return the name of the site network that a pool's workers are connected to."""
+    virtual_network = virtual_networks(site).get(pool.network)
+    return (virtual_network.network if virtual_network is not None else None) or pool.network
 
 
 def worker_addresses(site: Site) -> list[str]:
     """Return the addresses that the workers can have, as subnets.
 
-    Where OpenNebula does not know them, which ``b2ct check`` refuses, these are whole subnets.
+    If OpenNebula does not know the workers' addresses, which ``b2ct check`` refuses, the network's
+    whole subnets are returned.
     """
-    found: list[str] = []
-    # The controller cannot connect to a machine behind NAT, so none of them is a worker.
-    behind_nat = {str(one.ipv4.subnet) for one in site.networks.values() if one.nat and one.ipv4}
-    routed = [subnet for subnet in site.subnets if subnet not in behind_nat]
-    for one in batch_workers(site).values():
-        network = site.networks.get(_network(site, one))
-        sides = (network.ipv4, network.ipv6) if network is not None else ()
-        whole = [side.subnet for side in sides if side is not None] or routed
-        found += map(str, lease_subnets(site, one.network) or whole)
-    return list(dict.fromkeys(found))
+    subnets: list[str] = []
+    # The controller cannot connect to a VM behind NAT, so no such VM is a worker.
+    behind_nat = {
+        str(site_network.ipv4.subnet)
+        for site_network in site.networks.values()
+        if site_network.nat and site_network.ipv4
+    }
+    routed_subnets = [subnet for subnet in site.subnets if subnet not in behind_nat]
+    for pool in batch_workers(site).values():
+        network = site.networks.get(_worker_network(site, pool))
+        ip_configs = (network.ipv4, network.ipv6) if network is not None else ()
+        whole_subnets = [
+            ip_config.subnet for ip_config in ip_configs if ip_config is not None
+        ] or routed_subnets
+        subnets += map(str, lease_subnets(site, pool.network) or whole_subnets)
+    return list(dict.fromkeys(subnets))

@@ -1,4 +1,4 @@
-"""The roles ``squid``, ``wpad`` and ``cvmfs_client``: the cache nodes, and what uses them."""
+"""The roles ``squid``, ``wpad`` and ``cvmfs_client``: the cache nodes and their clients."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from b2ct.model.service import Ports
 
 
 @cache_per_site
-def caches(site: Site) -> dict[str, str]:
+def cache_addresses(site: Site) -> dict[str, str]:
     """Return the addresses of the cache nodes on the service network, by name."""
     return {name: node.address for name, node in site.resolved.items() if Role.CACHE in node.roles}
 
@@ -22,23 +22,25 @@ def proxies(site: Site) -> list[str]:
     """Return the caches as ``address:port``."""
     return [
         f"[{address}]:{SQUID_PORT}" if ":" in address else f"{address}:{SQUID_PORT}"
-        for address in caches(site).values()
+        for address in cache_addresses(site).values()
     ]
 
 
 def stratum_ones(site: Site) -> list[str]:
-    """Return the hosts of the CVMFS repositories, and those of the site's own domains."""
-    chosen = site.cvmfs.stratum_ones
-    if chosen is None:
-        known = (url for urls in site_server_urls(site).values() for url in urls)
-        chosen = (*map(host_of, known), CDN_DOMAIN)
-    own = (host_of(url) for domain in site.cvmfs.domains.values() for url in domain.servers)
-    listed = list(dict.fromkeys([*chosen, *own]))
+    """Return the Stratum 1 hosts of the CVMFS repositories and of the site's own domains."""
+    chosen_hosts = site.cvmfs.stratum_ones
+    if chosen_hosts is None:
+        default_urls = (url for urls in site_server_urls(site).values() for url in urls)
+        chosen_hosts = (*map(host_of, default_urls), CDN_DOMAIN)
+    domain_hosts = (
+        host_of(url) for domain in site.cvmfs.domains.values() for url in domain.servers
+    )
+    hosts = list(dict.fromkeys([*chosen_hosts, *domain_hosts]))
     # Squid rejects a list with a host and a domain that contains it.
     return [
         host
-        for host in listed
-        if not any(other != host and acl_entry_matches(other, host) for other in listed)
+        for host in hosts
+        if not any(other != host and acl_entry_matches(other, host) for other in hosts)
     ]
 
 
@@ -50,37 +52,41 @@ def allowed_hosts(site: Site) -> list[str]:
     return list(dict.fromkeys(hosts))
 
 
-def clients(site: Site) -> list[str]:
+def client_networks(site: Site) -> list[str]:
     """Return the networks that may use the caches: those of the site, and the configured ones."""
     return list(dict.fromkeys([*site.subnets, *map(str, site.squid.clients)]))
 
 
 def ports(site: Site, node: ResolvedNode) -> tuple[Ports, ...]:
     """Return the ports of a cache node, and of a control node that serves wpad.dat."""
-    opened = list(_squid_ports(site, node)) if Role.CACHE in node.roles else []
-    if Role.CONTROL in node.roles and site.squid.wpad and caches(site):
-        opened.append(Ports("wpad", (HTTP_PORT,), tuple(clients(site))))
-    return tuple(opened)
+    open_ports = list(_squid_ports(site, node)) if Role.CACHE in node.roles else []
+    if Role.CONTROL in node.roles and site.squid.wpad and cache_addresses(site):
+        open_ports.append(Ports("wpad", (HTTP_PORT,), tuple(client_networks(site))))
+    return tuple(open_ports)
 
 
 def _squid_ports(site: Site, node: ResolvedNode) -> tuple[Ports, ...]:
-    opened = [Ports("squid", (SQUID_PORT,), tuple(clients(site)))]
-    if siblings := [address for name, address in caches(site).items() if name != node.name]:
-        opened.append(Ports("squid siblings", (SQUID_ICP_PORT,), tuple(siblings), "udp"))
+    open_ports = [Ports("squid", (SQUID_PORT,), tuple(client_networks(site)))]
+    if siblings := [
+        address for name, address in cache_addresses(site).items() if name != node.name
+    ]:
+        open_ports.append(Ports("squid siblings", (SQUID_ICP_PORT,), tuple(siblings), "udp"))
     if site.squid.monitors:
         monitors = tuple(map(str, site.squid.monitors))
-        opened.append(Ports("squid SNMP", (SQUID_SNMP_PORT,), monitors, "udp"))
-    return tuple(opened)
+        open_ports.append(Ports("squid SNMP", (SQUID_SNMP_PORT,), monitors, "udp"))
+    return tuple(open_ports)
 
 
 def site_variables(site: Site) -> dict[str, Any]:
     """Return the settings of the caches and of their clients, which are the same everywhere."""
     squid = site.squid
     cvmfs = site.cvmfs
-    of_workers = (name for one in site.workers.values() for name in one.needed_repositories)
+    worker_repositories = (
+        name for pool in site.workers.values() for name in pool.needed_repositories
+    )
     variables: dict[str, Any] = {
         "squid_flavour": squid.flavour.value,
-        "squid_client_networks": clients(site),
+        "squid_client_networks": client_networks(site),
         "squid_monitors": [str(subnet) for subnet in squid.monitors],
         "squid_stratum_ones": stratum_ones(site),
         "squid_conditions_servers": list(site.belle2.conditions_servers),
@@ -98,7 +104,9 @@ def site_variables(site: Site) -> dict[str, Any]:
             f"wpad.{site.site.domain}",
             f"grid-wpad.{site.site.domain}",
         ],
-        "cvmfs_client_repositories": list(dict.fromkeys([*cvmfs.repositories, *of_workers])),
+        "cvmfs_client_repositories": list(
+            dict.fromkeys([*cvmfs.repositories, *worker_repositories])
+        ),
         "cvmfs_client_proxies": [f"http://{proxy}" for proxy in proxies(site)],
         "cvmfs_client_quota": cvmfs.quota,
         "cvmfs_client_cache": cvmfs.cache,
@@ -114,12 +122,12 @@ def site_variables(site: Site) -> dict[str, Any]:
             variables["cvmfs_client_package_direct"] = True
     if squid.size is not None:
         variables["squid_cache_size"] = squid.size
-    source = {
+    package_source = {
         "cvmfs_client_package_repository": cvmfs.package_repository,
         "cvmfs_client_key_url": cvmfs.gpg_key,
         "cvmfs_client_key_fingerprint": cvmfs.gpg_fingerprint,
     }
-    return variables | {name: value for name, value in source.items() if value is not None}
+    return variables | {name: value for name, value in package_source.items() if value is not None}
 
 
 def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
@@ -128,5 +136,7 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
         return {}
     return {
         "squid_visible_name": node.fqdn,
-        "squid_siblings": [address for name, address in caches(site).items() if name != node.name],
+        "squid_siblings": [
+            address for name, address in cache_addresses(site).items() if name != node.name
+        ],
     }

@@ -9,7 +9,7 @@ from typing import Any
 from b2ct.derived.once import cache_per_site
 from b2ct.derived.pair import FENCE_DELAY_S, pair_of
 from b2ct.inventory.facts import fence_levels
-from b2ct.inventory.roles.fence import passwords
+from b2ct.inventory.roles.fence import fence_passwords
 from b2ct.inventory.shared import shared_list, shared_mapping
 from b2ct.model import HaEngine, ResolvedNode, SanDriver, Site
 from b2ct.model.ports import COROSYNC_PORT, DLM_PORT
@@ -22,34 +22,36 @@ def cluster_members(site: Site) -> tuple[str, ...]:
 
 
 @dataclass(frozen=True)
-class _Cluster:
-    """The cluster of a node."""
+class _CorosyncCluster:
+    """A Corosync cluster. ``token`` is its timeout in ms; ``locks`` is whether it uses dlm."""
 
     name: str
     members: tuple[str, ...]
     links: tuple[str, ...]
     token: int
     locks: bool
-    #: Whether the active one of two members survives when they lose each other.
+    #: Whether the active member of a pair wins the fencing race in a split brain.
     priority: bool = False
 
 
-def _cluster_of(site: Site, node: ResolvedNode) -> _Cluster | None:
-    """Return the cluster of a node: that of the hypervisors, or that of the failover pair."""
+def _cluster_of(site: Site, node: ResolvedNode) -> _CorosyncCluster | None:
+    """Return the cluster that a node belongs to: the hypervisors' or the HA pair's."""
     if site.cluster is not None and node.name in cluster_members(site):
-        locks = site.san is not None and site.san.driver is SanDriver.GFS2
+        uses_dlm = site.san is not None and site.san.driver is SanDriver.GFS2
         section = site.cluster
-        return _Cluster(section.name, site.cluster_nodes, site.cluster_links, section.token, locks)
-    found = pair_of(site, node)
-    if found is None or found.engine is not HaEngine.PACEMAKER:
+        return _CorosyncCluster(
+            section.name, site.cluster_nodes, site.cluster_links, section.token, uses_dlm
+        )
+    ha_pair = pair_of(site, node)
+    if ha_pair is None or ha_pair.engine is not HaEngine.PACEMAKER:
         return None
-    members = tuple(one.name for one in found.nodes)
-    # After the token timeout Corosync waits for another 1.2 times as long before Pacemaker hears
-    # of it, and Pacemaker delays the fencing of the active node: deadtime is the sum.
-    silence = max(found.section.deadtime - FENCE_DELAY_S, 2)
-    token = silence * 1000 * 10 // 22
+    members = tuple(member.name for member in ha_pair.nodes)
+    # Corosync tells Pacemaker of a lost node after 2.2 times the token timeout, and Pacemaker then
+    # delays fencing the active node. deadtime is the sum of both.
+    detection_s = max(ha_pair.section.deadtime - FENCE_DELAY_S, 2)
+    token_ms = detection_s * 1000 * 10 // 22
     name = f"{site.site.name[:12].rstrip('-')}-ha"
-    return _Cluster(name, members, found.links, token, locks=False, priority=True)
+    return _CorosyncCluster(name, members, ha_pair.links, token_ms, locks=False, priority=True)
 
 
 def ports(site: Site, node: ResolvedNode) -> tuple[Ports, ...]:
@@ -57,37 +59,48 @@ def ports(site: Site, node: ResolvedNode) -> tuple[Ports, ...]:
     cluster = _cluster_of(site, node)
     if cluster is None:
         return ()
-    others = shared_list(
-        "cluster_addresses", _every_address(site, cluster), _addresses(cluster, node)
+    peer_addresses = shared_list(
+        "cluster_addresses", _all_member_addresses(site, cluster), _link_addresses(cluster, node)
     )
-    links = len(cluster.links)
-    last = COROSYNC_PORT + links - 1
-    port_range = f"{COROSYNC_PORT}-{last}" if links > 1 else COROSYNC_PORT
-    corosync = Ports("Corosync", (port_range,), others, "udp")
+    link_count = len(cluster.links)
+    last_port = COROSYNC_PORT + link_count - 1
+    port_range = f"{COROSYNC_PORT}-{last_port}" if link_count > 1 else COROSYNC_PORT
+    corosync = Ports("Corosync", (port_range,), peer_addresses, "udp")
     if not cluster.locks:
         return (corosync,)
-    # Both: dlm keeps the protocol with which it began, whatever the links are now.
-    return (corosync, *(Ports("dlm", (DLM_PORT,), others, kind) for kind in ("tcp", "sctp")))
+    # Open both protocols: dlm keeps the one it started with, even if the links have changed.
+    return (
+        corosync,
+        *(Ports("dlm", (DLM_PORT,), peer_addresses, protocol) for protocol in ("tcp", "sctp")),
+    )
 
 
 @cache_per_site
-def _every_address(site: Site, cluster: _Cluster) -> list[str]:
-    return [one for name in cluster.members for one in _addresses(cluster, site.resolved[name])]
+def _all_member_addresses(site: Site, cluster: _CorosyncCluster) -> list[str]:
+    return [
+        address
+        for name in cluster.members
+        for address in _link_addresses(cluster, site.resolved[name])
+    ]
 
 
 def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
     """Return the variables of a member: the cluster, its members and their fencing devices."""
     cluster = _cluster_of(site, node)
-    return {} if cluster is None else _variables(site, cluster)
+    return {} if cluster is None else _cluster_variables(site, cluster)
 
 
 @cache_per_site
-def _variables(site: Site, cluster: _Cluster) -> dict[str, Any]:
+def _cluster_variables(site: Site, cluster: _CorosyncCluster) -> dict[str, Any]:
+    """Return the role variables that all members of a cluster share."""
     nodes = [site.resolved[name] for name in cluster.members]
-    fencing = {one.name: fence_levels(one) for one in nodes if one.fence}
+    fencing = {node.name: fence_levels(node) for node in nodes if node.fence}
     members = {
-        one.name: {"id": member_id(site, cluster.links, one), "addresses": _addresses(cluster, one)}
-        for one in nodes
+        node.name: {
+            "id": member_id(site, cluster.links, node),
+            "addresses": _link_addresses(cluster, node),
+        }
+        for node in nodes
     }
     return {
         "cluster_name": cluster.name,
@@ -95,12 +108,16 @@ def _variables(site: Site, cluster: _Cluster) -> dict[str, Any]:
         "cluster_token": cluster.token,
         "cluster_locks": cluster.locks,
         "cluster_fencing": shared_mapping("cluster_fencing", fencing),
-        **({"cluster_fence_delay": 0} if cluster.priority else _sbd(site) | _arbitrator(site)),
-        "cluster_fence_passwords": passwords(nodes),
+        **(
+            {"cluster_fence_delay": 0}
+            if cluster.priority
+            else _sbd_variables(site) | _arbitrator_variables(site)
+        ),
+        "cluster_fence_passwords": fence_passwords(nodes),
     }
 
 
-def _arbitrator(site: Site) -> dict[str, str]:
+def _arbitrator_variables(site: Site) -> dict[str, str]:
     name = site.cluster_arbitrator
     return {"cluster_arbitrator_address": site.resolved[name].address} if name else {}
 
@@ -110,8 +127,8 @@ def sbd_members(site: Site) -> tuple[str, ...]:
     return cluster_members(site) if site.sbd is not None else ()
 
 
-def _sbd(site: Site) -> dict[str, Any]:
-    """Return the variables for SBD, the disks for poison pills of the hypervisors' cluster."""
+def _sbd_variables(site: Site) -> dict[str, Any]:
+    """Return the SBD variables (poison-pill disks, watchdog) of the hypervisors' cluster."""
     sbd = site.sbd
     if sbd is None:
         return {}
@@ -127,17 +144,21 @@ def _sbd(site: Site) -> dict[str, Any]:
     }
 
 
-def _addresses(cluster: _Cluster, node: ResolvedNode) -> list[str]:
+def _link_addresses(cluster: _CorosyncCluster, node: ResolvedNode) -> list[str]:
     """Return the fixed address of a node on each link, the preferred link first."""
     links = (node.link_on(network) for network in cluster.links)
     return [link.fixed[0] for link in links if link is not None and link.fixed]
 
 
 def member_id(site: Site, links: tuple[str, ...], node: ResolvedNode) -> int:
-    """Return a number for a member that does not depend on the others: its host address."""
+    """Return a member's node ID: the host part of its IPv4 address on a cluster link.
+
+    That ID does not depend on the other members. Without a static IPv4 address, the node's position
+    in site.yml is used.
+    """
     for network in links:
         link = node.link_on(network)
-        side = link.ipv4 if link is not None else None
-        if isinstance(side, IPv4Interface):
-            return int(side.ip) - int(side.network.network_address)
+        ipv4 = link.ipv4 if link is not None else None
+        if isinstance(ipv4, IPv4Interface):
+            return int(ipv4.ip) - int(ipv4.network.network_address)
     return list(site.nodes).index(node.name) + 1

@@ -1,4 +1,4 @@
-"""The role ``fence``: the fencing devices with which control nodes switch off other nodes."""
+"""The role ``fence``: the fencing devices with which control nodes power off other nodes."""
 
 from __future__ import annotations
 
@@ -8,26 +8,26 @@ from typing import Any
 from b2ct.model import BOARD_AGENTS, ResolvedNode, Role, Site
 from b2ct.model.service import Secret
 
-_PASSWORDS = "vault_fence_passwords"
+_PASSWORDS_VARIABLE = "vault_fence_passwords"
 
 
 def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
     """Return the fencing devices of all nodes, for a control node."""
     if Role.CONTROL not in node.roles:
         return {}
-    others = [other for other in site.resolved.values() if other.fence_from_outside]
+    fenceable_nodes = [other for other in site.resolved.values() if other.fence_from_outside]
     return {
-        "fence_nodes": {other.name: devices(other) for other in others},
-        "fence_passwords": passwords(others),
+        "fence_nodes": {other.name: fence_devices(other) for other in fenceable_nodes},
+        "fence_passwords": fence_passwords(fenceable_nodes),
     }
 
 
-def passwords(nodes: Iterable[ResolvedNode]) -> Secret:
+def fence_passwords(nodes: Iterable[ResolvedNode]) -> Secret:
     """Return the secret with the passwords of the fencing devices of these nodes.
 
-    A management board with a user name needs a password, unless it has a key or a script for it.
+    A BMC with a user name needs a password, unless it has an identity file or a password script.
     """
-    names = [
+    nodes_needing_password = [
         node.name
         for node in nodes
         for device in node.fence
@@ -35,15 +35,17 @@ def passwords(nodes: Iterable[ResolvedNode]) -> Secret:
         and {"username", "login"} & set(device.options)
         and not {"identity_file", "password_script"} & set(device.options)
     ]
-    return Secret(_PASSWORDS, optional=True, keys=tuple(dict.fromkeys(names)))
+    return Secret(
+        _PASSWORDS_VARIABLE, optional=True, keys=tuple(dict.fromkeys(nodes_needing_password))
+    )
 
 
-def devices(node: ResolvedNode) -> list[dict[str, Any]]:
+def fence_devices(node: ResolvedNode) -> list[dict[str, Any]]:
     """Return the fencing devices of a node, with the options for their agents."""
-    found = []
+    entries = []
     for device in node.fence_from_outside:
         options = dict(device.options)
         if device.plug is not None or device.agent not in BOARD_AGENTS:
             options["plug"] = device.plug or node.name
-        found.append({"agent": device.agent, "level": device.level, "options": options})
-    return found
+        entries.append({"agent": device.agent, "level": device.level, "options": options})
+    return entries

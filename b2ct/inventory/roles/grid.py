@@ -17,39 +17,39 @@ def group_members(site: Site) -> tuple[str, ...]:
     return (controller,) if site.grid and controller else ()
 
 
-def host_name(site: Site) -> str:
-    """Return the name under which clients reach the CE."""
+def ce_host_name(site: Site) -> str:
+    """Return the host name under which clients reach the compute element (CE)."""
     if site.grid and site.grid.name:
         return site.grid.name
     return f"{batch_node(site)}.{site.site.domain}"
 
 
-def origin(site: Site) -> str:
-    """Return the CE's URL without its path, which is the default audience."""
-    return f"https://{host_name(site)}:{GRID_PORT}"
+def ce_origin(site: Site) -> str:
+    """Return the CE's URL without its path, which is the default token audience."""
+    return f"https://{ce_host_name(site)}:{GRID_PORT}"
 
 
 def accounts(site: Site) -> list[dict[str, str]]:
-    """Return the accounts as the role takes them."""
+    """Return the grid accounts in the role's format, with the default audience filled in."""
     return [
-        {"audience": origin(site)} | account.model_dump(exclude={"share"}, exclude_none=True)
+        {"audience": ce_origin(site)} | account.model_dump(exclude={"share"}, exclude_none=True)
         for account in (site.grid.accounts if site.grid else ())
     ]
 
 
 def ports(site: Site, node: ResolvedNode) -> tuple[Ports, ...]:
-    """Return the port of the REST interface."""
+    """Return the port of the CE's REST interface, on the Slurm controller."""
     if site.grid is None or node.name != batch_node(site):
         return ()
     return (Ports("grid jobs", (GRID_PORT,), tuple(map(str, site.grid.clients))),)
 
 
 def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
-    """Return the variables of the controller."""
+    """Return the CE's variables if the node is the Slurm controller."""
     if site.grid is None or node.name != batch_node(site):
         return {}
     variables: dict[str, Any] = {
-        "grid_name": host_name(site),
+        "grid_name": ce_host_name(site),
         "grid_accounts": accounts(site),
         "grid_organisations": {
             account.partition: site.workers[account.partition].organisation
@@ -62,7 +62,8 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
         "grid_batch_users": [user.name for user in site.batch.users],
     }
     if site.clouds:
-        # A job holds its organisation's credentials, and APEL counts only the site's own VMs.
+        # Keep grid jobs out of remote clouds: a job holds its organisation's credentials, and APEL
+        # counts only the site's own VMs.
         variables["grid_constraint"] = "home"
     if site.ban_list:
         proxy = proxy_for(site, site.ban_list.url)

@@ -1,4 +1,4 @@
-"""The role ``identity``: logins with a directory, or with certificates."""
+"""The role ``identity``: authentication with LDAP or with X.509 certificates."""
 
 from __future__ import annotations
 
@@ -10,12 +10,12 @@ from b2ct.model.services.identity import compact, ldap_server
 
 
 def group_members(site: Site) -> tuple[str, ...]:
-    """Return the control nodes."""
+    """Return the control nodes, if the site has an ``identity`` section."""
     return site.with_role(Role.CONTROL) if site.identity else ()
 
 
 def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
-    """Return the directory, and the authorities with their users."""
+    """Return the LDAP settings, the trusted CAs, and the users' subject DNs."""
     if site.identity is None or Role.CONTROL not in node.roles:
         return {}
     variables: dict[str, Any] = {}

@@ -1,4 +1,4 @@
-"""The role ``idle``: what happens to virtual machines that do nothing."""
+"""The role ``idle``: the policy for idle VMs."""
 
 from __future__ import annotations
 
@@ -10,12 +10,12 @@ from b2ct.model.service import Secret
 
 
 def group_members(site: Site) -> tuple[str, ...]:
-    """Return the control nodes; it runs on the one that runs oned."""
+    """Return the control nodes, if the site has an idle policy; it runs where oned runs."""
     return site.with_role(Role.CONTROL) if site.idle else ()
 
 
 def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
-    """Return the section's keys, with the sender, the password and the window in minutes."""
+    """Return the ``idle`` settings, with mail sender, password and wake window in minutes."""
     idle = site.idle
     if idle is None or Role.CONTROL not in node.roles:
         return {}

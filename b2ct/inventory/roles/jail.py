@@ -1,4 +1,4 @@
-"""The role ``jail``: new virtual machines wait for the site's check."""
+"""The role ``jail``: new VMs stay in quarantine until they pass the site's check."""
 
 from __future__ import annotations
 
@@ -18,76 +18,86 @@ from b2ct.node.network_drivers import NAT_BRIDGE
 
 
 def group_members(site: Site) -> tuple[str, ...]:
-    """Return the control nodes, which decide, and the hypervisors, which filter."""
+    """Return the control nodes, which release VMs, and the hypervisors, which filter traffic."""
     return site.with_role(Role.CONTROL, Role.HYPERVISOR) if site.jail else ()
 
 
 def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
-    """Return the bridges, and for a control node the check and what a jailed machine reaches."""
-    jail = site.jail
-    if jail is None or {Role.CONTROL, Role.HYPERVISOR}.isdisjoint(node.roles):
+    """Return the bridges; for a control node, also the check and what quarantined VMs reach."""
+    quarantine = site.jail
+    if quarantine is None or {Role.CONTROL, Role.HYPERVISOR}.isdisjoint(node.roles):
         return {}
-    networks = [wirings(site)[name] for name in jail.networks]
+    network_wirings = [wirings(site)[name] for name in quarantine.networks]
     variables: dict[str, Any] = {
-        "bridges": sorted({one.real_bridge for one in networks if one.real_bridge}),
+        "bridges": sorted({wiring.real_bridge for wiring in network_wirings if wiring.real_bridge}),
         "hypervisor": Role.HYPERVISOR in node.roles,
     }
     if Role.CONTROL in node.roles:
-        below = [site.networks[one.below] for one in networks if one.below]
-        routers: list[object] = [one.ipv4.gateway for one in below if one.ipv4]
-        routers += [one.section.text("GATEWAY") for one in networks]
-        servers = [it for one in networks for it in (one.section.text("DNS") or "").split()]
-        variables |= jail.model_dump(mode="json", include={"check", "check_minutes", "off_days"})
-        variables |= _mail(site) | {
-            "networks": list(jail.networks),
+        site_networks = [site.networks[wiring.below] for wiring in network_wirings if wiring.below]
+        routers: list[object] = [network.ipv4.gateway for network in site_networks if network.ipv4]
+        routers += [wiring.section.text("GATEWAY") for wiring in network_wirings]
+        dns_servers = [
+            server
+            for wiring in network_wirings
+            for server in (wiring.section.text("DNS") or "").split()
+        ]
+        variables |= quarantine.model_dump(
+            mode="json", include={"check", "check_minutes", "off_days"}
+        )
+        variables |= _mail_variables(site) | {
+            "networks": list(quarantine.networks),
             "nat_bridge": NAT_BRIDGE if nat_network(site) else "",
-            "packages": list(jail.packages),
-            "mirrors": _mirrors(site, jail),
-            "scanners": _texts([*_front_ends(site), *jail.scanners]),
-            "routers": _texts(routers),
-            "name_servers": _texts([*site.site.dns.servers, *servers]),
+            "packages": list(quarantine.packages),
+            "mirrors": _mirror_endpoints(site, quarantine),
+            "scanners": _ipv4_addresses([*_frontend_addresses(site), *quarantine.scanners]),
+            "routers": _ipv4_addresses(routers),
+            "name_servers": _ipv4_addresses([*site.site.dns.servers, *dns_servers]),
         }
     return {f"jail_{name}": value for name, value in variables.items()}
 
 
-def _texts(values: Iterable[object]) -> list[str]:
-    """Return those values that are IPv4 addresses."""
-    found = set()
+def _ipv4_addresses(values: Iterable[object]) -> list[str]:
+    """Return the values that are IPv4 addresses, as sorted, unique strings."""
+    addresses = set()
     for value in values:
         with contextlib.suppress(ValueError):
-            found.add(IPv4Address(str(value)))
-    return list(map(str, sorted(found)))
+            addresses.add(IPv4Address(str(value)))
+    return list(map(str, sorted(addresses)))
 
 
-def _front_ends(site: Site) -> list[object]:
+def _frontend_addresses(site: Site) -> list[object]:
     """Return the addresses from which a control node may reach a guest."""
     nodes = (site.resolved[name] for name in site.with_role(Role.CONTROL))
-    found: list[object] = [address for node in nodes for it in node.links for address in it.fixed]
+    addresses: list[object] = [
+        address for node in nodes for link in node.links for address in link.fixed
+    ]
     nat_name = nat_network(site)
     nat_ipv4 = site.networks[nat_name].ipv4 if nat_name else None
-    return [*found, nat_ipv4.gateway] if nat_ipv4 else found
+    return [*addresses, nat_ipv4.gateway] if nat_ipv4 else addresses
 
 
-def _mirrors(site: Site, jail: Jail) -> list[list[str | int]]:
+def _mirror_endpoints(site: Site, quarantine: Jail) -> list[list[str | int]]:
+    """Return ``[host, port]`` of each package mirror that quarantined VMs may reach."""
     site_urls = [
         url
         for mirror in site.install.mirrors.values()
         for url in (mirror.url, mirror.security)
         if url
     ]
-    urls = site_urls if jail.mirrors is None else jail.mirrors
+    urls = site_urls if quarantine.mirrors is None else quarantine.mirrors
     endpoints = set()
-    for parts in map(urlsplit, urls):
-        if parts.hostname:
-            default_port = HTTPS_PORT if parts.scheme == "https" else HTTP_PORT
-            endpoints.add((parts.hostname, parts.port or default_port))
+    for url_parts in map(urlsplit, urls):
+        if url_parts.hostname:
+            default_port = HTTPS_PORT if url_parts.scheme == "https" else HTTP_PORT
+            endpoints.add((url_parts.hostname, url_parts.port or default_port))
     return [[host, port] for host, port in sorted(endpoints)]
 
 
-def _mail(site: Site) -> dict[str, Any]:
+def _mail_variables(site: Site) -> dict[str, Any]:
+    """Return the mail settings for the role, taken from ``idle`` or else ``monitoring``."""
     mail = (site.idle.mail if site.idle else None) or site.monitoring.mail
     if mail is None:
         return {}
     settings = mail.model_dump(mode="json", exclude_none=True, exclude={"to"})
-    login = {"mail_password": Secret("vault_mail_password")} if mail.user else {}
-    return {"mail": {"sender": f"b2ct@{site.site.domain}"} | settings, **login}
+    credentials = {"mail_password": Secret("vault_mail_password")} if mail.user else {}
+    return {"mail": {"sender": f"b2ct@{site.site.domain}"} | settings, **credentials}

@@ -1,4 +1,4 @@
-"""The role ``lvs``: directors and servers of the service addresses."""
+"""The role ``lvs``: the directors and real servers behind the virtual IPs."""
 
 from __future__ import annotations
 
@@ -17,23 +17,23 @@ from b2ct.model.ports import LVS_SYNC_PORT
 from b2ct.model.service import Ports
 
 #: VRRP's priority of the preferred director, and of the other one.
-_PRIORITIES: Final = (150, 100)
-_OWN: Final = (LvsKind.TCP, LvsKind.HTTP, LvsKind.HTTPS)
+_VRRP_PRIORITIES: Final = (150, 100)
+_CUSTOM_KINDS: Final = (LvsKind.TCP, LvsKind.HTTP, LvsKind.HTTPS)
 
 
-def clients(site: Site, service: BalancedService) -> tuple[str, ...]:
+def client_networks(site: Site, service: BalancedService) -> tuple[str, ...]:
     """Return the networks that may use a service; empty if everybody may."""
     kind = service.section.kind
     if kind is LvsKind.SQUID:
-        return tuple(cache.clients(site))
+        return tuple(cache.client_networks(site))
     if kind is LvsKind.ROCCI:
-        return rocci.clients(site)
+        return rocci.client_networks(site)
     if kind is LvsKind.FIREEDGE:
         return ()
     return tuple(map(str, service.section.clients)) or site.subnets
 
 
-def _peer(site: Site, node: ResolvedNode) -> ResolvedNode | None:
+def _peer_director(site: Site, node: ResolvedNode) -> ResolvedNode | None:
     """Return the other director; None for a node that is not a director."""
     section = site.lvs
     if section is None or node.name not in section.directors:
@@ -45,30 +45,30 @@ def _peer(site: Site, node: ResolvedNode) -> ResolvedNode | None:
 def ports(site: Site, node: ResolvedNode) -> tuple[Ports, ...]:
     """Return the ports between the directors, and those for clients and health checks."""
     services = balanced_services(site)
-    opened: list[Ports] = []
-    peer = _peer(site, node)
+    open_ports: list[Ports] = []
+    peer = _peer_director(site, node)
     if peer is not None and services:
         sources = tuple(address_on(peer, network) for network in vip_networks(services))
-        opened.append(Ports("LVS directors", (), sources, "vrrp"))
-        opened.append(Ports("LVS connections", (LVS_SYNC_PORT,), sources, "udp"))
-    seen: set[tuple[int, tuple[str, ...]]] = set()
+        open_ports.append(Ports("LVS directors", (), sources, "vrrp"))
+        open_ports.append(Ports("LVS connections", (LVS_SYNC_PORT,), sources, "udp"))
+    opened_already: set[tuple[int, tuple[str, ...]]] = set()
     for service in services:
-        answers = node in service.servers
-        if not answers and not peer:
+        is_real_server = node in service.servers
+        if not is_real_server and not peer:
             continue
         # The roles of b2ct's own services have already opened their ports for these clients.
-        if answers and service.section.kind not in _OWN:
+        if is_real_server and service.section.kind not in _CUSTOM_KINDS:
             continue
-        sources = clients(site, service)
-        if answers and sources:
-            sources = tuple(dict.fromkeys((*sources, *_directors(site, service))))
-        if (service.port, sources) not in seen:
-            seen.add((service.port, sources))
-            opened.append(Ports(f"LVS {service.name}", (service.port,), sources))
-    return tuple(opened)
+        sources = client_networks(site, service)
+        if is_real_server and sources:
+            sources = tuple(dict.fromkeys((*sources, *_director_addresses(site, service))))
+        if (service.port, sources) not in opened_already:
+            opened_already.add((service.port, sources))
+            open_ports.append(Ports(f"LVS {service.name}", (service.port,), sources))
+    return tuple(open_ports)
 
 
-def _directors(site: Site, service: BalancedService) -> list[str]:
+def _director_addresses(site: Site, service: BalancedService) -> list[str]:
     """Return the addresses from which the directors check the health of a server."""
     section = site.lvs
     names = section.directors if section is not None else ()
@@ -76,14 +76,14 @@ def _directors(site: Site, service: BalancedService) -> list[str]:
 
 
 def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
-    """Return the services that a director balances, and the service addresses of a server."""
+    """Return the services that a director balances, and the VIPs that a real server holds."""
     services = balanced_services(site)
     section = site.lvs
-    held = [str(service.address) for service in services if node in service.servers]
-    peer = _peer(site, node)
-    if section is None or not (held or peer):
+    held_vips = [str(service.address) for service in services if node in service.servers]
+    peer = _peer_director(site, node)
+    if section is None or not (held_vips or peer):
         return {}
-    variables: dict[str, Any] = {"lvs_held_addresses": list(dict.fromkeys(held))}
+    variables: dict[str, Any] = {"lvs_held_addresses": list(dict.fromkeys(held_vips))}
     if peer is None:
         return variables | {"lvs_director": False}
     return variables | {
@@ -95,14 +95,16 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
                 "interface": interface_on(node, network),
                 "source": address_on(node, network),
                 "peer": address_on(peer, network),
-                "priority": _PRIORITIES[section.directors.index(node.name)],
+                "priority": _VRRP_PRIORITIES[section.directors.index(node.name)],
                 "addresses": list(
-                    dict.fromkeys(str(one.address) for one in services if one.network == network)
+                    dict.fromkeys(
+                        str(service.address) for service in services if service.network == network
+                    )
                 ),
             }
             for network in vip_networks(services)
         ],
-        "lvs_services": [_service(service) for service in services],
+        "lvs_services": [_service_variables(service) for service in services],
         "lvs_interval": section.interval,
         "lvs_timeout": section.timeout,
         "lvs_retries": section.retries,
@@ -110,7 +112,8 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
     }
 
 
-def _service(service: BalancedService) -> dict[str, Any]:
+def _service_variables(service: BalancedService) -> dict[str, Any]:
+    """Return one entry of ``lvs_services``: VIP, scheduler, health check and real servers."""
     variables: dict[str, Any] = {
         "name": service.name,
         "instance": service.network,

@@ -1,4 +1,4 @@
-"""The role ``machine_secrets``: files in the RAM disks of virtual machines."""
+"""The role ``machine_secrets``: secret files in the RAM disks of VMs."""
 
 from __future__ import annotations
 
@@ -21,14 +21,15 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
     if site.machine_secrets and Role.CONTROL in node.roles:
         variables["machine_secrets_grants"] = {
             name: {
-                "owner": one.owner,
-                "files": _of(one.files),
-                "base64_files": _of(one.base64_files),
+                "owner": grant.owner,
+                "files": _file_secrets(grant.files),
+                "base64_files": _file_secrets(grant.base64_files),
             }
-            for name, one in site.machine_secrets.items()
+            for name, grant in site.machine_secrets.items()
         }
     return variables
 
 
-def _of(files: dict[str, str]) -> dict[str, Secret]:
+def _file_secrets(files: dict[str, str]) -> dict[str, Secret]:
+    """Map each file name to the ``Secret`` of the vault variable that holds its content."""
     return {file: Secret(variable, lines=True) for file, variable in files.items()}

@@ -9,7 +9,7 @@ from b2ct.model import DatabaseMode, HaService, OpenNebulaDatabase, ResolvedNode
 from b2ct.model.ports import GALERA_PORTS, MARIADB_PORT
 from b2ct.model.service import Ports, Secret
 
-#: The name of the members' certificates: the end of the role's default.
+#: The name of the Galera members' certificate; the role's default path ends with it.
 CERTIFICATE: Final = "galera"
 
 
@@ -34,18 +34,18 @@ def galera_certificate(site: Site, node: ResolvedNode) -> dict[str, Any] | None:
 
 
 def ports(site: Site, node: ResolvedNode) -> tuple[Ports, ...]:
-    """Return the ports of a member, open for the front-ends and for the other members."""
+    """Return a database member's ports, open for the front-ends and the other members."""
     members = database_members(site)
     if node.name not in members:
         return ()
-    others = [site.resolved[name].address for name in members if name != node.name]
-    clients = [other.address for other in control_nodes(site) if other != node]
-    opened = []
-    if clients and node.name in site.database_nodes:
-        opened.append(Ports("database", (MARIADB_PORT,), tuple(clients)))
-    if others and site.mariadb.mode is DatabaseMode.GALERA:
-        opened.append(Ports("Galera", GALERA_PORTS, tuple(others)))
-    return tuple(opened)
+    peer_addresses = [site.resolved[name].address for name in members if name != node.name]
+    frontend_addresses = [other.address for other in control_nodes(site) if other != node]
+    open_ports = []
+    if frontend_addresses and node.name in site.database_nodes:
+        open_ports.append(Ports("database", (MARIADB_PORT,), tuple(frontend_addresses)))
+    if peer_addresses and site.mariadb.mode is DatabaseMode.GALERA:
+        open_ports.append(Ports("Galera", GALERA_PORTS, tuple(peer_addresses)))
+    return tuple(open_ports)
 
 
 def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:

@@ -9,12 +9,12 @@ from b2ct.model import ResolvedNode, Role, Site
 
 
 def group_members(site: Site) -> tuple[str, ...]:
-    """Return the control nodes; it runs on the one that runs oned."""
+    """Return the control nodes, if the site has a marketplace; it runs where oned runs."""
     return site.with_role(Role.CONTROL) if site.marketplace else ()
 
 
 def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
-    """Return the address and the limits."""
+    """Return the marketplace's URL and disk space limits, for a control node."""
     if site.marketplace is None or Role.CONTROL not in node.roles:
         return {}
     return {

@@ -33,16 +33,16 @@ def ports(site: Site, node: ResolvedNode) -> tuple[Ports, ...]:
     section = site.monitoring
     if not section.enabled:
         return ()
-    opened = []
-    servers = tuple(other.address for other in control_nodes(site) if other != node)
-    if servers:
-        opened.append(Ports("node exporter", (NODE_EXPORTER_PORT,), servers))
+    open_ports = []
+    prometheus_addresses = tuple(other.address for other in control_nodes(site) if other != node)
+    if prometheus_addresses:
+        open_ports.append(Ports("node exporter", (NODE_EXPORTER_PORT,), prometheus_addresses))
     if Role.CONTROL in node.roles:
-        readers = (*site.service_subnets, *map(str, section.readers))
-        opened.append(Ports("status page", (STATUS_PAGE_PORT,), readers))
+        reader_networks = (*site.service_subnets, *map(str, section.readers))
+        open_ports.append(Ports("status page", (STATUS_PAGE_PORT,), reader_networks))
     if section.nagios:
-        opened.append(Ports("NRPE", (NRPE_PORT,), tuple(map(str, section.nagios))))
-    return tuple(opened)
+        open_ports.append(Ports("NRPE", (NRPE_PORT,), tuple(map(str, section.nagios))))
+    return tuple(open_ports)
 
 
 def site_variables(site: Site) -> dict[str, Any]:
@@ -72,7 +72,7 @@ def site_variables(site: Site) -> dict[str, Any]:
 
 
 def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
-    """Return which services a node measures, and whether it runs Prometheus."""
+    """Return which services and backups a node monitors, and whether it runs Prometheus."""
     if not site.monitoring.enabled:
         return {}
     variables: dict[str, Any] = {
@@ -87,14 +87,18 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
             {"name": "database", "files": f"{DATABASE_DUMPS}/*.sql.gz", "hours": 26}
         ]
     if Role.CONTROL in node.roles:
-        variables |= _receivers(site)
+        variables |= _alert_receivers(site)
         if site.backup is not None:
-            whole = {"name": "site", "files": BACKUP_NOTE, "hours": site.backup.hours}
-            variables["monitoring_backups"] = [*variables.get("monitoring_backups", ()), whole]
+            site_backup = {"name": "site", "files": BACKUP_NOTE, "hours": site.backup.hours}
+            variables["monitoring_backups"] = [
+                *variables.get("monitoring_backups", ()),
+                site_backup,
+            ]
     return variables
 
 
-def _receivers(site: Site) -> dict[str, Any]:
+def _alert_receivers(site: Site) -> dict[str, Any]:
+    """Return the variables that send alerts by mail and to a webhook."""
     mail = site.monitoring.mail
     webhook = site.monitoring.webhook
     variables: dict[str, Any] = {}

@@ -1,4 +1,4 @@
-"""The role ``network``: every network device of a node, as on its install medium."""
+"""The role ``network``: every network interface of a node, as its installer sets it up."""
 
 from __future__ import annotations
 
@@ -22,10 +22,15 @@ def site_variables(site: Site) -> dict[str, Any]:
 
 def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
     """Return the network devices of one node, in any order."""
-    return {"network_interfaces": [_variable(interface) for interface in interfaces(site, node)]}
+    return {
+        "network_interfaces": [
+            _interface_variables(interface) for interface in interfaces(site, node)
+        ]
+    }
 
 
-def _variable(interface: Interface) -> dict[str, Any]:
+def _interface_variables(interface: Interface) -> dict[str, Any]:
+    """Return one entry of ``network_interfaces``, without the unset values."""
     values = {
         "name": interface.name,
         "type": interface.layer.value,
@@ -45,94 +50,110 @@ def _variable(interface: Interface) -> dict[str, Any]:
 
 
 def _ip_variables(ip: IpConfig) -> dict[str, Any]:
+    """Return the IPv4, IPv6, DNS and route keys of an entry of ``network_interfaces``."""
     values: dict[str, Any] = {"dns": bool(ip.dns)}
-    for version, address, gateway, default in (
+    for version, address, gateway, is_default_route in (
         ("ipv4", ip.ipv4, ip.gateway4, ip.default4),
         ("ipv6", ip.ipv6, ip.gateway6, ip.default6),
     ):
         if address is None:
             continue
         if isinstance(address, str):
-            side: dict[str, Any] = {"method": address}
+            ip_config: dict[str, Any] = {"method": address}
         else:
-            side = {"method": "static", "address": str(address)}
+            ip_config = {"method": "static", "address": str(address)}
         if gateway:
-            side["gateway"] = str(gateway)
-        values[version] = {**side, "default": default}
+            ip_config["gateway"] = str(gateway)
+        values[version] = {**ip_config, "default": is_default_route}
     if ip.routes:
         values["routes"] = [{"to": str(route.to), "via": str(route.via)} for route in ip.routes]
     return values
 
 
-def interfaces_of(
-    host: str, variables: Sequence[Mapping[str, Any]], servers: Iterable[str], search: Iterable[str]
+def parse_interfaces(
+    host: str,
+    entries: Sequence[Mapping[str, Any]],
+    dns_servers: Iterable[str],
+    search_domains: Iterable[str],
 ) -> tuple[Interface, ...]:
-    """Return the devices that the role's variables describe, which ``group_vars`` may have set.
+    """Return the interfaces in ``network_interfaces``, which ``group_vars`` may have set.
 
-    Raises :class:`ValueError` for devices that cannot be set up.
+    Raises :class:`ValueError` for interfaces that cannot be set up.
     """
-    if problems := "; ".join(_problems(variables)):
+    if problems := "; ".join(_interface_problems(entries)):
         raise ValueError(problems)
     return tuple(
         Interface(
-            name=values["name"],
-            layer=Layer(values["type"]),
-            uuid=values.get("uuid") or connection_uuid(host, values["name"]),
-            mtu=values.get("mtu") or 1500,
-            ip=_ip(values, servers, search) if values.get("ipv4") or values.get("ipv6") else None,
-            controller=values.get("controller"),
-            mac=values.get("mac"),
-            mode=BondMode(values["mode"]) if values.get("mode") else None,
-            parent=values.get("parent"),
-            vlan=values.get("vlan"),
-            uplink=bool(values.get("uplink")),
-            options=_options(values),
-            infiniband=InfinibandMode(values["infiniband"]) if values.get("infiniband") else None,
+            name=entry["name"],
+            layer=Layer(entry["type"]),
+            uuid=entry.get("uuid") or connection_uuid(host, entry["name"]),
+            mtu=entry.get("mtu") or 1500,
+            ip=_parse_ip(entry, dns_servers, search_domains)
+            if entry.get("ipv4") or entry.get("ipv6")
+            else None,
+            controller=entry.get("controller"),
+            mac=entry.get("mac"),
+            mode=BondMode(entry["mode"]) if entry.get("mode") else None,
+            parent=entry.get("parent"),
+            vlan=entry.get("vlan"),
+            uplink=bool(entry.get("uplink")),
+            options=_bond_options(entry),
+            infiniband=InfinibandMode(entry["infiniband"]) if entry.get("infiniband") else None,
         )
-        for values in variables
+        for entry in entries
     )
 
 
-def _options(values: Mapping[str, Any]) -> dict[str, str]:
-    return {name: str(value) for name, value in (values.get("options") or {}).items()}
+def _bond_options(entry: Mapping[str, Any]) -> dict[str, str]:
+    return {name: str(value) for name, value in (entry.get("options") or {}).items()}
 
 
-def _problems(variables: Sequence[Mapping[str, Any]]) -> Iterator[str]:
-    names = {values["name"] for values in variables}
-    needed = {"bond": ["mode"], "vlan": ["parent", "vlan"]}
-    for values in variables:
-        for key in needed.get(values["type"], []):
-            if not values.get(key):
-                yield f"{values['name']} lacks its {key}"
+def _interface_problems(entries: Sequence[Mapping[str, Any]]) -> Iterator[str]:
+    """Yield a message for each missing or inconsistent setting in ``network_interfaces``."""
+    names = {entry["name"] for entry in entries}
+    required_keys = {"bond": ["mode"], "vlan": ["parent", "vlan"]}
+    for entry in entries:
+        for key in required_keys.get(entry["type"], []):
+            if not entry.get(key):
+                yield f"{entry['name']} lacks its {key}"
         for key in ("controller", "parent"):
-            if values.get(key) and values[key] not in names:
-                yield f"{values[key]}, the {key} of {values['name']}, is not listed"
-        if values.get("mode"):
-            members = [one["name"] for one in variables if one.get("controller") == values["name"]]
-            bond_problems = option_problems(BondMode(values["mode"]), _options(values), members)
+            if entry.get(key) and entry[key] not in names:
+                yield f"{entry[key]}, the {key} of {entry['name']}, is not listed"
+        if entry.get("mode"):
+            members = [
+                other["name"] for other in entries if other.get("controller") == entry["name"]
+            ]
+            bond_problems = option_problems(BondMode(entry["mode"]), _bond_options(entry), members)
             for option, message, hint in bond_problems:
-                yield f"option {option} of {values['name']}: {message}, {hint}"
-        for route in values.get("routes") or ():
+                yield f"option {option} of {entry['name']}: {message}, {hint}"
+        for route in entry.get("routes") or ():
             version = ip_network(route["to"]).version
-            if ip_address(route["via"]).version != version or not values.get(f"ipv{version}"):
+            if ip_address(route["via"]).version != version or not entry.get(f"ipv{version}"):
                 yield f"the route to {route['to']} needs IPv{version} in via and on the device"
 
 
-def _ip(values: Mapping[str, Any], servers: Iterable[str], search: Iterable[str]) -> IpConfig:
-    sides: dict[str, Any] = {}
+def _parse_ip(
+    entry: Mapping[str, Any], dns_servers: Iterable[str], search_domains: Iterable[str]
+) -> IpConfig:
+    """Return the IP configuration of one entry of ``network_interfaces``."""
+    ip_fields: dict[str, Any] = {}
     for version in (4, 6):
-        side = values.get(f"ipv{version}") or {}
-        static = side.get("method") == "static"
-        gateway = side.get("gateway")
-        sides |= {
-            f"ipv{version}": ip_interface(side["address"]) if static else side.get("method"),
+        ip_config = entry.get(f"ipv{version}") or {}
+        is_static = ip_config.get("method") == "static"
+        gateway = ip_config.get("gateway")
+        ip_fields |= {
+            f"ipv{version}": ip_interface(ip_config["address"])
+            if is_static
+            else ip_config.get("method"),
             f"gateway{version}": ip_address(gateway) if gateway else None,
-            f"default{version}": bool(side.get("default")),
+            f"default{version}": bool(ip_config.get("default")),
         }
-    has_dns = values.get("dns")
+    has_dns = entry.get("dns")
     return IpConfig(
-        **sides,
-        dns=tuple(map(ip_address, servers)) if has_dns else (),
-        search=tuple(search) if has_dns else (),
-        routes=tuple(Route(to=one["to"], via=one["via"]) for one in values.get("routes") or ()),
+        **ip_fields,
+        dns=tuple(map(ip_address, dns_servers)) if has_dns else (),
+        search=tuple(search_domains) if has_dns else (),
+        routes=tuple(
+            Route(to=route["to"], via=route["via"]) for route in entry.get("routes") or ()
+        ),
     )

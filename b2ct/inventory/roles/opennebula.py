@@ -31,7 +31,7 @@ from b2ct.model.ports import (
 from b2ct.model.service import Ports, Secret
 from b2ct.model.vault_values import secret_keys, with_secrets
 
-#: The certificate of the front-end, and of what else a control node serves over TLS.
+#: The name of the certificate for the front-end and a control node's other TLS services.
 CERTIFICATE = "opennebula"
 
 
@@ -41,41 +41,41 @@ def control_nodes(site: Site) -> tuple[ResolvedNode, ...]:
     return tuple(site.resolved[name] for name in site.with_role(Role.CONTROL))
 
 
-def front_names(site: Site, node: ResolvedNode) -> list[str]:
+def frontend_names(site: Site, node: ResolvedNode) -> list[str]:
     """Return all names and addresses of a control node's web front-end."""
     addresses = [address for link in node.links for address in link.fixed]
-    moving = [
+    vips = [
         str(address)
         for network in site.networks.values()
         for address in network.service_addresses.values()
     ]
-    names = (*site.opennebula.names, node.fqdn, node.name, *addresses, *moving)
+    names = (*site.opennebula.names, node.fqdn, node.name, *addresses, *vips)
     return list(dict.fromkeys(names))
 
 
-def _repository(site: Site, node: ResolvedNode, role: str) -> dict[str, Any]:
+def _repository_variables(site: Site, node: ResolvedNode, role: str) -> dict[str, Any]:
     """Return the variables of a role for OpenNebula's package repository."""
-    cloud = site.opennebula
+    opennebula = site.opennebula
     source = opennebula_source(site, node.release)
     return {
-        f"{role}_version": cloud.version,
+        f"{role}_version": opennebula.version,
         f"{role}_repository": source.url,
-        f"{role}_gpg_key": cloud.gpg_key,
-        f"{role}_gpg_fingerprint": cloud.gpg_fingerprint,
+        f"{role}_gpg_key": opennebula.gpg_key,
+        f"{role}_gpg_fingerprint": opennebula.gpg_fingerprint,
     } | ({"opennebula_repository_login": source.login} if source.login else {})
 
 
 @cache_per_site
-def _peers(site: Site) -> list[str]:
+def _ssh_peers(site: Site) -> list[str]:
     """Return the nodes between which OpenNebula uses ssh."""
     return shared_list("opennebula_peers", list(site.with_role(Role.CONTROL, Role.HYPERVISOR)))
 
 
 @cache_per_site
-def _monitored(site: Site) -> tuple[str, ...]:
-    """Return the senders of monitoring data, which monitord believes without a key.
+def _monitoring_senders(site: Site) -> tuple[str, ...]:
+    """Return the addresses that may send monitoring data; monitord does not authenticate them.
 
-    If a hypervisor has its address from DHCP, these are the whole service networks.
+    If any hypervisor gets its address from DHCP, the whole service subnets are returned.
     """
     hypervisors = [site.resolved[name] for name in site.with_role(Role.HYPERVISOR)]
     links = [link for node in hypervisors for link in node.links if link.is_service]
@@ -86,39 +86,39 @@ def _monitored(site: Site) -> tuple[str, ...]:
 
 
 def ports(site: Site, node: ResolvedNode) -> tuple[Ports, ...]:
-    """Return the ports of a node.
+    """Return the ports that OpenNebula needs on a node.
 
-    Those of a control node are nginx's for everyone, and that for the reports of hypervisors; those
-    of a hypervisor are for live migration, and for the consoles of virtual machines.
+    A control node opens nginx's ports to everyone, and the monitoring port to the hypervisors. A
+    hypervisor opens the ports for live migration and for VM consoles.
     """
-    nodes = site.service_subnets
-    opened: list[Ports] = []
+    node_subnets = site.service_subnets
+    open_ports: list[Ports] = []
     if Role.CONTROL in node.roles:
-        opened.append(Ports("OpenNebula", (HTTP_PORT, HTTPS_PORT), ()))
-        if senders := _monitored(site):
-            opened += [
+        open_ports.append(Ports("OpenNebula", (HTTP_PORT, HTTPS_PORT), ()))
+        if senders := _monitoring_senders(site):
+            open_ports += [
                 Ports("monitoring of hypervisors", (ONE_MONITOR_PORT,), senders),
                 Ports("monitoring of hypervisors", (ONE_MONITOR_PORT,), senders, "udp"),
             ]
     if Role.HYPERVISOR in node.roles:
-        opened.append(Ports("live migration", (MIGRATION_PORTS,), nodes))
-        if front := tuple(control.address for control in control_nodes(site)):
-            opened.append(Ports("consoles", (CONSOLE_PORTS,), front))
-    return tuple(opened)
+        open_ports.append(Ports("live migration", (MIGRATION_PORTS,), node_subnets))
+        if frontend_addresses := tuple(control.address for control in control_nodes(site)):
+            open_ports.append(Ports("consoles", (CONSOLE_PORTS,), frontend_addresses))
+    return tuple(open_ports)
 
 
 def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
-    """Return the variables of a control node, and those of a hypervisor."""
-    variables = _frontend(site, node) if Role.CONTROL in node.roles else {}
+    """Return a node's variables for its roles as front-end, hypervisor, or both."""
+    variables = _frontend_variables(site, node) if Role.CONTROL in node.roles else {}
     if Role.HYPERVISOR in node.roles:
         variables |= {
-            **_repository(site, node, "opennebula_node"),
+            **_repository_variables(site, node, "opennebula_node"),
             "opennebula_node_frontends": [control.name for control in control_nodes(site)],
-            "opennebula_node_peers": _peers(site),
+            "opennebula_node_peers": _ssh_peers(site),
             "opennebula_node_networks": list(site.service_subnets),
         }
-        if (found := datastore_dirs(site, node.name)) != [DATASTORES]:
-            variables["opennebula_node_datastore_folders"] = found
+        if (datastore_folders := datastore_dirs(site, node.name)) != [DATASTORES]:
+            variables["opennebula_node_datastore_folders"] = datastore_folders
         if volume := linked_volume(site, node.name):
             variables["opennebula_node_datastore_volume"] = volume
         if site.san and site.san.driver is SanDriver.LVM and node.name in site.cluster_nodes:
@@ -131,23 +131,25 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
             variables["opennebula_node_image_cache"] = True
         if any(network.bridge == "virbr0" for network in site.opennebula.virtual_networks.values()):
             variables["opennebula_node_keep_default_network"] = True
-        on_demand = any(store.mounts_nfs for store in datastores(site).values())
-        if nfs_mounts(site)[node.name] or on_demand:
+        mounts_nfs_on_demand = any(store.mounts_nfs for store in datastores(site).values())
+        if nfs_mounts(site)[node.name] or mounts_nfs_on_demand:
             variables["opennebula_node_nfs"] = True
     return variables
 
 
-def _frontend(site: Site, node: ResolvedNode) -> dict[str, Any]:
+def _frontend_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
     """Return the variables of a control node. One front-end is active, the others are standby."""
-    cloud = site.opennebula
-    control = control_nodes(site)
-    settings = site.identity.oned_settings(cloud.settings) if site.identity else cloud.settings
+    opennebula = site.opennebula
+    controls = control_nodes(site)
+    settings = (
+        site.identity.oned_settings(opennebula.settings) if site.identity else opennebula.settings
+    )
     settings = starts.with_scheduler_settings(site, settings)
     settings = with_reserved_ids(site, settings)
     variables: dict[str, Any] = {
-        **_repository(site, node, "opennebula_frontend"),
-        "opennebula_frontend_active": node.name == control[0].name,
-        "opennebula_frontend_names": front_names(site, node),
+        **_repository_variables(site, node, "opennebula_frontend"),
+        "opennebula_frontend_active": node.name == controls[0].name,
+        "opennebula_frontend_names": frontend_names(site, node),
         "opennebula_frontend_url": front_end_url(site),
         "opennebula_frontend_certificate": f"{TLS_FOLDER}/{CERTIFICATE}",
         "opennebula_frontend_address": node.address,
@@ -155,20 +157,20 @@ def _frontend(site: Site, node: ResolvedNode) -> dict[str, Any]:
         "opennebula_frontend_settings": with_secrets(with_restrictions(site, settings)),
         "opennebula_frontend_scheduler_settings": starts.scheduler_limits(site),
         "opennebula_frontend_dummy_drivers": any(
-            host.drivers == "dummy" for host in cloud.hosts.values()
+            host.drivers == "dummy" for host in opennebula.hosts.values()
         ),
         "opennebula_frontend_node_networks": list(site.service_subnets),
-        "opennebula_frontend_peers": _peers(site),
+        "opennebula_frontend_peers": _ssh_peers(site),
     }
-    recovered = {
+    failure_handling = {
         "opennebula_frontend_fenced_hosts": host_failure.fenced_hosts(site),
         "opennebula_frontend_cluster_hosts": host_failure.cluster_hosts(site),
         "opennebula_frontend_lvm_hosts": host_failure.lvm_hosts(site),
     }
-    variables |= {name: hosts for name, hosts in recovered.items() if hosts}
-    if cloud.server_accounts:
-        variables["opennebula_frontend_server_accounts"] = dict(cloud.server_accounts)
-    if secret_keys(cloud.settings):
+    variables |= {name: hosts for name, hosts in failure_handling.items() if hosts}
+    if opennebula.server_accounts:
+        variables["opennebula_frontend_server_accounts"] = dict(opennebula.server_accounts)
+    if secret_keys(opennebula.settings):
         variables["opennebula_frontend_secret_settings"] = True
     if datastore_location(site) != DATASTORES:
         variables["opennebula_frontend_datastore_folder"] = datastore_location(site)
@@ -185,21 +187,21 @@ def _frontend(site: Site, node: ResolvedNode) -> dict[str, Any]:
         variables["opennebula_frontend_opportunistic_workers"] = starts.opportunistic_workers(site)
     if percent := starts.cache_percent(site):
         variables["opennebula_frontend_image_cache_percent"] = percent
-    found = front_end_pair(site)
-    if found is not None:
+    ha_pair = front_end_pair(site)
+    if ha_pair is not None:
         variables |= {
-            "opennebula_frontend_failover_address": str(found.address.ip),
-            "opennebula_frontend_failover_hosts": [one.name for one in found.nodes],
-            "opennebula_frontend_address": str(found.address.ip),
+            "opennebula_frontend_failover_address": str(ha_pair.address.ip),
+            "opennebula_frontend_failover_hosts": [member.name for member in ha_pair.nodes],
+            "opennebula_frontend_address": str(ha_pair.address.ip),
         }
-    if cloud.database is OpenNebulaDatabase.MARIADB:
-        servers = site.database_nodes
+    if opennebula.database is OpenNebulaDatabase.MARIADB:
+        database_nodes = site.database_nodes
         variables["opennebula_frontend_db_backend"] = "mysql"
         # The local server if there is one, else the first: Galera's members have the same data.
         variables["opennebula_frontend_db_server"] = (
             "localhost"
-            if node.name in servers or not servers
-            else site.resolved[servers[0]].address
+            if node.name in database_nodes or not database_nodes
+            else site.resolved[database_nodes[0]].address
         )
         variables["opennebula_frontend_db_password"] = Secret("vault_opennebula_db_password")
     return variables

@@ -1,4 +1,4 @@
-"""The roles ``drbd``, ``pair_heartbeat`` and ``pair_pacemaker``: the failover pair."""
+"""The roles ``drbd``, ``pair_heartbeat`` and ``pair_pacemaker``: the HA pair."""
 
 from __future__ import annotations
 
@@ -12,27 +12,27 @@ from b2ct.model.service import Ports
 
 
 def ports(site: Site, node: ResolvedNode) -> tuple[Ports, ...]:
-    """Return the ports of the replication and of Heartbeat, open for the other node."""
+    """Return the ports of DRBD and Heartbeat, open for the other node of the HA pair."""
     pair = pair_of(site, node)
     if pair is None:
         return ()
-    addresses = tuple(pair.link_address(pair.peer(node), network) for network in pair.links)
-    last = DRBD_PORT + len(pair.section.volumes) - 1
-    replication = f"{DRBD_PORT}-{last}" if last > DRBD_PORT else DRBD_PORT
-    opened = (Ports("DRBD", (replication,), addresses[:1]),)
+    peer_addresses = tuple(pair.link_address(pair.peer(node), network) for network in pair.links)
+    last_port = DRBD_PORT + len(pair.section.volumes) - 1
+    drbd_ports = f"{DRBD_PORT}-{last_port}" if last_port > DRBD_PORT else DRBD_PORT
+    open_ports = (Ports("DRBD", (drbd_ports,), peer_addresses[:1]),)
     if pair.engine is not HaEngine.HEARTBEAT:
-        return opened
-    return (*opened, Ports("Heartbeat", (HEARTBEAT_PORT,), addresses, "udp"))
+        return open_ports
+    return (*open_ports, Ports("Heartbeat", (HEARTBEAT_PORT,), peer_addresses, "udp"))
 
 
 def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
-    """Return the replicated volumes, and what the pair's engine moves between the nodes."""
+    """Return the DRBD resources, and the VIP, volumes and units that fail over."""
     pair = pair_of(site, node)
     if pair is None:
         return {}
     section = pair.section
-    engine: dict[str, Any] = {
-        "nodes": [{"name": uname_of(one), "host": one.name} for one in pair.nodes],
+    engine_variables: dict[str, Any] = {
+        "nodes": [{"name": uname_of(member), "host": member.name} for member in pair.nodes],
         "address": str(pair.address),
         "volumes": [
             {
@@ -46,7 +46,7 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
         "units": active_node_units(site),
     }
     if pair.engine is HaEngine.HEARTBEAT:
-        engine |= {
+        engine_variables |= {
             "links": [
                 {
                     "interface": pair.link(node, network).interface,
@@ -58,16 +58,16 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
             "deadtime": section.deadtime,
         }
     else:
-        engine["fence_delay"] = FENCE_DELAY_S
+        engine_variables["fence_delay"] = FENCE_DELAY_S
     tuning = section.model_dump(include=set(DRBD_TUNING), exclude_none=True)
     return {
         "drbd_nodes": [
             {
-                "name": uname_of(one),
-                "host": one.name,
-                "address": pair.link_address(one, pair.links[0]),
+                "name": uname_of(member),
+                "host": member.name,
+                "address": pair.link_address(member, pair.links[0]),
             }
-            for one in pair.nodes
+            for member in pair.nodes
         ],
         "drbd_resources": [
             {
@@ -85,5 +85,5 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
         "drbd_resync_rate": section.resync_rate,
         **({"drbd_tuning": tuning} if tuning else {}),
         "drbd_verify_day": section.verify_day,
-        **{f"pair_{pair.engine.value}_{name}": value for name, value in engine.items()},
+        **{f"pair_{pair.engine.value}_{name}": value for name, value in engine_variables.items()},
     }

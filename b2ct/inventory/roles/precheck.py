@@ -10,27 +10,27 @@ from urllib.parse import urlsplit
 from b2ct.derived.sources import package_access, proxy_for, repository_indexes
 from b2ct.derived.vpn import tunnel_subnets
 from b2ct.model import ResolvedNode, Role, Site, VolumePurpose
-from b2ct.model import ports as numbers
+from b2ct.model import ports as port_numbers
 from b2ct.model.nodes.requirements import requirements
 from b2ct.model.service import Secret
 
-_NGINX: Final = ("nginx", "httpd", "apache2")
-#: Ports of the services of each role, and the programs that they are for.
-_PORTS: Final[dict[Role, tuple[tuple[int, str, tuple[str, ...]], ...]]] = {
+_WEB_SERVERS: Final = ("nginx", "httpd", "apache2")
+#: Each role's service ports as (port, protocol, programs that may listen there).
+_PORTS_BY_ROLE: Final[dict[Role, tuple[tuple[int, str, tuple[str, ...]], ...]]] = {
     Role.CONTROL: (
-        (numbers.HTTP_PORT, "tcp", _NGINX),
-        (numbers.HTTPS_PORT, "tcp", _NGINX),
-        (numbers.ONED_PORT, "tcp", ("oned", "nginx")),
-        (numbers.ONEFLOW_PORT, "tcp", ("ruby", "opennebula-flow", "oneflow-server")),
-        (numbers.ONEGATE_PORT, "tcp", ("ruby", "opennebula-gate", "onegate-server")),
-        (numbers.FIREEDGE_PORT, "tcp", ("node", "MainThread")),
-        (numbers.ONE_MONITOR_PORT, "tcp", ("onemonitord", "monitord")),
-        (numbers.MARIADB_PORT, "tcp", ("mariadbd", "mysqld")),
+        (port_numbers.HTTP_PORT, "tcp", _WEB_SERVERS),
+        (port_numbers.HTTPS_PORT, "tcp", _WEB_SERVERS),
+        (port_numbers.ONED_PORT, "tcp", ("oned", "nginx")),
+        (port_numbers.ONEFLOW_PORT, "tcp", ("ruby", "opennebula-flow", "oneflow-server")),
+        (port_numbers.ONEGATE_PORT, "tcp", ("ruby", "opennebula-gate", "onegate-server")),
+        (port_numbers.FIREEDGE_PORT, "tcp", ("node", "MainThread")),
+        (port_numbers.ONE_MONITOR_PORT, "tcp", ("onemonitord", "monitord")),
+        (port_numbers.MARIADB_PORT, "tcp", ("mariadbd", "mysqld")),
     ),
     Role.HYPERVISOR: (),
     Role.CACHE: (
-        (numbers.SQUID_PORT, "tcp", ("squid",)),
-        (numbers.SQUID_SNMP_PORT, "udp", ("squid", "snmpd")),
+        (port_numbers.SQUID_PORT, "tcp", ("squid",)),
+        (port_numbers.SQUID_SNMP_PORT, "udp", ("squid", "snmpd")),
     ),
 }
 
@@ -38,22 +38,26 @@ _PORTS: Final[dict[Role, tuple[tuple[int, str, tuple[str, ...]], ...]]] = {
 def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
     """Return the conditions that a node must meet for its roles."""
     repositories = repository_indexes(site, node)
-    # A proxy looks the names up itself.
+    # With a proxy, the node resolves only the proxy's name; the proxy resolves the rest.
     hosts = [urlsplit(proxy_for(site, url) or url).hostname or "" for url in repositories]
     access = package_access(site, node.release)
-    names = [name for name in (*site.site.time_servers, *hosts) if name and not _is_address(name)]
+    names_to_resolve = [
+        name for name in (*site.site.time_servers, *hosts) if name and not _is_ip_address(name)
+    ]
     required = requirements(node.roles)
     variables: dict[str, Any] = {
         "precheck_family": node.release.family.value,
         "precheck_major": node.release.major,
         "precheck_ansible_before": node.release.ansible_before,
-        "precheck_names": list(dict.fromkeys(names)),
+        "precheck_names": list(dict.fromkeys(names_to_resolve)),
         "precheck_repositories": list(repositories),
         "precheck_logins": {
-            # A login that the vault lacks is reported with the other secrets.
-            url: replace(login, optional=True) if isinstance(login, Secret) else login
-            for url, login in repositories.items()
-            if login
+            # Optional here: missing credentials are reported with the other secrets.
+            url: replace(credentials, optional=True)
+            if isinstance(credentials, Secret)
+            else credentials
+            for url, credentials in repositories.items()
+            if credentials
         },
         "precheck_access": {
             key: access[key] for key in ("proxy", "direct", "trust") if access[key]
@@ -69,7 +73,7 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
         "precheck_ports": [
             {"port": port, "protocol": protocol, "programs": list(programs)}
             for role in node.roles
-            for port, protocol, programs in _PORTS[role]
+            for port, protocol, programs in _PORTS_BY_ROLE[role]
         ],
         "precheck_optional": Role.CONTROL not in node.roles,
         "precheck_virtualization": required.virtualization,
@@ -80,7 +84,7 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
     return variables
 
 
-def _is_address(name: str) -> bool:
+def _is_ip_address(name: str) -> bool:
     try:
         ip_address(name)
     except ValueError:

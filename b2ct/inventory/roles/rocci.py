@@ -6,23 +6,23 @@ from typing import Any
 
 from b2ct.derived.pair import front_end_pair
 from b2ct.derived.rocci import rocci_nodes
-from b2ct.inventory.roles.opennebula import CERTIFICATE, front_names
+from b2ct.inventory.roles.opennebula import CERTIFICATE, frontend_names
 from b2ct.model import ResolvedNode, Role, Site
 from b2ct.model.paths import TLS_FOLDER
 from b2ct.model.service import Ports
 from b2ct.node.serveradmin import FILTER
 
 
-def _names(site: Site, node: ResolvedNode) -> list[str]:
-    """Return the server's names. The first is in the URLs it returns, so it survives a failover."""
-    names = front_names(site, node)
+def _server_names(site: Site, node: ResolvedNode) -> list[str]:
+    """Return rOCCI-server's names; the first appears in its URLs, so must survive failover."""
+    names = frontend_names(site, node)
     pair = front_end_pair(site)
     if pair is None or site.opennebula.names:
         return names
     return list(dict.fromkeys([str(pair.address.ip), *names]))
 
 
-def clients(site: Site) -> tuple[str, ...]:
+def client_networks(site: Site) -> tuple[str, ...]:
     """Return the networks that may use rOCCI-server."""
     return (*site.service_subnets, *map(str, site.rocci.clients))
 
@@ -31,7 +31,7 @@ def ports(site: Site, node: ResolvedNode) -> tuple[Ports, ...]:
     """Return the port of rOCCI-server, open for its clients."""
     if node.name not in rocci_nodes(site):
         return ()
-    return (Ports("rOCCI", (site.rocci.port,), clients(site)),)
+    return (Ports("rOCCI", (site.rocci.port,), client_networks(site)),)
 
 
 def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
@@ -42,10 +42,10 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
         return {"rocci_enabled": False}
     return {
         "rocci_enabled": True,
-        "rocci_names": _names(site, node),
+        "rocci_names": _server_names(site, node),
         "rocci_port": site.rocci.port,
         "rocci_endpoint": FILTER,
-        "rocci_clients": list(clients(site)),
+        "rocci_clients": list(client_networks(site)),
         "rocci_certificate": f"{TLS_FOLDER}/{CERTIFICATE}",
         "rocci_keystone": site.rocci.keystone or "",
     }

@@ -1,4 +1,4 @@
-"""The role ``san``: disks that all hypervisors reach."""
+"""The role ``san``: the LUNs that all hypervisors share."""
 
 from __future__ import annotations
 
@@ -10,19 +10,19 @@ from b2ct.model import ResolvedNode, SanDriver, Site
 from b2ct.model.clusters.cluster import QDEVICE_SYNC_S
 from b2ct.model.service import Secret
 
-#: Seconds that dlm_stonith gives a fence device. They replace stonith-timeout if dlm asks first.
+#: Seconds that dlm_stonith gives a fence device; replaces stonith-timeout if dlm asks first.
 _DLM_FENCE_S: Final = 300
-#: Seconds for which a device's hanging monitor can delay fencing; see the filter pacemaker_fencing.
+#: Seconds by which a device's hanging monitor can delay fencing; see the filter pacemaker_fencing.
 _FENCE_MONITOR_S: Final = 120
 
 
 def group_members(site: Site) -> tuple[str, ...]:
-    """Return the nodes that share the disks."""
+    """Return the nodes that share the SAN's LUNs."""
     return site.cluster_nodes if site.san else ()
 
 
 def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
-    """Return the disks, how a member reaches them, and what lies on them."""
+    """Return the LUNs, how a cluster member connects to them, and their LVM or GFS2 setup."""
     san = site.san
     if san is None or node.name not in site.cluster_nodes:
         return {}
@@ -45,14 +45,14 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
             variables["chap_user"] = san.iscsi.chap_user
             variables["chap_password"] = Secret("vault_san_chap_password")
     if san.driver is SanDriver.GFS2 and site.cluster is not None:
-        files = san.filesystem
+        filesystem = san.filesystem
         variables |= {
             "cluster": site.cluster.name,
-            "filesystem": files.name,
-            "size": 0 if files.size == "rest" else files.size,
+            "filesystem": filesystem.name,
+            "size": 0 if filesystem.size == "rest" else filesystem.size,
             "journals": site.journals,
-            "journal_size": files.journal_size,
-            "mount": files.mount,
+            "journal_size": filesystem.journal_size,
+            "mount": filesystem.mount,
         }
         if site.sbd and (site.cluster_arbitrator or len(site.buildings) > 1):
             variables["recovery_time"] = _recovery_time(site, site.cluster.token)
@@ -61,10 +61,10 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
 
 @cache_per_site
 def _recovery_time(site: Site, token_ms: int) -> int:
-    """Return the most seconds to notice the loss of half of the members, and fence them in turn."""
-    devices = max(len(site.resolved[name].fence) for name in site.cluster_nodes)
-    per_device = _FENCE_MONITOR_S + max(site.sbd_times.fence, _DLM_FENCE_S)
-    fencing = len(site.cluster_nodes) // 2 * devices * per_device
+    """Return the worst-case seconds to detect the loss of half the members and fence each."""
+    max_devices = max(len(site.resolved[name].fence) for name in site.cluster_nodes)
+    per_device_s = _FENCE_MONITOR_S + max(site.sbd_times.fence, _DLM_FENCE_S)
+    fencing_s = len(site.cluster_nodes) // 2 * max_devices * per_device_s
     # Corosync needs 2.2 times the token timeout to declare a member lost.
     detection_s = token_ms * 22 // 10000
-    return detection_s + QDEVICE_SYNC_S + fencing
+    return detection_s + QDEVICE_SYNC_S + fencing_s

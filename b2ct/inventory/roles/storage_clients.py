@@ -11,17 +11,17 @@ from b2ct.model.service import Secret
 
 
 def nfs_members(site: Site) -> tuple[str, ...]:
-    """Return the nodes that mount a folder."""
+    """Return the nodes that mount an NFS export."""
     return tuple(name for name, mounts in nfs_mounts(site).items() if mounts)
 
 
 def ceph_members(site: Site) -> tuple[str, ...]:
-    """Return the nodes that use Ceph. The front-end leaves all of that to the hypervisors."""
+    """Return the nodes that use Ceph: the hypervisors. The front-end never accesses it."""
     return site.with_role(Role.HYPERVISOR) if site.ceph else ()
 
 
 def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
-    """Return what a node mounts, and how a hypervisor logs in to Ceph."""
+    """Return a node's NFS mounts, and a hypervisor's Ceph settings and credentials."""
     variables: dict[str, Any] = {}
     if mounts := nfs_mounts(site)[node.name]:
         variables["nfs_client_mounts"] = [
@@ -34,7 +34,7 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
             for name, path in mounts.items()
         ]
     if site.ceph and Role.HYPERVISOR in node.roles:
-        pools = (str(one["POOL_NAME"]) for one in ceph_datastores(site).values())
+        pools = (str(attributes["POOL_NAME"]) for attributes in ceph_datastores(site).values())
         variables |= {
             "ceph_client_monitors": list(site.ceph.monitors),
             "ceph_client_fsid": site.ceph.fsid,

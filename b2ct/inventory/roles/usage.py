@@ -14,7 +14,7 @@ def group_members(site: Site) -> tuple[str, ...]:
 
 
 def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
-    """Return the section's keys, and the proxy on the way to APEL."""
+    """Return the ``usage`` settings for a control node, and the proxy for reaching APEL."""
     if site.usage is None or Role.CONTROL not in node.roles:
         return {}
     apel = site.usage.apel

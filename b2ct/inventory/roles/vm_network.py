@@ -1,4 +1,4 @@
-"""The role ``vm_network``: the network with ``nat``, between all control nodes and hypervisors."""
+"""The role ``vm_network``: the VMs' NAT network, across all control nodes and hypervisors."""
 
 from __future__ import annotations
 
@@ -26,67 +26,76 @@ from b2ct.node.network_drivers import NAT_BRIDGE
 
 @cache_per_site
 def members(site: Site) -> tuple[str, ...]:
-    """Return the nodes that the network connects."""
+    """Return the nodes that the NAT network connects."""
     return site.with_role(Role.CONTROL, Role.HYPERVISOR) if nat_network(site) is not None else ()
 
 
 @cache_per_site
-def _addresses(site: Site) -> list[str]:
+def _member_addresses(site: Site) -> list[str]:
     return [site.resolved[name].address for name in members(site)]
 
 
-def _peers(site: Site, node: ResolvedNode) -> list[str]:
-    return shared_list("vm_network_peers", _addresses(site), without=[node.address])
+def _peer_addresses(site: Site, node: ResolvedNode) -> list[str]:
+    return shared_list("vm_network_peers", _member_addresses(site), without=[node.address])
 
 
 def ports(site: Site, node: ResolvedNode) -> tuple[Ports, ...]:
-    """Return the ports for the packets of virtual machines, open for the other nodes."""
-    opened = _overlay_ports(site, node)
-    if node.name not in members(site) or not (peers := _peers(site, node)):
-        return opened
-    return (Ports("network of virtual machines", (VXLAN_PORT,), peers, "udp"), *opened)
+    """Return the VXLAN ports that carry VM traffic, open for the other nodes."""
+    vxlan_ports = _vxlan_ports(site, node)
+    if node.name not in members(site) or not (peers := _peer_addresses(site, node)):
+        return vxlan_ports
+    return (Ports("network of virtual machines", (VXLAN_PORT,), peers, "udp"), *vxlan_ports)
 
 
-def _overlay_ports(site: Site, node: ResolvedNode) -> tuple[Ports, ...]:
-    """Return what the virtual networks with OpenNebula's driver vxlan need on a hypervisor."""
-    opened = []
-    for port, senders, counts, every in _overlays(site):
+def _vxlan_ports(site: Site, node: ResolvedNode) -> tuple[Ports, ...]:
+    """Return the ports that a hypervisor opens for virtual networks of the vxlan driver."""
+    open_ports = []
+    for port, senders, node_counts, all_senders in _vxlan_networks(site):
         if node.name in senders and len(senders) > 1:
-            own = senders[node.name]
-            peers = shared_list("vxlan_senders", every, without=[own] if counts[own] == 1 else [])
-            if (ports := Ports("VXLAN of OpenNebula", (port,), peers, "udp")) not in opened:
-                opened.append(ports)
-    if opened:
-        # A switch stops sending a group's packets to a host that does not answer its queries,
-        # whose sender may be 0.0.0.0.
-        opened.append(Ports("multicast groups of VXLAN", (), (), "igmp"))
-    return tuple(opened)
+            own_sender = senders[node.name]
+            peers = shared_list(
+                "vxlan_senders",
+                all_senders,
+                without=[own_sender] if node_counts[own_sender] == 1 else [],
+            )
+            if (ports := Ports("VXLAN of OpenNebula", (port,), peers, "udp")) not in open_ports:
+                open_ports.append(ports)
+    if open_ports:
+        # A switch stops forwarding a multicast group to a host that does not answer its IGMP
+        # queries, whose source may be 0.0.0.0.
+        open_ports.append(Ports("multicast groups of VXLAN", (), (), "igmp"))
+    return tuple(open_ports)
 
 
 @cache_per_site
-def _overlays(site: Site) -> list[tuple[int, dict[str, str], Counter[str], list[str]]]:
-    """Return of each such network: port, sender by node, nodes by sender, and all senders."""
-    found = []
+def _vxlan_networks(site: Site) -> list[tuple[int, dict[str, str], Counter[str], list[str]]]:
+    """Return the UDP port and the senders of each virtual network of the vxlan driver.
+
+    Each tuple holds: the port, the source address of each node, the number of nodes per source
+    address, and all source addresses.
+    """
+    networks = []
     for name, section in site.opennebula.virtual_networks.items():
         if section.vn_mad == VXLAN:
-            one = resolve_wiring(site, name, section)
+            network_wiring = resolve_wiring(site, name, section)
             senders = {
-                node: _sender(link) for node, link in vxlan_underlay_links(site, one.phydev).items()
+                node: _source_address(link)
+                for node, link in vxlan_underlay_links(site, network_wiring.phydev).items()
             }
             counts = Counter(senders.values())
-            found.append((one.udp_port, senders, counts, list(counts)))
-    return found
+            networks.append((network_wiring.udp_port, senders, counts, list(counts)))
+    return networks
 
 
-def _sender(link: Link) -> str:
-    """Return a link's IPv4 address, or where DHCP gives it, the subnet."""
+def _source_address(link: Link) -> str:
+    """Return a link's static IPv4 address, or its subnet if it uses DHCP."""
     if isinstance(link.ipv4, IPv4Interface):
         return str(link.ipv4.ip)
     return str(link.network.ipv4.subnet) if link.network.ipv4 else "0.0.0.0/0"
 
 
 def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
-    """Return a node's connection to the network, and what the gateway needs.
+    """Return a node's connection to the NAT network, and the gateway's settings.
 
     The gateway is on the active front-end.
     """
@@ -96,7 +105,7 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
     variables: dict[str, Any] = {
         "vm_network_bridge": NAT_BRIDGE,
         "vm_network_address": node.address,
-        "vm_network_peers": _peers(site, node),
+        "vm_network_peers": _peer_addresses(site, node),
     }
     network = site.networks[name].ipv4
     if network is None or node.name not in nat_gateways(site):
@@ -111,62 +120,87 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
         "vm_network_gateway": f"{network.gateway}/{network.subnet.prefixlen}",
         "vm_network_start_gateway": pair is None,
         "vm_network_uplinks": [link.interface for link in node.links if link.ipv4 is not None],
-        "vm_network_closed_subnets": [str(one) for one in blocked_subnets(site)],
+        "vm_network_closed_subnets": [str(subnet) for subnet in blocked_subnets(site)],
     }
 
 
-def open_ports(site: Site, opened: Iterable[tuple[ResolvedNode, Ports]]) -> list[dict[str, Any]]:
-    """Return the list of what virtual machines behind NAT reach, although it is closed.
+def nat_exceptions(
+    site: Site, node_ports: Iterable[tuple[ResolvedNode, Ports]]
+) -> list[dict[str, Any]]:
+    """Return the destinations in closed subnets that VMs behind NAT may still reach.
 
-    :param opened: every node with each of its open ports.
+    :param node_ports: a (node, ports) pair for each set of open ports in the site.
     """
     name = nat_network(site)
     network = site.networks[name] if name is not None else None
     if network is None or network.ipv4 is None:
         return []
     subnet = str(network.ipv4.subnet)
-    found = [
-        (one.name, node.address, one.protocol, one.ports)
-        for node, one in opened
-        if one.ports and admits(one.sources, subnet)
+    destinations = [
+        (port_set.name, node.address, port_set.protocol, port_set.ports)
+        for node, port_set in node_ports
+        if port_set.ports and sources_cover(port_set.sources, subnet)
     ]
-    found += [
-        (f"LVS {one.name}", str(one.address), "tcp", (one.port,))
-        for one in balanced_services(site)
-        if admits(lvs.clients(site, one), subnet)
+    destinations += [
+        (f"LVS {service.name}", str(service.address), "tcp", (service.port,))
+        for service in balanced_services(site)
+        if sources_cover(lvs.client_networks(site, service), subnet)
     ]
-    own = (one.section.text("DNS") or "" for one in wirings(site).values() if one.below == name)
-    for server in (*map(str, site.site.dns.servers), *" ".join(own).split()):
-        found += [("name server", server, "udp", (53,)), ("name server", server, "tcp", (53,))]
-    found += [("time server", server, "udp", (123,)) for server in site.site.time_servers]
-    found += [(one.title, one.host, "tcp", (one.port,)) for one in _web_servers(site)]
-    rows = [_row(*one) for one in dict.fromkeys(found) if parse_ipv4(one[1])]
-    return rows + [
-        _row(
+    dns_settings = (
+        network_wiring.section.text("DNS") or ""
+        for network_wiring in wirings(site).values()
+        if network_wiring.below == name
+    )
+    for server in (*map(str, site.site.dns.servers), *" ".join(dns_settings).split()):
+        destinations += [
+            ("name server", server, "udp", (53,)),
+            ("name server", server, "tcp", (53,)),
+        ]
+    destinations += [("time server", server, "udp", (123,)) for server in site.site.time_servers]
+    destinations += [
+        (web_server.title, web_server.host, "tcp", (web_server.port,))
+        for web_server in _web_servers(site)
+    ]
+    entries = [
+        _exception_entry(*destination)
+        for destination in dict.fromkeys(destinations)
+        if parse_ipv4(destination[1])
+    ]
+    return entries + [
+        _exception_entry(
             "allow",
-            str(one.to).removesuffix("/32"),
-            one.protocol if one.ports else "all",
-            one.ports or (),
+            str(rule.to).removesuffix("/32"),
+            rule.protocol if rule.ports else "all",
+            rule.ports or (),
         )
-        for one in network.allow
+        for rule in network.allow
     ]
 
 
-def admits(sources: Sequence[str], subnet: str) -> bool:
-    """Whether the sources of a firewall's rule include all of an IPv4 subnet."""
-    subnets = [one for one in sources if "/" in one]  # the others can be all nodes' addresses
-    known = (IPv4Network(one, strict=False) for one in subnets if parse_ipv4(one.partition("/")[0]))
-    return not sources or any(IPv4Network(subnet).subnet_of(one) for one in known)
+def sources_cover(sources: Sequence[str], subnet: str) -> bool:
+    """Return whether a firewall rule's sources include a whole IPv4 subnet."""
+    # skip single addresses: there may be one per node
+    subnets = [source for source in sources if "/" in source]
+    ipv4_networks = (
+        IPv4Network(source, strict=False)
+        for source in subnets
+        if parse_ipv4(source.partition("/")[0])
+    )
+    return not sources or any(IPv4Network(subnet).subnet_of(network) for network in ipv4_networks)
 
 
-def _row(name: str, address: str, protocol: str, ports: Iterable[str | int]) -> dict[str, Any]:
+def _exception_entry(
+    name: str, address: str, protocol: str, ports: Iterable[str | int]
+) -> dict[str, Any]:
     return {"name": name, "address": address, "protocol": protocol, "ports": list(map(str, ports))}
 
 
 def _web_servers(site: Site) -> Iterator[Endpoint]:
-    """Iterate over the servers of site.yml that guests use, too."""
-    mirrors = [url for one in site.install.mirrors.values() for url in (one.url, one.security)]
-    mirrors += [one.url for one in site.install.repositories]
+    """Yield the mirrors, CVMFS servers and OneGate in site.yml, which guests also use."""
+    mirrors = [
+        url for mirror in site.install.mirrors.values() for url in (mirror.url, mirror.security)
+    ]
+    mirrors += [repository.url for repository in site.install.repositories]
     mirrors += [site.opennebula.repository, site.cvmfs.package_repository]
     yield from (parse_endpoint("mirror", url) for url in mirrors if url)
     for domain in site.cvmfs.domains.values():

@@ -1,11 +1,11 @@
-"""The role ``workers_vpn``: the tunnel of the workers in other clouds, on the controller."""
+"""The role ``workers_vpn``: the VPN for remote workers, on the Slurm controller."""
 
 from __future__ import annotations
 
 from typing import Any
 
 from b2ct.derived.vpn import workers_vpn_node
-from b2ct.inventory.roles.cache import caches
+from b2ct.inventory.roles.cache import cache_addresses
 from b2ct.model import ResolvedNode, Site
 from b2ct.model.ports import (
     FIRST_CACHE_RELAY_PORT,
@@ -20,37 +20,46 @@ from b2ct.model.service import Ports
 
 
 def group_members(site: Site) -> tuple[str, ...]:
-    """Return the controller, if it starts workers in other clouds."""
+    """Return the Slurm controller, if it starts workers in remote clouds."""
     node = workers_vpn_node(site)
     return (node,) if node else ()
 
 
-def relays(site: Site) -> list[dict[str, Any]]:
-    """Return the caches, and the port of the controller that leads to each."""
+def cache_relays(site: Site) -> list[dict[str, Any]]:
+    """Return each IPv4 cache, with the controller's port that is relayed to it."""
     return [
-        {"address": address, "port": SQUID_PORT, "relay": FIRST_CACHE_RELAY_PORT + number}
-        for number, address in enumerate(one for one in caches(site).values() if ":" not in one)
+        {"address": address, "port": SQUID_PORT, "relay": FIRST_CACHE_RELAY_PORT + index}
+        for index, address in enumerate(
+            cache_address
+            for cache_address in cache_addresses(site).values()
+            if ":" not in cache_address
+        )
     ]
 
 
-def _for_workers(site: Site) -> tuple[str | int, ...]:
-    own = (SIGN_OF_LIFE_PORT, TUNNEL_ECHO_PORT, *(one["relay"] for one in relays(site)))
-    return (SLURMCTLD_PORT, SRUN_PORTS, NFS_PORT, *own)
+def _ports_for_workers(site: Site) -> tuple[str | int, ...]:
+    """Return the controller's ports that remote workers reach through the VPN."""
+    tunnel_ports = (
+        SIGN_OF_LIFE_PORT,
+        TUNNEL_ECHO_PORT,
+        *(relay["relay"] for relay in cache_relays(site)),
+    )
+    return (SLURMCTLD_PORT, SRUN_PORTS, NFS_PORT, *tunnel_ports)
 
 
 def ports(site: Site, node: ResolvedNode) -> tuple[Ports, ...]:
-    """Return the port of WireGuard, and those that are reached through it."""
+    """Return the WireGuard port, and the ports that remote workers reach through the VPN."""
     if site.vpn is None or node.name != workers_vpn_node(site):
         return ()
     tunnel = site.vpn.workers
     return (
         Ports("tunnel of workers", (tunnel.port,), (), "udp"),
-        Ports("workers in clouds", _for_workers(site), (str(tunnel.subnet),)),
+        Ports("workers in clouds", _ports_for_workers(site), (str(tunnel.subnet),)),
     )
 
 
 def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
-    """Return the controller's end of the tunnel."""
+    """Return the settings of the Slurm controller's end of the workers' VPN."""
     if site.vpn is None or node.name != workers_vpn_node(site):
         return {}
     subnet = site.vpn.workers.subnet
@@ -58,6 +67,6 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
         "workers_vpn_mtu": site.vpn.mtu,
         "workers_vpn_address": f"{subnet.network_address + 1}/{subnet.prefixlen}",
         "workers_vpn_port": site.vpn.workers.port,
-        "workers_vpn_reach": list(map(str, _for_workers(site))),
-        "workers_vpn_caches": relays(site),
+        "workers_vpn_reach": list(map(str, _ports_for_workers(site))),
+        "workers_vpn_caches": cache_relays(site),
     }

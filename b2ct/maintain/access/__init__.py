@@ -1,1 +1,1 @@
-"""Who may get in: replace keys and passwords, and ban users."""
+"""Access control: rotate keys and passwords, and ban users."""

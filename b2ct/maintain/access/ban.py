@@ -1,7 +1,7 @@
-"""Shut users out of OpenNebula, and let them in again.
+"""Ban users from OpenNebula, and lift bans.
 
-Disabling a user ends logins and login tokens. But oned does not look at that when a service acts
-for the user (UserPool::authenticate_server), as the web interfaces and OneGate do.
+Disabling a user ends logins and login tokens. But oned ignores that state when a service acts for
+the user (UserPool::authenticate_server), as the web interfaces and OneGate do.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from b2ct.maintain.access.rotate_serveradmin import serveradmin_password
 from b2ct.maintain.site import RunningSite, until_none
 from b2ct.maintain.work import Step, Work
 from b2ct.model.opennebula.cloud import OWN_USERS
-from b2ct.node import vms as vm
+from b2ct.node import vms as vm_model
 from b2ct.node.bans import Keeper
 from b2ct.node.pools import RECORD_TYPE, read_pools
 from b2ct.node.user_text import number_of, printable
@@ -28,11 +28,13 @@ from b2ct.opennebula.vms.state import Machine, State, read_machines
 from b2ct.text.console import human_count, say
 from b2ct.text.suggest import did_you_mean
 
-#: ``STATE`` of a machine that becomes pending (include/VirtualMachine.h).
-_INIT = 0
-_CLONING = 10
-_OFF = "poweroff-hard"
-_GRID_BANS = "to refuse grid jobs, add the token's subject to grid.banned in site.yml, and deploy"
+#: The ``STATE`` values of a VM that is about to become pending (include/VirtualMachine.h).
+_STATE_INIT = 0
+_STATE_CLONING = 10
+_POWEROFF_ACTION = "poweroff-hard"
+_GRID_BAN_HINT = (
+    "to refuse grid jobs, add the token's subject to grid.banned in site.yml, and deploy"
+)
 
 
 def ban(
@@ -44,57 +46,62 @@ def ban(
     stop_within_s: float | None = None,
     dry_run: bool = False,
 ) -> Work:
-    """Plan a ban. The users' machines are stopped only with a time for that.
+    """Plan a ban of the named users. Their VMs are stopped only if ``stop_within_s`` is set.
 
-    Except for a dry run, the machines are read after the ban, so that they cannot hold it up.
+    Except in a dry run, the VMs are read after the ban, so that they cannot delay it.
     """
     if not reason.isprintable() or "]]>" in reason:
         raise B2ctError("the reason has a control character or ]]>", "write it as one plain line")
     with running.oned() as oned:
         users = read_accounts(oned)
         for name in names:
-            _refuse(running, name, users, in_advance=in_advance)
-        known = [users[name] for name in names if name in users]
+            _require_bannable(running, name, users, in_advance=in_advance)
+        accounts = [users[name] for name in names if name in users]
     work = serveradmin_password(running)
     work.goes_on = True
-    shut_out = partial(_shut_out, running, names, reason)
-    details: list[str] = []
+    apply_ban = partial(_apply_ban, running, names, reason)
+    vm_lines: list[str] = []
 
-    def begin() -> None:
-        # The last step tries again, and decides.
-        for problem in shut_out(is_last=False):
+    def ban_first() -> None:
+        """Apply the ban at once, and only print its problems."""
+        # The last step applies the ban again, and decides whether it has failed.
+        for problem in apply_ban(is_last=False):
             say(f"  {problem}")
 
-    def look_at_machines() -> None:
+    def describe_vms() -> None:
+        """List the users' VMs for the stop step, and note how many keep running."""
         try:
             with running.oned() as oned:
-                machines = _machines(oned, known)
+                vms = _vms_of_users(oned, accounts)
         except B2ctError as error:
             work.notes.append(f"their VMs cannot be read: {error.message}")
             return
-        details.extend(
-            f"{one}: a worker, which is removed" if one.is_worker else f"{one}" for one in machines
+        vm_lines.extend(
+            f"{vm}: a worker, which is removed" if vm.is_worker else f"{vm}" for vm in vms
         )
-        count = sum(one.state is State.RUNNING or one.too_large for one in machines)
-        if count and stop_within_s is None:
-            work.notes.append(f"{human_count(count, 'VM')} still running; see --stop-machines")
+        running_count = sum(vm.state is State.RUNNING or vm.too_large for vm in vms)
+        if running_count and stop_within_s is None:
+            work.notes.append(
+                f"{human_count(running_count, 'VM')} still running; see --stop-machines"
+            )
 
-    def end() -> list[str]:
-        problems = shut_out(is_last=True)
-        look_at_machines()
+    def confirm_ban() -> list[str]:
+        """Apply the ban a final time, and return the problems that remain."""
+        problems = apply_ban(is_last=True)
+        describe_vms()
         return problems
 
-    work.steps.insert(0, Step(f"Disable {', '.join(names)}, and end their tokens", begin))
-    work.steps.append(Step("Make sure that no open session has undone the ban", end))
+    work.steps.insert(0, Step(f"Disable {', '.join(names)}, and end their tokens", ban_first))
+    work.steps.append(Step("Make sure that no open session has undone the ban", confirm_ban))
     if stop_within_s is not None:
-        stop = partial(_stop_machines, running, known, stop_within_s)
-        work.steps.append(Step("Switch their VMs off", stop, details))
+        stop_vms = partial(_stop_vms, running, accounts, stop_within_s)
+        work.steps.append(Step("Switch their VMs off", stop_vms, vm_lines))
     if dry_run:
-        look_at_machines()
+        describe_vms()
     work.notes += [
         f"{printable(user.name)} is in the group oneadmin, and may know the secrets of other"
         " accounts; see docs/guides/manage-secrets-and-certificates.md"
-        for user in known
+        for user in accounts
         if user.is_admin
     ]
     work.notes += [
@@ -109,57 +116,65 @@ def ban(
             " signature: b2ct image revoke"
         )
     if running.site.grid:
-        work.notes.append(_GRID_BANS)
+        work.notes.append(_GRID_BAN_HINT)
     return work
 
 
 def unban(running: RunningSite, names: Collection[str]) -> Work:
-    """Plan the end of a ban. It gives no access that site.yml withholds."""
-    front = running.frontend()
+    """Plan to lift bans, except for users whom site.yml disables or no longer lists."""
+    frontend = running.frontend()
     with running.oned() as oned:
         users = read_accounts(oned)
-        every = read_pools(oned.info, OWN_USERS[0], RECORD_TYPE)
-    former = compare(every, running.targets[front.name].variables).lost("user")
+        pools = read_pools(oned.info, OWN_USERS[0], RECORD_TYPE)
+    removed_user_keys = compare(pools, running.targets[frontend.name].variables).lost("user")
     work = Work(remedy="change opennebula.users in site.yml, deploy, and run the command again")
     for name in names:
         if name not in users:
-            raise _unknown(running, name, users)
-        named = running.site.opennebula.users.get(name)
+            raise _unknown_user_error(running, name, users)
+        configured = running.site.opennebula.users.get(name)
         if not users[name].ban:
             work.notes.append(f"{name} is not banned")
-        elif (users[name].number,) in former:
+        elif (users[name].number,) in removed_user_keys:
             work.obstacles.append(f"site.yml no longer has {name}")
-        elif named and named.enabled is False:
+        elif configured and configured.enabled is False:
             work.obstacles.append(f"site.yml disables {name}")
         else:
-            work.steps.append(Step(f"Let {name} in again", partial(_let_in, running, name)))
+            work.steps.append(Step(f"Let {name} in again", partial(_lift_ban, running, name)))
     if work.steps:
         work.notes.append("stopped VMs stay off until their owners start them")
     return work
 
 
-def _unknown(running: RunningSite, name: str, users: Collection[str], more: str = "") -> B2ctError:
+def _unknown_user_error(
+    running: RunningSite, name: str, users: Collection[str], extra_hint: str = ""
+) -> B2ctError:
     hint = (
         did_you_mean(name, map(printable, users))
         or f"see: b2ct user list {running.loaded.path.parent}"
     )
-    return B2ctError(f"OpenNebula has no user {name!r}", hint + more)
+    return B2ctError(f"OpenNebula has no user {name!r}", hint + extra_hint)
 
 
-def _refuse(running: RunningSite, name: str, users: Collection[str], *, in_advance: bool) -> None:
+def _require_bannable(
+    running: RunningSite, name: str, users: Collection[str], *, in_advance: bool
+) -> None:
+    """Raise an error for OpenNebula's own users, and for a name without an account.
+
+    With LDAP and ``in_advance``, a valid login name may be banned before its first login.
+    """
     if name in OWN_USERS:
         raise B2ctError(
             f"OpenNebula needs {name} itself", "see docs/guides/manage-secrets-and-certificates.md"
         )
     if name in users:
         return
-    for_grid = f" ({_GRID_BANS})" if running.site.grid else ""
+    grid_hint = f" ({_GRID_BAN_HINT})" if running.site.grid else ""
     if not (running.site.identity and running.site.identity.ldap):
-        raise _unknown(running, name, users, for_grid)
+        raise _unknown_user_error(running, name, users, grid_hint)
     if not in_advance:
-        for_ldap = " (before a person's first login, add --in-advance)"
-        raise _unknown(running, name, users, for_ldap + for_grid)
-    # The driver would give the person an account with another spelling.
+        ldap_hint = " (before a person's first login, add --in-advance)"
+        raise _unknown_user_error(running, name, users, ldap_hint + grid_hint)
+    # For any other name, the LDAP driver would create an account with another spelling.
     if not re.fullmatch(r"[a-z0-9_.@+-]+", name):
         raise B2ctError(
             f"the directory's driver makes no account named {name!r}",
@@ -167,100 +182,109 @@ def _refuse(running: RunningSite, name: str, users: Collection[str], *, in_advan
         )
 
 
-def _shut_out(
+def _apply_ban(
     running: RunningSite, names: Collection[str], reason: str, *, is_last: bool
 ) -> list[str]:
-    """Do all parts of the ban for each user, whichever fail; return what is wrong afterwards."""
-    note = f"{datetime.now(UTC):%Y-%m-%d %H:%M} UTC {reason}".strip()
+    """Apply every part of the ban to each user, even if some fail; return the problems."""
+    new_note = f"{datetime.now(UTC):%Y-%m-%d %H:%M} UTC {reason}".strip()
     problems: list[str] = []
     with running.oned() as oned:
         users = read_accounts(oned)
         for name in names:
             if name in users and users[name].state == "enabled":
-                _failure(oned.call, "one.user.enable", users[name].number, False)
+                _try_call(oned.call, "one.user.enable", users[name].number, False)
         for name in names:
             try:
-                number = users[name].number if name in users else _new_account(oned, name)
-                user = read_account(oned, number)
+                user_id = users[name].number if name in users else _create_ldap_account(oned, name)
+                user = read_account(oned, user_id)
                 is_banned = bool(user.documents) or users.get(name, user).state == "banned"
-                own = user.ban if is_banned and user.is_by_hand and not reason else note
-                wrong = Keeper(oned, B2ctError, say).close(user.element, own, is_last=is_last)
+                ban_note = user.ban if is_banned and user.is_by_hand and not reason else new_note
+                user_problems = Keeper(oned, B2ctError, say).close(
+                    user.element, ban_note, is_last=is_last
+                )
             except B2ctError as error:
-                wrong = [error.message]
-            problems += [f"{printable(name)}: {one}" for one in wrong if one]
+                user_problems = [error.message]
+            problems += [f"{printable(name)}: {problem}" for problem in user_problems if problem]
     return problems
 
 
-def _new_account(oned: Oned, name: str) -> int:
-    # oned 6.10 demands a password; the driver never looks at it.
+def _create_ldap_account(oned: Oned, name: str) -> int:
+    """Create an account for an LDAP user who has never logged in; return its ID."""
+    # oned 6.10 requires a password, which the LDAP driver never uses.
     return int(oned.call("one.user.allocate", name, secrets.token_hex(16), "ldap", []))
 
 
-def _failure(do: Callable[..., object], *arguments: object) -> str:
-    """Do something, and return why it has failed, if it has."""
+def _try_call(function: Callable[..., object], *arguments: object) -> str:
+    """Call a function; return its ``B2ctError`` message, or "" if it succeeded."""
     try:
-        do(*arguments)
+        function(*arguments)
     except B2ctError as error:
         return error.message
     return ""
 
 
-def _let_in(running: RunningSite, name: str) -> None:
+def _lift_ban(running: RunningSite, name: str) -> None:
     with running.oned() as oned:
         Keeper(oned, B2ctError, say).lift(read_accounts(oned)[name].element)
 
 
-def _machines(oned: Oned, users: Sequence[Account]) -> list[Machine]:
-    numbers = set[int]()
+def _vms_of_users(oned: Oned, users: Sequence[Account]) -> list[Machine]:
+    """Return all VMs that the users own."""
+    vm_ids = set[int]()
     for user in users:
-        pool = oned.pool("one.vmpool.info", lambda it, _: numbers.add(it), owner=user.number)
-        numbers.update([number_of(one, "ID") for one in pool])
-    return list(read_machines(oned, numbers))
+        pool = oned.pool("one.vmpool.info", lambda vm_id, _: vm_ids.add(vm_id), owner=user.number)
+        vm_ids.update([number_of(element, "ID") for element in pool])
+    return list(read_machines(oned, vm_ids))
 
 
-def _stop_machines(running: RunningSite, users: Sequence[Account], limit_s: float) -> list[str]:
+def _stop_vms(running: RunningSite, users: Sequence[Account], timeout_s: float) -> list[str]:
+    """Keep stopping the users' VMs until all are off or time is up; return the problems."""
     with running.oned() as oned:
 
-        def advance() -> list[str]:
-            return [f"{one} {why}" for one in _machines(oned, users) if (why := _stop(oned, one))]
+        def stop_round() -> list[str]:
+            return [
+                f"{vm} {reason}"
+                for vm in _vms_of_users(oned, users)
+                if (reason := _stop_vm(oned, vm))
+            ]
 
-        return until_none(advance, limit_s)
+        return until_none(stop_round, timeout_s)
 
 
-def _stop(oned: Oned, machine: Machine) -> str:
-    """Do what keeps a machine from running; return why it may still run."""
-    number = machine.number
+def _stop_vm(oned: Oned, vm: Machine) -> str:
+    """Hold or power off a VM and drop its scheduled starts; return why it may still run."""
+    vm_id = vm.number
     try:
-        whole = vm.Machine(oned.info("one.vm.info", number))
+        details = vm_model.Machine(oned.info("one.vm.info", vm_id))
     except BadAnswerError:
-        _failure(oned.call, "one.vm.unlock", number)
-        _failure(oned.call, "one.vm.action", "hold", number)
-        _failure(oned.call, "one.vm.action", _OFF, number)
+        _try_call(oned.call, "one.vm.unlock", vm_id)
+        _try_call(oned.call, "one.vm.action", "hold", vm_id)
+        _try_call(oned.call, "one.vm.action", _POWEROFF_ACTION, vm_id)
         return "cannot be read, so it may still run, or start again"
     calls: list[tuple[str, str, tuple[object, ...]]] = []
-    for schedule in whole.element.findall("TEMPLATE/SCHED_ACTION"):
+    for schedule in details.element.findall("TEMPLATE/SCHED_ACTION"):
         action = schedule.findtext("ACTION")
         if action in {"resume", "release"}:
-            ids = (number, number_of(schedule, "ID"))
+            ids = (vm_id, number_of(schedule, "ID"))
             calls.append((f"removing its scheduled {action}", "one.vm.scheddelete", ids))
-    if whole.state == vm.PENDING:
-        calls.append(("putting it on hold", "one.vm.action", ("hold", number)))
-    elif machine.state in {State.RUNNING, State.UNKNOWN}:
-        calls.append(("switching it off", "one.vm.action", (_OFF, number)))
-    # An owner's lock holds back oneadmin, too.
-    if calls and machine.locked:
-        calls.insert(0, ("unlocking it", "one.vm.unlock", (number,)))
+    if details.state == vm_model.PENDING:
+        calls.append(("putting it on hold", "one.vm.action", ("hold", vm_id)))
+    elif vm.state in {State.RUNNING, State.UNKNOWN}:
+        calls.append(("switching it off", "one.vm.action", (_POWEROFF_ACTION, vm_id)))
+    # An owner's lock also blocks oneadmin.
+    if calls and vm.locked:
+        calls.insert(0, ("unlocking it", "one.vm.unlock", (vm_id,)))
     refusals = []
-    for words, method, arguments in calls:
-        say(f"  {machine}: {words}")
+    for description, method, arguments in calls:
+        say(f"  {vm}: {description}")
         try:
             oned.call(method, *arguments)
         except RefusedError as error:
             refusals.append(error.message)
     if refusals:
         return f"cannot be stopped: {refusals[-1]}"
-    # It may have been placed since the list was read.
-    is_starting = whole.state in {_INIT, _CLONING} or (
-        whole.lcm > 0 and machine.state is not State.FAILED
+    # The VM may have been placed on a host since the list was read.
+    is_starting = details.state in {_STATE_INIT, _STATE_CLONING} or (
+        details.lcm > 0 and vm.state is not State.FAILED
     )
     return "is not off yet" if calls or is_starting else ""

@@ -1,4 +1,4 @@
-"""What the nodes and this workstation know of host keys."""
+"""Look up and edit the known_hosts files of the nodes and of this workstation."""
 
 from __future__ import annotations
 
@@ -8,61 +8,69 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from b2ct.errors import B2ctError
-from b2ct.maintain.access.rotate import on_each
+from b2ct.maintain.access.rotate import run_on_nodes
 from b2ct.maintain.site import RunningSite, step_of
 from b2ct.remote.connection import Connection, NodeBackend
 
 
 @dataclass(frozen=True)
-class Lookup:
-    """Under which name and in which files the workstation's ssh looks for the key of a node."""
+class HostKeyLookup:
+    """The name and the files under which the workstation's ssh looks up a node's host key."""
 
     name: str = ""
     files: tuple[Path, ...] = ()
-    #: Whether it refuses a host that it does not know.
+    #: Whether ssh refuses a host whose key it does not know.
     strict: bool = False
 
     def has(self, keys: Iterable[str]) -> bool:
-        """Whether one of these keys is in one of the files."""
+        """Return whether any of these host keys is in any of the known_hosts files."""
         texts = [file.read_text("utf-8", "replace") for file in self.files]
         return any(key in text for key in keys for text in texts)
 
 
-def lookup(connection: Connection) -> Lookup:
-    """Ask ssh, which alone knows what all its settings come to."""
+def host_key_lookup(connection: Connection) -> HostKeyLookup:
+    """Return how ssh looks up a node's host key, from its effective settings (``ssh -G``)."""
     if connection.local:
-        return Lookup()
+        return HostKeyLookup()
     argv = [*NodeBackend(connection, None, 0).ssh(), "-G", connection.address]
-    done = subprocess.run(argv, capture_output=True, text=True, check=False)
-    if done.returncode != 0:
-        raise B2ctError(f"ssh does not show its settings: {done.stderr.strip()}")
-    said = {}
-    for line in done.stdout.splitlines():
+    result = subprocess.run(argv, capture_output=True, text=True, check=False)
+    if result.returncode != 0:
+        raise B2ctError(f"ssh does not show its settings: {result.stderr.strip()}")
+    ssh_config = {}
+    for line in result.stdout.splitlines():
         option, _, value = line.partition(" ")
-        said[option] = value
-    host = said["hostname"]
-    port = said["port"]
+        ssh_config[option] = value
+    host = ssh_config["hostname"]
+    port = ssh_config["port"]
     file_names = []
-    for file_list in (said["userknownhostsfile"], said["globalknownhostsfile"]):
+    for file_list in (ssh_config["userknownhostsfile"], ssh_config["globalknownhostsfile"]):
         # ssh prints one name with spaces just like several names, so try both readings.
         file_names += [file_list, *file_list.split()]
     files = (Path(name).expanduser() for name in file_names)
-    return Lookup(
-        said.get("hostkeyalias") or (host if port == "22" else f"[{host}]:{port}"),
+    return HostKeyLookup(
+        ssh_config.get("hostkeyalias") or (host if port == "22" else f"[{host}]:{port}"),
         tuple(dict.fromkeys(file for file in files if file.is_file())),
-        said["stricthostkeychecking"] not in {"false", "accept-new"},
+        ssh_config["stricthostkeychecking"] not in {"false", "accept-new"},
     )
 
 
-def edit(
-    running: RunningSite, nodes: Collection[str], files: Collection[str], verb: str, lines: str
+def edit_known_hosts(
+    running: RunningSite,
+    nodes: Collection[str],
+    local_files: Collection[str],
+    action: str,
+    lines: str,
 ) -> None:
-    """Run the program of the role known_hosts for some files here, and then on some nodes."""
-    if files:
-        command = step_of("known_hosts", "edit.sh", verb, *files)
-        done = subprocess.run(
+    """Run the known_hosts role's edit.sh on the given local files, then on the nodes."""
+    if local_files:
+        command = step_of("known_hosts", "edit.sh", action, *local_files)
+        result = subprocess.run(
             ["/bin/sh", "-c", command], input=lines, capture_output=True, text=True, check=False
         )
-        if done.returncode != 0:
-            raise B2ctError(f"cannot change this workstation's known_hosts: {done.stderr.strip()}")
-    on_each(running, nodes, "change known_hosts", step_of("known_hosts", "edit.sh", verb), lines)
+        if result.returncode != 0:
+            raise B2ctError(
+                f"cannot change this workstation's known_hosts: {result.stderr.strip()}"
+            )
+    run_on_nodes(
+        running, nodes, "change known_hosts", step_of("known_hosts", "edit.sh", action), lines
+    )

@@ -1,7 +1,7 @@
-"""Replace the keys that the members of a cluster share, while it runs.
+"""Rotate the keys that the members of a cluster share, while the cluster runs.
 
-All members get the new key as a file first, and keep that until the end. So a second run goes on
-with the same key, and a deployment sees that it must not choose one.
+All members first get the new key as a file, and keep that file until the end. So a second run
+continues with the same key, and a deployment sees that it must not choose a key itself.
 """
 
 from __future__ import annotations
@@ -24,236 +24,262 @@ from b2ct.maintain.work import Step, Work
 from b2ct.model import HaEngine
 from b2ct.remote.record import Job
 
-#: Has a file for each role, which the role looks for.
-_NEXT: Final = "/var/lib/b2ct/next-key"
-_SETTLE_S: Final = 120.0
-#: To make an RSA key can take a minute.
-_STEP_S: Final = 300.0
-RESUMED: Final = "an interrupted change is finished, with the new key of that run"
+#: Holds each role's pending new key, in a file that the role checks for.
+_NEXT_KEY_FOLDER: Final = "/var/lib/b2ct/next-key"
+_SETTLE_TIMEOUT_S: Final = 120.0
+#: Generating an RSA key can take a minute.
+_STEP_TIMEOUT_S: Final = 300.0
+RESUMED_NOTE: Final = "an interrupted change is finished, with the new key of that run"
 REMEDY: Final = "remove the causes; a node that will not come back: b2ct node remove --is-off"
-_OF_SSH: Final = ("opennebula_frontend", "opennebula_node", "opennebula_objects")
-#: The areas of checks that a new key can break.
-_USERS_OF_KEY: Final = {
-    "oneadmin": _OF_SSH,
-    "host-keys": _OF_SSH,
+_SSH_CHECK_AREAS: Final = ("opennebula_frontend", "opennebula_node", "opennebula_objects")
+#: For each kind of key, the check areas that its rotation can break.
+_CHECK_AREAS_BY_KEY: Final = {
+    "oneadmin": _SSH_CHECK_AREAS,
+    "host-keys": _SSH_CHECK_AREAS,
     "cluster": ("cluster", "sbd", "san"),
     "pair": ("ha", "cluster", "sbd", "mariadb", "opennebula_frontend"),
     "batch": ("batch", "overflow"),
 }
 _COROSYNC_KEY = "/etc/corosync/authkey"
-_HELD_KEY = "/etc/ha.d/authkeys.held"
+_HELD_HEARTBEAT_KEY = "/etc/ha.d/authkeys.held"
 
 
-def on_each(
-    running: RunningSite, nodes: Collection[str], what: str, script: str, feed: str = ""
+def run_on_nodes(
+    running: RunningSite, nodes: Collection[str], action: str, script: str, stdin: str = ""
 ) -> dict[str, str]:
-    """Run a script on some nodes at the same time, and return its outputs.
+    """Run a script on nodes in parallel, and return its output by node.
 
-    :raises B2ctError: it has failed on one; ``what`` completes "cannot …".
+    :raises B2ctError: the script failed on a node; ``action`` completes the message "cannot …".
     """
-    answers = running.hosts.run_each(dict.fromkeys(nodes, script), _STEP_S, feed)
-    failed = [
-        f"{node}: cannot {what}: {' '.join(one.reason.splitlines()[-3:])}"
-        for node, one in answers.items()
-        if one.code != 0
+    results = running.hosts.run_each(dict.fromkeys(nodes, script), _STEP_TIMEOUT_S, stdin)
+    failures = [
+        f"{node}: cannot {action}: {' '.join(result.reason.splitlines()[-3:])}"
+        for node, result in results.items()
+        if result.code != 0
     ]
-    if failed:
-        raise B2ctError("; ".join(failed))
-    return {node: one.text for node, one in answers.items()}
+    if failures:
+        raise B2ctError("; ".join(failures))
+    return {node: result.text for node, result in results.items()}
 
 
-def step_on(
-    running: RunningSite, nodes: Collection[str], title: str, script: str, feed: str = ""
+def script_step(
+    running: RunningSite, nodes: Collection[str], title: str, script: str, stdin: str = ""
 ) -> Step:
     """Return the step that runs a script on some nodes."""
 
-    def do() -> None:
-        on_each(running, nodes, title[0].lower() + title[1:], script, feed)
+    def run_script() -> None:
+        run_on_nodes(running, nodes, title[0].lower() + title[1:], script, stdin)
 
-    return Step(title, do)
+    return Step(title, run_script)
 
 
-def look(running: RunningSite, nodes: Collection[str], script: str, work: Work) -> dict[str, str]:
-    """Return the answers of some nodes; one that has none is an obstacle."""
-    answers = running.hosts.run_each(dict.fromkeys(nodes, script))
-    for node, one in answers.items():
-        if one.code != 0:
-            why = (one.reason.splitlines() or ["the stages of b2ct deploy have not all run"])[-1]
-            work.obstacles.append(f"{node}{' does not answer' if one.error else ''}: {why}")
-    return {node: one.text for node, one in answers.items() if one.code == 0}
+def query_nodes(
+    running: RunningSite, nodes: Collection[str], script: str, work: Work
+) -> dict[str, str]:
+    """Run a script on nodes and return its outputs; record failures in ``work.obstacles``."""
+    results = running.hosts.run_each(dict.fromkeys(nodes, script))
+    for node, result in results.items():
+        if result.code != 0:
+            reason = (result.reason.splitlines() or ["the stages of b2ct deploy have not all run"])[
+                -1
+            ]
+            work.obstacles.append(f"{node}{' does not answer' if result.error else ''}: {reason}")
+    return {node: result.text for node, result in results.items() if result.code == 0}
 
 
 @dataclass(frozen=True)
-class _Key:
-    """The key of a role, whose program key.sh changes it. It has ``digits`` hexadecimal digits."""
+class _SharedKey:
+    """A key that nodes share, which the script key.sh of ``role`` changes.
+
+    ``service`` names the key's user in messages. The key has ``digits`` hexadecimal digits.
+    """
 
     running: RunningSite
     nodes: Sequence[str]
     role: str
-    owner: str
+    service: str
     digits: int
 
     @property
     def file(self) -> str:
-        return f"{_NEXT}/{self.role}"
+        """The file on each node that holds the new key during the rotation."""
+        return f"{_NEXT_KEY_FOLDER}/{self.role}"
 
-    def script(self, *words: str) -> str:
-        return step_of(self.role, "key.sh", *words, self.file)
+    def script(self, *arguments: str) -> str:
+        """Return the shell command that runs the role's key.sh with the new key's file."""
+        return step_of(self.role, "key.sh", *arguments, self.file)
 
-    def step(self, title: str, verb: str, nodes: Sequence[str] = ()) -> Step:
-        return step_on(self.running, nodes or self.nodes, title, self.script(verb))
+    def step(self, title: str, action: str, nodes: Sequence[str] = ()) -> Step:
+        """Return the step that runs a key.sh action on the given nodes, by default on all."""
+        return script_step(self.running, nodes or self.nodes, title, self.script(action))
 
-    def look(self, work: Work) -> tuple[bool, dict[str, str]]:
-        """Return whether a change was begun before, and what the nodes' checks say."""
-        question = f"{self.script('check')} && {{ [ ! -e {self.file} ] || echo begun; }}"
-        answers = look(self.running, self.nodes, question, work)
-        is_resumed = any(one.endswith("begun") for one in answers.values())
+    def probe(self, work: Work) -> tuple[bool, dict[str, str]]:
+        """Return whether a rotation was interrupted, and each node's ``key.sh check`` output."""
+        check_script = f"{self.script('check')} && {{ [ ! -e {self.file} ] || echo begun; }}"
+        results = query_nodes(self.running, self.nodes, check_script, work)
+        is_resumed = any(output.endswith("begun") for output in results.values())
         if is_resumed:
-            work.notes.append(f"{self.owner}: {RESUMED}")
-        states = {node: one.removesuffix("begun").strip() for node, one in answers.items()}
+            work.notes.append(f"{self.service}: {RESUMED_NOTE}")
+        states = {node: output.removesuffix("begun").strip() for node, output in results.items()}
         return is_resumed, states
 
     def nodes_where(self, condition: str) -> list[str]:
         """Return the nodes on which a shell command succeeds."""
         script = f"if {condition}; then echo yes; fi"
-        answers = on_each(self.running, self.nodes, "look for a new key", script)
-        return [node for node, answer in answers.items() if answer]
+        outputs = run_on_nodes(self.running, self.nodes, "look for a new key", script)
+        return [node for node, output in outputs.items() if output]
 
-    def write(self, order: Sequence[str]) -> list[str]:
-        """Write the key of an interrupted change, on one node after the other; return a note."""
-        self.share()
+    def finish_write(self, order: Sequence[str]) -> list[str]:
+        """Write an interrupted rotation's key on each node in ``order``; return a note."""
+        self.distribute()
         for node in order:
-            on_each(
-                self.running, [node], f"write the new key of {self.owner}", self.script("write")
+            run_on_nodes(
+                self.running, [node], f"write the new key of {self.service}", self.script("write")
             )
-        return [f"{short_list(self.nodes)}: the new key of {self.owner} is written"]
+        return [f"{short_list(self.nodes)}: the new key of {self.service} is written"]
 
-    def around(self, *steps: Step) -> list[Step]:
-        """Return some steps, between those that bring the new key and remove its file."""
-        end = f"End the change for {self.owner}"
+    def wrap_steps(self, *steps: Step) -> list[Step]:
+        """Return the steps, after one that distributes the new key and before its cleanup."""
+        end_title = f"End the change for {self.service}"
         return [
-            Step(f"Give {short_list(self.nodes)} a new key for {self.owner}", self.share),
+            Step(f"Give {short_list(self.nodes)} a new key for {self.service}", self.distribute),
             *steps,
-            step_on(self.running, self.nodes, end, f"rm -f {self.file}"),
+            script_step(self.running, self.nodes, end_title, f"rm -f {self.file}"),
         ]
 
-    def share(self) -> None:
-        """Give all nodes the file with the new key: the one that any of them has, or another."""
-        run = partial(on_each, self.running, self.nodes)
+    def distribute(self) -> None:
+        """Put the new key's file on all nodes; reuse the key if any node already has one."""
+        run = partial(run_on_nodes, self.running, self.nodes)
         file = self.file
-        begun = run("read the new key", f"cat {file} 2>/dev/null || true").values()
-        key = next(filter(None, begun), "") or secrets.token_hex(self.digits // 2)
-        write = f'printf %s "$key" >{file}.part && sync {file}.part && mv {file}.part {file}'
-        run("keep the new key", f"mkdir -p {_NEXT} && umask 077 && read -r key && {write}", key)
+        pending_keys = run("read the new key", f"cat {file} 2>/dev/null || true").values()
+        key = next(filter(None, pending_keys), "") or secrets.token_hex(self.digits // 2)
+        write_command = (
+            f'printf %s "$key" >{file}.part && sync {file}.part && mv {file}.part {file}'
+        )
+        run(
+            "keep the new key",
+            f"mkdir -p {_NEXT_KEY_FOLDER} && umask 077 && read -r key && {write_command}",
+            key,
+        )
 
 
-def cluster_problems(running: RunningSite, members: Sequence[str], on: str) -> list[str]:
-    """Say what a member finds wrong with a cluster that should have just these members."""
-    answer = running.hosts.run(on, CRM_MON)
-    if answer.code != 0:
-        return [f"Pacemaker does not answer on {on}"]
-    state = read_cluster(answer.text)
-    others = [name for name in state.online if name not in members]
-    return [*state.missing({}, members), *(f"{name} is a further member" for name in others)]
+def cluster_problems(running: RunningSite, members: Sequence[str], queried_node: str) -> list[str]:
+    """Return how the cluster, as one member sees it, differs from exactly ``members``."""
+    result = running.hosts.run(queried_node, CRM_MON)
+    if result.code != 0:
+        return [f"Pacemaker does not answer on {queried_node}"]
+    state = read_cluster(result.text)
+    extra_members = [name for name in state.online if name not in members]
+    return [*state.missing({}, members), *(f"{name} is a further member" for name in extra_members)]
 
 
-def _corosync(running: RunningSite, nodes: Sequence[str], work: Work) -> bool:
-    key = _Key(running, nodes, "cluster", "Corosync", 256)
-    problems = partial(cluster_problems, running, nodes, nodes[0])
+def _plan_corosync_key(running: RunningSite, nodes: Sequence[str], work: Work) -> bool:
+    """Add the steps that rotate Corosync's key; return whether a rotation is resumed."""
+    key = _SharedKey(running, nodes, "cluster", "Corosync", 256)
+    find_problems = partial(cluster_problems, running, nodes, nodes[0])
 
     def reload() -> list[str]:
-        # One is enough, unless a member has started with the new key, and is out of touch.
+        """Reload Corosync on each member; return the problems left after it has settled."""
+        # One reload is enough, unless a member has started with the new key and lost contact.
         for node in nodes:
             running.run(node, "reload Corosync", key.script("reload"))
-        return until_none(problems, _SETTLE_S)
+        return until_none(find_problems, _SETTLE_TIMEOUT_S)
 
-    write = key.step("Write it to Corosync's file", "write")
-    work.steps += key.around(write, Step("Let all members change to it together", reload))
-    begun, settings = key.look(work)
-    if len(set(settings.values())) > 1:
+    write_step = key.step("Write it to Corosync's file", "write")
+    work.steps += key.wrap_steps(write_step, Step("Let all members change to it together", reload))
+    is_resumed, configs = key.probe(work)
+    if len(set(configs.values())) > 1:
         work.obstacles.append("corosync.conf differs between the members; deploy the site")
-    if not begun and work.good:
-        work.obstacles += problems()
-    return begun
+    if not is_resumed and work.good:
+        work.obstacles += find_problems()
+    return is_resumed
 
 
-def _heartbeat(running: RunningSite, nodes: Sequence[str], work: Work) -> bool:
-    key = _Key(running, nodes, "pair_heartbeat", "Heartbeat", 40)
-    begun, states = key.look(work)
+def _plan_heartbeat_key(running: RunningSite, nodes: Sequence[str], work: Work) -> bool:
+    """Add the steps that rotate Heartbeat's key; return whether a rotation is resumed."""
+    key = _SharedKey(running, nodes, "pair_heartbeat", "Heartbeat", 40)
+    is_resumed, states = key.probe(work)
     stopped = [node for node, state in states.items() if state == "stopped"]
     active = pair.query_pair_status(running.seen_as(PairNodes)).active
     inactive = nodes[0] if active and active.name == nodes[1] else nodes[1]
     standby = stopped[0] if stopped else inactive
-    (other,) = (node for node in nodes if node != standby)
-    work.steps += key.around(
+    (primary,) = (node for node in nodes if node != standby)
+    work.steps += key.wrap_steps(
         key.step(f"Stop Heartbeat on the standby, {standby}", "stop", [standby]),
-        key.step(f"Change the key on {other}", "write", [other]),
+        key.step(f"Change the key on {primary}", "write", [primary]),
         key.step(f"Change the key on {standby}", "write", [standby]),
         key.step("Start Heartbeat where it is stopped", "start"),
     )
     work.notes.append(f"while Heartbeat is stopped, {standby} cannot take over")
-    return begun
+    return is_resumed
 
 
-def rotation(running: RunningSite, what: str, names: Sequence[str] = ()) -> Job:
-    """Return the job that replaces the keys ``what``, of some nodes or of all."""
+def rotation_job(running: RunningSite, key_kind: str, names: Sequence[str] = ()) -> Job:
+    """Return the job record for rotating a kind of key, on the named nodes or on all."""
     is_all = {*names} == {*running.site.nodes}
-    return running.job("rotate", what, [what, *(() if is_all else running.known(names))])
+    return running.job("rotate", key_kind, [key_kind, *(() if is_all else running.known(names))])
 
 
 def check_step(running: RunningSite, job: Job, nodes: Sequence[str], title: str = "") -> Step:
     """Return the final check of a rotation."""
     title = title or f"Check {short_list(nodes)}"
-    return final_check(running, job, title, nodes, needs=_USERS_OF_KEY[job.subject])
+    return final_check(running, job, title, nodes, needs=_CHECK_AREAS_BY_KEY[job.subject])
 
 
-def _checked(running: RunningSite, what: str, nodes: Sequence[str], work: Work) -> Work:
-    work.steps.append(check_step(running, rotation(running, what), nodes))
+def _with_final_check(
+    running: RunningSite, key_kind: str, nodes: Sequence[str], work: Work
+) -> Work:
+    work.steps.append(check_step(running, rotation_job(running, key_kind), nodes))
     return work
 
 
-def _needed(nodes: Sequence[str], what: str) -> Sequence[str]:
+def _require_nodes(nodes: Sequence[str], feature: str) -> Sequence[str]:
+    """Return the nodes, or raise an error that the site lacks the ``feature`` if empty."""
     if not nodes:
-        raise B2ctError(f"the site has no {what}", "see: b2ct rotate --help")
+        raise B2ctError(f"the site has no {feature}", "see: b2ct rotate --help")
     return nodes
 
 
-def cluster_key(running: RunningSite) -> Work:
-    """Plan to replace the key of the hypervisors' cluster."""
+def plan_cluster_key(running: RunningSite) -> Work:
+    """Plan the rotation of the Corosync key of the hypervisors' cluster."""
     site = running.site
     work = Work(remedy=REMEDY)
-    nodes = _needed(site.cluster_nodes if site.cluster else (), "section cluster")
-    _corosync(running, nodes, work)
-    return _checked(running, "cluster", nodes, work)
+    nodes = _require_nodes(site.cluster_nodes if site.cluster else (), "section cluster")
+    _plan_corosync_key(running, nodes, work)
+    return _with_final_check(running, "cluster", nodes, work)
 
 
-def pair_keys(running: RunningSite) -> Work:
-    """Plan to replace the key of the pair's engine, and the secret of its volumes."""
-    nodes = _needed(running.site.ha_nodes, "failover pair")
+def plan_pair_keys(running: RunningSite) -> Work:
+    """Plan the rotation of the HA pair's Corosync or Heartbeat key, and its DRBD secret."""
+    nodes = _require_nodes(running.site.ha_nodes, "failover pair")
     work = Work()
-    members = running.seen_as(PairNodes)
-    assert isinstance(members, PairNodes)
-    engine: Callable[[RunningSite, Sequence[str], Work], bool]
-    engine = _corosync if members.pair.engine is HaEngine.PACEMAKER else _heartbeat
-    begun = engine(running, nodes, work)
-    drbd = _Key(running, nodes, "drbd", "DRBD", 40)
-    is_drbd_resumed, _ = drbd.look(work)
-    begun |= is_drbd_resumed
-    work.steps += drbd.around(drbd.step("Give it to the volumes", "write"))
-    whole = partial(until_none, lambda: list(pair.query_pair_status(members).problems), _SETTLE_S)
-    work.steps.append(Step("Wait until the HA pair is healthy", whole))
-    # What an interrupted change has broken, only its end can mend.
-    if not begun and work.good:
-        work.obstacles += pair.query_pair_status(members).problems
+    pair_nodes = running.seen_as(PairNodes)
+    assert isinstance(pair_nodes, PairNodes)
+    plan_engine_key: Callable[[RunningSite, Sequence[str], Work], bool]
+    plan_engine_key = (
+        _plan_corosync_key if pair_nodes.pair.engine is HaEngine.PACEMAKER else _plan_heartbeat_key
+    )
+    is_resumed = plan_engine_key(running, nodes, work)
+    drbd = _SharedKey(running, nodes, "drbd", "DRBD", 40)
+    is_drbd_resumed, _ = drbd.probe(work)
+    is_resumed |= is_drbd_resumed
+    work.steps += drbd.wrap_steps(drbd.step("Give it to the volumes", "write"))
+    await_healthy = partial(
+        until_none, lambda: list(pair.query_pair_status(pair_nodes).problems), _SETTLE_TIMEOUT_S
+    )
+    work.steps.append(Step("Wait until the HA pair is healthy", await_healthy))
+    # Only finishing an interrupted rotation repairs what it broke, so skip the health check then.
+    if not is_resumed and work.good:
+        work.obstacles += pair.query_pair_status(pair_nodes).problems
     work.obstacles = list(dict.fromkeys(work.obstacles))
-    return _checked(running, "pair", nodes, work)
+    return _with_final_check(running, "pair", nodes, work)
 
 
-def finish_writing(running: RunningSite, present: Collection[str]) -> list[str]:
-    """Give the members that are present one key, if an interrupted rotation has left them two.
+def finish_interrupted_keys(running: RunningSite, present: Collection[str]) -> list[str]:
+    """Give all present members the new key, if an interrupted rotation left them with two.
 
-    Otherwise one could not join, or be fenced. The files with the new key stay, for `b2ct rotate`
-    to end the change. Return notes on what was written.
+    Otherwise a member might fail to join, or be fenced. The files with the new key stay, so that
+    `b2ct rotate` can end the rotation. Return notes on what was written.
     """
     site = running.site
     notes = []
@@ -266,62 +292,71 @@ def finish_writing(running: RunningSite, present: Collection[str]) -> list[str]:
             notes += _finish_corosync(running, nodes)
         else:
             notes += _finish_heartbeat(running, nodes)
-        drbd = _Key(running, nodes, "drbd", "DRBD", 40)
+        drbd = _SharedKey(running, nodes, "drbd", "DRBD", 40)
         if len(nodes) == len(site.ha_nodes) and drbd.nodes_where(f"test -e {drbd.file}"):
-            notes += drbd.write(nodes)
+            notes += drbd.finish_write(nodes)
     return notes
 
 
 def _finish_corosync(running: RunningSite, nodes: Sequence[str]) -> list[str]:
-    key = _Key(running, nodes, "cluster", "Corosync", 256)
+    """Write the new Corosync key on all nodes if any already uses it; return notes."""
+    key = _SharedKey(running, nodes, "cluster", "Corosync", 256)
     if not key.nodes_where(f"cmp -s {key.file} {_COROSYNC_KEY}"):
         return []
-    notes = key.write(nodes)
-    # For members that run already, after a restart without a shutdown.
+    notes = key.finish_write(nodes)
+    # Needed for members that already run, after a restart without a shutdown.
     for node in nodes:
         running.run(node, "reload Corosync", key.script("reload"))
     return notes
 
 
 def _finish_heartbeat(running: RunningSite, nodes: Sequence[str]) -> list[str]:
-    """The keys differ only while the standby's file is held, and then it cannot start."""
-    key = _Key(running, nodes, "pair_heartbeat", "Heartbeat", 40)
-    if not (held := key.nodes_where(f"test -e {_HELD_KEY}")):
+    """Write the new Heartbeat key on both nodes if one's key file is held; return notes.
+
+    The keys differ only while the standby's key file is held back, and the standby then cannot
+    start.
+    """
+    key = _SharedKey(running, nodes, "pair_heartbeat", "Heartbeat", 40)
+    if not (held_nodes := key.nodes_where(f"test -e {_HELD_HEARTBEAT_KEY}")):
         return []
     if len(nodes) < len(running.site.ha_nodes):
         raise B2ctError(
-            f"{held[0]} has no key for Heartbeat, because a rotation was interrupted",
+            f"{held_nodes[0]} has no key for Heartbeat, because a rotation was interrupted",
             "the new key needs both nodes of the HA pair; start without --is-off",
         )
     # The node whose key file is held back comes last.
-    return key.write(sorted(nodes, key=lambda node: node in held))
+    return key.finish_write(sorted(nodes, key=lambda node: node in held_nodes))
 
 
-def give_up(running: RunningSite, job: Job) -> Work:
-    """Plan to leave ssh keys as they are, or to forget the key of what the site no longer has."""
+def abandon_rotation(running: RunningSite, job: Job) -> Work:
+    """Plan to abandon an unfinished rotation.
+
+    ssh keys are left as they are. Any other new key is removed only if the site no longer has its
+    service; otherwise the rotation cannot be abandoned.
+    """
     site = running.site
     if job.subject in {"oneadmin", "host-keys"}:
-        again = f"{running.command('rotate')} {job.subject}"
-        return Work(notes=[f"the old keys may still be accepted, until you run: {again}"])
-    has, roles = {
+        rerun_command = f"{running.command('rotate')} {job.subject}"
+        return Work(notes=[f"the old keys may still be accepted, until you run: {rerun_command}"])
+    service_exists, roles = {
         "cluster": (site.cluster, ["cluster"]),
         "pair": (site.ha, ["pair_heartbeat", "drbd"]),
         "batch": (batch_node(site), ["batch"]),
     }.get(job.subject, (True, []))
-    if has:
+    if service_exists:
         return Work(obstacles=["some nodes may use the new key already"])
-    # A pair with Pacemaker has a key of its own for Corosync.
+    # An HA pair with Pacemaker has its own Corosync key, so leave its nodes alone.
     nodes = [name for name in running.record.answering if name not in site.ha_nodes]
-    remove = "rm -f " + " ".join(f"{_NEXT}/{role}" for role in roles)
-    return Work([step_on(running, nodes, "Remove the new key", remove)])
+    remove_command = "rm -f " + " ".join(f"{_NEXT_KEY_FOLDER}/{role}" for role in roles)
+    return Work([script_step(running, nodes, "Remove the new key", remove_command)])
 
 
-def batch_key(running: RunningSite) -> Work:
-    """Plan to replace the key of the batch queue."""
+def plan_batch_key(running: RunningSite) -> Work:
+    """Plan the rotation of the batch queue's munge key."""
     node = batch_node(running.site)
     work = Work()
-    nodes = _needed([node] if node else [], "batch queue")
-    key = _Key(running, nodes, "batch", "munge", 256)
-    key.look(work)
-    work.steps += key.around(key.step("Give it to munge and to new workers", "write"))
-    return _checked(running, "batch", nodes, work)
+    nodes = _require_nodes([node] if node else [], "batch queue")
+    key = _SharedKey(running, nodes, "batch", "munge", 256)
+    key.probe(work)
+    work.steps += key.wrap_steps(key.step("Give it to munge and to new workers", "write"))
+    return _with_final_check(running, "batch", nodes, work)

@@ -14,12 +14,12 @@ from b2ct.derived.oneadmin_logins import datastore_logins, is_managed
 from b2ct.maintain.access import known_hosts
 from b2ct.maintain.access.rotate import (
     REMEDY,
-    RESUMED,
+    RESUMED_NOTE,
     check_step,
-    look,
-    on_each,
-    rotation,
-    step_on,
+    query_nodes,
+    rotation_job,
+    run_on_nodes,
+    script_step,
 )
 from b2ct.maintain.site import RunningSite, step_of, until_none
 from b2ct.maintain.work import Step, Work
@@ -42,22 +42,22 @@ def oneadmin_key(running: RunningSite) -> Work:
     work = Work(remedy=REMEDY)
     fronts = site.with_role(Role.CONTROL)
     peers = site.with_role(Role.CONTROL, Role.HYPERVISOR)
-    begun = look(running, fronts, _as_oneadmin("look"), work)
-    look(running, [name for name in peers if name not in fronts], "true", work)
+    begun = query_nodes(running, fronts, _as_oneadmin("look"), work)
+    query_nodes(running, [name for name in peers if name not in fronts], "true", work)
     if work.obstacles:
         return work
     maker = next((name for name in fronts if begun[name]), "")
     if maker:
-        work.notes.append(RESUMED)
+        work.notes.append(RESUMED_NOTE)
     change = _Oneadmin(running, fronts, peers, sorted(set(_strangers(running))), work)
     work.steps = [
         Step(f"Make a new key for {short_list(fronts)}", partial(change.make, maker)),
         Step(f"Authorize it on {short_list(peers)}", partial(change.tell, "authorize")),
         Step("Log in with it everywhere", change.prove, change.strangers),
-        step_on(running, fronts, "Use it, also in the ssh agent", _as_oneadmin("switch")),
+        script_step(running, fronts, "Use it, also in the ssh agent", _as_oneadmin("switch")),
         Step("Withdraw the old key everywhere", partial(change.tell, "retire")),
-        step_on(running, fronts, "Take the old key out of the ssh agent", _as_oneadmin("end")),
-        check_step(running, rotation(running, "oneadmin"), fronts),
+        script_step(running, fronts, "Take the old key out of the ssh agent", _as_oneadmin("end")),
+        check_step(running, rotation_job(running, "oneadmin"), fronts),
     ]
     work.notes.append("backups have the old key; make a new one")
     return work
@@ -85,7 +85,7 @@ class _Oneadmin:
     keys: list[str] = field(default_factory=list)
 
     def make(self, maker: str) -> None:
-        run = partial(on_each, self.running)
+        run = partial(run_on_nodes, self.running)
         maker = maker or self.fronts[0]
         run([maker], "make a key", _as_oneadmin("make"))
         if others := [name for name in self.fronts if name != maker]:
@@ -99,12 +99,12 @@ class _Oneadmin:
 
     def tell(self, verb: str) -> None:
         keys = "\n".join(self.keys)
-        on_each(self.running, self.peers, "change authorized_keys", _as_oneadmin(verb), keys)
+        run_on_nodes(self.running, self.peers, "change authorized_keys", _as_oneadmin(verb), keys)
 
     def prove(self) -> Iterator[str]:
         script = _as_oneadmin("try", *self.peers, *self.strangers)
         failed = set()
-        for front, text in on_each(self.running, self.fronts, "try the key", script).items():
+        for front, text in run_on_nodes(self.running, self.fronts, "try the key", script).items():
             for host, works, *why in map(str.split, text.splitlines()):
                 failed.add(host)
                 if host in self.peers:
@@ -126,7 +126,7 @@ def host_keys(running: RunningSite, names: Sequence[str]) -> Work:
     work = Work(remedy=REMEDY)
     script = partial(step_of, "base", "host_keys.sh")
     # Any node may know the keys of the others.
-    answers = look(running, running.site.nodes, script("look"), work)
+    answers = query_nodes(running, running.site.nodes, script("look"), work)
     if work.obstacles:
         return work
     keys = {}
@@ -135,23 +135,23 @@ def host_keys(running: RunningSite, names: Sequence[str]) -> Work:
         keys[name] = set(types_and_keys[1::2])
     begun = [name for name, output in answers.items() if output.startswith("begun")]
     if begun:
-        work.notes.append(f"{short_list(begun)}: {RESUMED}")
+        work.notes.append(f"{short_list(begun)}: {RESUMED_NOTE}")
     nodes = running.known({*names, *begun})
-    lookups = {name: known_hosts.lookup(running.hosts.connections[name]) for name in nodes}
+    lookups = {name: known_hosts.host_key_lookup(running.hosts.connections[name]) for name in nodes}
     for name, lookup in lookups.items():
         if twins := [one for one in keys if one not in nodes and keys[one] & keys[name]]:
             work.obstacles.append(f"{name} has the keys of {short_list(twins)}; name them, too")
         if lookup.strict and not lookup.has(keys[name]):
             work.obstacles.append(f"this workstation has the key of {name} in no known_hosts file")
     change = _HostKeys(running, lookups, work)
-    job = rotation(running, "host-keys", names)
+    job = rotation_job(running, "host-keys", names)
     work.steps = [
         Step(f"Make new keys on {short_list(nodes)}", partial(change.make, script("prepare"))),
         Step("Add them wherever the old ones are known", partial(change.tell, "add"), change.files),
-        step_on(running, nodes, "Let sshd use them", script("switch")),
+        script_step(running, nodes, "Let sshd use them", script("switch")),
         Step("Log in, trusting only the new keys", partial(until_none, change.prove, _RELOAD_S)),
         Step("Remove the old keys wherever they are known", partial(change.tell, "replace")),
-        step_on(running, nodes, "End the change", script("end")),
+        script_step(running, nodes, "End the change", script("end")),
         check_step(running, job, tuple(running.site.nodes), "Check the site"),
     ]
     work.notes.append("other workstations will refuse the new keys until their admins accept them")
@@ -161,7 +161,7 @@ def host_keys(running: RunningSite, names: Sequence[str]) -> Work:
 @dataclass
 class _HostKeys:
     running: RunningSite
-    lookups: dict[str, known_hosts.Lookup]
+    lookups: dict[str, known_hosts.HostKeyLookup]
     work: Work
     #: By node: each old key, and the type and text of its new one.
     keys: dict[str, list[list[str]]] = field(default_factory=dict)
@@ -171,7 +171,7 @@ class _HostKeys:
         return sorted({str(file) for one in self.lookups.values() for file in one.files})
 
     def make(self, script: str) -> None:
-        for name, text in on_each(self.running, self.lookups, "make keys", script).items():
+        for name, text in run_on_nodes(self.running, self.lookups, "make keys", script).items():
             self.keys[name] = [line.split() for line in text.splitlines()]
             for _, kind, key in self.keys[name]:
                 digest = base64.b64encode(hashlib.sha256(base64.b64decode(key)).digest())
@@ -179,7 +179,7 @@ class _HostKeys:
 
     def tell(self, verb: str) -> None:
         lines = "".join(f"{' '.join(one)}\n" for keys in self.keys.values() for one in keys)
-        known_hosts.edit(self.running, self.running.site.nodes, self.files, verb, lines)
+        known_hosts.edit_known_hosts(self.running, self.running.site.nodes, self.files, verb, lines)
 
     def prove(self) -> list[str]:
         file = self.running.hosts.sockets / "new_keys"

@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from typing import IO, Any, Final
 
 from b2ct.errors import B2ctError
-from b2ct.inventory.secrets import BACKUP
+from b2ct.inventory.secrets import BACKUP_PASSWORD
 from b2ct.load import VAULT_FILE, LoadedSite, VaultOptions, load_secrets
 from b2ct.system.process import tied
 from b2ct.text import debug
@@ -108,6 +108,6 @@ def open_restic(loaded: LoadedSite, vault: VaultOptions) -> Restic:
         )
     password = load_secrets(folder, site, vault).backup_password
     if password is None:
-        hint = f"add {BACKUP} with: b2ct vault edit {folder / VAULT_FILE}"
+        hint = f"add {BACKUP_PASSWORD} with: b2ct vault edit {folder / VAULT_FILE}"
         raise B2ctError("the vault has no password for the backups", hint)
     return Restic(site.backup.repository, password.get_secret_value())

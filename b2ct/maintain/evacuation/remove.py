@@ -15,12 +15,12 @@ from typing import Final
 
 from b2ct.clusters.cluster import CRM_MON, read_cluster
 from b2ct.derived.batch_resolved import batch_node
-from b2ct.discover.write import replace_file
+from b2ct.discover.write import replace_site_file
 from b2ct.errors import B2ctError
 from b2ct.leftovers import nodes as node_leftovers
 from b2ct.leftovers.model import Leftover, Unknown
 from b2ct.load import read_site
-from b2ct.load.without import Without, without_node
+from b2ct.load.without import NodeRemoval, without_node
 from b2ct.maintain.access import known_hosts
 from b2ct.maintain.evacuation import drain, evacuate
 from b2ct.maintain.final_check import final_check, only_the_check
@@ -143,7 +143,12 @@ class _Removal:
         if own := answers.pop(name, None):
             connection = running.hosts.connections[name]
             node = running.site.resolved[name]
-            self.names |= {name, node.fqdn, connection.address, known_hosts.lookup(connection).name}
+            self.names |= {
+                name,
+                node.fqdn,
+                connection.address,
+                known_hosts.host_key_lookup(connection).name,
+            }
             if self.dead:
                 # It may still have power: it is fenced first.
                 alive = liveness.against_off(running.hosts, [name], power=False)
@@ -279,11 +284,11 @@ class _Removal:
         record.answering = [name for name in record.answering if name != self.name]
         running.job("node remove", self.name).note(names=" ".join(sorted(self.names)))
 
-    def _edit(self, edited: Without) -> Step:
+    def _edit(self, edited: NodeRemoval) -> Step:
         file = self.running.loaded.path
         lines = [f"the entry at {file}:{line}" for line in edited.lines]
         if edited.text is not None:
-            write = partial(replace_file, file, edited.before, edited.text)
+            write = partial(replace_site_file, file, edited.before, edited.text)
             return Step(f"Take {self.name} out of {file.name}", write, lines)
         why = (
             f"b2ct cannot take {self.name} out of {file.name}: anchors or aliases are involved,"
@@ -306,13 +311,13 @@ class _Removal:
         with self._site_without_it() as running:
             nodes = tuple(running.site.nodes)
             connections = running.hosts.connections.values()
-            lookups = [known_hosts.lookup(one) for one in connections]
+            lookups = [known_hosts.host_key_lookup(one) for one in connections]
             # Its address may belong to another node by now.
             used = {connection.address for connection in connections}
             used |= {lookup.name for lookup in lookups} | {""}
             names = "".join(f"{alias}\n" for alias in sorted({self.name, *self.names} - used))
             files = {str(file) for one in lookups for file in one.files}
-            known_hosts.edit(running, nodes, files, "forget", names)
+            known_hosts.edit_known_hosts(running, nodes, files, "forget", names)
             return [one.blocked for one in _prune(running, running.fleet, self.name)]
 
 

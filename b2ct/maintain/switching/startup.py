@@ -12,7 +12,7 @@ from b2ct.check.report import short_list
 from b2ct.deploy.unfinished import reminders
 from b2ct.errors import B2ctError
 from b2ct.load import VAULT_FILE, Secrets, load_secrets
-from b2ct.maintain.access.rotate import finish_writing
+from b2ct.maintain.access.rotate import finish_interrupted_keys
 from b2ct.maintain.site import RunningSite, until_none
 from b2ct.maintain.switching.alone import start_alone, survivor
 from b2ct.maintain.switching.power import ABOVE_MACHINES, BELOW_FRONTEND, FRONTEND, Power
@@ -124,7 +124,7 @@ def _settle_keys(power: Power, work: Work) -> list[str]:
     running = power.running
     notes = reminders(running.record, running.loaded.path.parent)
     work.notes += [note for note in notes if note not in work.notes]
-    work.notes += finish_writing(running, power.nodes)
+    work.notes += finish_interrupted_keys(running, power.nodes)
     return []
 
 

@@ -12,7 +12,7 @@ from b2ct.errors import B2ctError
 from b2ct.image.desktop.disks import FORMATS, Disk, require_qemu_img
 from b2ct.image.desktop.ova import write_ova
 from b2ct.image.desktop.ovf import Hardware
-from b2ct.image.desktop.scratch import Scratch, fill, scratch_files
+from b2ct.image.desktop.scratch import ScratchFactory, scratch_files, write_sparse
 from b2ct.node.user_text import number_of, printable
 from b2ct.node.vms import Machine, size_of
 from b2ct.opennebula.desktop.report import CopiedDisk, Exported
@@ -136,8 +136,8 @@ def _save(transfer: Transfer, before: Element, disk: int) -> Element:
     return image
 
 
-def _download(transfer: Transfer, image: Element, name: str, scratch: Scratch) -> Disk:
-    file = fill(scratch(), transfer.download(image, name))
+def _download(transfer: Transfer, image: Element, name: str, scratch: ScratchFactory) -> Disk:
+    file = write_sparse(scratch(), transfer.download(image, name))
     # The guest has written all of a raw disk, also what may look like the header of a format.
     if image.findtext("FORMAT", "").lower() == "raw":
         return Disk(file, "raw", name)

@@ -13,7 +13,7 @@ from b2ct.errors import B2ctError
 from b2ct.image.desktop.disks import Disk
 from b2ct.image.desktop.ovf import Hardware
 from b2ct.image.desktop.scratch import scratch_files
-from b2ct.image.desktop.vm import read_machine
+from b2ct.image.desktop.vm import read_desktop_vm
 from b2ct.node.ownership import Ours
 from b2ct.node.storage_drivers import BLOCK_ONLY, system_requirement
 from b2ct.node.user_text import number_of, printable, text_of
@@ -72,7 +72,7 @@ def import_machine(transfer: Transfer, request: Request) -> Imported:
     networks = _networks(oned, request.networks, admin, owner)
     _refuse_taken(oned, name, {id_of(owner), id_of(admin)})
     with scratch_files() as scratch:
-        machine = read_machine(request.files, scratch, transfer.progress)
+        machine = read_desktop_vm(request.files, scratch, transfer.progress)
         images = []
         for position, disk in enumerate(machine.disks, 1):
             image_id = upload(transfer, disk, position, id_of(store), request)

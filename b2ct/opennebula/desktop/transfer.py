@@ -20,7 +20,7 @@ from typing import IO, Final
 from xml.etree.ElementTree import Element
 
 from b2ct.errors import B2ctError
-from b2ct.image.desktop.scratch import blocks, size_of
+from b2ct.image.desktop.scratch import read_blocks, size_of
 from b2ct.model.paths import ONEADMIN_HOME
 from b2ct.node.packing import script_of
 from b2ct.node.user_text import printable, write_xml
@@ -66,7 +66,7 @@ class Transfer:
         """Copy a file to the front-end, in place of the previous one, and return its path."""
         with self._talking():
             on_frontend.send(self._requests, ["put"])
-            content = blocks(file, f"uploading {what}", size_of(file), self.progress)
+            content = read_blocks(file, f"uploading {what}", size_of(file), self.progress)
             on_frontend.send_file(self._requests, content)
             return str(json.loads(self._answers.readline()))
 

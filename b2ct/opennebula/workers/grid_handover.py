@@ -39,7 +39,7 @@ def grid_facts(site: Site, partition: str, authority: str) -> dict[str, Any] | N
     if not tokens:
         return None
     return {
-        "endpoint": f"{grid.origin(site)}/arex",
+        "endpoint": f"{grid.ce_origin(site)}/arex",
         "queue": partition,
         "wall_minutes": site.workers[partition].lifetime_hours * 60 // 2,
         "tokens": tokens,

@@ -15,7 +15,7 @@ from typing import Any, Final
 
 from b2ct.derived.cloud_resolved import nat_network
 from b2ct.derived.wiring import wirings
-from b2ct.inventory.roles.cache import caches, proxies
+from b2ct.inventory.roles.cache import cache_addresses, proxies
 from b2ct.model import Role, Site
 from b2ct.model.services.workers import StartedBy, Workers
 from b2ct.node.packing import script
@@ -135,7 +135,7 @@ def read_logs(
 ) -> dict[str, dict[str, Any]]:
     """Return the summary of each cache's log, for some clients or all; or its ``error``."""
     command = shlex.join(["python3", "-Ic", script("cache_log"), f"{seconds:.0f}", *addresses])
-    answers = hosts.run_each(dict.fromkeys(caches(hosts.site), command))
+    answers = hosts.run_each(dict.fromkeys(cache_addresses(hosts.site), command))
     return {
         name: json.loads(answer.text) if answer.code == 0 else {"error": answer.reason}
         for name, answer in answers.items()
@@ -164,7 +164,7 @@ def check_workers(
         return ()
     tried = []
     text = worker_script(site, workers)
-    for warm in (False, True) if caches(site) else (False,):
+    for warm in (False, True) if cache_addresses(site) else (False,):
         begun = time.monotonic()
         report = try_machine(hosts, frontend, name, limit_s=limit_s, progress=progress, script=text)
         logs: dict[str, dict[str, Any]] = {}

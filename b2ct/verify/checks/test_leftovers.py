@@ -15,10 +15,10 @@ ROLES = ("base",)
 
 def test_no_former_access(host: Host, job: Job) -> None:
     """Former admins, users, keys and services give no access"""
-    done = host.run(nodes.command(job.target, job.fleet))
+    done = host.run(nodes.search_command(job.target, job.fleet))
     answer = CommandResult(done.rc, done.stderr if done.rc else done.stdout)
     standing = []
-    for one in nodes.read_answer(job.target.name, answer):
+    for one in nodes.parse_search_result(job.target.name, answer):
         assert not isinstance(one, Unknown), one.reason
         if one.access:
             standing.append(f"{one.kind} {one.name}: {one.blocked or one.detail}")

@@ -10,7 +10,7 @@ import pytest
 from testinfra.host import Host
 
 from b2ct.image.revocations import revocations
-from b2ct.image.sharing.import_disks import refresh
+from b2ct.image.sharing.import_disks import refresh_revocations
 from b2ct.node.packing import script
 from b2ct.opennebula.frontend import Frontend, is_active
 from b2ct.text.console import human_count
@@ -31,7 +31,7 @@ def test_no_image_is_revoked(host: Host, variables: Mapping[str, Any], job: Job)
     """No image in OpenNebula was revoked by its publisher"""
     if not is_active(host.check_output, variables):
         pytest.skip("this front-end is a standby")
-    unknown = "; ".join(refresh(job.site))
+    unknown = "; ".join(refresh_revocations(job.site))
     revoked = revocations()
     if not revoked:
         pytest.skip(unknown or "no publisher is known that has revoked an image")

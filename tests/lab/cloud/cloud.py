@@ -13,7 +13,7 @@ from typing import Any
 from xml.etree import ElementTree
 from xml.etree.ElementTree import Element
 
-from b2ct.lab.inventory import FOLDER
+from b2ct.lab.inventory import INVENTORY_FOLDER
 from b2ct.load import read_site
 from b2ct.model import Role, Site
 from tests.lab import runs
@@ -45,7 +45,7 @@ class Cloud(StorageLab):
 
     @cached_property
     def model(self) -> Site:
-        return read_site(self.lab.folder / FOLDER).site
+        return read_site(self.lab.folder / INVENTORY_FOLDER).site
 
     @property
     def address(self) -> str:

@@ -6,7 +6,7 @@ import json
 import subprocess
 from pathlib import Path
 
-from b2ct.lab.image import Image
+from b2ct.lab.image import GuestImage
 from b2ct.lab.make import IDENTITY_FILE
 from b2ct.lab.plan import Guest
 from b2ct.lab.running import RunningGuest
@@ -20,7 +20,7 @@ _SCRIPTS = (
 )
 
 
-def _mount_root(folder: Path, image: Image) -> Path:
+def _mount_root(folder: Path, image: GuestImage) -> Path:
     """Mount the image, and above it a folder that keeps the node's changes."""
     for name in ("image", "changes", "work", "root"):
         (folder / name).mkdir(exist_ok=True)
@@ -40,9 +40,11 @@ def _apply_identity(root: Path, file: Path) -> None:
     (root / "etc/b2ctlab/authorized_keys").write_text("\n".join(identity["accounts"][0]["keys"]))
 
 
-def start(planned: Guest, guest: RunningGuest, image: Image, admin: str, *options: str) -> None:
+def start(
+    planned: Guest, guest: RunningGuest, image: GuestImage, admin: str, *options: str
+) -> None:
     """Start the container of a node that has one NIC, with further options of podman."""
-    (card,) = planned.cards
+    (card,) = planned.nics
     is_new = not (guest.folder / "changes").exists()
     root = _mount_root(guest.folder, image)
     if is_new:

@@ -11,8 +11,8 @@ import re
 import subprocess
 from pathlib import Path
 
-from b2ct.lab.plan import Plan
-from b2ct.lab.running import HOST, Running, RunningGuest
+from b2ct.lab.plan import LabPlan
+from b2ct.lab.running import HOST, LabDescription, RunningGuest
 from tests.lab.cloud.variants import GATEWAY
 
 #: beacon.sh has it, too.
@@ -24,7 +24,7 @@ def ip(command: str) -> None:
     subprocess.run(["ip", *command.split()], check=True)
 
 
-def with_taps(running: Running) -> Running:
+def with_taps(running: LabDescription) -> LabDescription:
     """Return a lab whose guests have a tap device for each NIC, named NODE-NIC."""
 
     def changed(guest: RunningGuest) -> RunningGuest:
@@ -35,7 +35,7 @@ def with_taps(running: Running) -> Running:
     return dataclasses.replace(running, guests=tuple(map(changed, running.guests)))
 
 
-def create(plan: Plan) -> None:
+def create(plan: LabPlan) -> None:
     """Create a bridge for each network, with the taps on it. The session is the gateway."""
     bridges = [names[0] for names in plan.segments]
     for bridge in bridges:
@@ -43,7 +43,7 @@ def create(plan: Plan) -> None:
     ip(f"link set {SERVICE_BRIDGE} address {_GATEWAY_MAC}")
     ip(f"address add {GATEWAY}/24 dev {SERVICE_BRIDGE}")
     for guest in plan.guests:
-        for card in guest.cards:
+        for card in guest.nics:
             ip(f"tuntap add {guest.name}-{card.name} mode tap")
             ip(f"link set {guest.name}-{card.name} up master {bridges[card.segment]}")
 

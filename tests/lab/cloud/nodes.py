@@ -12,10 +12,10 @@ import yaml
 
 from b2ct.errors import B2ctError
 from b2ct.lab import running
-from b2ct.lab.image import Image
+from b2ct.lab.image import GuestImage
 from b2ct.lab.inventory import write_inventory
 from b2ct.lab.lab import Lab
-from b2ct.lab.plan import plan
+from b2ct.lab.plan import plan_lab
 from b2ct.lab.settings import read_settings
 from b2ct.load import read_site
 from iso_builder.progress import silent
@@ -101,7 +101,7 @@ def _create(site: Path, folder: Path) -> Lab:
     (folder / "image").symlink_to(image.folder)
     lab = real.new_lab(site, folder / "lab", image)
     lab = Lab(lab.folder, network.with_taps(lab.running))
-    running.write(lab.folder, lab.running)
+    running.write_description(lab.folder, lab.running)
     return lab
 
 
@@ -117,9 +117,9 @@ def boot(lab: Lab) -> None:
     """On a busy host, udev in a new guest can miss its time limit. Another attempt continues."""
     for _ in range(3):
         with suppress(B2ctError):
-            lab.begin(silent)
+            lab.start_guests(silent)
             return
-    lab.begin(silent)
+    lab.start_guests(silent)
 
 
 def prepare(lab: Lab, name: str) -> None:
@@ -147,15 +147,17 @@ def start(variant: Variant, folder: Path) -> None:
     site = write_site(variant, folder)
     lab = Lab.at(folder / "lab") or _create(site, folder)
     loaded = read_site(site)
-    planned = plan(loaded.site, read_settings(loaded.path), [real.RELEASE.id])
+    planned = plan_lab(loaded.site, read_settings(loaded.path), [real.RELEASE.id])
     network.create(planned)
     lab.running.sockets.mkdir(mode=0o700, exist_ok=True)
     for guest in lab.running.guests:
         guest.sockets.mkdir(exist_ok=True)
-    lab.start_keeper()
+    lab.start_supervisor()
     front_end = lab.running.guest(_FRONT_END)
     if variant.native_front_end:
-        container.start(planned.guests[0], front_end, Image(folder / "image"), lab.running.user)
+        container.start(
+            planned.guests[0], front_end, GuestImage(folder / "image"), lab.running.user
+        )
     guests = _guests_of(variant, lab)
     boot(guests)
     if "deploy" not in passed(folder):
@@ -168,7 +170,7 @@ def start(variant: Variant, folder: Path) -> None:
 def stop(variant: Variant, folder: Path) -> None:
     """Shut the machines down, the front-ends first: they would fence the hosts."""
     lab = Lab.at(folder / "lab")
-    if lab is None or lab.keeper is None:
+    if lab is None or lab.supervisor is None:
         return
     if variant.native_front_end:
         container.stop(_FRONT_END)

@@ -16,7 +16,7 @@ import yaml
 from b2ct.image.service_packages import service_packages
 from b2ct.lab import image, inventory, running
 from b2ct.lab.lab import Lab
-from b2ct.lab.plan import Plan, plan
+from b2ct.lab.plan import LabPlan, plan_lab
 from b2ct.lab.settings import read_settings
 from b2ct.load import read_site
 from tests.containers import apt
@@ -30,7 +30,7 @@ from tests.opennebula.first_site import FOLDER
 from tests.support.doubles.remote_clouds import KEYS
 
 SITE = SITES / "ha2all"
-INVENTORY = FOLDER / "lab" / inventory.FOLDER
+INVENTORY = FOLDER / "lab" / inventory.INVENTORY_FOLDER
 FIRST = "control1"
 SECOND = "control2"
 HYPERVISOR = "node1"
@@ -49,14 +49,14 @@ def on(node: str, command: str) -> str:
     return StorageLab(lab()).said(node, command)
 
 
-def _plan() -> Plan:
+def _plan() -> LabPlan:
     loaded = read_site(SITE)
-    return plan(loaded.site, read_settings(loaded.path))
+    return plan_lab(loaded.site, read_settings(loaded.path))
 
 
-def disk() -> image.Image:
+def disk() -> image.GuestImage:
     """Return the lab's image with Debian's packages for the site."""
-    base = image.ensure(image.cache_folder(), told)
+    base = image.ensure_guest_image(image.cache_folder(), told)
     by_role = service_packages(read_site(SITE).site, image.RELEASE)
     packages = sorted(_WITH_OPENNEBULA.union(*by_role.values()) - {"unattended-upgrades"})
     script = _HERE / "image.sh"
@@ -64,12 +64,12 @@ def disk() -> image.Image:
     folder = Path(f"{base.folder}-{digest[:8]}")
     if not folder.is_dir():
         with tempfile.TemporaryDirectory(dir=folder.parent) as temporary:
-            copy = image.Image(Path(temporary, "image"))
+            copy = image.GuestImage(Path(temporary, "image"))
             subprocess.run(["cp", "--recursive", base.folder, copy.folder], check=True)
             argv = ["unshare", "--mount", "sh", script, copy.root, *packages]
             subprocess.run(argv, input=apt.sources(image.RELEASE.suite), text=True, check=True)
             copy.folder.rename(folder)
-    return image.Image(folder)
+    return image.GuestImage(folder)
 
 
 def _disconnect() -> None:
@@ -91,10 +91,10 @@ def online() -> Iterator[None]:
 
 def create_lab() -> None:
     created = real.new_lab(SITE, FOLDER / "lab", disk())
-    running.write(created.folder, network.with_taps(created.running))
+    running.write_description(created.folder, network.with_taps(created.running))
     _disconnect()
     network.create(_plan())
-    lab().start_keeper()
+    lab().start_supervisor()
 
 
 def start_hypervisor() -> None:

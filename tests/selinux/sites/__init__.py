@@ -65,7 +65,7 @@ def _use_pair(lab: Lab) -> None:
     output(lab, standby, "drbdadm adjust all")
     _until(lab, standby, f"{ask} ! {is_fenced}")
     _settle_pair(lab)
-    done = b2ct("ha", "switch", str(lab.folder / inventory.FOLDER), "--to", standby)
+    done = b2ct("ha", "switch", str(lab.folder / inventory.INVENTORY_FOLDER), "--to", standby)
     assert done.returncode == 0, done.stdout + done.stderr
 
 

@@ -16,7 +16,7 @@ from click.testing import CliRunner, Result
 
 from b2ct.bmc import idrac, redfish, run
 from b2ct.cli import main
-from b2ct.image.store import SYSTEM, Image, Manifest
+from b2ct.image.store import SQUASHFS_FILE, Image, Manifest
 from b2ct.vendor.checksums import sha256_of
 from iso_builder.image import Image as IsoFile
 from iso_builder.volume import read_volume
@@ -153,9 +153,9 @@ def room(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Room]:
     monkeypatch.setattr(run, "POLL_INTERVAL_S", 0.05)
     monkeypatch.setattr(redfish, "RETRY_PAUSE_S", 0.01)
     monkeypatch.setattr(idrac, "POLL_INTERVAL_S", 0.01)
-    for name in (SYSTEM, *STARTERS):
+    for name in (SQUASHFS_FILE, *STARTERS):
         (tmp_path / "image" / name).write_text(name)
-    hashes = {name: sha256_of(tmp_path / "image" / name) for name in (SYSTEM, *STARTERS)}
+    hashes = {name: sha256_of(tmp_path / "image" / name) for name in (SQUASHFS_FILE, *STARTERS)}
     image = Image(tmp_path / "image", Manifest("debian-13", "", "", "2026-01-02", 1, 1000, hashes))
     monkeypatch.setattr("b2ct.bmc.isos.choose_images", lambda *_: (image,))
     with emulated_boards(tmp_path / "boards", MACS) as boards:

@@ -9,10 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from b2ct.image.build import ensure
-from b2ct.image.recipe import recipes
+from b2ct.image.build import ensure_image
+from b2ct.image.recipe import site_recipes
 from b2ct.image.store import Image
-from b2ct.lab.qemu import FASTER
+from b2ct.lab.qemu import SPEEDUP_ARGUMENTS
 from b2ct.load import load_site
 from b2ct.media.make import FinishedMedium, make_usb_from_image
 from b2ct.media.request import MediumRequest
@@ -107,7 +107,7 @@ def prepare(folder: Path, ssh_key: Path, mirror, **choices: str) -> Prepared:
     site = load_site(folder / "site.yml")
     with pytest.MonkeyPatch.context() as environment:
         environment.setenv("B2CT_BASE_DIR", str(STORE))
-        images = tuple(ensure(recipe, silent) for recipe in recipes(site))
+        images = tuple(ensure_image(recipe, silent) for recipe in site_recipes(site))
     return Prepared(site, images, make_key(site, images, folder / "key.img"))
 
 
@@ -126,7 +126,7 @@ def site_text(mirror: str, ssh_key: str, release: str = RELEASE, other: str = "h
 def make_key(site: Site, images: tuple[Image, ...], out: Path) -> FinishedMedium:
     """Make the key of the whole site, for VMs that are smaller than its servers."""
     site = site.without_requirements()
-    everything = MediumRequest(everything=True, kernel_arguments=FASTER["tcg"])
+    everything = MediumRequest(everything=True, kernel_arguments=SPEEDUP_ARGUMENTS["tcg"])
     return make_usb_from_image(site, RootHash(), everything, images, out, keys={})
 
 

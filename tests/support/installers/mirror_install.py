@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 import yaml
 
-from b2ct.image.build import ensure
-from b2ct.image.recipe import recipe
+from b2ct.image.build import ensure_image
+from b2ct.image.recipe import system_recipe
 from b2ct.load import load_site
 from iso_builder.progress import silent
 from tests.boot.installer import digest
@@ -56,7 +56,7 @@ def prepare(folder: Path, public_key: str, hardware: str = HARDWARE, **settings:
     site = load_site(folder / "site.yml")
     with pytest.MonkeyPatch.context() as environment:
         environment.setenv("B2CT_BASE_DIR", str(STORE))
-        image = ensure(recipe(site, site.releases[0], services=False), silent)
+        image = ensure_image(system_recipe(site, site.releases[0], services=False), silent)
     return make_key(site, (image,), folder / "key.img").out
 
 

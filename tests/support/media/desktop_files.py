@@ -3,7 +3,7 @@
 import os
 
 from b2ct.image.desktop.scratch import scratch_files
-from b2ct.image.desktop.vm import read_machine
+from b2ct.image.desktop.vm import read_desktop_vm
 from iso_builder.progress import silent
 from tests.support.media.desktops import content_of
 
@@ -11,7 +11,7 @@ from tests.support.media.desktops import content_of
 def read(*paths, progress=silent):
     """Return a machine, and the contents of its disks."""
     with scratch_files() as scratch:
-        machine = read_machine(paths, scratch, progress)
+        machine = read_desktop_vm(paths, scratch, progress)
         files = [f"/proc/{os.getpid()}/fd/{disk.file.fileno()}" for disk in machine.disks]
         return machine, [content_of(file, "qcow2", paths[0].parent) for file in files]
 

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from b2ct.image.build import digest
-from b2ct.image.recipe import recipe
-from b2ct.image.store import SYSTEM, Manifest, images_folder, write_manifest
+from b2ct.image.build import recipe_digest
+from b2ct.image.recipe import system_recipe
+from b2ct.image.store import SQUASHFS_FILE, Manifest, images_folder, write_manifest
 from b2ct.load import load_site
 from b2ct.media import image_key as image_module
 from b2ct.model import RELEASES, ReleaseId
@@ -30,15 +30,15 @@ def build(release: ReleaseId, site: Path = EXAMPLE) -> None:
     """Put an image for a site into the store; its files are short texts."""
     folder = images_folder() / release
     folder.mkdir(parents=True)
-    for name in (SYSTEM, *STARTERS):
+    for name in (SQUASHFS_FILE, *STARTERS):
         (folder / name).write_text(f"{name} of {release}")
     manifest = Manifest(
         release=release.value,
-        recipe=digest(recipe(load_site(site), RELEASES[release])),
+        recipe=recipe_digest(system_recipe(load_site(site), RELEASES[release])),
         inputs="",
         date="2026-01-02T00:00:00Z",
         size=1,
         unpacked=1000,
-        files={name: sha256_of(folder / name) for name in (SYSTEM, *STARTERS)},
+        files={name: sha256_of(folder / name) for name in (SQUASHFS_FILE, *STARTERS)},
     )
     write_manifest(folder, manifest)

@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from b2ct.image.archive import Archive
+from b2ct.image.archive import AptArchive
 
-TODAY = Archive((("http://m/debian", "trixie"),), b"today", datetime(2026, 1, 2, tzinfo=UTC))
-TOMORROW = Archive(TODAY.suites, b"tomorrow", datetime(2026, 1, 3, tzinfo=UTC))
+TODAY = AptArchive((("http://m/debian", "trixie"),), b"today", datetime(2026, 1, 2, tzinfo=UTC))
+TOMORROW = AptArchive(TODAY.suites, b"tomorrow", datetime(2026, 1, 3, tzinfo=UTC))
 
 #: Stands in for debsecan, which asks Debian's security tracker.
 DEBSECAN = """#!/bin/sh

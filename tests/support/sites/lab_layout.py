@@ -8,7 +8,7 @@ from pathlib import Path
 from b2ct.lab import running
 from b2ct.lab.lab import Lab
 from b2ct.lab.make import free_ports
-from b2ct.lab.running import Running, RunningGuest
+from b2ct.lab.running import LabDescription, RunningGuest
 
 
 def lay_out(folder: Path, argv: tuple[str, ...] = ("sleep", "1000")) -> Lab:
@@ -17,7 +17,7 @@ def lay_out(folder: Path, argv: tuple[str, ...] = ("sleep", "1000")) -> Lab:
     for name in ("node1", "node2"):
         (folder / name).mkdir(parents=True)
         guests.append(RunningGuest(name, argv, sockets / name, folder / name, 1, 1))
-    made = Running(
+    made = LabDescription(
         name="x",
         site_file=folder / "site.yml",
         user="ada",
@@ -28,5 +28,5 @@ def lay_out(folder: Path, argv: tuple[str, ...] = ("sleep", "1000")) -> Lab:
         segments=(("service",),),
         guests=tuple(guests),
     )
-    running.write(folder, made)
+    running.write_description(folder, made)
     return Lab(folder, made)

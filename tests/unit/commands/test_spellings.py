@@ -33,7 +33,7 @@ def test_the_json_of_a_rehearsal_is_alone_on_stdout(
     for name in ("rehearse.lock_rehearsal", "rehearse.equip", "inventory.write_inventory"):
         monkeypatch.setattr(f"b2ct.lab.{name}", MagicMock())
     monkeypatch.setattr("b2ct.lab.rehearse.open_rehearsal", lambda *_, **__: lab)
-    monkeypatch.setattr("b2ct.lab.rehearse.install", lambda *_: {"node1": 3.0})
+    monkeypatch.setattr("b2ct.lab.rehearse.install_servers", lambda *_: {"node1": 3.0})
     monkeypatch.setattr("b2ct.commands.rehearse._run_step", lambda *_: click.echo("a stage"))
     done = CliRunner().invoke(main, ["rehearse", EXAMPLE, "--json"])
     result = json.loads(done.stdout)

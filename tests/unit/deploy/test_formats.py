@@ -18,7 +18,7 @@ from b2ct.deploy import on_host, receipts
 from b2ct.errors import B2ctError
 from b2ct.image import revocations as publishers
 from b2ct.image.sharing import folder as published
-from b2ct.image.store import DISK, Manifest, images, images_folder, write_manifest
+from b2ct.image.store import DISK_FILE, Manifest, images_folder, stored_images, write_manifest
 from b2ct.lab import running
 from b2ct.media import manifest as media
 from b2ct.node.packing import script
@@ -51,26 +51,30 @@ def base_record_replaced(folder: Path) -> Stored:
 def system_image(_: Path) -> Stored:
     folder = images_folder() / "one"
     folder.mkdir(parents=True)
-    write_manifest(folder, Manifest("debian-13", "r", "i", "2026", 1, 1, {DISK: "0" * 64}))
-    return folder / "manifest.json", images
+    write_manifest(folder, Manifest("debian-13", "r", "i", "2026", 1, 1, {DISK_FILE: "0" * 64}))
+    return folder / "manifest.json", stored_images
 
 
 def published_folder(folder: Path) -> Stored:
     file, _ = system_image(folder)
-    place = published.Folder(file.parent)
-    return file, lambda: published.read_images(
+    place = published.LocalFolder(file.parent)
+    return file, lambda: published.read_manifests(
         place, {file.name: hashlib.sha256(file.read_bytes()).hexdigest()}
     )
 
 
 def revocations(_: Path) -> Stored:
-    publishers.remember("key", publishers.Publisher(datetime.now(UTC), {"0" * 64: "a hole"}))
+    publishers.record_publisher(
+        "key", publishers.PublisherState(datetime.now(UTC), {"0" * 64: "a hole"})
+    )
     return next(images_folder().glob("*.json")), publishers.revocations
 
 
 def lab(folder: Path) -> Stored:
-    running.write(folder, running.Running("x", folder, "ada", "tcg", folder, 1, "t", (), ()))
-    return folder / running.RUNNING_FILE, lambda: running.read(folder)
+    running.write_description(
+        folder, running.LabDescription("x", folder, "ada", "tcg", folder, 1, "t", (), ())
+    )
+    return folder / running.RUNNING_FILE, lambda: running.read_description(folder)
 
 
 def key_manifest(folder: Path) -> Stored:

@@ -44,10 +44,12 @@ class Pruned(Node):
     def ask(self, remove: list[str] | None = None) -> dict[str, Leftover]:
         target = Target("node1", ("all", *self.member_of), self.variables, Connection(""))
         fleet = Fleet((target,), {"all": ("node1",)}, lambda name: target.connection)
-        command = ["sh", "-c", nodes.command(target, fleet, remove)]
+        command = ["sh", "-c", nodes.search_command(target, fleet, remove)]
         done = subprocess.run(command, capture_output=True, text=True, check=False)
         found = {}
-        for one in nodes.read_answer("", CommandResult(done.returncode, done.stdout + done.stderr)):
+        for one in nodes.parse_search_result(
+            "", CommandResult(done.returncode, done.stdout + done.stderr)
+        ):
             if not isinstance(one, Leftover):
                 raise B2ctError(one.reason)
             found[f"{one.kind}:{one.name}"] = one
@@ -108,7 +110,7 @@ def test_former_certificates_are_no_longer_renewed(node: Pruned) -> None:
     assert node.listed("etc/b2ct/ca/requests") == ["node1"]
     assert node.listed("var/lib/b2ct/tls") == ["node1"]
     target = Target("node1", (), node.variables, Connection(""))
-    assert "a secret key" not in nodes.command(target, Fleet((), {"all": ()}, Connection))
+    assert "a secret key" not in nodes.search_command(target, Fleet((), {"all": ()}, Connection))
 
 
 def test_only_repositories_that_b2ct_wrote_go(node: Pruned) -> None:

@@ -27,7 +27,7 @@ from b2ct.deploy.receipts import (
     explain_due_roles,
     step_files,
 )
-from b2ct.inventory.shared import SHORT, shared_list
+from b2ct.inventory.shared import MAX_INLINE_ENTRIES, shared_list
 from b2ct.remote.fleet import Fleet
 from tests.support.deploy.fixtures import forget_roles
 from tests.support.deploy.receipts import ROOT, Machines, deploy, nothing_fails, read
@@ -542,7 +542,7 @@ def test_a_shared_value_counts_and_is_hashed_once(
     machines: Machines, example: Fleet, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def with_peers(last: str, without: str = "peer0") -> Fleet:
-        whole = [*(f"peer{number}" for number in range(SHORT)), last]
+        whole = [*(f"peer{number}" for number in range(MAX_INLINE_ENTRIES)), last]
         targets = tuple(
             replace(one, variables={**one.variables, "base_hosts": [{"nested": peers}]})
             for one in example.targets

@@ -13,7 +13,7 @@ import yaml
 from b2ct.changes.compare import find_unsafe_changes
 from b2ct.derived.lvs_resolved import FIRST_MARK, balanced_services
 from b2ct.inventory import Secret, inventory
-from b2ct.inventory.roles.workers_vpn import relays
+from b2ct.inventory.roles.workers_vpn import cache_relays
 from b2ct.load import VaultOptions, read_site
 from b2ct.load.site import check_text
 from b2ct.model import Role
@@ -124,7 +124,7 @@ def test_an_unchanged_site_keeps_the_marks_ports_and_turns_of_earlier_releases()
     data["lvs"]["directors"] = ["lvs2", "lvs1"]
     site = check_text(json.dumps(data, indent=1), file)
     marks = [service.mark - FIRST_MARK for service in balanced_services(site)]
-    relayed = [relay["address"] for relay in relays(site)]
+    relayed = [relay["address"] for relay in cache_relays(site)]
     caches = [site.resolved[name].address for name in site.with_role(Role.CACHE)]
     turn = inventory(site).host_variables["lvs1"].get("base_updates_turn")
     assert (marks, relayed, turn) == ([0, 1, 2], caches, 1)

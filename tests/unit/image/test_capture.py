@@ -14,8 +14,8 @@ from click.testing import CliRunner
 
 from b2ct.cli import main
 from b2ct.errors import B2ctError
-from b2ct.image.capture import Captured, capture, golden_node
-from b2ct.image.store import images
+from b2ct.image.capture import CapturedImage, capture, golden_node
+from b2ct.image.store import stored_images
 from b2ct.load import load_site
 from b2ct.remote.connection import Connection
 from iso_builder.progress import silent
@@ -53,7 +53,7 @@ def ssh(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Ssh:
     return answer
 
 
-def captured(tmp_path: Path, progress: Callable[[str, int, int], None] = silent) -> Captured:
+def captured(tmp_path: Path, progress: Callable[[str, int, int], None] = silent) -> CapturedImage:
     site = load_site(EXAMPLE)
     node = golden_node(site, "control1")
     return capture(site, node, Connection("control1"), tmp_path, progress)
@@ -82,7 +82,7 @@ def test_the_store_has_the_image_and_its_manifest(ssh: Ssh, tmp_path: Path) -> N
     assert listed["folder"] == str(made.image.folder)
     ssh(ANSWER + "another")
     newer = captured(tmp_path).image
-    assert images() == (newer,), "it replaces the older one of the same node"
+    assert stored_images() == (newer,), "it replaces the older one of the same node"
 
 
 @pytest.mark.parametrize(

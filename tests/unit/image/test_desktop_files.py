@@ -44,7 +44,7 @@ def files(tmp_path_factory):
 
 @pytest.fixture
 def no_qemu(monkeypatch):
-    monkeypatch.setattr(disks, "_run", lambda *_: pytest.fail("qemu-img got the file"))
+    monkeypatch.setattr(disks, "_run_qemu_img", lambda *_: pytest.fail("qemu-img got the file"))
 
 
 @pytest.mark.parametrize(("kind", "options"), KINDS)

@@ -167,11 +167,11 @@ def test_a_large_disk_with_little_data_passes(tmp_path, kind):
 
 def test_files_in_reverse_order_are_not_unpacked_again_and_again(tmp_path, monkeypatch):
     """Each step back in a compressed archive unpacks it from its beginning."""
-    monkeypatch.setattr(tar, "_FREE", 16 * MIB)
+    monkeypatch.setattr(tar, "_BASE_ALLOWANCE_BYTES", 16 * MIB)
     parts = b"".join(header(9000, name=f"d.{one}") + bytes(9216) for one in range(99))
     start = gzip.compress(header(16 * MIB)) + ZEROS
     (tmp_path / "pc.ova").write_bytes(start + gzip.compress(parts + bytes(1024)))
-    with tar.listed_archive(tmp_path / "pc.ova") as archive:
+    with tar.open_untrusted_tar(tmp_path / "pc.ova") as archive:
         members = archive.getmembers()[1:]
         assert all(archive.extractfile(one).read() for one in members)
         with pytest.raises(B2ctError, match="out of order"):

@@ -20,11 +20,11 @@ from b2ct.cli import main
 from b2ct.errors import B2ctError
 from b2ct.image import build as building
 from b2ct.image.age import age_notes
-from b2ct.image.archive import Archive, read_archive
-from b2ct.image.build import build, ensure, existing
-from b2ct.image.recipe import PROGRAMS, Recipe, recipes
-from b2ct.image.store import images
-from b2ct.image.vulnerabilities import REPORT, summary, write_report
+from b2ct.image.archive import AptArchive, read_archive
+from b2ct.image.build import build_image, ensure_image, find_stored_image
+from b2ct.image.recipe import PROGRAMS, Recipe, site_recipes
+from b2ct.image.store import stored_images
+from b2ct.image.vulnerabilities import REPORT_FILE, summary, write_report
 from b2ct.load import load_site
 from b2ct.model import RELEASES, Release, ReleaseId, Role
 from iso_builder.progress import silent
@@ -62,7 +62,7 @@ def programs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 def test_the_recipe_has_what_the_nodes_need(tmp_path: Path) -> None:
     example = load_site(EXAMPLE)
-    (recipe,) = recipes(example, ReleaseId.DEBIAN_13)
+    (recipe,) = site_recipes(example, ReleaseId.DEBIAN_13)
     assert {"linux-image-amd64", "openssh-server", "lvm2", "intel-microcode"} <= set(
         recipe.packages
     )
@@ -73,26 +73,28 @@ def test_the_recipe_has_what_the_nodes_need(tmp_path: Path) -> None:
 def test_images_of_enterprise_linux_are_captured() -> None:
     example = load_site(EXAMPLE)
     with pytest.raises(B2ctError, match="images of AlmaLinux 9 are not built, but captured"):
-        recipes(example, ReleaseId.ALMALINUX_9)
+        site_recipes(example, ReleaseId.ALMALINUX_9)
 
 
 def test_the_same_input_gives_the_same_image_and_a_new_archive_another() -> None:
-    first = build(RECIPE, TODAY, silent)
-    assert existing(RECIPE, TODAY) == first
+    first = build_image(RECIPE, TODAY, silent)
+    assert find_stored_image(RECIPE, TODAY) == first
     assert first.manifest.packages == {"lvm2": "2.03", "sudo": "1.9"}
     assert first.manifest.unpacked == 123456
-    assert "installed: sudo" in (first.folder / REPORT).read_text()
-    assert REPORT in first.manifest.files, "it is published with the image"
+    assert "installed: sudo" in (first.folder / REPORT_FILE).read_text()
+    assert REPORT_FILE in first.manifest.files, "it is published with the image"
     shutil.rmtree(first.folder)
-    again = build(RECIPE, TODAY, silent)
+    again = build_image(RECIPE, TODAY, silent)
     assert again == first
-    assert existing(RECIPE, TOMORROW) is None
-    newer = build(RECIPE, TOMORROW, silent)
+    assert find_stored_image(RECIPE, TOMORROW) is None
+    newer = build_image(RECIPE, TOMORROW, silent)
     assert newer.sha256 != first.sha256
     # It takes the older one's place; another recipe's image stays.
-    assert images() == (newer,)
-    other = build(Recipe(DEBIAN, "de_DE.UTF-8", ("de", "nodeadkeys"), ("sudo",), ()), TODAY, silent)
-    assert images() == (newer, other)
+    assert stored_images() == (newer,)
+    other = build_image(
+        Recipe(DEBIAN, "de_DE.UTF-8", ("de", "nodeadkeys"), ("sudo",), ()), TODAY, silent
+    )
+    assert stored_images() == (newer, other)
 
 
 def test_known_vulnerabilities_are_reported(
@@ -112,52 +114,52 @@ def test_known_vulnerabilities_are_reported(
     with serve() as web:
         source = ("--source", f"{web.url}/")
         write_report(status, DEBIAN, tmp_path, *source)
-        assert summary(tmp_path) == f"known vulnerabilities: not checked, see {REPORT}"
+        assert summary(tmp_path) == f"known vulnerabilities: not checked, see {REPORT_FILE}"
         web.put("/trixie", zlib.compress(listed.encode()))
         write_report(status, DEBIAN, tmp_path, *source)
         assert (
             "CVE-2026-0001 (fixed, remotely exploitable, high urgency)"
-            in (tmp_path / REPORT).read_text()
+            in (tmp_path / REPORT_FILE).read_text()
         )
-        assert summary(tmp_path) == f"known vulnerabilities: 1, see {REPORT}"
+        assert summary(tmp_path) == f"known vulnerabilities: 1, see {REPORT_FILE}"
         status.write_text("Package: lvm2\nStatus: install ok installed\nVersion: 2.03\n")
         write_report(status, DEBIAN, tmp_path, *source)
-        assert summary(tmp_path) == f"known vulnerabilities: 0, see {REPORT}"
+        assert summary(tmp_path) == f"known vulnerabilities: 0, see {REPORT_FILE}"
 
 
 def test_an_image_serves_although_a_service_is_new() -> None:
     """b2ct deploy then downloads its packages; the next build adds them."""
-    image = build(RECIPE, TODAY, silent)
+    image = build_image(RECIPE, TODAY, silent)
     more = dataclasses.replace(RECIPE, services=((Role.CACHE, ("squid",)),))
-    assert existing(more) == image
-    assert existing(more, TODAY) is None
-    newer = build(more, TODAY, silent)
-    assert images() == (newer,)
+    assert find_stored_image(more) == image
+    assert find_stored_image(more, TODAY) is None
+    newer = build_image(more, TODAY, silent)
+    assert stored_images() == (newer,)
 
 
 def test_the_new_image_of_another_run_is_not_replaced(monkeypatch: pytest.MonkeyPatch) -> None:
     """Both began without an image; the other site has another service."""
     others = []
 
-    def reading(release: Release) -> Archive:
+    def reading(release: Release) -> AptArchive:
         more = dataclasses.replace(RECIPE, services=((Role.CACHE, ("squid",)),))
-        others.append(build(more, TODAY, silent))
+        others.append(build_image(more, TODAY, silent))
         return TODAY
 
     monkeypatch.setattr(building, "read_archive", reading)
-    assert [ensure(RECIPE, silent)] == others
+    assert [ensure_image(RECIPE, silent)] == others
 
 
 @pytest.mark.main_path
 def test_a_sound_image_is_kept(programs: Path) -> None:
     """Also by a run that waited until another one had built it."""
-    image = build(RECIPE, TODAY, silent)
+    image = build_image(RECIPE, TODAY, silent)
     (programs / "mmdebstrap").unlink()
-    assert build(RECIPE, TODAY, silent) == image
+    assert build_image(RECIPE, TODAY, silent) == image
 
 
 def test_a_changed_image_is_refused_and_built_again() -> None:
-    image = build(RECIPE, TODAY, silent)
+    image = build_image(RECIPE, TODAY, silent)
     image.check()
     with image.system.open("r+b") as file:
         file.seek(200)
@@ -165,7 +167,7 @@ def test_a_changed_image_is_refused_and_built_again() -> None:
     with pytest.raises(B2ctError, match="has changed since it was built") as caught:
         image.check()
     assert "b2ct image build" in caught.value.hint
-    build(RECIPE, TODAY, silent).check()
+    build_image(RECIPE, TODAY, silent).check()
 
 
 def test_a_failure_says_why_and_leaves_nothing(programs: Path, tmp_path: Path) -> None:
@@ -174,7 +176,7 @@ def test_a_failure_says_why_and_leaves_nothing(programs: Path, tmp_path: Path) -
         "echo 'E: Unable to locate package tmuxx' >&2\nexit 25\n"
     )
     with pytest.raises(B2ctError, match="Unable to locate package tmuxx") as caught:
-        build(RECIPE, TODAY, silent)
+        build_image(RECIPE, TODAY, silent)
     assert "install.packages" in caught.value.hint
     assert [path.name for path in (tmp_path / "store/images").iterdir()] == [".lock"]
 
@@ -183,7 +185,7 @@ def test_missing_programs_are_named_together(monkeypatch: pytest.MonkeyPatch) ->
     monkeypatch.setitem(PROGRAMS, "no-such-program", "its-package")
     monkeypatch.setitem(PROGRAMS, "nor-this", "another")
     with pytest.raises(B2ctError, match="needs no-such-program, nor-this") as caught:
-        build(RECIPE, TODAY, silent)
+        build_image(RECIPE, TODAY, silent)
     assert caught.value.hint == "install what is missing: apt install its-package another"
 
 
@@ -194,7 +196,7 @@ def test_a_hook_cannot_change_this_machine(programs: Path, tmp_path: Path) -> No
     stand_in = programs / "mmdebstrap"
     stand_in.write_text(STAND_IN.replace("sources=$(cat)", f"sources=$(cat); echo x >{precious}"))
     with pytest.raises(B2ctError, match="could not be built"):
-        build(RECIPE, TODAY, silent)
+        build_image(RECIPE, TODAY, silent)
     assert precious.read_text() == "of this machine"
 
 
@@ -202,7 +204,7 @@ def test_too_little_room_is_said_before_anything_begins(monkeypatch: pytest.Monk
     usage = namedtuple("usage", "total used free")
     monkeypatch.setattr(shutil, "disk_usage", lambda _: usage(9, 9, 5 << 20))
     with pytest.raises(B2ctError, match="and 5 MiB are free") as caught:
-        build(RECIPE, TODAY, silent)
+        build_image(RECIPE, TODAY, silent)
     assert "TMPDIR" in caught.value.hint
 
 
@@ -232,7 +234,7 @@ def test_an_archive_that_lacks_the_release_is_named() -> None:
 def test_the_list_tells_what_is_here() -> None:
     empty = CliRunner().invoke(main, ["image", "list"])
     assert (empty.exit_code, empty.output.count("\n")) == (0, 1)
-    image = build(RECIPE, TODAY, silent)
+    image = build_image(RECIPE, TODAY, silent)
     told = CliRunner().invoke(main, ["image", "list"]).output
     assert told.startswith("Debian 13 of 2026-01-02: ")
     assert image.sha256 in told
@@ -242,9 +244,9 @@ def test_the_list_tells_what_is_here() -> None:
 
 def test_check_warns_of_an_old_image(tmp_path: Path) -> None:
     site = load_site(EXAMPLE)
-    (wanted,) = recipes(site, ReleaseId.DEBIAN_13)
+    (wanted,) = site_recipes(site, ReleaseId.DEBIAN_13)
     assert age_notes(site) == ()
-    image = build(wanted, TODAY, silent)
+    image = build_image(wanted, TODAY, silent)
     assert age_notes(site, TODAY.date + timedelta(days=30)) == ()
     (note,) = age_notes(site, TODAY.date + timedelta(days=31))
     assert (note.file, "lacks 31 days" in note.message) == (str(image.folder), True)

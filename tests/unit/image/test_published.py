@@ -20,10 +20,10 @@ import pytest
 from click.testing import CliRunner
 
 from b2ct.cli import main
-from b2ct.image.build import digest, existing
-from b2ct.image.recipe import Recipe, recipes
-from b2ct.image.sharing.folder import Folder, read_list
-from b2ct.image.store import SYSTEM, Image, Manifest, images_folder, store
+from b2ct.image.build import find_stored_image, recipe_digest
+from b2ct.image.recipe import Recipe, site_recipes
+from b2ct.image.sharing.folder import LocalFolder, read_signed_list
+from b2ct.image.store import SQUASHFS_FILE, Image, Manifest, add_to_store, images_folder
 from b2ct.load import load_site
 from b2ct.model import ReleaseId
 from b2ct.vendor import download
@@ -42,14 +42,14 @@ def make_image(recipe: Recipe, content: str = "alpha", day: int = 1) -> Image:
     """Add a small image to the store, as a build of that day."""
     folder = images_folder() / ".test"
     folder.mkdir(parents=True)
-    for name in (SYSTEM, *STARTERS):
+    for name in (SQUASHFS_FILE, *STARTERS):
         (folder / name).write_text(f"{name} {content}\n" * 2000)
     manifest = Manifest(
         release=recipe.release.id.value,
-        recipe=digest(recipe),
-        inputs=digest(recipe, content.encode()),
+        recipe=recipe_digest(recipe),
+        inputs=recipe_digest(recipe, content.encode()),
         date=f"2026-12-{day:02}T01:02:03Z",
-        size=(folder / SYSTEM).stat().st_size,
+        size=(folder / SQUASHFS_FILE).stat().st_size,
         unpacked=123456,
         files={
             path.name: hashlib.sha256(path.read_bytes()).hexdigest() for path in folder.iterdir()
@@ -57,7 +57,7 @@ def make_image(recipe: Recipe, content: str = "alpha", day: int = 1) -> Image:
         packages={"sudo": "1.9"},
         settings=recipe.settings(),
     )
-    return store(folder, manifest)
+    return add_to_store(folder, manifest)
 
 
 @dataclass
@@ -89,7 +89,7 @@ def publisher(tmp_path: Path) -> Publisher:
     text = (EXAMPLE / "site.yml").read_text()
     keys = f"install:\n  image_keys: {{torino: {public(key)}}}\n"
     (site / "site.yml").write_text(text.replace("install:\n", keys))
-    (recipe,) = recipes(load_site(site), ReleaseId.DEBIAN_13)
+    (recipe,) = site_recipes(load_site(site), ReleaseId.DEBIAN_13)
     return Publisher(key, tmp_path / "published", site, recipe)
 
 
@@ -109,7 +109,9 @@ def import_from(source: object, publisher: Publisher, *options: str, code: int =
 
 
 def nothing_is_there(publisher: Publisher) -> bool:
-    return existing(publisher.recipe) is None and "no system image yet" in b2ct("list").output
+    return (
+        find_stored_image(publisher.recipe) is None and "no system image yet" in b2ct("list").output
+    )
 
 
 def test_an_image_goes_to_another_workstation(
@@ -117,14 +119,14 @@ def test_an_image_goes_to_another_workstation(
 ) -> None:
     name = publisher.publish("alpha", 1, "--publisher", "Ada, INFN Torino")
     assert name.startswith("debian-13-20261201-")
-    here = existing(publisher.recipe)
+    here = find_stored_image(publisher.recipe)
     publisher.upload(tls_web)
     elsewhere()
     told = b2ct("list", f"{tls_web.url}/images").output
     assert f"{name}: " in told
     assert "published by Ada, INFN Torino on " in told
     assert here.sha256 in import_from(f"{tls_web.url}/images", publisher)
-    image = existing(publisher.recipe)
+    image = find_stored_image(publisher.recipe)
     assert image.folder != here.folder
     image.check()
     assert replace(image.manifest, publisher="", published="") == here.manifest
@@ -197,7 +199,7 @@ def test_a_broken_download_is_resumed(
     name = publisher.publish()
     publisher.upload(tls_web)
     elsewhere()
-    path = f"/images/{name}.{SYSTEM}"
+    path = f"/images/{name}.{SQUASHFS_FILE}"
     tls_web.files[path].truncate = [5000, 0, 0, 0, 0, 0]
     told = import_from(f"{tls_web.url}/images", publisher, code=2)
     assert "the download is continued" in told
@@ -205,7 +207,7 @@ def test_a_broken_download_is_resumed(
     tls_web.files[path].truncate = []
     import_from(f"{tls_web.url}/images", publisher)
     assert tls_web.asked[-5].range == "bytes=5000-"
-    existing(publisher.recipe).check()
+    find_stored_image(publisher.recipe).check()
 
 
 def test_an_old_list_is_refused(publisher: Publisher, tmp_path: Path, elsewhere) -> None:
@@ -214,11 +216,11 @@ def test_an_old_list_is_refused(publisher: Publisher, tmp_path: Path, elsewhere)
     publisher.publish("new", 2)
     elsewhere()
     import_from(publisher.folder, publisher)
-    shutil.rmtree(existing(publisher.recipe).folder)
+    shutil.rmtree(find_stored_image(publisher.recipe).folder)
     assert "already verified" in import_from(tmp_path / "replayed", publisher, code=2)
-    assert existing(publisher.recipe) is None
+    assert find_stored_image(publisher.recipe) is None
     import_from(tmp_path / "replayed", publisher, "--accept-older")
-    assert existing(publisher.recipe).manifest.date.startswith("2026-12-01")
+    assert find_stored_image(publisher.recipe).manifest.date.startswith("2026-12-01")
     # That was an exception: the next old list is refused, too.
     assert "already verified" in import_from(tmp_path / "replayed", publisher, code=2)
 
@@ -294,14 +296,14 @@ def test_images_of_a_kind_that_is_not_known_yet_are_left_out(publisher: Publishe
     assert len(json.loads(b2ct("list", publisher.folder, "--json").stdout)) == 1
     # A new list keeps them.
     publisher.publish("next", 2)
-    assert "later-1.json" in read_list(Folder(publisher.folder), None).files
+    assert "later-1.json" in read_signed_list(LocalFolder(publisher.folder), None).files
 
 
 def test_a_list_is_newer_than_the_last_one_even_if_the_clock_is_not(publisher: Publisher) -> None:
     moments = []
     for day in (1, 2, 3):
         publisher.publish(str(day), day)
-        moments.append(read_list(Folder(publisher.folder), None).signed_at)
+        moments.append(read_signed_list(LocalFolder(publisher.folder), None).signed_at)
     assert moments == sorted(set(moments))
     assert moments[0] <= datetime.now(UTC)
 
@@ -333,7 +335,7 @@ def test_the_password_comes_from_the_terminal_or_the_environment(
     assert [path.name for path in publisher.folder.iterdir()] == [".lock"]
     monkeypatch.setenv("B2CT_MINISIGN_PASSWORD", "open sesame")
     b2ct(*arguments[1:])
-    assert read_list(Folder(publisher.folder), {"": public(publisher.key)}).files
+    assert read_signed_list(LocalFolder(publisher.folder), {"": public(publisher.key)}).files
 
 
 def killed_at(step: int, *arguments: object) -> bool:
@@ -372,7 +374,7 @@ def test_a_killed_publication_changes_nothing_for_readers(
         shutil.copytree(publisher.folder, folder)
         arguments = ("publish", image.folder, folder, "--key", publisher.key)
         killed = killed_at(step, *arguments)
-        listed = read_list(Folder(folder), trusted).files
+        listed = read_signed_list(LocalFolder(folder), trusted).files
         for name, sha256 in listed.items():
             assert hashlib.sha256((folder / name).read_bytes()).hexdigest() == sha256
         assert len({name.partition(".")[0] for name in listed}) == (1 if killed else 2)
@@ -380,7 +382,7 @@ def test_a_killed_publication_changes_nothing_for_readers(
             break
         # The next run completes it, and removes what was left.
         b2ct(*arguments)
-        listed = read_list(Folder(folder), trusted).files
+        listed = read_signed_list(LocalFolder(folder), trusted).files
         left = {path.name for path in folder.iterdir() if not path.name.startswith("SHA256SUMS")}
         assert left == {*listed, ".lock"}
         assert any(name.startswith(former) for name in listed)
@@ -399,10 +401,10 @@ def test_a_killed_import_leaves_nothing_that_could_be_used(
             break
         assert nothing_is_there(publisher)
         b2ct(*arguments)
-        existing(publisher.recipe).check()
+        find_stored_image(publisher.recipe).check()
         left = {path.name for path in images_folder().iterdir()}
         locks = {".lock", ".publishers.lock"}
-        assert left == {*locks, "publishers.json", existing(publisher.recipe).folder.name}
+        assert left == {*locks, "publishers.json", find_stored_image(publisher.recipe).folder.name}
     assert step == len(STARTERS) + 4  # publishers.json, the system, the image's folder
 
 

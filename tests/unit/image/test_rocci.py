@@ -14,8 +14,8 @@ from click.testing import CliRunner, Result
 from b2ct.cli import main
 from b2ct.errors import B2ctError
 from b2ct.image import rocci
-from b2ct.image.archive import Archive
-from b2ct.image.rocci import SOURCES, content, content_sha256, rocci_system
+from b2ct.image.archive import AptArchive
+from b2ct.image.rocci import SOURCES, content_sha256, files_in_tar, rocci_system
 from tests.support.media.node_images import TODAY, stand_in
 
 EXAMPLE = Path(__file__).resolve().parents[3] / "inventories/example"
@@ -71,7 +71,7 @@ def archive(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     known = [replace(one, sha256=content_sha256(FILES[one.name])) for one in SOURCES]
     monkeypatch.setattr(rocci, "SOURCES", known)
     monkeypatch.setattr(rocci, "Client", Web)
-    monkeypatch.setattr(rocci, "_read_archive", lambda _: BULLSEYE)
+    monkeypatch.setattr(rocci, "_read_apt_archive", lambda _: BULLSEYE)
 
 
 def build(*options: str) -> Result:
@@ -84,7 +84,7 @@ def test_the_archive_has_the_sources_as_adapted() -> None:
     assert "updates" not in done.stderr
     system = rocci_system()
     assert system is not None
-    files = content(gzip.decompress(system.read_bytes()))
+    files = files_in_tar(gzip.decompress(system.read_bytes()))
     server = "opt/rocci/server"
     assert files[f"{server}/app/models/backend_proxy.rb"] == b"class BackendProxy; end"
     assert b"Rails 6.0" in files[f"{server}/config/environments/production.rb"]
@@ -103,8 +103,8 @@ def test_it_is_built_without_security_updates_that_no_mirror_has(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     security = ("http://m/debian-security", "bullseye-security")
-    both: Archive = replace(BULLSEYE, suites=(*BULLSEYE.suites, security))
-    monkeypatch.setattr(rocci, "_read_archive", lambda _: both)
+    both: AptArchive = replace(BULLSEYE, suites=(*BULLSEYE.suites, security))
+    monkeypatch.setattr(rocci, "_read_apt_archive", lambda _: both)
     done = build("--json")
     assert done.exit_code == 0, done.output
     assert "note: it lacks Debian 11's last security updates:\n" in done.stderr

@@ -13,7 +13,7 @@ from click.testing import CliRunner, Result
 
 from b2ct.cli import main
 from b2ct.errors import B2ctError
-from b2ct.image.archive import Archive, Vendor
+from b2ct.image.archive import AptArchive, ThirdPartyRepo
 from b2ct.image.local import local_files
 from b2ct.image.workers import cvmfs
 from b2ct.image.workers import debian as worker
@@ -56,12 +56,14 @@ def programs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return stand_in(tmp_path, monkeypatch, STAND_IN)
 
 
-def no_vendor(site: Site, release: Release) -> tuple[Vendor, bytes]:
+def no_vendor(site: Site, release: Release) -> tuple[ThirdPartyRepo, bytes]:
     raise B2ctError("cannot get the packages")
 
 
-def a_vendor(site: Site, release: Release) -> tuple[Vendor, bytes]:
-    return Vendor("cernvm", "https://mirror.example.org/apt", f"{release.suite}-prod", b"key"), b""
+def a_vendor(site: Site, release: Release) -> tuple[ThirdPartyRepo, bytes]:
+    return ThirdPartyRepo(
+        "cernvm", "https://mirror.example.org/apt", f"{release.suite}-prod", b"key"
+    ), b""
 
 
 def build(folder: Path, *options: str) -> Result:
@@ -124,7 +126,7 @@ cvmfs:
 
 @pytest.mark.main_path
 def test_the_disk_has_a_boot_loader_and_the_system(tmp_path: Path, monkeypatch) -> None:
-    monkeypatch.setattr(cvmfs, "read_vendor", a_vendor)
+    monkeypatch.setattr(cvmfs, "read_apt_repository", a_vendor)
     done = build(EXAMPLE)
     assert (done.exit_code, done.stderr) == (0, ""), done.output
     assert done.output.startswith("Debian 13 for workers of 2026-01-02: ")
@@ -162,7 +164,7 @@ def test_the_disk_has_a_boot_loader_and_the_system(tmp_path: Path, monkeypatch) 
 
 @pytest.mark.slow
 def test_without_the_vendor_there_is_an_image_all_the_same(monkeypatch) -> None:
-    monkeypatch.setattr(cvmfs, "read_vendor", no_vendor)
+    monkeypatch.setattr(cvmfs, "read_apt_repository", no_vendor)
     done = build(EXAMPLE, "--json")
     assert done.exit_code == 0, done.output
     assert "note: the image has no CVMFS client: cannot get the packages" in done.stderr
@@ -171,23 +173,23 @@ def test_without_the_vendor_there_is_an_image_all_the_same(monkeypatch) -> None:
     assert worker_image(load_site(EXAMPLE)).sha256 == listed["files"]["disk.qcow2"]
 
     # One with the client is preferred, even if it is older.
-    monkeypatch.setattr(cvmfs, "read_vendor", a_vendor)
+    monkeypatch.setattr(cvmfs, "read_apt_repository", a_vendor)
     assert build(EXAMPLE).exit_code == 0
-    monkeypatch.setattr(cvmfs, "read_vendor", no_vendor)
+    monkeypatch.setattr(cvmfs, "read_apt_repository", no_vendor)
     monkeypatch.setattr(worker, "read_archive", lambda *_: TOMORROW)
     assert build(EXAMPLE).exit_code == 0
     assert "cvmfs" in worker_image(load_site(EXAMPLE)).manifest.settings["packages"]
 
 
 def test_a_mirror_of_the_site_must_answer(tmp_path: Path, monkeypatch) -> None:
-    monkeypatch.setattr(cvmfs, "read_vendor", no_vendor)
+    monkeypatch.setattr(cvmfs, "read_apt_repository", no_vendor)
     done = build(site(tmp_path, "\ncvmfs: {package_repository: 'https://mirror.example.org'}\n"))
     assert (done.exit_code, "cannot get the packages" in done.output) == (2, True)
     assert not (tmp_path / "store/images").exists()
 
 
 def test_an_image_fits_until_the_site_changes(tmp_path: Path, monkeypatch) -> None:
-    monkeypatch.setattr(cvmfs, "read_vendor", a_vendor)
+    monkeypatch.setattr(cvmfs, "read_apt_repository", a_vendor)
     with pytest.raises(B2ctError, match="has no image for workers") as caught:
         worker_image(load_site(EXAMPLE))
     assert "b2ct image build SITE --worker" in caught.value.hint
@@ -200,7 +202,7 @@ def test_an_image_fits_until_the_site_changes(tmp_path: Path, monkeypatch) -> No
 
 def test_a_deployment_gets_the_file(tmp_path: Path, monkeypatch) -> None:
     """As from a vendor's cloud image."""
-    monkeypatch.setattr(cvmfs, "read_vendor", a_vendor)
+    monkeypatch.setattr(cvmfs, "read_apt_repository", a_vendor)
     text = (EXAMPLE / "site.yml").read_text()
     assert "\n  images:\n" in text
     folder = site(tmp_path)
@@ -221,7 +223,7 @@ def images_of(loaded: Site) -> list[dict[str, Any]]:
 
 
 def test_check_warns_of_an_old_image(monkeypatch) -> None:
-    monkeypatch.setattr(cvmfs, "read_vendor", a_vendor)
+    monkeypatch.setattr(cvmfs, "read_apt_repository", a_vendor)
     assert build(EXAMPLE).exit_code == 0
     shown = CliRunner().invoke(main, ["check", str(EXAMPLE)]).output
     assert "this image for workers lacks" in shown
@@ -238,15 +240,15 @@ cvmfs:
 """
     loaded = load_site(site(tmp_path, text))
     with pytest.raises(B2ctError, match="trixie-prod/InRelease is not there") as lacking:
-        cvmfs.read_vendor(loaded, worker.RELEASE)
+        cvmfs.read_apt_repository(loaded, worker.RELEASE)
     assert "correct cvmfs.package_repository" in lacking.value.hint
     tls_web.put("/repo/apt/dists/trixie-prod/InRelease", b"signed")
     tls_web.put("/key", vendor.public)
-    found, state = cvmfs.read_vendor(loaded, worker.RELEASE)
+    found, state = cvmfs.read_apt_repository(loaded, worker.RELEASE)
     assert (found.address, state) == (f"{tls_web.url}/repo/apt", b"signed")
-    sources = Archive((), b"", TODAY.date, (found,)).sources(tmp_path)
+    sources = AptArchive((), b"", TODAY.date, (found,)).sources(tmp_path)
     assert f"[signed-by={tmp_path}/cernvm.gpg] {tls_web.url}/repo/apt trixie-prod main" in sources
     assert (tmp_path / "cernvm.gpg").read_bytes() == found.keyring
     tls_web.put("/key", stranger.public)
     with pytest.raises(B2ctError, match="is expected"):
-        cvmfs.read_vendor(loaded, worker.RELEASE)
+        cvmfs.read_apt_repository(loaded, worker.RELEASE)

@@ -71,9 +71,11 @@ def test_a_service_address_never_takes_a_node_s_name(site: Site) -> None:
 def test_roles_contribute_ports(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     squid = Ports("squid", (3128,), site.service_subnets)
     migration = Ports("migration", ("49152-49215",), (), "udp")
-    one = roles.Part(lambda *_: {}, lambda _site, node: [squid] if node.name == "cache1" else [])
-    other = roles.Part(lambda *_: {}, lambda _site, _node: [migration])
-    monkeypatch.setattr(roles, "PARTS", (one, other))
+    one = roles.RoleSource(
+        lambda *_: {}, lambda _site, node: [squid] if node.name == "cache1" else []
+    )
+    other = roles.RoleSource(lambda *_: {}, lambda _site, _node: [migration])
+    monkeypatch.setattr(roles, "ROLE_SOURCES", (one, other))
     rules = {
         name: roles.host_variables(site, node)["base_firewall_rules"]
         for name, node in site.resolved.items()

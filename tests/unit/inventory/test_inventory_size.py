@@ -10,13 +10,13 @@ from typing import Any
 import pytest
 
 from b2ct.inventory import Inventory, inventory
-from b2ct.inventory.shared import SHORT
+from b2ct.inventory.shared import MAX_INLINE_ENTRIES
 from b2ct.load import VaultOptions, load_site
 from b2ct.remote.fleet import fleet
 from benchmarks.sites import site_text
 from tests.support.ansible.inventory import EXAMPLE, ansible
 
-NODES = SHORT + 8
+NODES = MAX_INLINE_ENTRIES + 8
 VXLAN = """\
     overlay:
       vn_mad: vxlan

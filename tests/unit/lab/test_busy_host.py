@@ -14,7 +14,7 @@ import pytest
 
 from b2ct.errors import B2ctError
 from b2ct.lab.lab import BOOT_LIMIT_S, Lab
-from b2ct.lab.port import ask
+from b2ct.lab.port import send_request
 from b2ct.system.process import Deadline, process
 from tests.support.sites.lab_layout import lay_out
 from tests.support.waiting import until
@@ -87,4 +87,6 @@ def test_a_request_to_a_silent_guest_ends(tmp_path: Path) -> None:
         port.bind(str(tmp_path / "port"))
         port.listen()
         with pytest.raises(B2ctError, match="boots: no answer in time"):
-            ask(tmp_path / "port", {}, Deadline(0.01, lambda: None), what="node1 boots")
+            send_request(
+                tmp_path / "port", {}, Deadline(0.01, lambda: None), activity="node1 boots"
+            )

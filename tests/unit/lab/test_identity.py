@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from b2ct.lab.identity import identity
-from b2ct.lab.plan import plan
+from b2ct.lab.plan import plan_lab
 from b2ct.lab.settings import Settings
 from b2ct.load import load_site
 from b2ct.system.ssh_keys import new_key
@@ -15,7 +15,7 @@ SITES = Path(__file__).resolve().parents[2] / "lab/sites"
 
 def test_a_guest_is_told_all_that_the_installer_would_know() -> None:
     site = load_site(SITES / "ha2")
-    guest = plan(site, Settings.model_validate({})).guests[0]
+    guest = plan_lab(site, Settings.model_validate({})).guests[0]
     host_key = new_key("control1")
     told = identity(
         site, guest, lab_key="ssh-ed25519 AAAA lab\n", host_key=host_key, power_port=1, token="t0"

@@ -19,7 +19,7 @@ import pytest
 
 from b2ct.errors import B2ctError
 from b2ct.lab import servers
-from b2ct.lab.gateway import passed
+from b2ct.lab.gateway import forwarded_frames
 from b2ct.lab.site import lab_site
 from b2ct.lab.translate import Translator
 from b2ct.load import check_text, read_site
@@ -62,7 +62,9 @@ def translated(gateway: str) -> Iterator[None]:
             while not ended.is_set():
                 for card in select.select([server, qemu], [], [], 0.05)[0]:
                     frame = os.read(card, 1 << 16)
-                    for to_server, sent in passed(frame, translator, from_qemu=card == qemu):
+                    for to_server, sent in forwarded_frames(
+                        frame, translator, from_qemu=card == qemu
+                    ):
                         assert len(sent) <= 1514, "the cable's MTU is 1500"
                         os.write(server if to_server else qemu, sent)
 
@@ -112,7 +114,10 @@ def test_only_traffic_for_the_gateway_leaves_the_lab() -> None:
     def sent(mac: str, target: str) -> list[bytes]:
         addresses = b"".join(socket.inet_pton(socket.AF_INET6, one) for one in (SERVER, target))
         head = bytes.fromhex(f"{mac}52540000000186dd6000000000081140")
-        return [one for _, one in passed(head + addresses + bytes(8), translator, from_qemu=False)]
+        return [
+            one
+            for _, one in forwarded_frames(head + addresses + bytes(8), translator, from_qemu=False)
+        ]
 
     assert sent("525400000002", "2001:db8:20::22") == []
     assert [one[12:14] for one in sent("525600000064", "2001:db8:99::1")] == [b"\x86\xdd"]
@@ -121,11 +126,11 @@ def test_only_traffic_for_the_gateway_leaves_the_lab() -> None:
 
 def test_the_gateway_of_a_site_without_ipv4(tmp_path: Path) -> None:
     site = Site.model_validate(without_ipv4())
-    addresses = servers._addresses(site, [site.resolved["control1"], site.resolved["control2"]])
+    addresses = servers._ssh_addresses(site, [site.resolved["control1"], site.resolved["control2"]])
     own = servers._gateway_addresses(site, addresses)
     assert own == ("2001:db8:1::/64", "2001:db8:1::1", "2001:db8:1:0:ffff:ffff:ffff:fffe")
     ports = {str(one): 4000 + number for number, one in enumerate(addresses.values())}
-    argv = servers._gateway(own, ports, [], tmp_path)
+    argv = servers._gateway_command(own, ports, [], tmp_path)
     assert argv[3] == f"--ipv6={own[1]},{own[2]},2001:db8:1::11,2001:db8:1::12"
     (network,) = [word for word in argv if word.startswith("user,")]
     assert (
@@ -136,8 +141,8 @@ def test_the_gateway_of_a_site_without_ipv4(tmp_path: Path) -> None:
 def test_a_rehearsal_has_one_service_network(tmp_path: Path) -> None:
     site = loaded(tmp_path, TWO_HALLS)
     with pytest.raises(B2ctError, match="these nodes are on service and hall2"):
-        servers._addresses(site, list(site.resolved.values()))
-    addresses = servers._addresses(site, [site.resolved["node2"]])
+        servers._ssh_addresses(site, list(site.resolved.values()))
+    addresses = servers._ssh_addresses(site, [site.resolved["node2"]])
     assert servers._gateway_addresses(site, addresses)[:2] == ("10.21.0.0/24", "10.21.0.1")
 
 

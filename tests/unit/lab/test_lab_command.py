@@ -90,7 +90,7 @@ def test_another_recipe_is_another_image(tmp_path: Path, monkeypatch: pytest.Mon
     shutil.copytree(Path(image.__file__).parent / "guest_files", copy)
     with (copy / "packages.txt").open("a") as stream:
         stream.write("cowsay\n")
-    monkeypatch.setattr(image, "RECIPE", copy)
+    monkeypatch.setattr(image, "GUEST_FILES", copy)
     assert image.recipe_hash() != before
     assert "cowsay" in image.packages()
 

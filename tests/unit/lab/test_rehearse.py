@@ -14,14 +14,14 @@ from b2ct.cli import main
 from b2ct.errors import B2ctError
 from b2ct.lab import open as open_module
 from b2ct.lab import running
-from b2ct.lab.lab import INSTALLED, Lab
-from b2ct.lab.plan import plan
+from b2ct.lab.lab import INSTALLED_MARKER, Lab
+from b2ct.lab.plan import plan_lab
 from b2ct.lab.qemu import Cable
-from b2ct.lab.rehearse import install
+from b2ct.lab.rehearse import install_servers
 from b2ct.lab.servers import (
-    DEBIAN,
-    _gateway,
+    DEBIAN_RELEASE_IDS,
     _gateway_addresses,
+    _gateway_command,
     as_rehearsed,
     create_servers,
     server_disks,
@@ -77,10 +77,10 @@ def site(tmp_path: Path) -> Site:
 
 
 def test_the_key_knows_the_virtual_hardware(site: Site) -> None:
-    guests = plan(site, Settings.model_validate({}), DEBIAN).guests
+    guests = plan_lab(site, Settings.model_validate({}), DEBIAN_RELEASE_IDS).guests
     changed = as_rehearsed(site, guests, "ssh-ed25519 AAAA lab")
     one, two = changed.resolved.values()
-    assert one.macs == {"eno1": guests[0].cards[0].mac}
+    assert one.macs == {"eno1": guests[0].nics[0].mac}
     assert two.macs == {"eno1": "52:54:00:00:00:02"}
     assert one.disk is not None and two.disk is not None
     assert (one.disk.by_id, one.disk.serial) == (None, "b2ct-cache1")
@@ -95,7 +95,7 @@ def test_the_gateway_has_the_addresses_of_the_site(site: Site) -> None:
     """Here the router is the name server, too, but QEMU needs an address for each."""
     cables = (Cable(Path("/s/a"), Path("/s/b")),)
     own = _gateway_addresses(site, {next(iter(site.nodes)): ip_address("192.0.2.14")})
-    words = _gateway(own, {"192.0.2.14": 4022}, cables, Path("/s"))
+    words = _gateway_command(own, {"192.0.2.14": 4022}, cables, Path("/s"))
     network = next(word for word in words if word.startswith("user,"))
     assert "net=192.0.2.0/28,host=192.0.2.13,dns=192.0.2.1," in network
     assert ",hostfwd=tcp:127.0.0.1:4022-192.0.2.14:22," in network
@@ -135,9 +135,9 @@ def rehearsal(tmp_path: Path) -> Iterator[Lab]:
         ),
     )
     made = dataclasses.replace(lab.running, guests=guests, gateway=("sleep", "1000"))
-    running.write(lab.folder, made)
+    running.write_description(lab.folder, made)
     lab = Lab(lab.folder, made)
-    lab.start_keeper(with_me=True)
+    lab.start_supervisor(end_with_caller=True)
     try:
         yield lab
     finally:
@@ -146,31 +146,31 @@ def rehearsal(tmp_path: Path) -> Iterator[Lab]:
 
 def test_a_refusal_is_shown_and_only_that_server_begins_again(rehearsal: Lab) -> None:
     with pytest.raises(B2ctError, match="node2 was not installed") as caught:
-        install(rehearsal, silent)
+        install_servers(rehearsal, silent)
     assert "vda is not blank" in str(caught.value) and "node1" not in str(caught.value)
     one, two = rehearsal.running.guests
-    assert (one.folder / INSTALLED).exists() and not (two.folder / INSTALLED).exists()
+    assert (one.folder / INSTALLED_MARKER).exists() and not (two.folder / INSTALLED_MARKER).exists()
     assert rehearsal.power("node2", "status") == "off"
     with pytest.raises(B2ctError, match="node2 is not installed yet"):
-        rehearsal.begin(silent)
+        rehearsal.start_guests(silent)
 
 
 def test_ctrl_c_switches_the_unfinished_servers_off(rehearsal: Lab) -> None:
     one, two = rehearsal.running.guests
-    (one.folder / INSTALLED).touch()
+    (one.folder / INSTALLED_MARKER).touch()
     silent_server = dataclasses.replace(two, argv=("sh", "-c", "exec sleep 1000", "sh"))
     made = dataclasses.replace(rehearsal.running, guests=(one, silent_server))
-    running.write(rehearsal.folder, made)
-    rehearsal.keeper.kill()
+    running.write_description(rehearsal.folder, made)
+    rehearsal.supervisor.kill()
     lab = Lab(rehearsal.folder, made)
-    lab.start_keeper(with_me=True)
+    lab.start_supervisor(end_with_caller=True)
 
     def interrupted(*_: object) -> None:
         if lab.power("node2", "status") == "on":
             raise KeyboardInterrupt
 
     with pytest.raises(KeyboardInterrupt):
-        install(lab, interrupted)
+        install_servers(lab, interrupted)
     assert lab.power("node2", "status") == "off"
 
 
@@ -180,7 +180,7 @@ def test_lab_up_does_not_delete_installed_servers(
     """The host was restarted: the keeper is gone, the disks are there."""
     (tmp_path / "site.yml").write_text(SITE.replace("debian-13", "debian-12"))
     monkeypatch.setattr(open_module, "lab_folder", lambda *_: rehearsal.folder)
-    keeper = rehearsal.keeper
+    keeper = rehearsal.supervisor
     assert keeper is not None
     keeper.kill()
     done = CliRunner().invoke(main, ["lab", "up", str(tmp_path)])
@@ -207,7 +207,7 @@ def test_a_server_gets_every_disk_that_its_key_looks_for(tmp_path: Path) -> None
 """
     text = SITE.replace("    disk: {rule: {type: nvme, min_size: 100GB}}\n", several)
     site = check_text(text, tmp_path / "site.yml")
-    guests = plan(site, Settings.model_validate({}), DEBIAN).guests
+    guests = plan_lab(site, Settings.model_validate({}), DEBIAN_RELEASE_IDS).guests
     node = as_rehearsed(site, guests, SSH_KEY).resolved["cache2"]
     rows = [row.split(",") for row in disk_rows(node, needed_mib(node.groups[0].volumes))]
     disks = list(server_disks(guests[1].node))

@@ -13,9 +13,9 @@ from click.testing import CliRunner
 from b2ct.cli import main
 from b2ct.errors import B2ctError
 from b2ct.lab.inventory import write_inventory
-from b2ct.lab.plan import plan
-from b2ct.lab.running import Running, RunningGuest
-from b2ct.lab.servers import DEBIAN
+from b2ct.lab.plan import plan_lab
+from b2ct.lab.running import LabDescription, RunningGuest
+from b2ct.lab.servers import DEBIAN_RELEASE_IDS
 from b2ct.lab.settings import Settings
 from b2ct.lab.site import lab_site
 from b2ct.load import VaultOptions, check_text, read_site
@@ -44,7 +44,7 @@ def hosts(site: Path, names: tuple[str, ...], *, rehearsal: bool) -> dict[str, T
     """Return the hosts of a lab's inventory, as Ansible reads them."""
     lab = site.parent
     guests = tuple(RunningGuest(name, (), lab, lab, 4022, 1) for name in names)
-    running = Running("x", site / "site.yml", "ada", "tcg", lab, 1, "token", (), guests)
+    running = LabDescription("x", site / "site.yml", "ada", "tcg", lab, 1, "token", (), guests)
     if rehearsal:
         running = dataclasses.replace(running, gateway=("true",))
     vault = VaultOptions(password_files=(str(site / "vault-password.example"),))
@@ -87,10 +87,12 @@ def test_sbd_stays_beside_the_power_switch(tmp_path: Path) -> None:
 
 def test_the_deployment_knows_the_cards_of_a_rehearsed_server(example: Path) -> None:
     loaded = read_site(example)
-    (guest,) = plan(loaded.site, Settings.model_validate({"nodes": ["node3"]}), DEBIAN).guests
+    (guest,) = plan_lab(
+        loaded.site, Settings.model_validate({"nodes": ["node3"]}), DEBIAN_RELEASE_IDS
+    ).guests
     site = check_text(lab_site(loaded, ("node3",), rehearsal=True).text, example)
     assert "ens1f0" not in guest.node.macs
-    assert site.resolved["node3"].macs == {card.name: card.mac for card in guest.cards}
+    assert site.resolved["node3"].macs == {card.name: card.mac for card in guest.nics}
 
 
 def test_ssh_reaches_no_real_server(example: Path) -> None:

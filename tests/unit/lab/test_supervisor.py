@@ -24,13 +24,13 @@ from tests.support.waiting import until
 
 pytestmark = pytest.mark.integration
 
-AGENT = image.RECIPE / "fence_b2ctlab"
+AGENT = image.GUEST_FILES / "fence_b2ctlab"
 
 
 @pytest.fixture
 def lab(tmp_path: Path) -> Iterator[Lab]:
     found = lay_out(tmp_path / "lab")
-    found.start_keeper(with_me=True)
+    found.start_supervisor(end_with_caller=True)
     try:
         yield found
     finally:
@@ -50,7 +50,7 @@ def agent(lab: Lab, action: str, **more: str) -> subprocess.CompletedProcess[str
 
 def test_what_is_written_down_is_read_again(tmp_path: Path) -> None:
     made = lay_out(tmp_path / "lab")
-    assert running.read(tmp_path / "lab") == made.running
+    assert running.read_description(tmp_path / "lab") == made.running
     assert (tmp_path / "lab/lab.json").stat().st_mode & 0o777 == 0o600
     made.down()
 
@@ -112,9 +112,9 @@ def with_monitors(folder: Path, heard: Path, **more: int) -> Iterator[Lab]:
         argv = (sys.executable, "-c", MACHINE, str(guest.sockets / "qmp"), str(heard))
         guests.append(dataclasses.replace(guest, argv=argv))
     made = dataclasses.replace(laid.running, guests=tuple(guests), **more)
-    running.write(laid.folder, made)
+    running.write_description(laid.folder, made)
     lab = Lab(laid.folder, made)
-    lab.start_keeper(with_me=True)
+    lab.start_supervisor(end_with_caller=True)
     try:
         yield lab
     finally:
@@ -205,13 +205,13 @@ def test_the_agent_cannot_end_the_lab(lab: Lab) -> None:
     with socket.create_connection(("127.0.0.1", lab.running.power_port), timeout=10) as link:
         link.sendall(b"the-token end -\n")
         assert link.makefile().readline() == "ERROR unknown action end\n"
-    assert lab.keeper is not None
+    assert lab.supervisor is not None
 
 
 def test_down_leaves_nothing(lab: Lab) -> None:
     lab.power("node1", "on")
     lab.power("node2", "on")
-    processes = [lab.process("node1"), lab.process("node2"), lab.keeper]
+    processes = [lab.process("node1"), lab.process("node2"), lab.supervisor]
     lab.down()
     assert all(found is not None and not found.alive for found in processes)
     assert not lab.folder.exists()
@@ -223,7 +223,7 @@ def test_down_leaves_nothing(lab: Lab) -> None:
 def test_machines_die_with_a_killed_keeper(lab: Lab) -> None:
     lab.power("node1", "on")
     machine = lab.process("node1")
-    keeper = lab.keeper
+    keeper = lab.supervisor
     assert machine is not None
     assert keeper is not None
     keeper.kill()
@@ -250,7 +250,7 @@ def test_a_taken_port_is_told(tmp_path: Path) -> None:
     lab = lay_out(tmp_path / "lab")
     with socket.create_server(("127.0.0.1", lab.running.power_port)):
         with pytest.raises(B2ctError, match="Address already in use") as error:
-            lab.start_keeper(with_me=True)
+            lab.start_supervisor(end_with_caller=True)
         assert "down" in error.value.hint
     lab.down()
 

@@ -28,7 +28,7 @@ def keys_of(kind: Any, seen: set[type[BaseModel]]) -> Iterator[tuple[str, FieldI
     for one in shape.alternatives(kind):
         if get_origin(one) in (dict, tuple):
             yield from keys_of(get_args(one)[get_origin(one) is dict], seen)
-        elif (model := shape.section(one)) and model not in seen:
+        elif (model := shape.section_model(one)) and model not in seen:
             seen.add(model)
             for name, field in model.model_fields.items():
                 yield name, field
@@ -54,18 +54,18 @@ HAS_UNIT = re.compile(
 def spellings(name: str, field: FieldInfo) -> Iterator[tuple[str, Any]]:
     """Yield what people may type for a key, and the usual value for it."""
     kind = field.rebuild_annotation()
-    entry = shape.entry(kind)
+    entry = shape.list_entry_type(kind)
     for word in shape.choices(entry or kind):
         for typed in (word.upper(), word.lower(), word.title()):
             yield (f"[{typed}]", [word]) if entry else (typed, word)
-    if entry and not shape.section(entry) and name not in OF_FILES:
-        fitting = [one for one in (*shape.choices(entry), *SAMPLES) if shape.takes(entry, one)]
+    if entry and not shape.section_model(entry) and name not in OF_FILES:
+        fitting = [one for one in (*shape.choices(entry), *SAMPLES) if shape.accepts(entry, one)]
         assert fitting, f"add a sample for {name}"
         yield fitting[0], fitting[:1]
-        if not shape.takes(entry, f"{fitting[0]}, {fitting[0]}"):
+        if not shape.accepts(entry, f"{fitting[0]}, {fitting[0]}"):
             yield f"{fitting[0]}, {fitting[0]}", fitting[:1] * 2
     if {int, float} & set(shape.alternatives(kind)):
-        number = next((n for n in (1, 20, 90, 443, 2000) if shape.takes(kind, n)), None)
+        number = next((n for n in (1, 20, 90, 443, 2000) if shape.accepts(kind, n)), None)
         units = shape.marks(kind, Unit)
         if number is not None:
             assert units or not HAS_UNIT.search(f"{name}: {field.description}"), f"{name}: no unit"
@@ -74,8 +74,8 @@ def spellings(name: str, field: FieldInfo) -> Iterator[tuple[str, Any]]:
                 yield f"{number} {unit.name}", number
                 yield f"{number}{SHORT.get(unit.name, unit.name)}", number
     for usual, typed in (("/srv/a", "/srv/a/"), ("02:30", "2:30"), ("2027-01", "2027-1")):
-        if shape.marks(kind, StringConstraints) and shape.takes(kind, usual):
-            yield from [] if shape.takes(kind, typed) else [(typed, usual)]
+        if shape.marks(kind, StringConstraints) and shape.accepts(kind, usual):
+            yield from [] if shape.accepts(kind, typed) else [(typed, usual)]
 
 
 def test_every_key_takes_the_spellings_of_its_type() -> None:
@@ -91,8 +91,8 @@ def test_every_key_takes_the_spellings_of_its_type() -> None:
         assert not document.problems
         for (typed, usual), found in zip(cases, document.data["key"].values(), strict=True):
             adapter = shape._adapter(kind)
-            entry = shape.entry(kind)
-            if entry and not shape.takes(kind, usual):  # such as a pair
+            entry = shape.list_entry_type(kind)
+            if entry and not shape.accepts(kind, usual):  # such as a pair
                 adapter = shape._adapter(tuple[entry, ...])
             expected = adapter.validate_python(usual)
             assert adapter.validate_python(found["it"]) == expected, f"{name}: {typed}"
@@ -119,7 +119,7 @@ def test_hints_name_only_keys_that_exist() -> None:
             if not isinstance(text, str) or " " not in text:
                 continue
             paths = [one for one in dotted.findall(text) if not one.endswith((".yml", ".md"))]
-            wrong |= {one for one in paths if shape.at(tuple(one.split(".")))[0] is None}
+            wrong |= {one for one in paths if shape.type_at(tuple(one.split(".")))[0] is None}
             keys = re.findall(
                 r"\b(?:write|add|set|remove)(?: for example)? '?\{?([a-z_]+):(?!//)", text
             )

@@ -12,7 +12,7 @@ from passlib.hash import sha512_crypt
 
 from b2ct.errors import B2ctError, ProblemsError
 from b2ct.inventory import needed_secrets
-from b2ct.inventory.secrets import check_needed, check_secret
+from b2ct.inventory.secrets import check_required_secret, check_secret
 from b2ct.load import Secrets, VaultOptions, check_vault, load_secrets, load_site
 from b2ct.load.hashing import grub_pbkdf2
 from tests.support.ansible.inventory import ansible
@@ -300,9 +300,9 @@ def test_a_long_placeholder_is_judged_at_once() -> None:
 
 
 def test_a_secret_without_special_demands_is_asked_for_by_its_name() -> None:
-    (fault,) = check_needed("vault_log_server_password", None, "vault.yml")
+    (fault,) = check_required_secret("vault_log_server_password", None, "vault.yml")
     assert fault.message == "vault_log_server_password is missing: the password of log server"
-    assert list(check_needed("vault_log_server_password", "short", "vault.yml")) == []
+    assert list(check_required_secret("vault_log_server_password", "short", "vault.yml")) == []
 
 
 TYPED = ("01234567", "1e500000", "12:30:45", "1_000_000", "2024-01-01", "2024-99-99", "1234.5600")

@@ -70,7 +70,7 @@ def test_only_the_sites_own_faults_stop_an_update(bench, monkeypatch, tmp_path):
 
 
 def test_rotations_need_areas_that_exist():
-    needed = {area for names in rotate._USERS_OF_KEY.values() for area in names}
+    needed = {area for names in rotate._CHECK_AREAS_BY_KEY.values() for area in names}
     assert [area for area in needed if not (BUILTIN_CHECKS / f"test_{area}.py").exists()] == []
 
 

@@ -45,7 +45,7 @@ def test_corosync_reloads_only_when_all_members_have_one_key(bench, running):
     said = []
     files = [bench.nodes / name / "etc/corosync/authkey" for name in HYPERVISORS]
     marks = [bench.nodes / name / "var/lib/b2ct/next-key/cluster" for name in HYPERVISORS]
-    for _ in killed_again_and_again(lambda: rotate.cluster_key(running), said, 4, 3):
+    for _ in killed_again_and_again(lambda: rotate.plan_cluster_key(running), said, 4, 3):
         # These keep a deployment from choosing one of the keys.
         assert len({one.read_text() for one in files}) == 1 or all(
             map(type(marks[0]).exists, marks)
@@ -55,7 +55,7 @@ def test_corosync_reloads_only_when_all_members_have_one_key(bench, running):
     assert len(key) == 256
     assert key not in "".join(said)
     assert not any(one.exists() for one in marks)
-    finish(rotate.cluster_key(running))
+    finish(rotate.plan_cluster_key(running))
     assert files[0].read_text() != key
 
 
@@ -69,7 +69,7 @@ def test_what_would_get_a_member_fenced_is_in_the_way(bench, running):
         ("node2/etc/corosync/corosync.conf", "edited", "corosync.conf differs"),
     ):
         bench.program(bench.nodes / file, text)
-        assert words in rotate.cluster_key(running).obstacles[0]
+        assert words in rotate.plan_cluster_key(running).obstacles[0]
         if "/bin/" in file or text in {"", "node3"}:
             (bench.nodes / file).unlink()
 
@@ -84,7 +84,7 @@ def test_what_the_site_lacks_is_refused(bench, words):
 )
 def test_the_roles_look_first_for_the_file_of_an_unfinished_change(role, file):
     first = yaml.safe_load((collection_folder("roles") / role / f"tasks/{file}.yml").read_text())[0]
-    assert rotate._Key(None, (), role, "", 0).file == first["ansible.builtin.stat"]["path"]
+    assert rotate._SharedKey(None, (), role, "", 0).file == first["ansible.builtin.stat"]["path"]
 
 
 @pytest.mark.main_path
@@ -108,9 +108,9 @@ def test_but_not_while_members_may_have_different_keys(bench):
 
 def change(running, role: str, digits: int = 40) -> Work:
     work = Work()
-    key = rotate._Key(running, ["node1"], role, role, digits)
-    key.look(work)
-    work.steps += key.around(key.step("Write it", "write"))
+    key = rotate._SharedKey(running, ["node1"], role, role, digits)
+    key.probe(work)
+    work.steps += key.wrap_steps(key.step("Write it", "write"))
     return work
 
 
@@ -176,7 +176,7 @@ def test_a_pair_must_be_whole_unless_its_change_was_begun(bench, monkeypatch, en
         RemoteHosts, "run", lambda _, name, *__, **___: CommandResult(0, said.get(name, ""))
     )
     with bench.running() as running:
-        work = rotate.pair_keys(running)
+        work = rotate.plan_pair_keys(running)
     assert work.obstacles == ([] if said else ["it is outdated"])
     assert work.steps[1].title == step
     assert "Give it to the volumes" in work.as_text()

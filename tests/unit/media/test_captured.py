@@ -8,7 +8,7 @@ import json
 import pytest
 
 from b2ct.image.capture import BOOT_LOADERS
-from b2ct.image.store import ARCHIVE, Manifest, images_folder, store
+from b2ct.image.store import TARBALL_FILE, Manifest, add_to_store, images_folder
 from b2ct.render.el.facts import FACTS
 from tests.support.media import fattools
 from tests.support.media.make_media import SITE, base, run
@@ -28,12 +28,12 @@ def put(*, without=(), date="2026-01-01T00:00:00Z", unpacked=2 << 30):
     }
     made = images_folder() / ".making"
     made.mkdir(parents=True)
-    (made / ARCHIVE).write_bytes(SYSTEM)
+    (made / TARBALL_FILE).write_bytes(SYSTEM)
     packages = dict.fromkeys(sorted(needed - set(without)), "1-1.el9")
-    return store(
+    return add_to_store(
         made,
         Manifest(
-            "almalinux-9", date, date, date, len(SYSTEM), unpacked, {ARCHIVE: SHA256}, packages
+            "almalinux-9", date, date, date, len(SYSTEM), unpacked, {TARBALL_FILE: SHA256}, packages
         ),
     )
 

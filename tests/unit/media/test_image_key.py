@@ -14,8 +14,8 @@ from click.testing import CliRunner
 from b2ct.cli import main
 from b2ct.errors import B2ctError
 from b2ct.image import build as build_module
-from b2ct.image.recipe import Recipe, recipe
-from b2ct.image.store import Image, images
+from b2ct.image.recipe import Recipe, system_recipe
+from b2ct.image.store import Image, stored_images
 from b2ct.load import load_site
 from b2ct.media.make import make_usb_from_image
 from b2ct.media.plan import refuse_for_preseed, select_nodes
@@ -101,10 +101,10 @@ def test_a_missing_image_is_built(tmp_path: Path, monkeypatch: pytest.MonkeyPatc
     def install_packages(recipe: Recipe, *_: object, **__: object) -> Image | None:
         built.append(recipe.release.id)
         build(recipe.release.id)
-        return build_module.existing(recipe)
+        return build_module.find_stored_image(recipe)
 
     monkeypatch.setattr(build_module, "read_archive", lambda _: None)
-    monkeypatch.setattr(build_module, "build", install_packages)
+    monkeypatch.setattr(build_module, "build_image", install_packages)
     build(ReleaseId.DEBIAN_13)
     assert "installs node3 (Debian 13)" in make(tmp_path / "key.img", "--all")
     assert built == [ReleaseId.DEBIAN_12]
@@ -170,15 +170,17 @@ def test_a_raid_needs_mdadm_and_no_other_site_gets_it(tmp_path: Path) -> None:
         nodes=nodes | {"cache1": nodes["cache1"].model_copy(update={"disk": mirror})}
     )
     newest = RELEASES[ReleaseId.DEBIAN_13]
-    assert "mdadm" not in recipe(plain, newest, services=False).packages
-    assert "mdadm" in recipe(site, newest, services=False).packages, "its initrd starts cache1"
+    assert "mdadm" not in system_recipe(plain, newest, services=False).packages
+    assert "mdadm" in system_recipe(site, newest, services=False).packages, (
+        "its initrd starts cache1"
+    )
     build(ReleaseId.DEBIAN_12)
     request = MediumRequest(("cache1",))
     out = tmp_path / "key.img"
     with pytest.raises(B2ctError, match=r"has no mdadm, but site\.yml has raid: for cache1"):
-        make_usb_from_image(site, NoHashes(), request, images(), out, keys={})
+        make_usb_from_image(site, NoHashes(), request, stored_images(), out, keys={})
     assert not out.exists()
-    make_usb_from_image(plain, NoHashes(), request, images(), out, keys={})
+    make_usb_from_image(plain, NoHashes(), request, stored_images(), out, keys={})
     refuse_for_preseed(select_nodes(plain, request))
     with pytest.raises(B2ctError, match=r"installer cannot set up .*: disk.raid \(cache1\)"):
         refuse_for_preseed(select_nodes(site, request))

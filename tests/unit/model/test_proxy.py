@@ -13,7 +13,7 @@ from ansible_collections.b2ct.cloud.plugins.module_utils import package_access
 
 from b2ct.derived.sources import proxy_for
 from b2ct.errors import B2ctError
-from b2ct.image.recipe import recipe
+from b2ct.image.recipe import system_recipe
 from b2ct.inventory import inventory
 from b2ct.lab.site import lab_site
 from b2ct.load import read_site
@@ -227,7 +227,7 @@ def test_each_family_gets_its_packages(tmp_path: Path) -> None:
         *("tmux", "vim-enhanced", "@infiniband")
     }
     assert kickstart.index("epel.repo") < kickstart.index("dnf -y install htop @rare ")
-    image = recipe(site, RELEASES[ReleaseId.DEBIAN_13], services=False).packages
+    image = system_recipe(site, RELEASES[ReleaseId.DEBIAN_13], services=False).packages
     assert {"tmux", "vim-enhanced", "vim", "htop", "@rare"} & {*image} == {"tmux", "vim"}
     hosts = inventory(site).host_variables
     assert hosts["cache1"]["base_packages"] == ["tmux", "vim"]

@@ -11,7 +11,7 @@ from click.testing import CliRunner
 
 from b2ct.cli import main
 from b2ct.inventory import NeededSecret
-from b2ct.inventory.secrets import SECRET_RULES, check_needed
+from b2ct.inventory.secrets import SECRET_RULES, check_required_secret
 from b2ct.new.vault_editor import first_text
 
 REFERENCE = Path(__file__).resolve().parents[3] / "inventories/reference/site.yml"
@@ -61,7 +61,7 @@ def test_each_secret_is_valid_or_left_to_the_admin(
     assert not {"vault_ceph_key", "vault_ldap_password", "vault_tls_key_grid"} & values.keys()
     for need in needs:
         if need.name in values:
-            assert list(check_needed(need.name, values[need.name], "vault.yml")) == []
+            assert list(check_required_secret(need.name, values[need.name], "vault.yml")) == []
         else:
             assert f"\n# {need.name}:\n" in text
 

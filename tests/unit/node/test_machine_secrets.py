@@ -18,7 +18,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from b2ct.inventory.secrets import check_needed
+from b2ct.inventory.secrets import check_required_secret
 from b2ct.node import client
 from b2ct.node.bans import Keeper
 from b2ct.node.hypervisors import HostError
@@ -261,5 +261,5 @@ def test_a_file_that_ansible_has_parsed_is_reported(site):
 
 
 def test_a_missing_file_is_not_called_a_password():
-    (problem,) = check_needed("vault_se01_keytab", None, "vault.yml", lines=True)
+    (problem,) = check_required_secret("vault_se01_keytab", None, "vault.yml", lines=True)
     assert problem.message == "vault_se01_keytab is missing: site.yml names it"

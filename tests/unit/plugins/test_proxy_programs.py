@@ -32,8 +32,8 @@ from click.testing import CliRunner
 
 from b2ct.commands._options import site_argument
 from b2ct.errors import B2ctError
-from b2ct.image.archive import Archive
-from b2ct.image.bootstrap import with_route
+from b2ct.image.archive import AptArchive
+from b2ct.image.bootstrap import with_proxy_and_cas
 from b2ct.inventory import inventory
 from b2ct.load import load_site
 from b2ct.vendor.download import Client
@@ -268,7 +268,9 @@ def test_the_apt_of_an_image_has_the_proxy_and_the_image_has_not(
     load(tmp_path, text(f"proxy: {world.proxy}\n  trust: [ca.pem]"))
     suites = ((world.inside.url, "a"), (world.outside.url, "b"))
     with downloads_for(lambda: load_site(tmp_path)):
-        argv = with_route(["mmdebstrap", "a", "-", "-"], Archive(suites, b"", None), tmp_path)
+        argv = with_proxy_and_cas(
+            ["mmdebstrap", "a", "-", "-"], AptArchive(suites, b"", None), tmp_path
+        )
     root = tmp_path / "root"
     (root / "etc/apt/apt.conf.d").mkdir(parents=True)
     setup, *customize, last = (word.partition("=")[2] for word in argv[1:-3])

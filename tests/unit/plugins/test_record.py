@@ -15,7 +15,7 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.pools import
 from b2ct.errors import B2ctError
 from b2ct.leftovers import cloud as source
 from b2ct.leftovers.model import Unknown
-from b2ct.leftovers.sources import Found
+from b2ct.leftovers.sources import SearchResult
 from tests.support.doubles.oned.faults import Fault
 from tests.support.opennebula.deployed import deploy, password_of
 from tests.support.opennebula.fixtures import Cloud, cloud
@@ -330,7 +330,7 @@ def test_leftovers_of_every_kind_are_removed_in_their_order(site: Site) -> None:
 def test_the_group_of_a_user_who_is_kept_stays_too(site: Site) -> None:
     site.write(*BOB).deploy()
     site.write().deploy()
-    found = Found(dict.fromkeys(site.leftovers().values(), source))
+    found = SearchResult(dict.fromkeys(site.leftovers().values(), source))
     _, group = found.keeping_data(()).leftovers
     assert group.blocked == "it is used by control1:user:bob"
     consented = found.keeping_data(["control1:user:bob"]).leftovers

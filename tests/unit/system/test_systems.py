@@ -113,7 +113,7 @@ def test_a_command_that_needs_linux_says_so_at_once(line: str, way: str, monkeyp
 def test_without_debian_nobody_is_sent_to_apt(monkeypatch) -> None:
     monkeypatch.setattr(bootstrap, "is_debian", lambda: False)
     with pytest.raises(B2ctError) as refusal:
-        bootstrap.demand_programs({"no-such-program": "its-package"})
+        bootstrap.require_programs({"no-such-program": "its-package"})
     assert "b2ct iso build" in refusal.value.hint
     assert "apt" not in refusal.value.hint
 

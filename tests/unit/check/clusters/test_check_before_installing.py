@@ -9,7 +9,7 @@ from click.testing import CliRunner
 
 from b2ct.cli import main
 from b2ct.errors import Fault
-from b2ct.inventory.roles.fence import passwords
+from b2ct.inventory.roles.fence import fence_passwords
 from b2ct.load import load_site, read_site
 from tests.support.sites.san_cluster import AGENT, GOOD
 from tests.support.sites.site_texts import altered
@@ -153,4 +153,4 @@ def test_fence_options_that_work(tmp_path, agent, options):
 
 def test_the_old_name_of_username_needs_a_password_too(tmp_path):
     (tmp_path / "site.yml").write_text(fenced("ipmilan", f"{IP}, login: b2ct"))
-    assert "node1" in passwords(load_site(tmp_path).resolved.values()).keys
+    assert "node1" in fence_passwords(load_site(tmp_path).resolved.values()).keys

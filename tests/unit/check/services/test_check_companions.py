@@ -8,7 +8,7 @@ import time
 import pytest
 
 from b2ct.inventory import inventory
-from b2ct.lab.outside import cut_off
+from b2ct.lab.outside import remove_outside_servers
 from b2ct.load import load_site
 from b2ct.model.service import Secret
 from b2ct.node import rounds
@@ -103,7 +103,7 @@ def test_only_control_nodes_get_secrets_and_a_lab_fetches_no_list(tmp_path):
     (ada,) = (it for it in found.site_variables["opennebula_objects_users"] if it["name"] == "ada")
     assert "suspend" in ada["attributes"]["VM_ADMIN_OPERATIONS"]
     data = site.model_dump(mode="json", exclude_none=True)
-    assert "ban_list" in cut_off(site, data, ()) and "ban_list" not in data
+    assert "ban_list" in remove_outside_servers(site, data, ()) and "ban_list" not in data
 
 
 def test_the_alert_counts_problems_and_a_program_that_is_stopped_or_stuck(tmp_path, monkeypatch):

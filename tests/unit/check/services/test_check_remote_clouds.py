@@ -12,7 +12,7 @@ from click.testing import CliRunner
 from b2ct.cli import main
 from b2ct.image.workers.debian import worker_recipe
 from b2ct.inventory import inventory
-from b2ct.lab.outside import cut_off
+from b2ct.lab.outside import remove_outside_servers
 from b2ct.load import load_site
 from tests.support.doubles.remote_clouds import KEYS, SITE
 from tests.support.network.tunnel_site import PADOVA
@@ -77,7 +77,7 @@ def test_only_the_control_node_gets_keys_and_a_lab_none(tmp_path):
     open_to_all = {port for one in rules if not one.get("sources") for port in one["ports"]}
     assert {"51820", "51821"} <= open_to_all and not {"2049", "4482", "4483"} & open_to_all
     data = site.model_dump(mode="json")
-    assert {"vpn", "clouds"} <= {*cut_off(site, data, ())} - data.keys()
+    assert {"vpn", "clouds"} <= {*remove_outside_servers(site, data, ())} - data.keys()
 
 
 def test_the_handover_is_what_the_other_site_needs(tmp_path, monkeypatch):
@@ -102,6 +102,6 @@ def test_the_handover_is_what_the_other_site_needs(tmp_path, monkeypatch):
 
 def test_the_image_for_ec2_starts_cloud_init_without_a_search(tmp_path):
     (tmp_path / "site.yml").write_text(SITE)
-    settings = worker_recipe(load_site(tmp_path), client=False).settings()
+    settings = worker_recipe(load_site(tmp_path), with_cvmfs=False).settings()
     assert {"nftables", "wireguard-tools"} <= {*settings["packages"]}
     assert settings["/etc/cloud/ds-identify.cfg"] == ("policy: enabled",)

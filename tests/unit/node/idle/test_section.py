@@ -5,7 +5,7 @@ from click.testing import CliRunner
 
 from b2ct.commands.idle import command
 from b2ct.inventory import inventory
-from b2ct.lab.outside import cut_off
+from b2ct.lab.outside import remove_outside_servers
 from b2ct.load import load_site
 from tests.support.sites.site_texts import BASE, told
 
@@ -46,7 +46,9 @@ def test_the_control_nodes_get_it_and_a_lab_sends_no_mail(tmp_path):
     assert variables["idle_action"] == "report"
     assert variables["idle_wake"]["window"] == [1320, 450]
     assert variables["idle_mail_password"].name == "vault_mail_password"
-    assert cut_off(site, {"idle": {}, "install": {}, "site": {}}, ()) == ("idle.mail",)
+    assert remove_outside_servers(site, {"idle": {}, "install": {}, "site": {}}, ()) == (
+        "idle.mail",
+    )
 
 
 def test_the_command_needs_the_section(tmp_path):
