@@ -27,7 +27,7 @@ ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT))
 
 from b2ct.load import VaultOptions, read_site  # noqa: E402 - needs the path
-from b2ct.maintain.backups.backup import Part, Saving  # noqa: E402 - needs the path
+from b2ct.maintain.backups.backup import BackupPart, BackupRun  # noqa: E402 - needs the path
 from b2ct.maintain.backups.restic import Restic  # noqa: E402 - needs the path
 from b2ct.maintain.site import RunningSite  # noqa: E402 - needs the path
 from b2ct.opennebula.frontend import Frontend  # noqa: E402 - needs the path
@@ -123,7 +123,8 @@ def _save(folder: Path, file: Path) -> str:
     for work in (
         partial(subprocess.check_call, f"{tool} | wc -c >&2", shell=True, env=environment),
         partial(
-            Saving(_local_site(folder), restic, silent).save, Part("a", "here", "", f"echo {file}")
+            BackupRun(_local_site(folder), restic, silent).save,
+            BackupPart("a", "here", "", f"echo {file}"),
         ),
     ):
         restic.run("init")

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import BinaryIO
 
 from b2ct.media.base import choose_base
-from b2ct.media.image_key import choose_images, fetch_keys
+from b2ct.media.image_key import choose_images, fetch_signing_keys
 from b2ct.media.make import FinishedMedium, make_iso, make_iso_from_image
 from b2ct.media.plan import refuse_kept_volumes, select_nodes
 from b2ct.media.request import MediumRequest
@@ -84,7 +84,7 @@ def _build_iso(
             )
         with ProgressPrinter(as_json=as_json, unit="%") as image_progress:
             images = choose_images(site, request, image_progress)
-        keys, missing_key_notes = fetch_keys(site, images)
+        keys, missing_key_notes = fetch_signing_keys(site, images)
         for note in missing_key_notes:
             say(f"note: {note}")
         return make_iso_from_image(

@@ -25,7 +25,7 @@ from b2ct.bmc import idrac
 from b2ct.bmc.serve import is_served_address
 from b2ct.errors import B2ctError
 from b2ct.model import ResolvedNode, Site
-from b2ct.model.nodes.bmc import ResolvedBoard
+from b2ct.model.nodes.bmc import ResolvedBmc
 from b2ct.vendor.logged_http import LoggedAdapter
 
 CONNECT_TIMEOUT_S: Final = 10.0
@@ -56,7 +56,7 @@ class _PinnedCertAdapter(LoggedAdapter):
 class _Connector(Connector):  # type: ignore[misc] # sushy is untyped
     """A sushy connector that uses only verified TLS and no proxy, wherever responses point."""
 
-    def __init__(self, bmc: ResolvedBoard, site_dir: Path) -> None:
+    def __init__(self, bmc: ResolvedBmc, site_dir: Path) -> None:
         verify: bool | str = ssl.get_default_verify_paths().cafile or True
         if bmc.authority:
             verify = str(site_dir / bmc.authority)
@@ -84,7 +84,7 @@ class _Connector(Connector):  # type: ignore[misc] # sushy is untyped
 class Server:
     """A server controlled through its BMC. Methods raise :class:`B2ctError` if the BMC fails."""
 
-    def __init__(self, bmc: ResolvedBoard, system: Any, connector: Connector) -> None:  # noqa: ANN401 - of sushy
+    def __init__(self, bmc: ResolvedBmc, system: Any, connector: Connector) -> None:  # noqa: ANN401 - of sushy
         self._bmc = bmc
         self._system = system
         self._connector = connector
@@ -341,7 +341,7 @@ def _system_identifiers(system: Any) -> set[str]:  # noqa: ANN401 - of sushy
 
 
 @contextlib.contextmanager
-def _translate_errors(bmc: ResolvedBoard, action: str) -> Iterator[None]:
+def _translate_errors(bmc: ResolvedBmc, action: str) -> Iterator[None]:
     """Convert sushy's errors into B2ctErrors that name the failed ``action``."""
     try:
         yield
@@ -373,12 +373,12 @@ def _http_error(error: Exception) -> exceptions.HTTPError | None:
     return None
 
 
-def _refusal_error(bmc: ResolvedBoard, action: str, error: exceptions.HTTPError) -> B2ctError:
+def _refusal_error(bmc: ResolvedBmc, action: str, error: exceptions.HTTPError) -> B2ctError:
     reason = f"{error.detail or 'no reason given'} (HTTP {error.status_code})"
     return B2ctError(f"the BMC {bmc.url} did not {action}: {reason}")
 
 
-def _connection_error(bmc: ResolvedBoard, error: Exception) -> B2ctError:
+def _connection_error(bmc: ResolvedBmc, error: Exception) -> B2ctError:
     """Return an error that explains a failed connection to the BMC.
 
     If the certificate is not trusted, the hint shows its fingerprint.

@@ -11,7 +11,7 @@ from b2ct.check.report import Report
 from b2ct.derived.datastores import BUILT_IN_DATASTORES, DEFAULT_CLUSTER
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import Site
-from b2ct.model.opennebula.cloud import OWN_GROUPS, OWN_USERS
+from b2ct.model.opennebula.cloud import BUILTIN_GROUPS, BUILTIN_USERS
 
 #: Names, each with its path in the site file.
 _NamesWithPaths = list[tuple[str, YamlPath]]
@@ -20,8 +20,8 @@ _BUILT_IN: Final[dict[str, Iterable[str]]] = {
     "clusters": (DEFAULT_CLUSTER,),
     "datastores": BUILT_IN_DATASTORES,
     "security_groups": ("default",),
-    "groups": OWN_GROUPS,
-    "users": OWN_USERS,
+    "groups": BUILTIN_GROUPS,
+    "users": BUILTIN_USERS,
 }
 
 
@@ -50,7 +50,7 @@ def _namespaces(site: Site) -> Iterator[_NamesWithPaths]:
     for path, names in _name_mappings(site, ()):
         implicit_names = _implicit_names(site, path)
         yield implicit_names + [(name, (*path, name)) for name in names]
-    groups: _NamesWithPaths = [(name, ()) for name in OWN_GROUPS]
+    groups: _NamesWithPaths = [(name, ()) for name in BUILTIN_GROUPS]
     groups += [(name, ("opennebula", "groups", name)) for name in site.opennebula.groups]
     for name, workers in site.workers.items():
         groups.append((workers.organisation, ("workers", name, "organisation")))

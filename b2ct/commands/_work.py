@@ -83,7 +83,7 @@ def maintenance_command(
                 if work.good and not dry_run:
                     if work.steps and ignored:
                         jobs = (step.job or work.job for step in work.steps)
-                        running_site.limit_ignored(filter(None, jobs))
+                        running_site.limit_ignored_checks(filter(None, jobs))
                     started_work = work
                     work.perform()
                 work.notes += running_site.notes
@@ -189,11 +189,11 @@ def migration_options(command: Command) -> Command:
         limit_s: float,
         **other_options: Any,  # noqa: ANN401 - click's
     ) -> object:
-        from b2ct.maintain.evacuation.drain import Moving
+        from b2ct.maintain.evacuation.drain import MigrationOptions
         from b2ct.opennebula.vms.placement import Consents
 
         consents = Consents(interrupt, other_options.pop("remove_workers", False))
-        return command(*args, moving=Moving(consents, jobs, limit_s), **other_options)
+        return command(*args, moving=MigrationOptions(consents, jobs, limit_s), **other_options)
 
     return cast("Command", with_migration_options)
 

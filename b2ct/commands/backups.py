@@ -26,10 +26,10 @@ def command(site: Path, *, as_json: bool, vault: VaultOptions) -> None:
       b2ct backup list torino
     """
     from b2ct.maintain.backups.restic import open_restic
-    from b2ct.maintain.backups.saved import date_of, whole_backups
+    from b2ct.maintain.backups.saved import complete_backups, date_of
 
     loaded = read_site(site)
-    backups = whole_backups(open_restic(loaded, vault), loaded.site.site.name)
+    backups = complete_backups(open_restic(loaded, vault), loaded.site.site.name)
     if as_json:
         json_keys = ("name", "time", "snapshots", "about", "contents", "older", "emptied")
         rows = [{key: asdict(backup)[key] for key in json_keys} for backup in backups]

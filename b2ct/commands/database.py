@@ -80,12 +80,12 @@ def restore(
       b2ct database restore torino opennebula-daily-20261201T013000.123Z.sql.gz --consent
     """
     from b2ct.deploy.session import open_session
-    from b2ct.maintain.backups.dumps import TAKEN_BACK, refuse_as_lost
-    from b2ct.maintain.backups.restore_dump import NAME, recorded
+    from b2ct.maintain.backups.dumps import OLD_DATABASE_WARNING, require_expendable
+    from b2ct.maintain.backups.restore_dump import JOB_NAME, recorded
     from b2ct.maintain.site import open_site
 
     loaded = _read_site_with_database(site)
-    refuse_as_lost(loaded.site, is_off)
+    require_expendable(loaded.site, is_off)
     site_arg = shlex.quote(str(site))
     if not file:
         _print_dumps(loaded, vault, login, as_json=as_json)
@@ -106,7 +106,7 @@ def restore(
     interrupt_message = f"Interrupted; the database may be incomplete. {retry_hint}"
     with (
         fail_stage_if_unreachable("database_restore"),
-        open_session(loaded, "database-restore", vault, login, command=NAME) as session,
+        open_session(loaded, "database-restore", vault, login, command=JOB_NAME) as session,
         open_site(loaded, vault, login) as running_site,
         recorded(running_site, file, is_off),
     ):
@@ -122,7 +122,7 @@ def restore(
     if not stage_end.good:
         say(f"The restore did not succeed on every node. {retry_hint}\nLog: {session.log}")
         click.get_current_context().exit(EXIT_PROBLEMS)
-    say(f"note: {TAKEN_BACK}")
+    say(f"note: {OLD_DATABASE_WARNING}")
     say(f"Restored {file}. Log: {session.log}\nContinue with: b2ct deploy {site_arg}")
 
 

@@ -12,7 +12,7 @@ from b2ct.commands._work import maintenance_with_checks, migration_options
 from b2ct.errors import B2ctError
 
 if TYPE_CHECKING:
-    from b2ct.maintain.evacuation.drain import Moving
+    from b2ct.maintain.evacuation.drain import MigrationOptions
     from b2ct.maintain.site import RunningSite
     from b2ct.maintain.work import Work
 
@@ -46,7 +46,7 @@ def command(
     back: bool,
     lost: bool,
     is_off: bool,
-    moving: Moving,
+    moving: MigrationOptions,
 ) -> Work:
     """Move services and VMs out of a building.
 
@@ -67,7 +67,7 @@ def command(
     hypervisors = evacuate.hypervisors_of(running.site, building)
     moving = replace(moving, keeps_workers=not moving.consents.remove_workers)
     if lost:
-        work = evacuate.after_loss(running, building, moving, is_off=is_off)
+        work = evacuate.recover_building(running, building, moving, is_off=is_off)
     elif back:
         work = drain.resume(running, hypervisors, moving, bring_back=True, checked=True)
     else:
@@ -78,4 +78,4 @@ def command(
     if back:
         job_args.append("--back")
     job = running.job("evacuate", building, job_args)
-    return drain.as_job(running, job, hypervisors, work)
+    return drain.attach_job(running, job, hypervisors, work)

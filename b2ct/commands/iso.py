@@ -75,7 +75,7 @@ def build_command(
       b2ct iso build torino --all --base ~/AlmaLinux-9.6-x86_64-boot.iso -o torino.iso
     """
     from b2ct.media.base import choose_base
-    from b2ct.media.image_key import choose_images, fetch_keys, installs_only_debian
+    from b2ct.media.image_key import choose_images, fetch_signing_keys, installs_only_debian
     from b2ct.media.make import make_iso, make_iso_from_image
     from b2ct.vendor.resolve import resolve_base
 
@@ -91,7 +91,7 @@ def build_command(
         if is_debian:
             with ProgressPrinter(as_json=as_json, unit="%") as image_progress:
                 images = choose_images(loaded, request, image_progress)
-            keys, missing_key_notes = fetch_keys(loaded, images)
+            keys, missing_key_notes = fetch_signing_keys(loaded, images)
             medium = make_iso_from_image(
                 loaded, secrets, request, images, output, keys=keys, progress=progress
             )

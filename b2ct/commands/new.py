@@ -21,13 +21,13 @@ from b2ct.new import (
     FIELDS,
     FIRST_ANSWERS,
     Field,
-    MachineDefaults,
+    WorkstationDefaults,
     check_answers,
     read_defaults,
     write_site,
 )
 from b2ct.new.answers import BEST_TESTED, OPTIONS, Answers
-from b2ct.new.disk import ONLY
+from b2ct.new.disk import ONLY_DISK
 from b2ct.new.vault import CHAP
 
 #: Only root can open a USB key's device, and sudo does not search the admin's PATH.
@@ -82,7 +82,7 @@ def command(site: Path, *, yes: bool, vault: VaultOptions, **values: str | None)
     if not yes and sys.stdin.isatty() and sys.stdout.isatty():
         _prompt_for_missing(values, workstation_defaults)
     # This default is safe: the installer refuses a server that has several disks.
-    disk = ONLY if values["disk"] is None else values["disk"]
+    disk = ONLY_DISK if values["disk"] is None else values["disk"]
     answers = check_answers(name, {**values, "disk": disk}, workstation_defaults)
     site_vault = Vault(vault, file.parent / "vault.yml")
     if site_vault.failures and not site_vault.has_passwords:
@@ -99,7 +99,7 @@ def command(site: Path, *, yes: bool, vault: VaultOptions, **values: str | None)
 
 
 def _prompt_for_missing(
-    values: dict[str, str | None], workstation_defaults: MachineDefaults
+    values: dict[str, str | None], workstation_defaults: WorkstationDefaults
 ) -> None:
     """Prompt for each field that no option has set, and store the answers in ``values``."""
     answers = dict(FIRST_ANSWERS)

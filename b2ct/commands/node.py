@@ -15,7 +15,7 @@ from b2ct.commands._work import (
 )
 
 if TYPE_CHECKING:
-    from b2ct.maintain.evacuation.drain import Moving
+    from b2ct.maintain.evacuation.drain import MigrationOptions
     from b2ct.maintain.site import RunningSite
     from b2ct.maintain.work import Work
 
@@ -38,7 +38,9 @@ def command() -> None:
 @remove_workers_option
 @click.option("--partly", is_flag=True, help="Start even if some VMs cannot migrate.")
 @nodes_argument(required=True)
-def drain(running: RunningSite, *, nodes: tuple[str, ...], partly: bool, moving: Moving) -> Work:
+def drain(
+    running: RunningSite, *, nodes: tuple[str, ...], partly: bool, moving: MigrationOptions
+) -> Work:
     """Migrate all VMs off hypervisors, and stop scheduling new ones there.
 
     b2ct plans a target for each VM, based on capacity, clusters, requirements, VM groups and PCI
@@ -52,10 +54,10 @@ def drain(running: RunningSite, *, nodes: tuple[str, ...], partly: bool, moving:
     """
     from b2ct.maintain.evacuation import drain
 
-    hypervisors = drain.hypervisors(running, nodes)
+    hypervisors = drain.require_hypervisors(running, nodes)
     job_args = [*hypervisors, "--partly"] if partly else [*hypervisors]
     job = running.job("node drain", " ".join(hypervisors), job_args)
-    return drain.as_job(
+    return drain.attach_job(
         running, job, hypervisors, drain.drain(running, hypervisors, moving, partly=partly)
     )
 
@@ -67,7 +69,12 @@ def drain(running: RunningSite, *, nodes: tuple[str, ...], partly: bool, moving:
 @click.option("--force", is_flag=True, help="Skip the checks of the nodes.")
 @nodes_argument(required=True)
 def resume(
-    running: RunningSite, *, nodes: tuple[str, ...], bring_back: bool, force: bool, moving: Moving
+    running: RunningSite,
+    *,
+    nodes: tuple[str, ...],
+    bring_back: bool,
+    force: bool,
+    moving: MigrationOptions,
 ) -> Work:
     """Return drained hypervisors to service, if they pass the checks of b2ct verify.
 
@@ -78,11 +85,11 @@ def resume(
     """
     from b2ct.maintain.evacuation import drain
 
-    hypervisors = drain.hypervisors(running, nodes)
+    hypervisors = drain.require_hypervisors(running, nodes)
     job_args = [*hypervisors, "--bring-back"] if bring_back else [*hypervisors]
     job = running.job("node resume", " ".join(hypervisors), job_args)
     work = drain.resume(running, hypervisors, moving, bring_back=bring_back, checked=not force)
-    return drain.as_job(running, job, hypervisors, work)
+    return drain.attach_job(running, job, hypervisors, work)
 
 
 @command.command()
@@ -95,7 +102,7 @@ def resume(
     names=False,
 )
 @node_argument
-def remove(running: RunningSite, *, node: str, is_off: bool, moving: Moving) -> Work:
+def remove(running: RunningSite, *, node: str, is_off: bool, moving: MigrationOptions) -> Work:
     """Remove a node from the site permanently, without erasing any disk.
 
     b2ct migrates its VMs away, stops its services, deletes its keys, removes it from site.yml, and

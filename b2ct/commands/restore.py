@@ -51,11 +51,11 @@ def command(
     """
     from b2ct.maintain.backups.restic import open_restic
     from b2ct.maintain.backups.restore import restore
-    from b2ct.maintain.backups.restore_choice import Choice
+    from b2ct.maintain.backups.restore_choice import RestoreOptions
 
     restic = open_restic(running.loaded, running.vault)
     context = click.get_current_context()
     progress = context.with_resource(ProgressPrinter(as_json=context.params["as_json"]))
     return restore(
-        running, restic, progress, Choice(backup, only, consent, is_off, discard_current)
+        running, restic, progress, RestoreOptions(backup, only, consent, is_off, discard_current)
     )

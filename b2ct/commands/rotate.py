@@ -44,13 +44,13 @@ def command(running: RunningSite, *, what: str, nodes: tuple[str, ...]) -> Work:
       b2ct rotate torino host-keys node1
     """
     from b2ct.maintain.access import rotate, rotate_serveradmin, rotate_ssh
-    from b2ct.maintain.final_check import only_the_check
+    from b2ct.maintain.final_check import pending_final_check
 
     if nodes and what != "host-keys":
         raise click.UsageError("NODE is only for host-keys: all nodes share the other keys")
     planners: dict[str, Callable[[RunningSite], Work]] = {
         "host-keys": lambda running_site: rotate_ssh.host_keys(
-            running_site, running_site.known(nodes or running_site.site.nodes)
+            running_site, running_site.ordered_nodes(nodes or running_site.site.nodes)
         ),
         "oneadmin": rotate_ssh.oneadmin_key,
         "cluster": rotate.plan_cluster_key,
@@ -59,7 +59,7 @@ def command(running: RunningSite, *, what: str, nodes: tuple[str, ...]) -> Work:
         "serveradmin": rotate_serveradmin.serveradmin_password,
     }
     job = rotate.rotation_job(running, what, nodes)
-    if remaining_work := only_the_check(running, job):
+    if remaining_work := pending_final_check(running, job):
         return remaining_work
     work = planners[what](running)
     work.job = job

@@ -52,7 +52,7 @@ def command(
       b2ct shutdown torino --consent
       b2ct shutdown torino --consent --suspend --force-off
     """
-    from b2ct.maintain.switching.power_vms import Patience
+    from b2ct.maintain.switching.power_vms import ShutdownPolicy
     from b2ct.maintain.switching.shutdown import shutdown
 
     if not consent and not click.get_current_context().params["dry_run"]:
@@ -65,5 +65,5 @@ def command(
         fallback_actions.append("suspend")
     if force_off:
         fallback_actions.append("poweroff-hard")
-    policy = Patience(grace_s, fallback_actions)
-    return shutdown(running, running.known(is_off), policy, limit_s)
+    policy = ShutdownPolicy(grace_s, fallback_actions)
+    return shutdown(running, running.ordered_nodes(is_off), policy, limit_s)

@@ -35,4 +35,4 @@ def command(
     """
     from b2ct.maintain.switching.startup import startup
 
-    return startup(running, running.known(is_off), limit_s, consent=consent)
+    return startup(running, running.ordered_nodes(is_off), limit_s, consent=consent)

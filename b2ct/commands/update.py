@@ -10,7 +10,7 @@ from b2ct.commands._options import nodes_argument
 from b2ct.commands._work import maintenance_with_checks, migration_options, remove_workers_option
 
 if TYPE_CHECKING:
-    from b2ct.maintain.evacuation.drain import Moving
+    from b2ct.maintain.evacuation.drain import MigrationOptions
     from b2ct.maintain.site import RunningSite
     from b2ct.maintain.work import Work
 
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 @migration_options
 @remove_workers_option
 @nodes_argument()
-def command(running: RunningSite, *, nodes: tuple[str, ...], moving: Moving) -> Work:
+def command(running: RunningSite, *, nodes: tuple[str, ...], moving: MigrationOptions) -> Work:
     """Install OS updates and reboot, one node at a time.
 
     By default, all nodes that need it are updated. Each node first hands over its VMs or services,
@@ -38,4 +38,4 @@ def command(running: RunningSite, *, nodes: tuple[str, ...], moving: Moving) -> 
     """
     from b2ct.maintain.updates.update import update
 
-    return update(running, running.known(nodes or running.site.nodes), moving)
+    return update(running, running.ordered_nodes(nodes or running.site.nodes), moving)

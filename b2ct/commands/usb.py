@@ -96,7 +96,7 @@ def image_command(
       b2ct usb image torino hv1 --base ~/AlmaLinux-9.6-x86_64-boot.iso -o hv1.img
     """
     from b2ct.media.base import choose_base
-    from b2ct.media.image_key import choose_images, fetch_keys, installs_debian
+    from b2ct.media.image_key import choose_images, fetch_signing_keys, installs_debian
     from b2ct.media.make import make_usb_from_image, make_usb_image
     from b2ct.vendor.resolve import resolve_base
 
@@ -114,7 +114,7 @@ def image_command(
         if uses_debian_image:
             with ProgressPrinter(as_json=as_json, unit="%") as image_progress:
                 images = choose_images(model, request, image_progress)
-            keys, missing_key_notes = fetch_keys(model, images)
+            keys, missing_key_notes = fetch_signing_keys(model, images)
             new_medium = make_usb_from_image(
                 model, secrets, request, images, output, keys=keys, size=size, progress=progress
             )

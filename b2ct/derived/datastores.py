@@ -11,7 +11,7 @@ from b2ct.derived.datastore import Datastore
 from b2ct.derived.datastore_folders import datastore_location
 from b2ct.derived.once import cache_per_site
 from b2ct.derived.san_datastores import has_nfs, with_san
-from b2ct.model.clusters.ceph import CONFIGURATION, OWN_ACCESS
+from b2ct.model.clusters.ceph import ACCESS_ATTRIBUTES, CONFIGURATION
 from b2ct.model.opennebula.cloud import CloudDatastore, DatastoreType
 from b2ct.model.site import Site
 from b2ct.model.types import Role
@@ -205,7 +205,7 @@ def ceph_datastores(site: Site) -> dict[str, dict[str, Any]]:
         name: ceph_defaults | section.attributes
         for name, section in site.opennebula.datastores.items()
         if (section.tm_mad or section.ds_mad) == "ceph"
-        and section.attributes.keys().isdisjoint(OWN_ACCESS)
+        and section.attributes.keys().isdisjoint(ACCESS_ATTRIBUTES)
     }
 
 

@@ -10,8 +10,8 @@ from urllib.parse import unquote, urlsplit
 
 from b2ct.derived.once import cache_per_site
 from b2ct.model.nodes.install import Package, UrlType
-from b2ct.model.nodes.proxy import is_among
-from b2ct.model.nodes.releases import Family, Release, trees
+from b2ct.model.nodes.proxy import matches_destination
+from b2ct.model.nodes.releases import Family, Release, el_repositories
 from b2ct.model.opennebula.lines import repository_address
 from b2ct.model.resolved import ResolvedNode
 from b2ct.model.service import Secret
@@ -144,7 +144,9 @@ def repository_indexes(site: Site, node: ResolvedNode) -> dict[str, Secret | str
         security_index = index_url(security_mirror(site, release), f"{release.suite}-security")
         mirror_indexes = [index_url(node.mirror, release.suite), security_index]
     else:
-        mirror_indexes = [index_url(f"{node.mirror}/{path}") for _, path in trees(release.major)]
+        mirror_indexes = [
+            index_url(f"{node.mirror}/{path}") for _, path in el_repositories(release.major)
+        ]
     opennebula_sources = [opennebula_source(site, release)] if needs_opennebula(node.roles) else []
     mirror_logins: dict[str, Secret | str] = dict(map(split_login, mirror_indexes))
     return mirror_logins | {
@@ -192,14 +194,16 @@ def no_proxy_entries(site: Site) -> tuple[str, ...]:
         *(image.path for image in cloud.images.values()),
     ]
     http_urls = (url for url in urls if url and url.startswith(("http://", "https://")))
-    hosts = (urlsplit(url).hostname or "" for url in http_urls if is_among(url, no_proxy))
+    hosts = (
+        urlsplit(url).hostname or "" for url in http_urls if matches_destination(url, no_proxy)
+    )
     return tuple(dict.fromkeys([*no_proxy, *hosts]))
 
 
 def proxy_for(site: Site, url: str) -> str:
     """Return the URL of the proxy that nodes use for ``url``; empty if they connect directly."""
     proxy = site.site.proxy
-    return "" if proxy is None or is_among(url, no_proxy_entries(site)) else proxy.url
+    return "" if proxy is None or matches_destination(url, no_proxy_entries(site)) else proxy.url
 
 
 def package_access(site: Site, release: Release) -> dict[str, Any]:

@@ -12,7 +12,7 @@ from b2ct.derived.wiring import Wiring, hypervisor_links, wirings
 from b2ct.derived.workers_resolved import with_workers
 from b2ct.model import Site
 from b2ct.model.opennebula.cloud import VLAN, VXLAN
-from b2ct.model.resolved import LONGEST_NAME
+from b2ct.model.resolved import MAX_INTERFACE_NAME
 from b2ct.node.network_drivers import BRIDGING
 
 #: Attributes that list the VLANs which guests tag themselves.
@@ -70,7 +70,7 @@ def vxlan_ids(site: Site) -> range:
 
     def fits_device_name(first_id: int) -> bool:
         last_id = first_id + len(wirings(site))
-        return all(len(f"{wiring.phydev}.{last_id}") <= LONGEST_NAME for wiring in vxlans)
+        return all(len(f"{wiring.phydev}.{last_id}") <= MAX_INTERFACE_NAME for wiring in vxlans)
 
     start = _VLAN_ID_LIMIT if fits_device_name(_VLAN_ID_LIMIT) else _DEFAULT_START
     used_ids = [vlan_id for wiring in vxlans for vlan_id in reserved_ids(site, wiring)]

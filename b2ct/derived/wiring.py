@@ -111,7 +111,7 @@ def resolve_wiring(site: Site, name: str, section: CloudNetwork) -> Wiring:
         return base_wiring
     vlan_id = section.number("VLAN_ID")
     mtu = section.number("MTU")
-    automatic = vlan_id is None and section.says_yes("AUTOMATIC_VLAN_ID")
+    automatic = vlan_id is None and section.is_enabled("AUTOMATIC_VLAN_ID")
     default_mtu = guest_mtu(site, network) if network else DEFAULT_MTU
     if base_wiring.driver == VLAN:
         trunk_devices = (

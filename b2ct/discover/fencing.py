@@ -13,7 +13,7 @@ from b2ct.check.nodes.fencing import normalize_address
 from b2ct.discover.bmc import addresses_in
 from b2ct.discover.record import ServerRecord
 from b2ct.errors import Note
-from b2ct.model import BOARD_AGENTS, FenceDevice, Node, ResolvedNode, Role, Site, merged_hardware
+from b2ct.model import BMC_AGENTS, FenceDevice, Node, ResolvedNode, Role, Site, merged_hardware
 from b2ct.model.clusters.cluster import SBD_AGENT
 from b2ct.model.nodes.fencing import NODE_PLACEHOLDER, PLUG_OPTIONS
 
@@ -39,7 +39,7 @@ def bmc_host(text: str) -> str:
 
 def fence_bmc_hosts(node: ResolvedNode) -> list[str]:
     """Return the addresses or names of the BMCs among a node's fence devices."""
-    bmcs = [device for device in node.fence if device.agent in BOARD_AGENTS]
+    bmcs = [device for device in node.fence if device.agent in BMC_AGENTS]
     return [normalize_address(device.options["ip"]) for device in bmcs if "ip" in device.options]
 
 
@@ -91,7 +91,7 @@ def _adapt_device(
     outlets = _OUTLET_OPTIONS & options.keys()
     if any(options[key] == device.options[key] for key in outlets):
         return None
-    if device.agent in BOARD_AGENTS and bmc and not outlets:
+    if device.agent in BMC_AGENTS and bmc and not outlets:
         options["ip"] = bmc
     elif not outlets and options.get("ip") == device.options.get("ip"):
         return None
@@ -103,7 +103,7 @@ def _works_for_any_node(device: FenceDevice, site: Site) -> bool:
     target_options = [device.options.get(key, "") for key in ("ip", "ipaddr", *_OUTLET_OPTIONS)]
     if any(NODE_PLACEHOLDER in str(value) for value in target_options):
         return True
-    if device.agent in BOARD_AGENTS or _OUTLET_OPTIONS & device.options.keys():
+    if device.agent in BMC_AGENTS or _OUTLET_OPTIONS & device.options.keys():
         return False
     nodes_with_device = [
         node for node in site.nodes.values() if device in merged_hardware(site, node).fence

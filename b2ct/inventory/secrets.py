@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from b2ct.documents.leaves import leaves
 from b2ct.inventory.shared import SharedValue
-from b2ct.model.networks.vpn import KEY
+from b2ct.model.networks.vpn import WIREGUARD_KEY_PATTERN
 from b2ct.model.service import Secret
 from b2ct.text.console import human_count
 from b2ct.text.suggest import quoted
@@ -77,7 +77,7 @@ SECRET_RULES: Final[Mapping[str, SecretRule]] = {
     VPN_KEY: SecretRule(
         "the site-to-site VPN",
         1,
-        rf"\A(?!{KEY}\Z)",
+        rf"\A(?!{WIREGUARD_KEY_PATTERN}\Z)",
         "is not a WireGuard private key",
         "take what this prints: openssl rand -base64 32",
     ),

@@ -7,7 +7,7 @@ from typing import Any
 
 from b2ct.derived.cloud_resolved import virtual_networks
 from b2ct.model import Site
-from b2ct.model.opennebula.cloud import OWN_USERS, CloudTemplate
+from b2ct.model.opennebula.cloud import BUILTIN_USERS, CloudTemplate
 
 
 def with_owners(site: Site, template: CloudTemplate) -> CloudTemplate:
@@ -34,7 +34,9 @@ def with_owners(site: Site, template: CloudTemplate) -> CloudTemplate:
             return vector
         site_object = objects_by_key[key].get(str(vector.get(key)))
         return (
-            vector | {f"{key}_UNAME": site_object.owner or OWN_USERS[0]} if site_object else vector
+            vector | {f"{key}_UNAME": site_object.owner or BUILTIN_USERS[0]}
+            if site_object
+            else vector
         )
 
     attributes = dict(template.attributes)

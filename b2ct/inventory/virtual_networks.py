@@ -10,7 +10,7 @@ from b2ct.derived.cloud_resolved import address_ranges, guest_mtu
 from b2ct.derived.vlans import reserved_ids, sriov_vlan
 from b2ct.derived.wiring import KEEP_BRIDGE, Wiring, must_keep_bridge, parse_options, resolve_wiring
 from b2ct.model import Network, Site
-from b2ct.model.opennebula.cloud import FILTERING, CloudNetwork, CloudRange, SecurityRule
+from b2ct.model.opennebula.cloud import FILTERING_DRIVERS, CloudNetwork, CloudRange, SecurityRule
 
 
 def security_group_rules(rules: Iterable[SecurityRule]) -> list[dict[str, Any]]:
@@ -81,7 +81,7 @@ def _tagging_attributes(network_wiring: Wiring) -> dict[str, Any]:
 
 def anti_spoofing_attributes(section: CloudNetwork, ranges: Sequence[CloudRange]) -> dict[str, str]:
     """Return the attributes that stop VMs from spoofing their MAC and static IP addresses."""
-    if section.vn_mad not in FILTERING:
+    if section.vn_mad not in FILTERING_DRIVERS:
         return {}
     attributes = {"FILTER_MAC_SPOOFING": "YES"}
     # With other range types, a VM's address comes from DHCP or a router, so the filter would drop

@@ -23,7 +23,7 @@ def _adapted_to_lab(network: Network) -> Network:
     changes: dict[str, Any] = {}
     if network.infiniband is not None:
         changes |= {"infiniband": None, "mtu": min(network.mtu, _JUMBO_MTU)}
-    for version, ip_config in network.sides.items():
+    for version, ip_config in network.ip_settings.items():
         if network.purpose is Purpose.SERVICE and ip_config.gateway and ip_config.routes:
             routes = tuple(
                 route.model_copy(update={"via": ip_config.gateway}) for route in ip_config.routes

@@ -126,7 +126,7 @@ def _plan_guest(
     macs = guest_macs(site, node)
     for link in node.links:
         segment = next(index for index, names in enumerate(segments) if link.network_name in names)
-        nics += [Nic(name, macs[name], segment) for name in node.cards_of(link.device)]
+        nics += [Nic(name, macs[name], segment) for name in node.nics_of(link.device)]
     disks = [
         _plan_shared_disk(site, name, lun)
         for name, lun in settings.luns.items()
@@ -203,7 +203,7 @@ def _network_segments(nodes: Iterable[ResolvedNode]) -> list[frozenset[str]]:
 
 def guest_macs(site: Site, node: ResolvedNode) -> dict[str, str]:
     """Return a guest's MAC addresses by NIC: those of site.yml, and generated ones."""
-    nics = (nic for link in node.links for nic in node.cards_of(link.device))
+    nics = (nic for link in node.links for nic in node.nics_of(link.device))
     return {**{nic: _stable_mac(site.site.name, node.name, nic) for nic in nics}, **node.macs}
 
 

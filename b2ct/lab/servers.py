@@ -37,7 +37,7 @@ from b2ct.lab.running import LabDescription, RunningGuest
 from b2ct.lab.settings import Settings
 from b2ct.lab.site import guest_kernel_arguments
 from b2ct.load import LoadedSite, Secrets
-from b2ct.media.image_key import fetch_keys
+from b2ct.media.image_key import fetch_signing_keys
 from b2ct.media.make import make_usb_from_image
 from b2ct.media.request import MediumRequest
 from b2ct.model import DEBIAN_RELEASES, Disk, DiskType, Drive, ResolvedNode, Site, VolumeGroup
@@ -103,7 +103,7 @@ def create_servers(
     lab_key = new_key(f"b2ct-lab-{lab_plan.name}")
     write_private(folder / inventory.KEY_FILE, lab_key.private)
     site = as_rehearsed(loaded.site, lab_plan.guests, lab_key.public.strip())
-    repository_keys, key_warnings = fetch_keys(site, images)
+    repository_keys, key_warnings = fetch_signing_keys(site, images)
     for reason in key_warnings:
         say(reason)
     accel = choose_accelerator(images[0].folder / "vmlinuz", say)
@@ -355,7 +355,7 @@ def _gateway_command(
 def _gateway_addresses(site: Site, addresses: Mapping[str, Address]) -> tuple[str, str, str]:
     """Return the nodes' subnet, and the gateway and name server addresses to use in it."""
     version = next(iter(addresses.values())).version
-    network = site.networks[site.service_network_of(addresses) or ""].sides[version]
+    network = site.networks[site.service_network_of(addresses) or ""].ip_settings[version]
     subnet = network.subnet
     taken_ranges = [
         (int(address), int(address))

@@ -21,7 +21,7 @@ from b2ct.load.document import parse
 from b2ct.load.site import parse_site, read_bytes
 from b2ct.load.text import decode
 from b2ct.model import SBD_AGENT, ResolvedNode, Site
-from b2ct.model.nodes.kernel import Kernel
+from b2ct.model.nodes.kernel import ResolvedKernel
 
 #: The fence agent for the lab's power switch.
 FENCE_AGENT: Final = "fence_b2ctlab"
@@ -80,7 +80,7 @@ def _node_overrides(site: Site, node: ResolvedNode, *, rehearsal: bool) -> dict[
     """Return the site.yml settings in which a guest differs from its node."""
     # A rehearsal's installer has written the network files with these MAC addresses.
     overrides: dict[str, Any] = {"macs": guest_macs(site, node)} if rehearsal else {}
-    if node.kernel != Kernel():
+    if node.kernel != ResolvedKernel():
         # Only the guests of a rehearsal have a boot loader.
         arguments = list(guest_kernel_arguments(node)) if rehearsal else []
         overrides |= {"kernel_arguments": arguments, "passthrough": [], "serial_console": None}

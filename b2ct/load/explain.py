@@ -19,7 +19,7 @@ from b2ct.model import Site
 from b2ct.model.marks import DURATIONS, Unit
 from b2ct.model.networks.bonding import OPTIONS as BOND_OPTIONS
 from b2ct.model.nodes.releases import ReleaseId, release_hint
-from b2ct.model.types import PATTERNS, decimal_comma
+from b2ct.model.types import PATTERNS, decimal_comma_problem
 from b2ct.text.suggest import misspelt
 
 _TEXT_TYPES = frozenset({"string_type", "enum", "literal_error", "is_instance_of"})
@@ -186,7 +186,7 @@ def _explain_not_a_number(
     """Return (message, hint) for a value that should be a number; convert durations."""
     value_text = _describe_value(value, document.raw(path))
     text = str(value).strip()
-    if comma_problem := decimal_comma(text):
+    if comma_problem := decimal_comma_problem(text):
         return comma_problem
     if error_type.startswith("float"):
         return f"{value_text} is not a number", "write one without a unit, such as 2 or 14.5"

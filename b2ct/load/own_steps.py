@@ -14,7 +14,7 @@ from b2ct.errors import B2ctError, Fault, Problem, ProblemsError
 from b2ct.load.document import Document
 from b2ct.load.text import decode, syntax_problems
 from b2ct.model import Site
-from b2ct.model.nodes.own_steps import read_own_file, read_script
+from b2ct.model.nodes.own_steps import read_script, read_site_file
 
 _MAX_PLAYBOOK_BYTES: Final = 8 << 20
 _PLAY_KEYS: Final = frozenset({"hosts", "import_playbook", "ansible.builtin.import_playbook"})
@@ -47,7 +47,7 @@ def own_step_faults(site: Site, document: Document) -> Iterator[Fault]:
 
 def check_playbook(file: Path) -> None:
     """Raise an error unless a file is a list of plays; their content is left to Ansible."""
-    text = decode(read_own_file(file, _MAX_PLAYBOOK_BYTES), str(file))
+    text = decode(read_site_file(file, _MAX_PLAYBOOK_BYTES), str(file))
     if problems := list(_playbook_problems(text, file)):
         raise ProblemsError(problems)
 

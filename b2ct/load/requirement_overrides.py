@@ -9,7 +9,7 @@ from typing import Final
 from b2ct.inventory.groups import groups
 from b2ct.load.variable_files import plain_variables
 from b2ct.model import Site
-from b2ct.model.nodes.requirements import Override
+from b2ct.model.nodes.requirements import RequirementOverride
 
 _MEMORY_VARIABLE: Final = "precheck_memory_mb"
 _VIRTUALIZATION_VARIABLE: Final = "precheck_virtualization"
@@ -17,7 +17,7 @@ _VIRTUALIZATION_VARIABLE: Final = "precheck_virtualization"
 _TRUE_SPELLINGS: Final = frozenset({"y", "yes", "on", "1", "true", "t"})
 
 
-def read_overrides(folder: Path, site: Site) -> Iterator[Override]:
+def read_overrides(folder: Path, site: Site) -> Iterator[RequirementOverride]:
     """Yield the hardware requirement overrides beside a site file; later ones win.
 
     A value that only Ansible can evaluate, such as a template, is left to the precheck: the
@@ -32,7 +32,7 @@ def read_overrides(folder: Path, site: Site) -> Iterator[Override]:
         if _VIRTUALIZATION_VARIABLE in variables:
             virtualization = str(variables[_VIRTUALIZATION_VARIABLE]).lower() in _TRUE_SPELLINGS
         if variables:
-            yield Override(name, frozenset(nodes), memory_mb, virtualization)
+            yield RequirementOverride(name, frozenset(nodes), memory_mb, virtualization)
 
 
 def _variable_scopes(folder: Path, site: Site) -> Iterator[tuple[Path, str, tuple[str, ...]]]:

@@ -20,8 +20,8 @@ from b2ct.load import shape
 from b2ct.load.document import Document, parse
 from b2ct.load.spellings import normalize_spellings
 from b2ct.load.switches import BOOLEAN_ATTRIBUTE, QUANTITY_ATTRIBUTE
-from b2ct.model.marks import Doubt
-from b2ct.model.types import FORMAT, decimal_comma
+from b2ct.model.marks import AmbiguousSpelling
+from b2ct.model.types import FORMAT, decimal_comma_problem
 
 _LEADING_ZERO: Final = re.compile(r"[-+]?0[0-9_]+")
 _GROUPED_DIGITS: Final = re.compile(r"[1-9]\d{0,2}(?:_\d{3})+")
@@ -66,8 +66,8 @@ def _annotated_type(field: FieldInfo) -> Any:  # noqa: ANN401 - a type
 
 
 @functools.cache
-def _doubt_marks(annotation: Any) -> list[Doubt]:  # noqa: ANN401 - a type
-    return shape.marks(annotation, Doubt)
+def _doubt_marks(annotation: Any) -> list[AmbiguousSpelling]:  # noqa: ANN401 - a type
+    return shape.marks(annotation, AmbiguousSpelling)
 
 
 class _TypedReader:
@@ -129,7 +129,7 @@ class _TypedReader:
         hint = f'put a value with a comma in quotes: "{joined}"'
         if shape.list_entry_type(annotation):
             hint = f"put a list in brackets: [{', '.join(pieces)}]"
-        elif decimal_problem := decimal_comma(joined):
+        elif decimal_problem := decimal_comma_problem(joined):
             message, decimal_hint = decimal_problem
             hint = f"{decimal_hint}, or {hint}" if takes_text else decimal_hint
         self.problems[path] = Problem(*self._located(path, message), hint)

@@ -37,7 +37,7 @@ from b2ct.load.typed import refuse_newer_format
 from b2ct.load.vault_passwords import PASSWORD_HINT, Vault, VaultOptions
 from b2ct.load.vault_text import FORMAT_KEY, redacted_syntax_problem, with_quoted_secrets
 from b2ct.model import Site
-from b2ct.model.nodes.own_steps import NO_SECRETS, read_script
+from b2ct.model.nodes.own_steps import NO_SECRETS_HINT, read_script
 from b2ct.model.nodes.releases import Family
 from b2ct.text.suggest import did_you_mean, distance, nearest, quoted
 
@@ -461,7 +461,7 @@ def _secrets_in_script(data: dict[str, Any], site: Site) -> Iterator[Problem]:
             if len(secret) >= _MIN_LEAK_LENGTH and (offset := script.find(secret)) >= 0:
                 line = script.count(b"\n", 0, offset) + 1
                 message = f"this line has a value of {name}"
-                yield Problem(str(site.install.script), line, message, NO_SECRETS)
+                yield Problem(str(site.install.script), line, message, NO_SECRETS_HINT)
 
 
 def _admin_passwords(section: Any, site: Site, reader: _PasswordReader) -> dict[str, SecretStr]:  # noqa: ANN401

@@ -15,7 +15,7 @@ from b2ct.load import shape
 from b2ct.load.edit import to_flow_yaml
 from b2ct.model import Disk, FenceDevice, Network, Volume
 from b2ct.model.networks.addresses import Subnet4
-from b2ct.model.nodes.bmc import Board
+from b2ct.model.nodes.bmc import Bmc
 from b2ct.model.types import HostOrAddress
 
 #: A longer form would make the hint hard to read.
@@ -122,7 +122,7 @@ def _special_section_form(
     text = value if isinstance(value, str) else ""
     if model is Disk:
         return _as_disk(value if isinstance(value, list) else [value])
-    if model is Board and re.fullmatch(r"[\w.:/{}-]+", text):
+    if model is Bmc and re.fullmatch(r"[\w.:/{}-]+", text):
         return {"url": f"https://{text.rpartition('//')[2]}"}
     if model is FenceDevice and "." in text and shape.accepts(HostOrAddress, text):
         return {"agent": "fence_ipmilan", "options": {"ip": text, "username": "…", "lanplus": True}}

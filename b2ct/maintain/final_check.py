@@ -1,7 +1,8 @@
-"""The check that ends work which must not be done twice, such as a restore.
+"""The final check of an operation that must not run twice, such as a restore.
 
-Until it has passed, it has an entry of its own in the record, which blocks nothing. The same
-command then only repeats the check. Later it is refused, because it could also ask for new work.
+Until the check passes, it has its own entry in the record, which blocks nothing. Rerunning the
+command then only repeats the check. After some hours a rerun is refused, because it could also be
+meant as a new operation.
 """
 
 from __future__ import annotations
@@ -11,12 +12,16 @@ from dataclasses import replace
 from functools import partial
 from typing import Final
 
-from b2ct.maintain.site import RunningSite, until_none
+from b2ct.maintain.site import RunningSite, wait_until_ok
 from b2ct.maintain.work import Step, Work
 from b2ct.remote.old_marks import HARMLESS
 from b2ct.remote.record import CHECKED_NODES, RERUN_HOURS, Job
 
-_WORK: Final = {"rotate": "the rotation", "restore": "the restore", "node remove": "the removal"}
+_OPERATION_NAMES: Final = {
+    "rotate": "the rotation",
+    "restore": "the restore",
+    "node remove": "the removal",
+}
 
 
 def final_check(
@@ -28,37 +33,47 @@ def final_check(
     needs: Collection[str] = (),
     check: Callable[[], list[str]] | None = None,
 ) -> Step:
-    """Return the last step of a job. Its ``words`` tell whether a later command is the same.
+    """Return the step that checks the site at the end of a job.
 
-    :param needs: the areas of checks that the work may have broken, if not all.
-    :param check: replaces a single run of the nodes' checks.
+    The job's ``words`` tell whether a later command is a rerun. ``needs`` are the check areas that
+    the operation may have broken; empty means all. ``check`` replaces the default, a single run of
+    the nodes' checks.
     """
-    # By this value, installed.sh of the role opennebula_repository tells it from an upgrade.
+    # By this value, installed.sh of the role opennebula_repository tells the entry from an upgrade.
     facts = {HARMLESS: "check", CHECKED_NODES: " ".join(nodes), "needs": " ".join(needs)}
-    sequel = replace(_sequel(job), known=facts)
-    run = check or partial(running.check, nodes, needs)
-    return Step(title, partial(_conclude, run, job), looks=True, job=sequel, is_final=True)
+    check_job = replace(_check_job(job), known=facts)
+    run_check = check or partial(running.check, nodes, needs)
+    return Step(
+        title,
+        partial(_run_final_check, run_check, job),
+        read_only=True,
+        job=check_job,
+        is_final=True,
+    )
 
 
-def only_the_check(running: RunningSite, job: Job, limit_s: float = 0) -> Work | None:
-    """Return the rest, or the refusal, of a job of which only the final check is left."""
-    entry = _sequel(job).entry
-    if job.is_begun or entry is None or entry.words != list(_words(job)):
+def pending_final_check(running: RunningSite, job: Job, limit_s: float = 0) -> Work | None:
+    """Return a plan that only repeats a job's final check, if nothing else is left of it.
+
+    The plan has an obstacle if the check is overdue. Return None if no such check is pending.
+    """
+    entry = _check_job(job).entry
+    if job.is_begun or entry is None or entry.words != list(_job_arguments(job)):
         return None
     nodes = [name for name in entry.facts[CHECKED_NODES].split() if name in running.site.nodes]
     if not nodes:
         return None
     give_up = f"{running.command('give-up')} {entry.name}"
-    completed = f"{_WORK[job.command]} was completed on {entry.local_since}"
+    completed = f"{_OPERATION_NAMES[job.command]} was completed on {entry.local_since}"
     if entry.is_expired_check:
-        why = f"{completed}, but its check has not passed within {RERUN_HOURS} hours"
+        obstacle = f"{completed}, but its check has not passed within {RERUN_HOURS} hours"
         remedy = (
             f"run: {give_up}; then check the site with b2ct verify;"
             " after that, this command does all of its work anew"
         )
-        return Work(obstacles=[why], remedy=remedy)
+        return Work(obstacles=[obstacle], remedy=remedy)
     needs = entry.facts["needs"].split()
-    check = partial(until_none, partial(running.check, nodes, needs), limit_s)
+    check = partial(wait_until_ok, partial(running.check, nodes, needs), limit_s)
     step = final_check(running, job, entry.step, nodes, needs=needs, check=check)
     note = (
         f"{completed}, so only its check is repeated; to do it anew, run the command again once"
@@ -68,16 +83,19 @@ def only_the_check(running: RunningSite, job: Job, limit_s: float = 0) -> Work |
     return Work([step], notes=[note], success=success)
 
 
-def _words(job: Job) -> Sequence[str]:
+def _job_arguments(job: Job) -> Sequence[str]:
+    """Return the arguments that identify a job's command line."""
     return job.subject.split() if job.words is None else job.words
 
 
-def _sequel(job: Job) -> Job:
-    return Job(job.record, job.command, f"{job.subject} check".strip(), _words(job))
+def _check_job(job: Job) -> Job:
+    """Return the record's separate job for the final check of ``job``."""
+    return Job(job.record, job.command, f"{job.subject} check".strip(), _job_arguments(job))
 
 
-def _conclude(check: Callable[[], list[str]], job: Job) -> list[str]:
+def _run_final_check(check: Callable[[], list[str]], job: Job) -> list[str]:
+    """Run the check; if it fails, add a reminder that the operation itself is complete."""
     rerun_hint = f"for {RERUN_HOURS} hours, the same command only repeats this check"
-    reminder = f"{_WORK[job.command]} is complete; {rerun_hint}"
+    reminder = f"{_OPERATION_NAMES[job.command]} is complete; {rerun_hint}"
     problems = check()
     return [*problems, reminder] if problems else []

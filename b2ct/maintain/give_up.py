@@ -1,4 +1,4 @@
-"""Give up unfinished work. Each command knows whether that is safe, and what it must take back."""
+"""Abandon an unfinished operation. Each command decides if that is safe, and what to undo."""
 
 from __future__ import annotations
 
@@ -14,55 +14,65 @@ from b2ct.maintain.updates import update, upgrade
 from b2ct.maintain.work import Step, Work
 from b2ct.remote.record import CHECKED_NODES, Job
 
-GiveUp = Callable[[RunningSite, Job], Work]
+GiveUpHandler = Callable[[RunningSite, Job], Work]
 
 
-def _leaving(note: str) -> GiveUp:
+def _allow_with_note(note: str) -> GiveUpHandler:
+    """Return a give-up handler that undoes nothing, and only shows a note."""
     return lambda *_: Work(notes=[note])
 
 
-def _never(why: str) -> GiveUp:
-    return lambda *_: Work(obstacles=[why])
+def _refuse_because(reason: str) -> GiveUpHandler:
+    """Return a give-up handler that always refuses, for the given reason."""
+    return lambda *_: Work(obstacles=[reason])
 
 
-_DRAINED: Final = _leaving("hosts and VMs stay as they are; see b2ct node resume --help")
-_UNCHECKED: Final = _leaving("the work itself is complete; b2ct verify checks the site")
-_WAYS: Final[Mapping[str, GiveUp]] = {
+_GIVE_UP_DRAIN: Final = _allow_with_note(
+    "hosts and VMs stay as they are; see b2ct node resume --help"
+)
+_GIVE_UP_CHECK: Final = _allow_with_note("the work itself is complete; b2ct verify checks the site")
+_HANDLERS: Final[Mapping[str, GiveUpHandler]] = {
     "update": update.give_up,
     "upgrade": upgrade.give_up,
-    "node drain": _DRAINED,
-    "node resume": _DRAINED,
-    "evacuate": _DRAINED,
+    "node drain": _GIVE_UP_DRAIN,
+    "node resume": _GIVE_UP_DRAIN,
+    "evacuate": _GIVE_UP_DRAIN,
     "node remove": remove.give_up,
     "restore": restore.give_up,
     "database restore": restore_dump.give_up,
-    "shutdown": _never("only a startup starts what it has stopped"),
-    "startup": _leaving("services and VMs that it has not started stay off until a startup"),
+    "shutdown": _refuse_because("only a startup starts what it has stopped"),
+    "startup": _allow_with_note(
+        "services and VMs that it has not started stay off until a startup"
+    ),
     "rotate": rotate.abandon_rotation,
 }
 
 
 def give_up(running: RunningSite, name: str) -> Work:
-    """Plan to give up the work of that name, or the only one."""
+    """Plan to abandon the named operation, or the only unfinished one if ``name`` is empty."""
     if not running.record.answering:
         return Work(problems=["no node answers, so the unfinished operations are unknown"])
-    every = list(running.record.entries.values())
-    if not every:
+    entries = list(running.record.entries.values())
+    if not entries:
         return Work(notes=["no operation is unfinished"])
-    matching = [one for one in every if name == one.name]
-    matching = matching or [one for one in every if name in ("", one.command)]
+    matching = [candidate for candidate in entries if name == candidate.name]
+    matching = matching or [candidate for candidate in entries if name in ("", candidate.command)]
     if len(matching) != 1:
-        unknown = f"there is no unfinished operation named {name!r}"
-        why = "say which operation to give up" if matching else unknown
-        raise B2ctError(why, f"unfinished: {', '.join(one.name for one in every)}")
+        unknown_message = f"there is no unfinished operation named {name!r}"
+        message = "say which operation to give up" if matching else unknown_message
+        raise B2ctError(
+            message, f"unfinished: {', '.join(candidate.name for candidate in entries)}"
+        )
     (entry,) = matching
     job = running.job(entry.command, entry.subject)
-    way = _WAYS.get(entry.command, _never("this b2ct knows no way back"))
+    handler = _HANDLERS.get(entry.command, _refuse_because("this b2ct knows no way back"))
     if CHECKED_NODES in entry.facts:
-        way = _UNCHECKED
-    work = way(running, job)
+        handler = _GIVE_UP_CHECK
+    work = handler(running, job)
     if work.obstacles:
-        work.obstacles = [f"{entry.name} cannot be given up: {one}" for one in work.obstacles]
+        work.obstacles = [
+            f"{entry.name} cannot be given up: {obstacle}" for obstacle in work.obstacles
+        ]
         work.remedy = f"run: {entry.ending(running.loaded.path.parent)}"
     else:
         work.steps.append(Step(f"Take {entry.name} out of the record", job.end))

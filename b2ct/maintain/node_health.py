@@ -1,4 +1,4 @@
-"""The problems of a node that cause others: full file systems, its clock, and its units."""
+"""Find the root causes of a node's problems: full file systems, a wrong clock, dead units."""
 
 from __future__ import annotations
 
@@ -11,22 +11,22 @@ from b2ct.remote.fleet import Target
 from b2ct.verify import disk_usage, running_units
 from b2ct.verify.needed_units import is_needed
 
-_ROOM: Final = "system.test_file_systems_have_room"
-_CLOCK: Final = "system.test_clock_agrees"
-_FAILED: Final = "system.test_no_unit_has_failed"
+_DISK_SPACE_CHECK: Final = "system.test_file_systems_have_room"
+_CLOCK_CHECK: Final = "system.test_clock_agrees"
+_FAILED_UNITS_CHECK: Final = "system.test_no_unit_has_failed"
 
 
 @dataclass(frozen=True)
 class Finding:
-    """A sentence about a node. ``check`` finds the same in `b2ct verify`, and can be accepted."""
+    """A problem of a node. ``check`` is the matching `b2ct verify` check, to accept it by."""
 
     check: str
     text: str
     is_harmless: bool = False
 
 
-def questions(site: Site, target: Target) -> dict[str, str]:
-    """Return the commands whose answers :func:`findings` reads, by the name of their section."""
+def health_commands(site: Site, target: Target) -> dict[str, str]:
+    """Return the commands whose outputs :func:`findings` reads, by section name."""
     return {
         "disks": disk_usage.question("pcent"),
         "inodes": disk_usage.question("ipcent"),
@@ -37,30 +37,34 @@ def questions(site: Site, target: Target) -> dict[str, str]:
 
 
 def findings(
-    site: Site, target: Target, answers: Mapping[str, str], wrong_clock: str
+    site: Site, target: Target, outputs: Mapping[str, str], wrong_clock: str
 ) -> Iterator[Finding]:
-    """Yield what is wrong, causes first: a full disk or a wrong clock can stop a unit."""
-    limit = site.monitoring.disk_percent
-    for folder, used in disk_usage.read_usage(answers["disks"]).items():
-        if used > limit:
-            yield Finding(f"{_ROOM}[space]", f"{folder} is {used} % full")
-    for folder, used in disk_usage.read_usage(answers["inodes"]).items():
-        if used > limit:
-            yield Finding(f"{_ROOM}[inodes]", f"{folder} has used {used} % of its inodes")
+    """Yield a node's problems, causes first: a full disk or a wrong clock can stop a unit."""
+    limit_percent = site.monitoring.disk_percent
+    for folder, used_percent in disk_usage.read_usage(outputs["disks"]).items():
+        if used_percent > limit_percent:
+            yield Finding(f"{_DISK_SPACE_CHECK}[space]", f"{folder} is {used_percent} % full")
+    for folder, used_percent in disk_usage.read_usage(outputs["inodes"]).items():
+        if used_percent > limit_percent:
+            yield Finding(
+                f"{_DISK_SPACE_CHECK}[inodes]", f"{folder} has used {used_percent} % of its inodes"
+            )
     if wrong_clock:
-        yield Finding(_CLOCK, f"{wrong_clock}; see: chronyc tracking")
-    stopped = running_units.stopped_units(site, target, answers["units"])
-    failed = answers["failed"].split()
+        yield Finding(_CLOCK_CHECK, f"{wrong_clock}; see: chronyc tracking")
+    stopped = running_units.stopped_units(site, target, outputs["units"])
+    failed = outputs["failed"].split()
     if stopped is None or "?" in failed:
         yield Finding(running_units.CHECK, "its failed units are unknown")
         return
     for unit in stopped:
         yield Finding(unit.check, f"{unit}; see: systemctl status {unit.name}")
-    named = {unit.name for unit in stopped}
+    reported_units = {unit.name for unit in stopped}
     for name in failed:
         if not is_needed(name):
             yield Finding(
-                _FAILED, f"{name} has failed, but b2ct does not need it", is_harmless=True
+                _FAILED_UNITS_CHECK,
+                f"{name} has failed, but b2ct does not need it",
+                is_harmless=True,
             )
-        elif name not in named:
-            yield Finding(_FAILED, f"{name} has failed")
+        elif name not in reported_units:
+            yield Finding(_FAILED_UNITS_CHECK, f"{name} has failed")

@@ -35,13 +35,14 @@ if TYPE_CHECKING:
     from b2ct.verify import Check, Report
     from b2ct.verify.areas import Area
 
-_NEW_FAILURES = "new failures"
-_AGAIN = "Run the command again."
+_NEW_FAILURES_FACT = "new failures"
+_RERUN_HINT = "Run the command again."
 PAUSE_S: float = 10.0
 BOOT_ID = "/proc/sys/kernel/random/boot_id"
-#: These start a VM, are about site.yml, would find the work itself, or are about users' disks.
-#: ``units`` repeats what the other areas check, without their knowledge of what a step needs.
-_NOT_CHECKED = frozenset({"vm", "leftovers", "unfinished", "storage_contents", "units"})
+#: Check areas that operations skip: they start a VM, are about site.yml, would report the running
+#: operation itself, or are about users' disks. ``units`` repeats what the other areas check,
+#: without their knowledge of what a step needs.
+_SKIPPED_AREAS = frozenset({"vm", "leftovers", "unfinished", "storage_contents", "units"})
 
 
 @dataclass(frozen=True)
@@ -55,7 +56,7 @@ class RunningSite:
     login: Login = field(default_factory=Login)
     #: The checks whose failures the admin has overridden.
     ignored: Collection[str] = ()
-    #: The notes of its checks, deployments and playbooks that nobody has shown yet.
+    #: Notes from checks, deployments and playbooks that have not been shown yet.
     notes: list[str] = field(default_factory=list)
     #: The ignored checks that did not fail before the operation, each as node and name.
     not_ignored: set[tuple[str, str]] = field(default_factory=set)
@@ -74,46 +75,46 @@ class RunningSite:
 
     @cached_property
     def record(self) -> Record:
-        """The record of unfinished work. Its ``read`` asks the nodes anew."""
-        run = lock.this_process()
-        record = Record(self.hosts, f"{run.user} on {run.host}", run.command).read()
+        """The record of unfinished operations. Call its ``read`` to query the nodes again."""
+        process = lock.this_process()
+        record = Record(self.hosts, f"{process.user} on {process.host}", process.command).read()
         if record.answering:
-            self.shut_down_note.unlink(missing_ok=True)
+            self.shutdown_flag_file.unlink(missing_ok=True)
         return record
 
     @property
-    def shut_down_note(self) -> Path:
-        """A file that this workstation has from its shutdown until a node answers again."""
+    def shutdown_flag_file(self) -> Path:
+        """A workstation file that exists from a site shutdown until a node answers again."""
         return state.state_folder(self.loaded.path, self.site.site.name) / "shut-down"
 
     def job(self, command: str, subject: str = "", words: Sequence[str] | None = None) -> Job:
-        """Return the record's entry for some work, begun or not."""
+        """Return the job of an operation in the record, whether or not it has started."""
         return Job(self.record, command, subject, words)
 
     def command(self, name: str) -> str:
-        """Return a command line for this site, for hints."""
+        """Return the command line ``b2ct NAME SITE_FOLDER``, for use in hints."""
         return shlex.join(["b2ct", *name.split(), str(self.loaded.path.parent)])
 
-    def known(self, names: Collection[str]) -> tuple[str, ...]:
-        """Return some nodes in the order of site.yml; refuse an unknown name."""
+    def ordered_nodes(self, names: Collection[str]) -> tuple[str, ...]:
+        """Return the named nodes in site.yml order; raise if a name is unknown."""
         for name in names:
             if name not in self.site.nodes:
                 raise B2ctError(f"unknown node {name!r}", did_you_mean(name, self.site.nodes))
         return tuple(name for name in self.site.nodes if name in names)
 
     def seen_as(self, kind: type[Hosts]) -> Hosts:
-        """Return the connections as those of the pair, or of the cluster."""
+        """Return the node connections wrapped in ``kind``: the HA pair's or cluster's class."""
         return kind(self.site, self.hosts.connections, self.hosts.sockets)
 
-    def run(self, node: str, what: str, script: str, timeout_s: float = ANSWER_S) -> str:
-        """Return the output of a script.
+    def run(self, node: str, action: str, script: str, timeout_s: float = ANSWER_S) -> str:
+        """Run a script on a node, and return its output.
 
-        :raises B2ctError: it has failed; ``what`` completes "cannot …".
+        :raises B2ctError: the script failed; ``action`` completes the message "cannot …".
         """
-        done = self.hosts.run(node, script, timeout_s=timeout_s)
-        if done.code != 0:
-            raise B2ctError(f"{node}: cannot {what}: {cause(done.reason)}")
-        return done.text
+        result = self.hosts.run(node, script, timeout_s=timeout_s)
+        if result.code != 0:
+            raise B2ctError(f"{node}: cannot {action}: {failure_summary(result.reason)}")
+        return result.text
 
     def frontend(self) -> Frontend:
         """Return the control node that is active now."""
@@ -124,38 +125,40 @@ class RunningSite:
         return open_oned(self.hosts, self.frontend())
 
     def wait_for_transfers(self, nodes: Iterable[str], limit_s: float | None = None) -> None:
-        """Wait until oned can stop on some nodes; see :func:`wait_for_transfers`."""
+        """Wait until no VM or image transfer keeps oned from stopping on some nodes."""
         wait_for_transfers(self.hosts, [self.targets[name] for name in nodes], limit_s)
 
-    def limit_ignored(self, jobs: Iterable[Job]) -> None:
-        """Before an operation, limit ``--ignore-check`` to the failures that it has not caused."""
+    def limit_ignored_checks(self, jobs: Iterable[Job]) -> None:
+        """Limit ``--ignore-check`` to the failures that existed before the operation."""
         from b2ct.verify.gate import not_failing
 
         self.jobs.extend(dict.fromkeys(jobs))
         for job in self.jobs:
-            new_failures = json.loads(job.facts.get(_NEW_FAILURES, "[]"))
+            new_failures = json.loads(job.facts.get(_NEW_FAILURES_FACT, "[]"))
             self.not_ignored.update(map(tuple, new_failures))
-        names = {ident.partition(".")[0] for ident in self.ignored} - _NOT_CHECKED
-        areas = [area for area in self._areas.values() if area.name in names]
+        area_names = {check_id.partition(".")[0] for check_id in self.ignored} - _SKIPPED_AREAS
+        areas = [area for area in self._areas.values() if area.name in area_names]
         groups = {group for target in self.fleet.targets for group in target.groups}
         if any(area.concerns(groups) for area in areas):
             say("Looking where the ignored checks fail.")
             self.not_ignored.update(not_failing(self._verify(self.targets, areas).checks))
 
-    def _remember(self, failures: Iterable[Check]) -> None:
-        """Keep new failures of ignored checks, so that a rerun does not take them for old ones."""
-        noted = json.dumps(sorted((check.host, check.ident) for check in failures))
+    def _record_new_failures(self, failures: Iterable[Check]) -> None:
+        """Save new failures of ignored checks in the jobs, so a rerun sees them as new."""
+        failures_json = json.dumps(sorted((check.host, check.ident) for check in failures))
         for job in self.jobs:
-            if job.is_begun and job.facts.get(_NEW_FAILURES) != noted:
-                job.note(**{_NEW_FAILURES: noted})
+            if job.is_begun and job.facts.get(_NEW_FAILURES_FACT) != failures_json:
+                job.note(**{_NEW_FAILURES_FACT: failures_json})
 
     @cached_property
     def _areas(self) -> dict[str, Area]:
+        """The check areas of `b2ct verify`, by name."""
         from b2ct.verify import find_areas
 
         return {area.name: area for area in find_areas(self.loaded.path.parent, ())}
 
     def _verify(self, nodes: Iterable[str], areas: Iterable[Area]) -> Report:
+        """Run the checks of some areas on some nodes, and return the report."""
         from b2ct import verify
 
         return verify.verify(
@@ -176,10 +179,10 @@ class RunningSite:
         from b2ct.verify.gate import excuse_in_step, is_named
 
         areas = self._areas
-        report = self._verify(nodes, (areas[name] for name in areas if name not in _NOT_CHECKED))
-        # Steps ask again and again, and only the last answer is still true.
-        outdated = tuple(f"{check.host}: {check.title}: " for check in report.checks)
-        self.notes[:] = [note for note in self.notes if not note.startswith(outdated)]
+        report = self._verify(nodes, (areas[name] for name in areas if name not in _SKIPPED_AREAS))
+        # Steps repeat their checks, so drop the notes from earlier runs of the same checks.
+        outdated_prefixes = tuple(f"{check.host}: {check.title}: " for check in report.checks)
+        self.notes[:] = [note for note in self.notes if not note.startswith(outdated_prefixes)]
         failed = []
         for check in report.failed:
             ignored = () if (check.host, check.ident) in self.not_ignored else self.ignored
@@ -189,7 +192,7 @@ class RunningSite:
                 failed.append(check)
         problems = [f"{check.host}: {check.summary}" for check in failed]
         if new_failures := [check for check in failed if is_named(check, self.ignored)]:
-            self._remember(new_failures)
+            self._record_new_failures(new_failures)
             problems.append(
                 "--ignore-check covers only failures from before the operation; to go on anyway,"
                 " see docs/core/verify-the-site.md, Accept a failure"
@@ -211,11 +214,15 @@ class RunningSite:
         from b2ct.deploy.view import view
 
         loaded = read_site(self.loaded.path)
-        chosen = stages_of(loaded.site, stages)
-        with self._session(loaded, "deploy", nodes, images="opennebula" in chosen) as session:
-            shown = view(sys.stderr, chosen, as_json=False)
-            outcome = session.stages(chosen, shown, full=full, interrupt_message=_AGAIN)
-        return _failures(outcome.ends)
+        selected_stages = stages_of(loaded.site, stages)
+        with self._session(
+            loaded, "deploy", nodes, images="opennebula" in selected_stages
+        ) as session:
+            progress_view = view(sys.stderr, selected_stages, as_json=False)
+            outcome = session.stages(
+                selected_stages, progress_view, full=full, interrupt_message=_RERUN_HINT
+            )
+        return _failure_messages(outcome.ends)
 
     def compare_settings(self) -> list[str]:
         """Return the edits of site.yml that a later playbook would refuse."""
@@ -226,48 +233,59 @@ class RunningSite:
         )
         return [str(change.problem) for change in changes]
 
-    def play(self, name: str, nodes: Iterable[str], *extra: str) -> list[str]:
+    def play(self, name: str, nodes: Iterable[str], *ansible_args: str) -> list[str]:
         """Run a playbook of the collection with further arguments, and return the failures."""
         with (
             self._session(self.loaded, name, nodes) as session,
             contextlib.redirect_stdout(sys.stderr),
         ):
             try:
-                end = session.play(name, *extra, as_json=False, interrupt_message=_AGAIN)
+                stage_end = session.play(
+                    name, *ansible_args, as_json=False, interrupt_message=_RERUN_HINT
+                )
             except ProblemsError as error:
                 return list(map(str, error.problems))
-        return _failures([end])
+        return _failure_messages([stage_end])
 
     @contextlib.contextmanager
     def _session(
-        self, loaded: LoadedSite, what: str, nodes: Iterable[str], *, images: bool = False
+        self, loaded: LoadedSite, log_name: str, nodes: Iterable[str], *, images: bool = False
     ) -> Iterator[Session]:
+        """Open an Ansible session for some nodes, under the site lock that the caller holds."""
         from b2ct.deploy.session import open_session
 
         limit = ",".join(nodes) or None
         with open_session(
-            loaded, what, self.vault, self.login, limit=limit, images=images, held=True
+            loaded, log_name, self.vault, self.login, limit=limit, images=images, held=True
         ) as session:
             say(f"Log: {session.log}")
             restoring = self.job("restore").is_begun
             yield replace(session, notes=self.notes, ignored=self.ignored, restoring=restoring)
 
 
-def _failures(ends: Iterable[StageEnd]) -> list[str]:
-    failures = (one for end in ends for one in (*end.failures, *end.unfinished))
-    return [f"{one.host or one.stage}: {' '.join(one.message.split())}" for one in failures]
+def _failure_messages(stage_ends: Iterable[StageEnd]) -> list[str]:
+    """Return a line ``host: message`` for each failed or unfinished task of some stages."""
+    failures = (
+        failure
+        for stage_end in stage_ends
+        for failure in (*stage_end.failures, *stage_end.unfinished)
+    )
+    return [
+        f"{failure.host or failure.stage}: {' '.join(failure.message.split())}"
+        for failure in failures
+    ]
 
 
 @contextlib.contextmanager
 def open_site(
     loaded: LoadedSite, vault: VaultOptions, login: Login, ignored: Collection[str] = ()
 ) -> Iterator[RunningSite]:
-    """Connect to the nodes of a site as they are needed. The caller takes the lock."""
-    every = fleet(loaded.path, (), vault, login)
-    connections = {target.name: target.connection for target in every.targets}
+    """Yield the running site; nodes are connected on demand. The caller takes the lock."""
+    all_nodes = fleet(loaded.path, (), vault, login)
+    connections = {target.name: target.connection for target in all_nodes.targets}
     with socket_folder() as sockets, contained():
         hosts = RemoteHosts(loaded.site, connections, sockets)
-        running = RunningSite(loaded, every, hosts, vault, login, ignored)
+        running = RunningSite(loaded, all_nodes, hosts, vault, login, ignored)
         try:
             yield running
         finally:
@@ -275,8 +293,11 @@ def open_site(
                 say(f"note: {note}")
 
 
-def cause(output: str) -> str:
-    """Return the lines that tell why a script has failed. After dpkg, apt only sums up."""
+def failure_summary(output: str) -> str:
+    """Return the lines of a failed script's output that explain the failure, as one line.
+
+    These are the last lines, or those around a dpkg error, after which apt only prints a summary.
+    """
     lines = output.splitlines()
     relevant_lines = lines[-3:]
     for index, line in enumerate(lines):
@@ -287,23 +308,23 @@ def cause(output: str) -> str:
     return " ".join(" ".join(relevant_lines).split())
 
 
-def until_none(problems: Callable[[], list[str]], limit_s: float) -> list[str]:
-    """Wait until there are no problems, or the time is over; return those that remain."""
-    end = time.monotonic() + limit_s
-    before = ""
-    while (found := problems()) and time.monotonic() < end:
-        if found[0] != before:
-            say(f"  waiting up to {human_time(end - time.monotonic())}: {found[0]}")
-        before = found[0]
+def wait_until_ok(get_problems: Callable[[], list[str]], limit_s: float) -> list[str]:
+    """Poll ``get_problems`` until it returns none or time runs out; return its last result."""
+    deadline = time.monotonic() + limit_s
+    last_shown = ""
+    while (problems := get_problems()) and time.monotonic() < deadline:
+        if problems[0] != last_shown:
+            say(f"  waiting up to {human_time(deadline - time.monotonic())}: {problems[0]}")
+        last_shown = problems[0]
         time.sleep(PAUSE_S)
-    return found
+    return problems
 
 
-def is_this_machine(boot_id: str) -> bool:
-    """Whether the node that has this text in :data:`BOOT_ID` is the workstation."""
+def is_workstation(boot_id: str) -> bool:
+    """Return whether the node whose :data:`BOOT_ID` file has this text is the workstation."""
     return boot_id == Path(BOOT_ID).read_text("ascii").strip()
 
 
-def step_of(role: str, program: str, *words: str) -> str:
-    """Return the command for a shell program of a role. It is sent along, not installed."""
-    return shlex.join(["sh", "-c", role_program(role, program), program, *words])
+def role_script_command(role: str, program: str, *args: str) -> str:
+    """Return the command that runs a role's shell script, whose source is passed inline."""
+    return shlex.join(["sh", "-c", role_program(role, program), program, *args])

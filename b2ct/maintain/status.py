@@ -1,4 +1,4 @@
-"""Whether a site is well, on one screen. All nodes and oned are asked at the same time."""
+"""Summarize a site's health on one screen. All nodes and oned are queried in parallel."""
 
 from __future__ import annotations
 
@@ -18,13 +18,13 @@ from b2ct.deploy.unfinished import in_finishing_order
 from b2ct.derived.vpn import site_vpn_nodes, workers_vpn_node
 from b2ct.errors import B2ctError
 from b2ct.maintain import node_health, user_access
-from b2ct.maintain.site import RunningSite, step_of
-from b2ct.maintain.switching.power import HELD
-from b2ct.maintain.switching.power_vms import is_closed, is_shut_down, noted
+from b2ct.maintain.site import RunningSite, role_script_command
+from b2ct.maintain.switching.power import HELD_QUERY
+from b2ct.maintain.switching.power_vms import is_shut_down, is_zone_disabled, shutdown_note
 from b2ct.model import Role, Site
 from b2ct.model.opennebula.lines import line_name
 from b2ct.model.paths import TLS_FOLDER
-from b2ct.model.services.backup import BACKUP_NOTE, overdue
+from b2ct.model.services.backup import BACKUP_NOTE, backup_problem
 from b2ct.node import rounds
 from b2ct.opennebula.release import ASK_RELEASE, read_release, untested
 from b2ct.opennebula.vms.guests import unmanaged
@@ -39,11 +39,11 @@ from b2ct.verify.disk_usage import read_usage
 
 _DAY_S: Final = 86400
 _CACHE_LOG_S: Final = 3600
-#: More than there are parts of the status, so that none waits for another.
-_AT_ONCE: Final = 16
-_ASIDE: Final = ("drained", "disabled", "offline", "new")
-_STOPPING: Final = ("shutdown", "startup", "update")
-_QUESTIONS: Final = {
+#: More threads than there are status queries, so that none waits for another.
+_MAX_THREADS: Final = 16
+_OUT_OF_SERVICE_STATES: Final = ("drained", "disabled", "offline", "new")
+_STOPPING_COMMANDS: Final = ("shutdown", "startup", "update")
+_NODE_QUERIES: Final = {
     "system": '. /etc/os-release; echo "$ID $VERSION_ID"',
     "opennebula": ASK_RELEASE,
     "raid": "grep -lsvx 0 /sys/block/md*/md/degraded | cut -d/ -f4",
@@ -51,16 +51,17 @@ _QUESTIONS: Final = {
     " echo ${file%/*} $(openssl x509 -noout -enddate -in $file); done",
     "backup": f"stat --format=%Y {BACKUP_NOTE}",
     "backup note": f"cat {BACKUP_NOTE} 2>/dev/null",
-    "held": HELD,
+    "held": HELD_QUERY,
     "security": "PATH=$PATH:/usr/local/sbin b2ct-held-packages security 2>/dev/null",
 }
 
 
 @dataclass(frozen=True)
 class NodeState:
-    """A node. ``certificates`` are their ends, ``backup`` is the time of the last one it knows.
+    """The state of a node.
 
-    ``security_updates`` are those of held packages, which no nightly update installs.
+    ``certificates`` holds expiry times, and ``backup`` the time of the last backup that the node
+    knows of. ``security_updates`` are updates of held packages, which no nightly update installs.
     """
 
     error: str = ""
@@ -78,7 +79,7 @@ class NodeState:
 
 @dataclass(frozen=True)
 class HostState:
-    """A host of OpenNebula; the free room is in processors and bytes."""
+    """An OpenNebula host; its free capacity is in CPUs and bytes."""
 
     state: str
     machines: int
@@ -88,7 +89,7 @@ class HostState:
 
 @dataclass(frozen=True)
 class CacheState:
-    """The last hour of a cache. ``refused`` counts the refusals of the first few servers."""
+    """A cache's last hour. ``refused`` counts the refusals for the first few servers."""
 
     requests: int
     hits: int
@@ -107,9 +108,10 @@ class CacheState:
 
 @dataclass
 class Status:
-    """A site. ``problems`` need an admin now, ``notes`` soon; ``storage`` is used percent.
+    """The health of a site.
 
-    ``unknown`` names the facts that are empty because nobody could tell them.
+    ``problems`` need an admin now, ``notes`` soon. ``storage`` holds the used percentage of each
+    datastore. ``unknown`` names the facts that are empty because they could not be queried.
     """
 
     site: str
@@ -129,15 +131,18 @@ class Status:
     tunnels: dict[str, bool] = field(default_factory=dict)
 
     def as_json(self) -> dict[str, Any]:
-        """Return it for programs."""
+        """Return the status as JSON data."""
         return {"good": not self.problems, **asdict(self)}
 
     def as_text(self) -> str:
-        """Return it for people."""
-        head = ["node", "system", "opennebula", "updates", "host", "VMs", "free"]
-        facts = self._facts()
-        lines = [table(head, [self._row(name, one) for name, one in self.nodes.items()]), ""]
-        lines += [f"  {what + ':':<14} {text}" for what, text in facts.items() if text]
+        """Return the status as text: a table of nodes, a summary, notes and problems."""
+        header = ["node", "system", "opennebula", "updates", "host", "VMs", "free"]
+        summary = self._summary_lines()
+        lines = [
+            table(header, [self._node_row(name, node) for name, node in self.nodes.items()]),
+            "",
+        ]
+        lines += [f"  {label + ':':<14} {text}" for label, text in summary.items() if text]
         lines += ["", *(f"note: {note}" for note in self.notes)]
         lines += [f"problem: {problem}" for problem in self.problems]
         verdict = (
@@ -145,7 +150,7 @@ class Status:
         )
         return "\n".join([*lines, f"{self.site} {verdict}.\n"])
 
-    def _facts(self) -> dict[str, str]:
+    def _summary_lines(self) -> dict[str, str]:
         """Return the site-wide lines by label; a line with an empty text is not shown."""
         facts = {
             "VMs": ", ".join(f"{count} {state}" for state, count in self.machines.items()),
@@ -168,7 +173,8 @@ class Status:
             facts[label] = "unknown"
         return facts
 
-    def _row(self, name: str, node: NodeState) -> list[str]:
+    def _node_row(self, name: str, node: NodeState) -> list[str]:
+        """Return the cells of a node's row in the table."""
         if node.updates is None:
             updates = "?"
         else:
@@ -181,37 +187,54 @@ class Status:
 
 
 def status(running: RunningSite) -> Status:
-    """Ask the site; nothing is changed."""
+    """Query the site, without changing anything, and return its status."""
     site = running.site
-    questions = _QUESTIONS | {
-        "updates": f"{step_of('base', 'updates.sh', 'list')} || echo '?'",
-        "restart": step_of("base", "updates.sh", "restart-needed"),
+    queries = _NODE_QUERIES | {
+        "updates": f"{role_script_command('base', 'updates.sh', 'list')} || echo '?'",
+        "restart": role_script_command("base", "updates.sh", "restart-needed"),
     }
     report = Status(site.site.name, {})
-    with ThreadPoolExecutor(_AT_ONCE) as pool:
-        unfinished = pool.submit(_unfinished, running, report)
+    with ThreadPoolExecutor(_MAX_THREADS) as pool:
+        unfinished = pool.submit(_collect_unfinished, running, report)
         wrong_clocks = pool.submit(clocks.wrong_clocks, running.hosts, site.nodes)
-        asked = (_cloud, _pair, _san, _caches, _abroad, _tunnels)
-        parts = [pool.submit(ask, running, report) for ask in asked]
+        collectors = (
+            _collect_opennebula,
+            _collect_ha_pair,
+            _collect_san,
+            _collect_caches,
+            _collect_bursting,
+            _collect_vpn,
+        )
+        futures = [pool.submit(collect, running, report) for collect in collectors]
         scripts = {
-            name: in_sections(questions | node_health.questions(site, running.targets[name]))
+            name: in_sections(queries | node_health.health_commands(site, running.targets[name]))
             for name in site.nodes
         }
-        answers = running.hosts.run_each(scripts)
-    report.nodes = {name: _node(answer) for name, answer in answers.items()}
+        results = running.hosts.run_each(scripts)
+    report.nodes = {name: _parse_node_state(result) for name, result in results.items()}
     report.problems = unfinished.result()
-    if held := [name for name, one in answers.items() if sections(one.text).get("held")]:
-        report.problems += _stopped(running, f"services are held on {short_list(held)}")
-    _add_root_causes(running, report, answers, wrong_clocks.result())
-    report.problems += [line for name in site.nodes for line in _judge(running, name, report)]
-    report.problems += [line for part in parts for line in part.result()]
+    if held_nodes := [
+        name for name, result in results.items() if sections(result.text).get("held")
+    ]:
+        report.problems += _startup_needed(
+            running, f"services are held on {short_list(held_nodes)}"
+        )
+    _add_root_causes(running, report, results, wrong_clocks.result())
+    report.problems += [
+        line for name in site.nodes for line in _node_problems(running, name, report)
+    ]
+    report.problems += [line for future in futures for line in future.result()]
     releases = {node.opennebula for node in report.nodes.values() if node.opennebula}
     report.notes += filter(None, map(untested, sorted(releases)))
-    _add_dates(site, report, answers)
-    if silent := next((name for name, answer in answers.items() if answer.error), ""):
-        report.notes.append(f"for {silent}, {no_answer(running.hosts, silent, '').hint}")
-    if behind := [name for name, one in report.nodes.items() if one.updates or one.restart]:
-        count = human_count(len(behind), "node")
+    _add_cert_and_backup_age(site, report, results)
+    if unreachable_node := next((name for name, result in results.items() if result.error), ""):
+        report.notes.append(
+            f"for {unreachable_node}, {no_answer(running.hosts, unreachable_node, '').hint}"
+        )
+    if outdated_nodes := [
+        name for name, node in report.nodes.items() if node.updates or node.restart
+    ]:
+        count = human_count(len(outdated_nodes), "node")
         report.notes.append(f"updates or a restart are due on {count}: {running.command('update')}")
     report.notes += [
         f"{name} has security updates that only b2ct update installs:"
@@ -222,46 +245,47 @@ def status(running: RunningSite) -> Status:
     return report
 
 
-def _node(answer: CommandResult) -> NodeState:
-    if answer.code != 0:
-        return NodeState(error=answer.reason)
-    said = sections(answer.text)
+def _parse_node_state(result: CommandResult) -> NodeState:
+    """Parse the output of a node's status queries."""
+    if result.code != 0:
+        return NodeState(error=result.reason)
+    outputs = sections(result.text)
     expiry_times = {}
-    for line in said["certificates"].splitlines():
+    for line in outputs["certificates"].splitlines():
         name, *not_after = line.split(" notAfter=")
         # An unreadable certificate counts as expired.
         expiry_times[name] = ssl.cert_time_to_seconds(*not_after) if not_after else 0
     return NodeState(
-        system=said["system"],
-        opennebula=read_release(said["opennebula"]),
-        updates=None if "?" in said["updates"] else len(said["updates"].split()),
-        restart=bool(said["restart"]),
-        failed_units=tuple(said["failed"].split()),
-        disks=read_usage(said["disks"]),
-        degraded=tuple(said["raid"].split()),
+        system=outputs["system"],
+        opennebula=read_release(outputs["opennebula"]),
+        updates=None if "?" in outputs["updates"] else len(outputs["updates"].split()),
+        restart=bool(outputs["restart"]),
+        failed_units=tuple(outputs["failed"].split()),
+        disks=read_usage(outputs["disks"]),
+        degraded=tuple(outputs["raid"].split()),
         certificates=expiry_times,
-        backup=int(said["backup"]) if said["backup"] else None,
-        security_updates=tuple(said["security"].split()),
+        backup=int(outputs["backup"]) if outputs["backup"] else None,
+        security_updates=tuple(outputs["security"].split()),
     )
 
 
 def _add_root_causes(
     running: RunningSite,
     report: Status,
-    answers: dict[str, CommandResult],
+    results: dict[str, CommandResult],
     wrong_clocks: dict[str, str],
 ) -> None:
-    """Add the problems from which others follow."""
+    """Add the problems that cause others: unreachable nodes, full disks, clocks and units."""
     site = running.site
     if clocks.WORKSTATION in wrong_clocks:
         report.notes.append(f"{clocks.WORKSTATION}: {wrong_clocks[clocks.WORKSTATION]}")
-    for name, answer in answers.items():
-        if answer.code != 0:
-            report.problems.append(f"{name} does not answer: {answer.reason}")
+    for name, result in results.items():
+        if result.code != 0:
+            report.problems.append(f"{name} does not answer: {result.reason}")
             continue
         target = running.targets[name]
         clock = wrong_clocks.get(name, "")
-        for finding in node_health.findings(site, target, sections(answer.text), clock):
+        for finding in node_health.findings(site, target, sections(result.text), clock):
             if finding.is_harmless:
                 report.notes.append(f"{name}: {finding.text}")
             elif reason := site.verify.reason_to_accept(finding.check, name):
@@ -270,79 +294,98 @@ def _add_root_causes(
                 report.problems.append(f"{name}: {finding.text}")
 
 
-def _judge(running: RunningSite, name: str, report: Status) -> Iterator[str]:
+def _node_problems(running: RunningSite, name: str, report: Status) -> Iterator[str]:
+    """Yield a node's problems: a wrong release, a degraded RAID, an expiring certificate."""
     site = running.site
-    line = running.site.opennebula.version
+    release_line = running.site.opennebula.version
     node = report.nodes[name]
-    release = site.resolved[name].release
+    os_release = site.resolved[name].release
     if node.error:
         return
     os_version = node.system.rpartition(" ")[2]
-    if os_version.partition(".")[0] != str(release.major):
-        yield f"{name} runs {node.system}, and site.yml has {release.title}"
-    if node.opennebula and line_name(node.opennebula) != line:
-        said = f"{name} has OpenNebula {node.opennebula}, and site.yml has {line}"
+    if os_version.partition(".")[0] != str(os_release.major):
+        yield f"{name} runs {node.system}, and site.yml has {os_release.title}"
+    if node.opennebula and line_name(node.opennebula) != release_line:
+        mismatch = f"{name} has OpenNebula {node.opennebula}, and site.yml has {release_line}"
         # A restore leaves such a hypervisor alone, and cannot go on with another line in site.yml.
         if running.job("restore").is_begun and name not in site.with_role(Role.CONTROL):
-            report.notes.append(f"{said}; finish the restore first")
+            report.notes.append(f"{mismatch}; finish the restore first")
         else:
-            yield said
+            yield mismatch
     yield from (f"{name}: the RAID {array} lacks a disk" for array in node.degraded)
-    for certificate, end in node.certificates.items():
-        if (days := int(end - time.time()) // _DAY_S) < site.monitoring.certificate_days:
-            when = f"ends in {human_count(days, 'day')}" if days >= 0 else "is not valid any more"
-            yield f"{name}: the certificate {certificate} {when}"
+    for certificate, expires_at in node.certificates.items():
+        if (days := int(expires_at - time.time()) // _DAY_S) < site.monitoring.certificate_days:
+            expiry_text = (
+                f"ends in {human_count(days, 'day')}" if days >= 0 else "is not valid any more"
+            )
+            yield f"{name}: the certificate {certificate} {expiry_text}"
 
 
-def _add_dates(site: Site, report: Status, answers: dict[str, CommandResult]) -> None:
+def _add_cert_and_backup_age(site: Site, report: Status, results: dict[str, CommandResult]) -> None:
+    """Add the days until the first certificate expires, and the age of the last backup."""
     nodes = report.nodes.values()
     now = time.time()
-    if ends := [end for node in nodes for end in node.certificates.values()]:
-        report.certificate_days = max(int(min(ends) - now) // _DAY_S, 0)
-    last = max((node.backup for node in nodes if node.backup), default=None)
-    report.backup_hours = None if last is None else max(int(now - last) // 3600, 0)
-    newest = max(report.nodes, key=lambda name: report.nodes[name].backup or 0)
-    note = sections(answers[newest].text).get("backup note", "")
-    control = [report.nodes[name] for name in site.with_role(Role.CONTROL)]
-    if site.backup and last is None and any(node.error for node in control):
+    if expiry_times := [expires_at for node in nodes for expires_at in node.certificates.values()]:
+        report.certificate_days = max(int(min(expiry_times) - now) // _DAY_S, 0)
+    last_backup_at = max((node.backup for node in nodes if node.backup), default=None)
+    report.backup_hours = (
+        None if last_backup_at is None else max(int(now - last_backup_at) // 3600, 0)
+    )
+    best_informed_node = max(report.nodes, key=lambda name: report.nodes[name].backup or 0)
+    backup_note = sections(results[best_informed_node].text).get("backup note", "")
+    control_nodes = [report.nodes[name] for name in site.with_role(Role.CONTROL)]
+    if site.backup and last_backup_at is None and any(node.error for node in control_nodes):
         report.unknown.append("last backup")
-    elif control and (why := overdue(site.backup, report.backup_hours, note)):
+    elif control_nodes and (
+        overdue_message := backup_problem(site.backup, report.backup_hours, backup_note)
+    ):
         messages = report.problems if site.backup else report.notes
-        messages.append(why)
+        messages.append(overdue_message)
 
 
-def _unfinished(running: RunningSite, report: Status) -> list[str]:
+def _collect_unfinished(running: RunningSite, report: Status) -> list[str]:
+    """Add the unfinished operations to the report, and return a problem for each."""
     entries = in_finishing_order(list(running.record.entries.values()))
     folder = running.loaded.path.parent
-    report.unfinished = [one.as_json(folder) for one in entries]
-    return [f"{one}; run: {one.ending(folder)}" for one in entries]
+    report.unfinished = [entry.as_json(folder) for entry in entries]
+    return [f"{entry}; run: {entry.ending(folder)}" for entry in entries]
 
 
-def _stopped(running: RunningSite, what: str) -> list[str]:
-    """Name what b2ct has stopped and no unfinished work will start, as after a give-up."""
-    if any(command in _STOPPING for command, _ in running.record.entries):
+def _startup_needed(running: RunningSite, problem: str) -> list[str]:
+    """Return ``problem`` with the advice to run a startup, unless a job will fix it.
+
+    Something that b2ct stopped can stay stopped after an operation was given up.
+    """
+    if any(command in _STOPPING_COMMANDS for command, _ in running.record.entries):
         return []
-    return [f"{what}; run: {running.command('startup')}"]
+    return [f"{problem}; run: {running.command('startup')}"]
 
 
-def _closed(running: RunningSite, hosts: Iterable[Host], *, closed: bool) -> list[str]:
-    """A restored database may be one that was saved during a shutdown."""
-    if any(is_shut_down(host) or (closed and noted(host).action) for host in hosts):
-        return _stopped(running, "a shutdown has left hosts or the zone disabled")
-    if closed and not running.job("upgrade").is_begun:
+def _disabled_zone_problems(
+    running: RunningSite, hosts: Iterable[Host], *, zone_disabled: bool
+) -> list[str]:
+    """Return a problem if the zone is disabled, or a shutdown has left hosts disabled.
+
+    This can also follow the restore of a database that was saved during a shutdown.
+    """
+    if any(is_shut_down(host) or (zone_disabled and shutdown_note(host).action) for host in hosts):
+        return _startup_needed(running, "a shutdown has left hosts or the zone disabled")
+    if zone_disabled and not running.job("upgrade").is_begun:
         return ["OpenNebula's zone is disabled; enable it: onezone enable 0"]
     return []
 
 
-def _unusable(running: RunningSite, name: str, state: str) -> str:
-    line = f"OpenNebula cannot use the host {name} ({state})"
+def _unusable_host_problem(running: RunningSite, name: str, state: str) -> str:
+    """Return the message for a host that is missing or in error, with a remedy if any."""
+    message = f"OpenNebula cannot use the host {name} ({state})"
     if name not in running.site.nodes:
-        remove = f"b2ct node remove {shlex.join([str(running.loaded.path.parent), name])}"
-        return f"{line}, which site.yml lacks; to forget it, run: {remove}"
-    return f"{line}; run: {running.command('deploy')}" if state == "missing" else line
+        remove_command = f"b2ct node remove {shlex.join([str(running.loaded.path.parent), name])}"
+        return f"{message}, which site.yml lacks; to forget it, run: {remove_command}"
+    return f"{message}; run: {running.command('deploy')}" if state == "missing" else message
 
 
-def _cloud(running: RunningSite, report: Status) -> list[str]:
+def _collect_opennebula(running: RunningSite, report: Status) -> list[str]:
+    """Add OpenNebula's hosts, VM counts and datastores to the report; return the problems."""
     site = running.site
     if not site.with_role(Role.CONTROL):
         return []
@@ -350,44 +393,52 @@ def _cloud(running: RunningSite, report: Status) -> list[str]:
         with running.oned() as oned:
             hosts = read_hosts(oned).values()
             datastores = oned.info("one.datastorepool.info")
-            counts = count_machines(oned)
-            closed = is_closed(oned)
+            vm_counts = count_machines(oned)
+            zone_disabled = is_zone_disabled(oned)
             front_end = oned.name
-            lost, foreign, unasked = unmanaged(running.hosts, lambda: read_hosts(oned).values())
+            lost_vms, foreign_guests, query_failures = unmanaged(
+                running.hosts, lambda: read_hosts(oned).values()
+            )
     except B2ctError as error:
         report.unknown += ["machines", "storage"]
         return [f"OpenNebula does not answer: {error.message}"]
-    report.hosts = {host.name: _host(host) for host in hosts}
-    report.machines = dict(counts.most_common())
-    for one in datastores:
-        if total := int(one.findtext("TOTAL_MB") or 0):
-            free = int(one.findtext("FREE_MB") or 0)
-            report.storage[one.findtext("NAME", "")] = round(100 - 100 * free / total)
-    states = dict.fromkeys(site.with_role(Role.HYPERVISOR), "missing")
-    states |= {name: host.state for name, host in report.hosts.items()}
-    bad = {name: state for name, state in states.items() if state in {"missing", "error"}}
-    report.notes += [f"{name} is {state}" for name, state in states.items() if state in _ASIDE]
-    report.notes += foreign
+    report.hosts = {host.name: _host_state(host) for host in hosts}
+    report.machines = dict(vm_counts.most_common())
+    for datastore in datastores:
+        if total_mb := int(datastore.findtext("TOTAL_MB") or 0):
+            free_mb = int(datastore.findtext("FREE_MB") or 0)
+            report.storage[datastore.findtext("NAME", "")] = round(100 - 100 * free_mb / total_mb)
+    host_states = dict.fromkeys(site.with_role(Role.HYPERVISOR), "missing")
+    host_states |= {name: host.state for name, host in report.hosts.items()}
+    unusable_hosts = {
+        name: state for name, state in host_states.items() if state in {"missing", "error"}
+    }
+    report.notes += [
+        f"{name} is {state}"
+        for name, state in host_states.items()
+        if state in _OUT_OF_SERVICE_STATES
+    ]
+    report.notes += foreign_guests
     return [
         *user_access.unusable_services(running, front_end),
-        *lost,
-        *unasked,
-        *_closed(running, hosts, closed=closed),
-        *(_unusable(running, name, state) for name, state in bad.items()),
+        *lost_vms,
+        *query_failures,
+        *_disabled_zone_problems(running, hosts, zone_disabled=zone_disabled),
+        *(_unusable_host_problem(running, name, state) for name, state in unusable_hosts.items()),
         *(
-            f"{human_count(counts[state], 'VM')} in the state {state}; see: onevm list"
+            f"{human_count(vm_counts[state], 'VM')} in the state {state}; see: onevm list"
             for state in (State.FAILED, State.UNKNOWN)
-            if counts[state]
+            if vm_counts[state]
         ),
         *(
-            f"the datastore {name} is {used} % full"
-            for name, used in report.storage.items()
-            if used > site.monitoring.disk_percent
+            f"the datastore {name} is {used_percent} % full"
+            for name, used_percent in report.storage.items()
+            if used_percent > site.monitoring.disk_percent
         ),
     ]
 
 
-def _host(host: Host) -> HostState:
+def _host_state(host: Host) -> HostState:
     return HostState(
         state="drained" if host.drained else host.state,
         machines=len(host.machines),
@@ -396,7 +447,8 @@ def _host(host: Host) -> HostState:
     )
 
 
-def _pair(running: RunningSite, report: Status) -> list[str]:
+def _collect_ha_pair(running: RunningSite, report: Status) -> list[str]:
+    """Add the HA pair's active node to the report, and return the pair's problems."""
     if running.site.ha is None:
         return []
     state = pair.query_pair_status(running.seen_as(PairNodes))
@@ -404,7 +456,8 @@ def _pair(running: RunningSite, report: Status) -> list[str]:
     return [f"failover pair: {problem}" for problem in state.problems]
 
 
-def _san(running: RunningSite, _report: Status) -> list[str]:
+def _collect_san(running: RunningSite, _report: Status) -> list[str]:
+    """Return the problems of the SAN, if the site has one."""
     if running.site.san is None:
         return []
     return [
@@ -413,16 +466,19 @@ def _san(running: RunningSite, _report: Status) -> list[str]:
     ]
 
 
-def _caches(running: RunningSite, report: Status) -> list[str]:
-    """Refusals are notes: any user of the cloud can cause one."""
+def _collect_caches(running: RunningSite, report: Status) -> list[str]:
+    """Add the Squid caches' statistics to the report.
+
+    Refused requests are only notes, because any cloud user can cause one.
+    """
     for name, log in read_logs(running.hosts, _CACHE_LOG_S).items():
         if "error" in log:
             report.unknown.append(f"cache {name}")
             continue
-        one = CacheState(log["requests"], log["hits"], log["refusals"], log["refused"])
-        report.caches[name] = one
-        if one.refused:
-            servers = ", ".join(f"{host} ({count})" for host, count in one.refused.items())
+        cache = CacheState(log["requests"], log["hits"], log["refusals"], log["refused"])
+        report.caches[name] = cache
+        if cache.refused:
+            servers = ", ".join(f"{host} ({count})" for host, count in cache.refused.items())
             report.notes.append(
                 f"the cache {name} has refused {servers}; add what your users need to"
                 " squid.destinations"
@@ -430,16 +486,19 @@ def _caches(running: RunningSite, report: Status) -> list[str]:
     return []
 
 
-def _problems_of(running: RunningSite, nodes: Iterable[str], program: str) -> list[str]:
-    """Return those of a program's last round, on the one of some nodes that runs it."""
-    question = f"date +%s; cat {rounds.STATE.format(program)}"
-    answers = running.hosts.run_each(dict.fromkeys(nodes, question)).values()
-    output = next((result.text for result in answers if result.code == 0), "0")
+def _program_problems(running: RunningSite, nodes: Iterable[str], program: str) -> list[str]:
+    """Return the problems of a node program's last round, from the node that runs it."""
+    script = f"date +%s; cat {rounds.STATE.format(program)}"
+    results = running.hosts.run_each(dict.fromkeys(nodes, script)).values()
+    output = next((result.text for result in results if result.code == 0), "0")
     now, _, state = output.partition("\n")
-    return [f"b2ct-{program}: {one}" for one in rounds.problems_of(program, state, float(now))]
+    return [
+        f"b2ct-{program}: {problem}" for problem in rounds.problems_of(program, state, float(now))
+    ]
 
 
-def _abroad(running: RunningSite, report: Status) -> list[str]:
+def _collect_bursting(running: RunningSite, report: Status) -> list[str]:
+    """Add the state of the remote clouds to the report; return the bursting problems."""
     if (node := workers_vpn_node(running.site)) is None:
         return []
     try:
@@ -447,20 +506,21 @@ def _abroad(running: RunningSite, report: Status) -> list[str]:
     except B2ctError as error:
         report.unknown += [f"cloud {name}" for name in running.site.clouds]
         return [error.message]
-    return _problems_of(running, [node], "overflow")
+    return _program_problems(running, [node], "overflow")
 
 
-def _tunnels(running: RunningSite, report: Status) -> list[str]:
+def _collect_vpn(running: RunningSite, report: Status) -> list[str]:
+    """Add the state of the site-to-site VPN tunnels to the report; return the problems."""
     site = running.site
     if site.vpn is None or not site_vpn_nodes(site):
         return []
-    problems = _problems_of(running, site_vpn_nodes(site), "vpn")
+    problems = _program_problems(running, site_vpn_nodes(site), "vpn")
     down_sites = []
     for name in site.vpn.sites:
         if any(f" to {name} is down" in problem for problem in problems):
             down_sites.append(name)
     if len(down_sites) < len(problems):
-        # Some problem is not that of a single tunnel.
+        # At least one problem is not about a single tunnel, so the tunnels' states are unknown.
         report.unknown.append("tunnels")
     else:
         report.tunnels = {name: name not in down_sites for name in site.vpn.sites}

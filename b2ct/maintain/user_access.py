@@ -1,4 +1,4 @@
-"""Ask the cloud as its users do: over TLS, through nginx and the guard."""
+"""Test the cloud's services as users reach them: over TLS, through nginx and b2ct-guard."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from b2ct.verify import clients
 
 
 def unusable_services(running: RunningSite, front_end: str) -> list[str]:
-    """Return a sentence for each service that a user's client cannot use."""
+    """Return a problem for each service that a user's client cannot use."""
     programs = {
         "XML-RPC": clients.XMLRPC,
         "the web interface": clients.FIREEDGE,
@@ -23,7 +23,7 @@ def unusable_services(running: RunningSite, front_end: str) -> list[str]:
     if running.site.opennebula.line.ruby_sunstone:
         programs["Sunstone"] = clients.SUNSTONE
     with ThreadPoolExecutor() as pool:
-        failures = pool.map(partial(_failure, running, front_end), programs.values())
+        failures = pool.map(partial(_client_error, running, front_end), programs.values())
     return [
         f"users cannot use {service}: {failure}"
         for service, failure in zip(programs, failures, strict=True)
@@ -31,12 +31,13 @@ def unusable_services(running: RunningSite, front_end: str) -> list[str]:
     ]
 
 
-def _failure(running: RunningSite, front_end: str, program: str) -> str:
+def _client_error(running: RunningSite, front_end: str, program: str) -> str:
+    """Run a client program on the front-end; return its error, or "" if it succeeds."""
     names = running.targets[front_end].variables.get("opennebula_frontend_names", ())
     # The name need not resolve on the node, so the client connects to the loopback address.
     url = f"https://{next(iter(names), 'localhost')}:{ports.HTTPS_PORT}"
     command = shlex.join(["python3", "-c", program, url, "127.0.0.1", ONEADMIN_HOME])
-    answer = running.hosts.run(front_end, command)
-    if answer.code == 0:
+    result = running.hosts.run(front_end, command)
+    if result.code == 0:
         return ""
-    return printable(answer.reason.rpartition("\n")[2], 200) or "no answer"
+    return printable(result.reason.rpartition("\n")[2], 200) or "no answer"

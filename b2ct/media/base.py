@@ -1,4 +1,4 @@
-"""Choose the base medium for a site if the admin does not name one."""
+"""Choose the base ISO for a site's install medium if the admin does not name one."""
 
 from __future__ import annotations
 
@@ -11,23 +11,32 @@ from b2ct.vendor.store import Store
 
 
 def choose_base(site: Site, request: MediumRequest, *, kind: str) -> str:
-    """Return the default of the option ``--base``: the medium of the chosen nodes' release.
+    """Return the default for ``--base``: the base medium of the selected nodes' release.
 
-    If they have several releases, it is the one whose medium is in the store. If there is none, a
-    single ISO that the admin vouched for without an id is used.
+    If the nodes have several releases, choose the one whose medium is in the store. If the store
+    has none, use a single ISO that the admin has added as trusted without an id.
 
-    :param kind: ``usb`` or ``iso``: only an ISO for Enterprise Linux has a base.
+    :param kind: ``usb`` or ``iso``; an ISO has a base only for Enterprise Linux.
+
     :raises B2ctError: for unknown nodes, or if several media are possible.
     """
     store = Store()
-    among = [r for r in RELEASES.values() if kind == "usb" or r.family is Family.EL]
-    used = {node.release.id for node in choose_nodes(site, request.nodes or None)}
-    asked = used if request.release is None else used & {request.release}
-    here = [r for r in among if r.id in asked and store.by_id(r.base_id) is not None]
-    if len(here) == 1:
-        return here[0].base_id
-    selection = select_nodes(site, request, among=among)
-    vouched = [r for r in store.present() if r.id is None and r.kind is BaseKind.ISO]
-    if selection.release.family is Family.EL and len(vouched) == 1:
-        return vouched[0].path
+    candidates = [
+        release for release in RELEASES.values() if kind == "usb" or release.family is Family.EL
+    ]
+    node_releases = {node.release.id for node in choose_nodes(site, request.nodes or None)}
+    requested = node_releases if request.release is None else node_releases & {request.release}
+    stored_releases = [
+        release
+        for release in candidates
+        if release.id in requested and store.by_id(release.base_id) is not None
+    ]
+    if len(stored_releases) == 1:
+        return stored_releases[0].base_id
+    selection = select_nodes(site, request, among=candidates)
+    trusted_isos = [
+        record for record in store.present() if record.id is None and record.kind is BaseKind.ISO
+    ]
+    if selection.release.family is Family.EL and len(trusted_isos) == 1:
+        return trusted_isos[0].path
     return selection.release.base_id

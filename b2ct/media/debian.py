@@ -1,7 +1,7 @@
-"""Build a USB key that installs Debian, from the files of the packaged installer.
+"""Build a USB key that installs Debian, from the files of the packaged netboot installer.
 
-The preseed is in a second archive that is loaded after the installer's initrd: the installer finds
-/preseed.cfg there by itself, in BIOS and UEFI alike, before it asks its first question.
+The preseed is in a second archive that is loaded after the installer's initrd. The installer finds
+/preseed.cfg there by itself, under both BIOS and UEFI, before it asks its first question.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from pathlib import Path
 
 from b2ct.derived.sources import proxy_for, security_mirror
 from b2ct.errors import B2ctError
-from b2ct.media.plan import KICKSTART_DIR, Selection, select_nodes
+from b2ct.media.plan import KICKSTART_DIR, NodeSelection, select_nodes
 from b2ct.media.request import MediumRequest
 from b2ct.model import RELEASES, Release, Site
 from b2ct.render import Rendered
@@ -23,27 +23,29 @@ from iso_builder.sources import Source, whole_file
 from iso_builder.usb import UsbResult, build_usb_from_files
 
 #: The folder where the packaged installer's signed GRUB looks for its configuration.
-_INSTALLER = "/debian-installer/amd64"
-_KERNEL = f"{_INSTALLER}/linux"
-_INITRD = f"{_INSTALLER}/initrd.gz"
-_GRUB_CONFIG = f"{_INSTALLER}/grub/grub.cfg"
+_INSTALLER_FOLDER = "/debian-installer/amd64"
+_KERNEL = f"{_INSTALLER_FOLDER}/linux"
+_INITRD = f"{_INSTALLER_FOLDER}/initrd.gz"
+_GRUB_CONFIG = f"{_INSTALLER_FOLDER}/grub/grub.cfg"
 
 
-def select_debian(site: Site, request: MediumRequest, base: VerifiedBase) -> Selection:
-    """Return the nodes that a packaged installer installs: those of its own release."""
-    release = next((r.id for r in RELEASES.values() if r.base_id == base.id), None)
-    if release is None:
+def select_debian(site: Site, request: MediumRequest, base: VerifiedBase) -> NodeSelection:
+    """Select the requested nodes that have the release of a Debian netboot installer."""
+    release_id = next(
+        (candidate.id for candidate in RELEASES.values() if candidate.base_id == base.id), None
+    )
+    if release_id is None:
         raise B2ctError(f"{base.name} is not an installer of a release that b2ct supports")
-    if request.release not in (None, release):
+    if request.release not in (None, release_id):
         raise B2ctError(
             f"the base is {base.id}, but --release says {request.release}",
             f"use --base {RELEASES[request.release].base_id}",
         )
-    _refuse_proxy_and_trust(site, RELEASES[release])
+    _refuse_proxy_and_trust(site, RELEASES[release_id])
     if request.everything:
-        return select_nodes(site, MediumRequest(everything=True, release=release))
+        return select_nodes(site, MediumRequest(everything=True, release=release_id))
     selection = select_nodes(site, MediumRequest(request.nodes))
-    if selection.release.id is not release:
+    if selection.release.id is not release_id:
         raise B2ctError(
             f"the base is {base.id}, but {selection.nodes[0].name} is installed with "
             f"{selection.release.id}",
@@ -53,23 +55,23 @@ def select_debian(site: Site, request: MediumRequest, base: VerifiedBase) -> Sel
 
 
 def _refuse_proxy_and_trust(site: Site, release: Release) -> None:
-    """Raise an error if Debian's own installer would need the site's proxy or its authorities."""
+    """Raise if Debian's own installer would need the site's proxy or its extra CAs."""
     mirrors = site.install.address(release), security_mirror(site, release)
-    own = (url for url in mirrors if not url.startswith(release.url))
+    custom_mirrors = (url for url in mirrors if not url.startswith(release.url))
     if any(proxy_for(site, url) for url in mirrors):
-        key = "site.proxy"
-    elif site.site.trust and any(url.startswith("https://") for url in own):
-        key = "site.trust"
+        setting = "site.proxy"
+    elif site.site.trust and any(url.startswith("https://") for url in custom_mirrors):
+        setting = "site.trust"
     else:
         return
     raise B2ctError(
-        f"Debian's own installer does not get {key}, so it may not reach its mirror",
+        f"Debian's own installer does not get {setting}, so it may not reach its mirror",
         "install from a system image, which needs no network: leave out --from mirror and --base",
     )
 
 
 def archive_path(rendered: Rendered) -> str:
-    """Return the path on the key of the archive with the preseed."""
+    """Return the path of the preseed's initrd archive on the USB key."""
     return f"{KICKSTART_DIR}/{Path(rendered.path).stem}.img"
 
 
@@ -78,7 +80,7 @@ def preseed_archive(rendered: Rendered) -> bytes:
     return newc({PRESEED_PATH: rendered.text.encode()})
 
 
-def build_debian_key(
+def build_debian_usb_key(
     netboot: NetbootFiles,
     out: Path,
     plan: MediaPlan,
@@ -86,7 +88,7 @@ def build_debian_key(
     size: int | None = None,
     progress: Progress = silent,
 ) -> UsbResult:
-    """Build the key of ``plan`` from the files of the packaged installer."""
+    """Build a USB key image for ``plan`` from the files of the packaged installer."""
     files: dict[str, Source] = {
         _KERNEL: whole_file(netboot.kernel),
         _INITRD: whole_file(netboot.initrd),

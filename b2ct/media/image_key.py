@@ -1,9 +1,9 @@
-"""Build a USB key or an ISO that installs Debian from a system image on it.
+"""Build a USB key or an ISO that installs Debian from a system image on the medium.
 
-The key boots with the image's own kernel, initrd and signed boot loaders; with those of the newest
-one, if it has images of several releases. An archive for each image, loaded after the initrd, has
-the files of the site: the preseed with its script, and the scripts that check the image and install
-it.
+The medium boots with the image's own kernel, initrd and signed boot loaders; if it has images of
+several releases, with those of the newest. For each image, an archive is loaded after the initrd.
+It has the site's files: the preseed with its script, and the scripts that check and install the
+image.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from b2ct.image.build import ensure_image
 from b2ct.image.recipe import RAID_PACKAGE, has_raid, system_recipe
 from b2ct.image.revocations import refuse_revoked
 from b2ct.image.store import Image
-from b2ct.media.plan import KICKSTART_DIR, Selection, select_nodes
+from b2ct.media.plan import KICKSTART_DIR, NodeSelection, select_nodes
 from b2ct.media.request import MediumRequest
 from b2ct.model import DEBIAN_RELEASES, RELEASES, Family, ReleaseId, Site
 from b2ct.render import Rendered, choose_nodes
@@ -37,77 +37,78 @@ from iso_builder.usb import UsbResult, build_usb_from_files
 
 #: The path where the signed GRUB of an installed Debian reads its configuration.
 _GRUB_CONFIG = "/EFI/debian/grub.cfg"
-_ARGUMENTS = ("boot=b2ct", "quiet")
+_KERNEL_ARGUMENTS = ("boot=b2ct", "quiet")
 #: The space that an installed system needs, as a multiple of its files' size.
-_SPARE = 1.2
+_SPACE_FACTOR = 1.2
 _SYSTEM_FOLDERS = ("/", "/usr", "/var")
-#: The folder where the initrd mounts the key.
-_KEY = "/run/b2ct/key"
+#: The folder where the initrd mounts the USB key or ISO.
+_MEDIUM_MOUNT = "/run/b2ct/key"
 
 
 def image_path(image: Image) -> str:
-    """Return the path of a system image on a key."""
+    """Return the path of a system image on the medium."""
     return f"{image_folder(image)}/{image.system.name}"
 
 
 def image_folder(image: Image) -> str:
-    """Return the folder of an image on a key."""
+    """Return the folder of a system image on the medium."""
     return f"{KICKSTART_DIR}/{image.manifest.release}"
 
 
 def image_archive(
-    selection: Selection,
+    selection: NodeSelection,
     rendered: Rendered,
     image: Image,
-    keys: Mapping[str, bytes],
+    signing_keys: Mapping[str, bytes],
     kernel_arguments: Sequence[str],
 ) -> bytes:
-    """Return the archive with what the initrd needs to install an image.
+    """Return the cpio archive with the files that the initrd needs to install an image.
 
-    :param keys: the signing keys of further package repositories, by address.
+    :param signing_keys: the signing keys of additional package repositories, by URL.
     """
     site = selection.site
     # A server that is not in site.yml gets the site's default release, if the medium has it.
-    usual = next(
+    default_release = next(
         (release for release in selection.releases if release.id is site.install.release),
         selection.release,
     )
-    common = {"LABEL": selection.label, "USUAL_RELEASE": usual.id}
-    facts = {
-        "IMAGE": f"{_KEY}{image_path(image)}",
+    medium_variables = {"LABEL": selection.label, "USUAL_RELEASE": default_release.id}
+    image_variables = {
+        "IMAGE": f"{_MEDIUM_MOUNT}{image_path(image)}",
         "IMAGE_SHA256": image.sha256,
         "IMAGE_BYTES": image.manifest.unpacked,
         "EFI_MIB": EFI_MIB,
         "BOOT_MIB": BOOT_MIB,
         "KERNEL_ARGUMENTS": " ".join(kernel_arguments),
     }
-    own = {
+    release_files = {
         PRESEED_PATH: rendered.text.encode(),
-        "image": _assignments(facts),
+        "image": _shell_assignments(image_variables),
         "install.sh": raw("partials/image/install.sh").encode(),
         "keep.sh": raw("partials/image/keep.sh").encode(),
         "raid.sh": raw("partials/image/raid.sh").encode(),
         "keys/.keep": b"",
     }
-    for name, address in key_addresses(media_sources(site, rendered.release)).items():
-        if address in keys:
-            own[f"keys/{name}"] = keys[address]
+    for name, url in key_addresses(media_sources(site, rendered.release)).items():
+        if url in signing_keys:
+            release_files[f"keys/{name}"] = signing_keys[url]
     return newc(
         {
             "scripts/b2ct": raw("partials/image/initrd.sh").encode(),
-            "b2ct/key": _assignments(common),
-            # No array is assembled, and so none is changed, before the disks are chosen.
+            "b2ct/key": _shell_assignments(medium_variables),
+            # Assemble no RAID array, and so change none, before the disks are chosen.
             "etc/mdadm/mdadm.conf": b"AUTO -all\n",
-            **{f"b2ct/{rendered.release.id}/{path}": data for path, data in own.items()},
+            **{f"b2ct/{rendered.release.id}/{path}": data for path, data in release_files.items()},
         }
     )
 
 
-def _assignments(values: Mapping[str, object]) -> bytes:
+def _shell_assignments(values: Mapping[str, object]) -> bytes:
+    """Return a shell file with a quoted ``NAME=value`` line for each value."""
     return "".join(f"{name}={shell_quote(value)}\n" for name, value in values.items()).encode()
 
 
-def build_image_key(
+def build_image_usb_key(
     images: Sequence[Image],
     out: Path,
     plan: MediaPlan,
@@ -116,8 +117,8 @@ def build_image_key(
     size: int | None = None,
     progress: Progress = silent,
 ) -> UsbResult:
-    """Build the key of ``plan`` with some images on it. It boots the first one."""
-    kernel, initrd, files, loaders = _contents(images)
+    """Build a USB key image for ``plan`` with system images. It boots the first one."""
+    kernel, initrd, files, loaders = _medium_files(images)
     return build_usb_from_files(
         {path: whole_file(file) for path, file in (files | loaders).items()},
         out,
@@ -125,7 +126,7 @@ def build_image_key(
         kernel=kernel,
         initrd=initrd,
         grub_config=_GRUB_CONFIG,
-        arguments=" ".join([*_ARGUMENTS, *kernel_arguments]),
+        arguments=" ".join([*_KERNEL_ARGUMENTS, *kernel_arguments]),
         plain_entry=False,
         size=size,
         progress=progress,
@@ -139,8 +140,8 @@ def build_image_iso(
     kernel_arguments: Sequence[str],
     progress: Progress = silent,
 ) -> tuple[MenuEntry, ...]:
-    """Build the hybrid ISO of ``plan`` with some images on it, and return its menu."""
-    kernel, initrd, files, loaders = _contents(images)
+    """Build a hybrid ISO for ``plan`` with system images, and return its boot menu."""
+    kernel, initrd, files, loaders = _medium_files(images)
     return build_iso_from_files(
         files,
         loaders,
@@ -149,13 +150,16 @@ def build_image_iso(
         kernel=kernel,
         initrd=initrd,
         grub_config=_GRUB_CONFIG,
-        arguments=" ".join([*_ARGUMENTS, *kernel_arguments]),
+        arguments=" ".join([*_KERNEL_ARGUMENTS, *kernel_arguments]),
         progress=progress,
     )
 
 
-def _contents(images: Sequence[Image]) -> tuple[str, str, dict[str, Path], dict[str, Path]]:
-    """Return the paths of kernel and initrd on a medium, its large files, and its UEFI loaders."""
+def _medium_files(images: Sequence[Image]) -> tuple[str, str, dict[str, Path], dict[str, Path]]:
+    """Return a medium's kernel path, initrd path, large files, and UEFI boot loaders.
+
+    The last two map paths on the medium to local files.
+    """
     image = images[0]
     folder = image_folder(image)
     kernel = f"{folder}/vmlinuz"
@@ -163,7 +167,7 @@ def _contents(images: Sequence[Image]) -> tuple[str, str, dict[str, Path], dict[
     files = {
         kernel: image.folder / "vmlinuz",
         initrd: image.folder / "initrd.img",
-        **{image_path(one): one.system for one in images},
+        **{image_path(system_image): system_image.system for system_image in images},
     }
     loaders = {
         "/EFI/BOOT/BOOTX64.EFI": image.folder / "shimx64.efi",
@@ -173,7 +177,7 @@ def _contents(images: Sequence[Image]) -> tuple[str, str, dict[str, Path], dict[
 
 
 def installs_debian(site: Site, request: MediumRequest) -> bool:
-    """Return whether a chosen node is installed with Debian, whose images need no boot ISO."""
+    """Return whether any selected node gets Debian, whose system images need no boot ISO."""
     nodes = choose_nodes(site, request.nodes or None)
     return any(
         node.release.family is Family.DEBIAN
@@ -183,10 +187,10 @@ def installs_debian(site: Site, request: MediumRequest) -> bool:
 
 
 def installs_only_debian(site: Site, request: MediumRequest) -> bool:
-    """Return whether the chosen nodes are all installed with Debian."""
+    """Return whether all selected nodes get Debian."""
     nodes = choose_nodes(site, request.nodes or None)
-    chosen = [node.release for node in nodes if request.release in (None, node.release.id)]
-    return {release.family for release in chosen} == {Family.DEBIAN}
+    releases = [node.release for node in nodes if request.release in (None, node.release.id)]
+    return {release.family for release in releases} == {Family.DEBIAN}
 
 
 def choose_images(
@@ -206,59 +210,64 @@ def choose_images(
     return images
 
 
-def demand_volumes(selection: Selection, image: Image) -> None:
-    """Raise an error for nodes whose volumes are too small for the image."""
-    needed = int(image.manifest.unpacked * _SPARE) >> 20
-    small = []
+def require_volume_space(selection: NodeSelection, image: Image) -> None:
+    """Raise if a node's system volumes are too small for the unpacked image."""
+    needed_mib = int(image.manifest.unpacked * _SPACE_FACTOR) >> 20
+    too_small = []
     for node in selection.nodes:
         if node.release.id != image.manifest.release:
             continue
-        holding = [volume for volume in node.volumes.values() if volume.mount in _SYSTEM_FOLDERS]
-        size = sum(map(least_mib, holding))
-        if size < needed:
-            small.append(f"{node.name} ({size} MiB)")
-    if small:
+        system_volumes = [
+            volume for volume in node.volumes.values() if volume.mount in _SYSTEM_FOLDERS
+        ]
+        size_mib = sum(map(least_mib, system_volumes))
+        if size_mib < needed_mib:
+            too_small.append(f"{node.name} ({size_mib} MiB)")
+    if too_small:
         raise B2ctError(
-            f"the system image needs {needed} MiB on / (with /usr and /var), which is more than"
-            f" these nodes have: {', '.join(small)}",
+            f"the system image needs {needed_mib} MiB on / (with /usr and /var), which is more than"
+            f" these nodes have: {', '.join(too_small)}",
             "give the volume on / a larger size in site.yml",
         )
 
 
-def demand_raid(selection: Selection, image: Image) -> None:
-    """Raise an error if a medium with this image could not install the RAID of a node.
+def require_raid_support(selection: NodeSelection, image: Image) -> None:
+    """Raise if a selected node needs software RAID, but the image lacks mdadm.
 
-    Each image of a medium needs mdadm: the initrd of one brings the drivers for all.
+    Every image on a medium needs mdadm, because the initrd of one image provides the drivers for
+    all.
     """
-    nodes = [node.name for node in selection.nodes if has_raid(node)]
-    if nodes and RAID_PACKAGE not in image.manifest.packages:
+    raid_nodes = [node.name for node in selection.nodes if has_raid(node)]
+    if raid_nodes and RAID_PACKAGE not in image.manifest.packages:
         raise B2ctError(
             f"the system image {image.manifest.name} has no {RAID_PACKAGE}, but site.yml has raid:"
-            f" for {', '.join(nodes)}",
+            f" for {', '.join(raid_nodes)}",
             "build an image for this site.yml: b2ct image build SITE",
         )
 
 
-def fetch_keys(site: Site, images: Iterable[Image]) -> tuple[dict[str, bytes], tuple[str, ...]]:
-    """Download the signing keys of the site's further package repositories.
+def fetch_signing_keys(
+    site: Site, images: Iterable[Image]
+) -> tuple[dict[str, bytes], tuple[str, ...]]:
+    """Download the signing keys of the site's additional package repositories.
 
-    Return them by address, and a sentence about each that cannot be downloaded.
+    Return the keys by URL, and a warning for each key that cannot be downloaded.
     """
     client = Client(Retries(attempts=1))
-    # Releases can have the same key.
-    names: dict[str, str] = {}
+    # Several releases can share a signing key, so download each URL once.
+    names_by_url: dict[str, str] = {}
     for image in images:
         release = RELEASES[ReleaseId(image.manifest.release)]
-        for name, address in key_addresses(media_sources(site, release)).items():
-            names.setdefault(address, name)
+        for name, url in key_addresses(media_sources(site, release)).items():
+            names_by_url.setdefault(url, name)
     keys: dict[str, bytes] = {}
-    missing: list[str] = []
-    for address, name in names.items():
+    warnings: list[str] = []
+    for url, name in names_by_url.items():
         try:
-            keys[address] = client.get_small_file(address)
+            keys[url] = client.get_small_file(url)
         except B2ctError as error:
-            missing.append(
+            warnings.append(
                 "a package repository stays disabled, for lack of its signing key:"
                 f" {name}: {error.message}"
             )
-    return keys, tuple(missing)
+    return keys, tuple(warnings)

@@ -1,4 +1,4 @@
-"""Build a medium from a site and a base medium, and write its manifest beside it."""
+"""Build an install medium from a site and a base medium, and write its manifest next to it."""
 
 from __future__ import annotations
 
@@ -9,21 +9,22 @@ from pathlib import Path
 
 from b2ct.errors import B2ctError
 from b2ct.image.store import Image as SystemImage
-from b2ct.media.debian import archive_path, build_debian_key, preseed_archive, select_debian
+from b2ct.media.debian import archive_path, build_debian_usb_key, preseed_archive, select_debian
 from b2ct.media.image_key import (
     build_image_iso,
-    build_image_key,
-    demand_raid,
-    demand_volumes,
+    build_image_usb_key,
     image_archive,
     image_path,
+    require_raid_support,
+    require_volume_space,
 )
 from b2ct.media.manifest import Manifest, tool_versions, write_manifest
 from b2ct.media.plan import (
     OEMDRV_KICKSTART,
-    Selection,
+    NodeSelection,
+    answer_file_path,
+    boot_menu,
     media_plan,
-    menu,
     oemdrv_files,
     oemdrv_releases,
     refuse_for_preseed,
@@ -31,7 +32,6 @@ from b2ct.media.plan import (
     render_selection,
     require_release,
     select_nodes,
-    text_path,
 )
 from b2ct.media.request import MediumRequest
 from b2ct.model import RELEASES, Release, ReleaseId, Site
@@ -52,7 +52,7 @@ from iso_builder.usb import build_usb_image
 #: AlmaLinux 10 also has a build for older processors, x86_64_v2, with repositories of its own.
 _CPU_LEVEL = re.compile(r"x86[_-]64[_-]v\d", re.IGNORECASE)
 #: The programs that build each kind of medium.
-_PROGRAMS = {
+_BUILD_PROGRAMS = {
     "usb": ("mtools", "syslinux"),
     "iso": ("xorriso", "mtools"),
     "oemdrv-iso": ("xorriso",),
@@ -64,7 +64,7 @@ _PROGRAMS = {
 class PreparedMedium:
     """The input of a builder: nodes, kickstart or preseed, plan, and unfinished manifest."""
 
-    selection: Selection
+    selection: NodeSelection
     rendered: Rendered
     plan: MediaPlan
     manifest: Manifest
@@ -77,11 +77,11 @@ class FinishedMedium:
     out: Path
     manifest_file: Path
     manifest: Manifest
-    selection: Selection
+    selection: NodeSelection
     size: int
 
 
-def prepare(
+def prepare_medium(
     site: Site,
     hashes: Hashes,
     request: MediumRequest,
@@ -90,7 +90,7 @@ def prepare(
     kind: str,
     image: SystemImage | None = None,
 ) -> PreparedMedium:
-    """Choose the nodes, render their kickstart or preseed, and plan the medium.
+    """Select the nodes, render their kickstart or preseed, and plan the medium.
 
     :param kind: the kind of medium in the manifest: ``usb`` or ``iso``.
     :param image: the captured system image that the kickstart installs.
@@ -108,19 +108,21 @@ def prepare(
             f"{base.name} is not a boot ISO, but {selection.release.title} is installed from one",
             f"use --base {selection.release.id}",
         )
-    layout_major = None if base.id else _major(base.path)
+    layout_major = None if base.id else _iso_major_release(base.path)
     require_release(selection, base.id, layout_major)
     _refuse_other_cpu_level(base, selection.release)
     refuse_kept_volumes(selection, request)
     if image is None:
         rendered = render_selection(selection, hashes)
     else:
-        # Keys for Debian need no pykickstart.
+        # Imported late, because media for Debian need no pykickstart.
         from b2ct.media.captured import render_with_image
 
-        demand_volumes(selection, image)
+        require_volume_space(selection, image)
         rendered = render_with_image(selection, hashes, image)
-    manifest = _manifest(kind, selection, [rendered], _base_facts(base), [image] if image else [])
+    manifest = _new_manifest(
+        kind, selection, [rendered], _base_facts(base), [image] if image else []
+    )
     plan = media_plan(selection, manifest, [rendered], {})
     return PreparedMedium(selection, rendered, plan, manifest)
 
@@ -128,35 +130,37 @@ def prepare(
 def _prepare_debian(
     site: Site, hashes: Hashes, request: MediumRequest, base: VerifiedBase
 ) -> PreparedMedium:
+    """Select the nodes and plan a USB key that boots Debian's netboot installer."""
     selection = select_debian(site, request, base)
     refuse_for_preseed(selection)
     refuse_kept_volumes(selection, request)
     rendered = render_selection(selection, hashes)
-    manifest = _manifest("usb", selection, [rendered], _base_facts(base))
+    manifest = _new_manifest("usb", selection, [rendered], _base_facts(base))
     plan = media_plan(
         selection, manifest, [rendered], {archive_path(rendered): preseed_archive(rendered)}
     )
     return PreparedMedium(selection, rendered, plan, manifest)
 
 
-def _manifest(
+def _new_manifest(
     kind: str,
-    selection: Selection,
-    texts: Iterable[Rendered],
+    selection: NodeSelection,
+    answer_files: Iterable[Rendered],
     base: Mapping[str, str | int | None],
     images: Iterable[SystemImage] = (),
 ) -> Manifest:
+    """Return a medium's manifest, still without the facts about the finished file."""
     return Manifest(
         kind=kind,
         site=selection.site.site.name,
         release=" ".join(release.id for release in selection.releases),
         label=selection.label,
         nodes=tuple(node.name for node in selection.nodes),
-        kickstarts={text_path(rendered): rendered.sha256 for rendered in texts},
+        kickstarts={answer_file_path(rendered): rendered.sha256 for rendered in answer_files},
         images={image_path(image): image.sha256 for image in images},
-        arguments={entry.ident: entry.arguments for entry in menu(selection, None)},
+        arguments={entry.ident: entry.arguments for entry in boot_menu(selection, None)},
         base=base,
-        tools=tool_versions(_PROGRAMS[kind]),
+        tools=tool_versions(_BUILD_PROGRAMS[kind]),
     )
 
 
@@ -171,24 +175,29 @@ def make_usb_image(
     size: int | None = None,
     progress: Progress = silent,
 ) -> FinishedMedium:
-    """Build the USB key of some nodes, or of a whole site, and write its manifest beside it.
+    """Build the USB key for some nodes or a whole site, and write its manifest next to it.
 
-    :param image: a captured system image, which the key carries and installs.
-    :param size: length of the image in bytes; None for as small as it can be.
+    :param image: a captured system image, which the USB key carries and installs.
+
+    :param size: the size of the disk image in bytes; None for the smallest possible.
     """
-    prepared = prepare(site, hashes, request, base, kind="usb", image=image)
+    prepared = prepare_medium(site, hashes, request, base, kind="usb", image=image)
     files: dict[str, Source] = {}
     if image is not None:
         image.check(progress)
         files[image_path(image)] = whole_file(image.system)
     if base.netboot is not None:
-        result = build_debian_key(base.netboot, out, prepared.plan, size=size, progress=progress)
+        result = build_debian_usb_key(
+            base.netboot, out, prepared.plan, size=size, progress=progress
+        )
     else:
         result = build_usb_image(
             base.path, out, prepared.plan, files=files, size=size, progress=progress
         )
-    lines = tuple(entry.command_line for entry in result.entries if entry.kernel)
-    return _finish(prepared.selection, prepared.manifest, out, {"menu": lines}, progress=progress)
+    command_lines = tuple(entry.command_line for entry in result.entries if entry.kernel)
+    return _finish_medium(
+        prepared.selection, prepared.manifest, out, {"menu": command_lines}, progress=progress
+    )
 
 
 def make_usb_from_image(
@@ -202,18 +211,19 @@ def make_usb_from_image(
     size: int | None = None,
     progress: Progress = silent,
 ) -> FinishedMedium:
-    """Build a key that installs from system images on it, and write its manifest beside it.
+    """Build a USB key that installs from system images, and write its manifest next to it.
 
     :param images: one for each release. Nodes of other releases are left out.
-    :param keys: the signing keys of the site's further package repositories, by address.
+
+    :param keys: the signing keys of the site's additional package repositories, by URL.
     """
-    selection, manifest, plan, chosen = _prepare_images(
+    selection, manifest, plan, needed_images = _prepare_images(
         site, hashes, request, images, keys, progress=progress, kind="usb"
     )
     arguments = request.kernel_arguments
-    result = build_image_key(chosen, out, plan, arguments, size=size, progress=progress)
-    lines = tuple(entry.command_line for entry in result.entries if entry.kernel)
-    return _finish(selection, manifest, out, {"menu": lines}, progress=progress)
+    result = build_image_usb_key(needed_images, out, plan, arguments, size=size, progress=progress)
+    command_lines = tuple(entry.command_line for entry in result.entries if entry.kernel)
+    return _finish_medium(selection, manifest, out, {"menu": command_lines}, progress=progress)
 
 
 def make_iso_from_image(
@@ -227,12 +237,12 @@ def make_iso_from_image(
     progress: Progress = silent,
 ) -> FinishedMedium:
     """Build a hybrid ISO with the contents of :func:`make_usb_from_image`, and its manifest."""
-    selection, manifest, plan, chosen = _prepare_images(
+    selection, manifest, plan, needed_images = _prepare_images(
         site, hashes, request, images, keys, progress=progress, kind="iso"
     )
-    entries = build_image_iso(chosen, out, plan, request.kernel_arguments, progress)
-    lines = tuple(entry.command_line for entry in entries if entry.kernel)
-    return _finish(selection, manifest, out, {"menu": lines}, progress=progress)
+    entries = build_image_iso(needed_images, out, plan, request.kernel_arguments, progress)
+    command_lines = tuple(entry.command_line for entry in entries if entry.kernel)
+    return _finish_medium(selection, manifest, out, {"menu": command_lines}, progress=progress)
 
 
 def _prepare_images(
@@ -240,38 +250,48 @@ def _prepare_images(
     hashes: Hashes,
     request: MediumRequest,
     images: Iterable[SystemImage],
-    keys: Mapping[str, bytes],
+    signing_keys: Mapping[str, bytes],
     *,
     kind: str,
     progress: Progress,
-) -> tuple[Selection, Manifest, MediaPlan, list[SystemImage]]:
-    """Plan a medium with system images; the last value are those that it needs."""
-    given = {RELEASES[ReleaseId(image.manifest.release)]: image for image in images}
-    selection = select_nodes(site, replace(request, release=None), among=given, several=True)
+) -> tuple[NodeSelection, Manifest, MediaPlan, list[SystemImage]]:
+    """Plan a medium with system images; return selection, manifest, plan and used images."""
+    images_by_release = {RELEASES[ReleaseId(image.manifest.release)]: image for image in images}
+    selection = select_nodes(
+        site, replace(request, release=None), among=images_by_release, several=True
+    )
     if kind == "iso":
-        # With the site's own label, GRUB could start a key that was left in the server.
-        selection = replace(selection, label_end="CD")
-    chosen = {release: given[release] for release in selection.releases}
-    for image in chosen.values():
-        demand_volumes(selection, image)
-        demand_raid(selection, image)
-    for image in chosen.values():
+        # Use a distinct label: with the site's own, GRUB could boot a USB key that was left in the
+        # server.
+        selection = replace(selection, label_suffix="CD")
+    needed_images = {release: images_by_release[release] for release in selection.releases}
+    for image in needed_images.values():
+        require_volume_space(selection, image)
+        require_raid_support(selection, image)
+    for image in needed_images.values():
         image.check(progress)
-    texts = [render_selection(replace(selection, releases=(one,)), hashes) for one in chosen]
-    made = [f"{release.title} of {image.manifest.date[:10]}" for release, image in chosen.items()]
-    facts = {
+    preseeds = [
+        render_selection(replace(selection, releases=(release,)), hashes)
+        for release in needed_images
+    ]
+    image_titles = [
+        f"{release.title} of {image.manifest.date[:10]}" for release, image in needed_images.items()
+    ]
+    base_facts = {
         "id": None,
-        "name": f"the system image of {' and that of '.join(made)}",
+        "name": f"the system image of {' and that of '.join(image_titles)}",
         "verified_by": "apt: Debian's signature on InRelease, SHA256 of each package",
     }
-    manifest = _manifest(kind, selection, texts, facts, chosen.values())
+    manifest = _new_manifest(kind, selection, preseeds, base_facts, needed_images.values())
     arguments = request.kernel_arguments
     archives = {
-        archive_path(text): image_archive(selection, text, chosen[text.release], keys, arguments)
-        for text in texts
+        archive_path(preseed): image_archive(
+            selection, preseed, needed_images[preseed.release], signing_keys, arguments
+        )
+        for preseed in preseeds
     }
-    plan = media_plan(selection, manifest, texts, archives)
-    return selection, manifest, plan, list(chosen.values())
+    plan = media_plan(selection, manifest, preseeds, archives)
+    return selection, manifest, plan, list(needed_images.values())
 
 
 def make_iso(
@@ -284,20 +304,20 @@ def make_iso(
     media_check: bool = True,
     progress: Progress = silent,
 ) -> FinishedMedium:
-    """Build the install ISO of some nodes, or of a whole site, and its manifest beside it.
+    """Build the installer ISO for some nodes or a whole site, with its manifest.
 
     :param media_check: implant the MD5 of the new content, which the installer checks.
     """
-    prepared = prepare(site, hashes, request, base, kind="iso")
+    prepared = prepare_medium(site, hashes, request, base, kind="iso")
     result = build_iso(base.path, out, prepared.plan, media_check=media_check, progress=progress)
-    lines: dict[str, tuple[str, ...]] = {}
+    command_lines: dict[str, tuple[str, ...]] = {}
     for line in result.command_lines:
-        lines[line.file] = (*lines.get(line.file, ()), line.text)
-    return _finish(
+        command_lines[line.file] = (*command_lines.get(line.file, ()), line.text)
+    return _finish_medium(
         prepared.selection,
         prepared.manifest,
         out,
-        lines,
+        command_lines,
         progress=progress,
         media_check=result.media_check,
     )
@@ -312,29 +332,29 @@ def make_oemdrv(
     kind: OemdrvKind,
     progress: Progress = silent,
 ) -> FinishedMedium:
-    """Build an OEMDRV medium, used beside the vendor's unmodified boot ISO, and its manifest."""
+    """Build an OEMDRV medium, used with the distribution's own boot ISO, and its manifest."""
     selection = select_nodes(site, request, among=oemdrv_releases())
     refuse_kept_volumes(selection, request)
     return _write_oemdrv(selection, render_selection(selection, hashes), out, kind)
 
 
 def make_worker_oemdrv(site: Site, release: Release, out: Path) -> FinishedMedium:
-    """Build the OEMDRV CD that makes a virtual machine's disk the image of the site's workers.
+    """Build the OEMDRV ISO whose kickstart installs the site's worker image into a VM.
 
-    :raises B2ctError: the release is none for such an image, or the key of the CVMFS client's
-        packages cannot be downloaded.
+    :raises B2ctError: the release is unsupported, or the CVMFS signing key is unavailable.
     """
     from b2ct.image.workers.el import worker_kickstart
 
-    selection = Selection(site, (release,), nodes=(), whole_site=False)
-    made = _write_oemdrv(selection, worker_kickstart(site, release), out, "iso")
-    out.chmod(0o644)  # It has no secret, and OpenNebula must be able to import it.
-    return made
+    selection = NodeSelection(site, (release,), nodes=(), whole_site=False)
+    medium = _write_oemdrv(selection, worker_kickstart(site, release), out, "iso")
+    out.chmod(0o644)  # no secrets inside, and OpenNebula must be able to import it
+    return medium
 
 
 def _write_oemdrv(
-    selection: Selection, rendered: Rendered, out: Path, kind: OemdrvKind
+    selection: NodeSelection, rendered: Rendered, out: Path, kind: OemdrvKind
 ) -> FinishedMedium:
+    """Write an OEMDRV volume with a kickstart, and its manifest next to it."""
     manifest = Manifest(
         kind=f"oemdrv-{kind}",
         site=selection.site.site.name,
@@ -342,29 +362,33 @@ def _write_oemdrv(
         label=OEMDRV_LABEL,
         nodes=tuple(node.name for node in selection.nodes),
         kickstarts={OEMDRV_KICKSTART: rendered.sha256},
-        tools=tool_versions(_PROGRAMS[f"oemdrv-{kind}"]),
+        tools=tool_versions(_BUILD_PROGRAMS[f"oemdrv-{kind}"]),
     )
     result = build_oemdrv(out, oemdrv_files(rendered, manifest), kind=kind)
     finished = manifest.finished(out, sha256=result.sha256)
     return FinishedMedium(out, write_manifest(finished, out), finished, selection, result.size)
 
 
-def _finish(
-    selection: Selection,
+def _finish_medium(
+    selection: NodeSelection,
     manifest: Manifest,
     out: Path,
-    lines: Mapping[str, tuple[str, ...]],
+    command_lines: Mapping[str, tuple[str, ...]],
     *,
     progress: Progress,
     media_check: str | None = None,
 ) -> FinishedMedium:
+    """Hash a built medium, complete its manifest, and write the manifest next to it."""
     digest = sha256_of(out, progress)
-    finished = manifest.finished(out, sha256=digest, command_lines=lines, media_check=media_check)
+    finished = manifest.finished(
+        out, sha256=digest, command_lines=command_lines, media_check=media_check
+    )
     path = write_manifest(finished, out)
     return FinishedMedium(out, path, finished, selection, out.stat().st_size)
 
 
 def _base_facts(base: VerifiedBase) -> dict[str, str | int | None]:
+    """Return the manifest's description of the base medium."""
     return {
         "id": base.id,
         "name": base.name,
@@ -375,7 +399,7 @@ def _base_facts(base: VerifiedBase) -> dict[str, str | int | None]:
 
 
 def _refuse_other_cpu_level(base: VerifiedBase, release: Release) -> None:
-    """Refuse an ISO for other processors than those of the repositories that b2ct uses."""
+    """Raise if an ISO is built for another x86-64 level than b2ct's repositories."""
     with Image(base.path) as image:
         volume = read_medium(image).volume
         architecture = read_architecture(image, volume)
@@ -388,7 +412,7 @@ def _refuse_other_cpu_level(base: VerifiedBase, release: Release) -> None:
         )
 
 
-def _major(base: Path) -> int | None:
+def _iso_major_release(base: Path) -> int | None:
     """Return the major release that an ISO's ``.discinfo`` names; None if it names none."""
     with Image(base) as image:
         release = read_medium(image).release

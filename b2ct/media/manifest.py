@@ -1,4 +1,4 @@
-"""The manifest, which lists what a medium was made from. It is on the medium and beside it."""
+"""The manifest lists what a medium was built from. It is on the medium, and next to it."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from iso_builder.atomic import write_atomically
 FORMAT = 1
 _LIBRARIES = ("ansible-core", "jinja2", "pycdlib", "pykickstart")
 #: Programs that take part in a build, with the command that prints their version.
-_PROGRAMS: Mapping[str, tuple[str, ...]] = {
+_VERSION_COMMANDS: Mapping[str, tuple[str, ...]] = {
     "xorriso": ("xorriso", "-version"),
     "mtools": ("mtools", "--version"),
     "syslinux": ("syslinux", "--version"),
@@ -26,7 +26,7 @@ _PROGRAMS: Mapping[str, tuple[str, ...]] = {
 
 @dataclass(frozen=True)
 class Manifest:
-    """What a medium was made from.
+    """The inputs and tools that a medium was built from.
 
     ``release`` is the id of the release that the medium installs; several are separated by spaces.
     ``kickstarts`` and ``images`` map a path on the medium to the SHA256 of the text or system image
@@ -51,9 +51,9 @@ class Manifest:
     media_check: str | None = None
     command_lines: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
 
-    def finished(self, path: Path, **known: Any) -> Manifest:  # noqa: ANN401 - fields of this class
-        """Return the manifest with the values that are known when the medium is finished."""
-        return replace(self, output=path.name, size=path.stat().st_size, **known)
+    def finished(self, path: Path, **field_values: Any) -> Manifest:  # noqa: ANN401 - fields of this class
+        """Return a copy with the finished file's name and size, and further field values."""
+        return replace(self, output=path.name, size=path.stat().st_size, **field_values)
 
     def text(self) -> str:
         """Return the manifest as JSON text; equal manifests give equal texts."""
@@ -65,7 +65,7 @@ class Manifest:
 
 
 def manifest_path(output: Path) -> Path:
-    """Return the path of the manifest beside an output."""
+    """Return the path of the manifest next to a medium's file."""
     return output.with_name(output.name + ".manifest.json")
 
 
@@ -77,19 +77,20 @@ def write_manifest(manifest: Manifest, output: Path) -> Path:
 
 
 def tool_versions(programs: Iterable[str] = ()) -> dict[str, str]:
-    """Return the versions of the libraries and of the named programs that take part."""
+    """Return the versions of the build's Python libraries, and of the named programs."""
     versions = {name: metadata.version(name) for name in _LIBRARIES}
     for name in programs:
-        found = _program_version(_PROGRAMS[name])
-        if found:
-            versions[name] = found
+        version = _program_version(_VERSION_COMMANDS[name])
+        if version:
+            versions[name] = version
     return versions
 
 
 def _program_version(argv: tuple[str, ...]) -> str | None:
+    """Run a version command, and return the version number in its output, if any."""
     try:
-        done = subprocess.run(argv, capture_output=True, text=True, check=False, timeout=10)
+        result = subprocess.run(argv, capture_output=True, text=True, check=False, timeout=10)
     except (OSError, subprocess.TimeoutExpired):
         return None  # the builder itself reports missing programs
-    match = re.search(r"(\d+\.\d+(?:[.\w]*))", done.stdout + done.stderr)
+    match = re.search(r"(\d+\.\d+(?:[.\w]*))", result.stdout + result.stderr)
     return match[1] if match else None

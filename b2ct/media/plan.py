@@ -14,22 +14,23 @@ from b2ct.render import Hashes, Rendered, choose_nodes, render_all, render_site
 from b2ct.render.debian.storage import beyond_preseed
 from iso_builder.plan import BootEntry, MediaPlan
 
-#: Folder of the kickstarts on a medium. ISO 9660 level 2: short names; lower case by Rock Ridge.
+#: The folder of the kickstarts on a medium. Names are short for ISO 9660 level 2; Rock Ridge keeps
+#: them in lower case.
 KICKSTART_DIR = "/b2ct"
 MANIFEST_PATH = f"{KICKSTART_DIR}/manifest.json"
 #: Anaconda loads this file by itself from a volume labelled OEMDRV (EL 7 and later).
 OEMDRV_KICKSTART = "/ks.cfg"
-_OEMDRV_SINCE = 7
+_OEMDRV_MIN_MAJOR = 7
 
 
 @dataclass(frozen=True)
-class Selection:
+class NodeSelection:
     """The nodes that one medium installs.
 
-    ``releases`` are those of the nodes, the newest first. Only a key with system images can have
-    several. A ``whole_site`` medium finds out by MAC address or DMI serial number which node a
-    machine is, and asks questions on an unknown machine. ``left_out`` are nodes of other releases,
-    which the command reports. ``run`` is that of the request.
+    ``releases`` are the nodes' releases, newest first; only a medium with system images can have
+    several. A ``whole_site`` medium identifies a server by MAC address or DMI serial number, and
+    asks questions on an unknown server. ``left_out`` are nodes of other releases, which the command
+    reports. ``run`` is the request's run ID.
     """
 
     site: Site
@@ -38,13 +39,13 @@ class Selection:
     whole_site: bool
     left_out: tuple[ResolvedNode, ...] = ()
     run: str = ""
-    label_end: str = ""
+    label_suffix: str = ""
 
     @property
     def label(self) -> str:
-        """The volume label, by which the installer finds its medium among others in a server."""
-        end = self.run[:8].upper() or self.label_end
-        return self.site.site.label + (f"-{end}" if end else "")
+        """The volume label, by which the installer finds its medium among a server's disks."""
+        suffix = self.run[:8].upper() or self.label_suffix
+        return self.site.site.label + (f"-{suffix}" if suffix else "")
 
     @property
     def release(self) -> Release:
@@ -53,9 +54,9 @@ class Selection:
 
     @property
     def title(self) -> str:
-        """The headline of the boot menu: the site, and the node where there is one only."""
-        what = "all nodes" if self.whole_site else f"node {self.nodes[0].name}"
-        return f"b2ct: site {self.site.site.name}, {what}"
+        """The boot menu's headline: the site, and the node if the medium is for only one."""
+        scope = "all nodes" if self.whole_site else f"node {self.nodes[0].name}"
+        return f"b2ct: site {self.site.site.name}, {scope}"
 
 
 def select_nodes(
@@ -64,12 +65,14 @@ def select_nodes(
     *,
     among: Iterable[Release] | None = None,
     several: bool = False,
-) -> Selection:
-    """Return the nodes of a medium.
+) -> NodeSelection:
+    """Select the nodes that a medium installs, and their releases.
 
-    The request has either names or ``everything``. Without a release in it, the nodes may use only
-    one of those in ``among`` (all, if None), unless the medium can install ``several``. Raises
-    :class:`B2ctError` for unknown names and mixed releases.
+    The request has either node names or ``everything``. Only releases in ``among`` count (all, if
+    None). Unless the request names a release or the medium can install ``several``, the nodes must
+    share one release.
+
+    :raises B2ctError: for unknown names and mixed releases.
     """
     names = request.nodes
     everything = request.everything
@@ -78,17 +81,23 @@ def select_nodes(
         raise B2ctError(
             "say which nodes to install", "name one or more nodes, or --all for the whole site"
         )
-    chosen = choose_nodes(site, names or None)
-    used = {node.release.id for node in chosen}
-    allowed = {entry.id for entry in among} if among is not None else set(ReleaseId)
-    candidates = [ident for ident in ReleaseId if ident in used & allowed]
+    requested_nodes = choose_nodes(site, names or None)
+    node_releases = {node.release.id for node in requested_nodes}
+    allowed_releases = (
+        {candidate.id for candidate in among} if among is not None else set(ReleaseId)
+    )
+    candidates = [
+        release_id for release_id in ReleaseId if release_id in node_releases & allowed_releases
+    ]
     if release is not None:
-        candidates = [ident for ident in candidates if ident is release]
+        candidates = [release_id for release_id in candidates if release_id is release]
     if not candidates:
-        wanted = RELEASES[release].title if release else "a release that this installer supports"
-        listed = ", ".join(f"{node.name} ({node.release.id})" for node in chosen[:8])
+        release_title = (
+            RELEASES[release].title if release else "a release that this installer supports"
+        )
+        node_list = ", ".join(f"{node.name} ({node.release.id})" for node in requested_nodes[:8])
         raise B2ctError(
-            f"no chosen node is installed with {wanted}: {listed}",
+            f"no chosen node is installed with {release_title}: {node_list}",
             "choose other nodes, another base, or change install.release in site.yml",
         )
     if len(candidates) > 1 and not several:
@@ -96,30 +105,32 @@ def select_nodes(
             f"the chosen nodes use several releases: {', '.join(candidates)}",
             "a USB key or ISO carries one installer: choose one with --release, or name the nodes",
         )
-    unsorted_releases = [RELEASES[ident] for ident in candidates]
-    releases = tuple(sorted(unsorted_releases, key=lambda entry: entry.major, reverse=True))
-    nodes = tuple(node for node in chosen if node.release.id in candidates)
-    left_out = tuple(node for node in chosen if node.release.id not in candidates)
+    unsorted_releases = [RELEASES[release_id] for release_id in candidates]
+    releases = tuple(sorted(unsorted_releases, key=lambda candidate: candidate.major, reverse=True))
+    nodes = tuple(node for node in requested_nodes if node.release.id in candidates)
+    left_out = tuple(node for node in requested_nodes if node.release.id not in candidates)
     if names and left_out:
-        listed = ", ".join(f"{node.name} ({node.release.id})" for node in left_out)
+        node_list = ", ".join(f"{node.name} ({node.release.id})" for node in left_out)
         raise B2ctError(
-            f"{titles(releases)} does not install {listed}",
+            f"{release_titles(releases)} does not install {node_list}",
             "leave them out, or build their USB key or ISO from a base of their own release",
         )
-    whole = everything or len(nodes) > 1
-    return Selection(site, releases, nodes, whole, left_out, request.run)
+    whole_site = everything or len(nodes) > 1
+    return NodeSelection(site, releases, nodes, whole_site, left_out, request.run)
 
 
-def titles(releases: Iterable[Release]) -> str:
-    """Return the titles of some releases: ``Debian 13 or Debian 12``."""
+def release_titles(releases: Iterable[Release]) -> str:
+    """Return the titles of some releases as one text: ``Debian 13 or Debian 12``."""
     return " or ".join(release.title for release in releases)
 
 
-def require_release(selection: Selection, base_id: str | None, layout_major: int | None) -> None:
-    """Refuse a base that cannot install the selection.
+def require_release(
+    selection: NodeSelection, base_id: str | None, layout_major: int | None
+) -> None:
+    """Raise if the base medium cannot install the selected nodes' release.
 
-    ``base_id`` is the base's ID in the catalogue. For an ISO without an ID, for which the admin
-    vouched, ``layout_major`` is the major release with that layout.
+    ``base_id`` is the base's ID in the catalogue. For an ISO that the admin has added without an
+    ID, ``layout_major`` is the major release that its layout indicates.
     """
     if base_id is not None and base_id in set(ReleaseId) and base_id != selection.release.id:
         raise B2ctError(
@@ -135,19 +146,21 @@ def require_release(selection: Selection, base_id: str | None, layout_major: int
         )
 
 
-def refuse_kept_volumes(selection: Selection, request: MediumRequest) -> None:
-    """Raise an error for nodes whose data a medium would erase that installs from a mirror."""
-    holding = [node for node in selection.nodes if node.kept_by_image]
-    if not holding:
+def refuse_kept_volumes(selection: NodeSelection, request: MediumRequest) -> None:
+    """Raise if installing from a mirror would erase volumes that have ``keep: true``."""
+    affected_nodes = [node for node in selection.nodes if node.kept_by_image]
+    if not affected_nodes:
         return
-    listed = "; ".join(f"{node.name}: {', '.join(node.kept_by_image)}" for node in holding[:8])
-    more = f"; and {len(holding) - 8} more nodes" if len(holding) > 8 else ""
+    volume_list = "; ".join(
+        f"{node.name}: {', '.join(node.kept_by_image)}" for node in affected_nodes[:8]
+    )
+    more_nodes = f"; and {len(affected_nodes) - 8} more nodes" if len(affected_nodes) > 8 else ""
     if selection.release.family is Family.DEBIAN:
-        nodes = "--all" if request.everything else " ".join(request.nodes)
-        release = f" --release {selection.release.id}" if request.release else ""
+        node_args = "--all" if request.everything else " ".join(request.nodes)
+        release_arg = f" --release {selection.release.id}" if request.release else ""
         hint = (
             "build a USB key with a system image, which keeps them: b2ct usb image"
-            f" {selection.site.site.name} {nodes}{release} -o KEY.img"
+            f" {selection.site.site.name} {node_args}{release_arg} -o KEY.img"
         )
     else:
         hint = (
@@ -156,21 +169,21 @@ def refuse_kept_volumes(selection: Selection, request: MediumRequest) -> None:
         )
     raise B2ctError(
         "this installer erases the whole disk, but site.yml has volumes with keep: true"
-        f" ({listed}{more})",
+        f" ({volume_list}{more_nodes})",
         hint,
     )
 
 
-def refuse_for_preseed(selection: Selection) -> None:
-    """Raise an error for nodes with disks that only a system image can install on Debian."""
-    if beyond := beyond_preseed(selection.nodes):
+def refuse_for_preseed(selection: NodeSelection) -> None:
+    """Raise if nodes have disk settings that on Debian only a system image can install."""
+    if unsupported := beyond_preseed(selection.nodes):
         raise B2ctError(
-            f"Debian's installer cannot set up these settings of site.yml: {beyond}",
+            f"Debian's installer cannot set up these settings of site.yml: {unsupported}",
             f"use a system image: b2ct usb image {selection.site.site.name} --all --from image",
         )
 
 
-def render_selection(selection: Selection, hashes: Hashes) -> Rendered:
+def render_selection(selection: NodeSelection, hashes: Hashes) -> Rendered:
     """Render and validate the kickstart or preseed of the medium: a node's, or the whole site's."""
     site = selection.site
     if selection.whole_site:
@@ -183,69 +196,72 @@ def render_selection(selection: Selection, hashes: Hashes) -> Rendered:
     return replace(rendered, text=f"{rendered.text}# b2ct install, run {selection.run}\n")
 
 
-def text_path(rendered: Rendered) -> str:
-    """Return the path of a kickstart or preseed on a medium that boots."""
+def answer_file_path(rendered: Rendered) -> str:
+    """Return the path of a kickstart or preseed on a bootable medium."""
     return f"{KICKSTART_DIR}/{rendered.path}"
 
 
 def media_plan(
-    selection: Selection,
+    selection: NodeSelection,
     manifest: Manifest,
-    texts: Iterable[Rendered],
+    answer_files: Iterable[Rendered],
     archives: Mapping[str, bytes],
 ) -> MediaPlan:
     """Return the plan of a medium that boots into its kickstart, or into its preseeds.
 
-    :param archives: those with the preseeds by their paths, which are loaded after the initrd.
-        The preseeds are also there as text files, so that an admin can read them.
+    ``archives`` are the initrd archives with the preseeds, by path. The medium also has the
+    preseeds as text files, so that an admin can read them.
     """
     install = selection.site.install
-    files = {text_path(rendered): rendered.text.encode() for rendered in texts}
+    files = {answer_file_path(rendered): rendered.text.encode() for rendered in answer_files}
     kickstart_path = None if archives else next(iter(files))
     return MediaPlan(
         label=selection.label,
         title=selection.title,
-        entries=menu(selection, kickstart_path, tuple(archives)),
+        entries=boot_menu(selection, kickstart_path, tuple(archives)),
         files={**archives, **files, MANIFEST_PATH: manifest.text().encode()},
         timeout_s=install.menu_timeout,
         serial=_menu_console(selection),
     )
 
 
-def _menu_console(selection: Selection) -> str | None:
-    """Return the serial console of a medium: that of all its nodes, else that of the site."""
-    of_site = selection.site.install.serial_console
-    consoles = {node.kernel.serial(of_site) for node in selection.nodes}
-    return consoles.pop() if len(consoles) == 1 else of_site
+def _menu_console(selection: NodeSelection) -> str | None:
+    """Return the boot menu's serial console: the one all nodes share, or else the site's."""
+    site_console = selection.site.install.serial_console
+    consoles = {node.kernel.serial(site_console) for node in selection.nodes}
+    return consoles.pop() if len(consoles) == 1 else site_console
 
 
-def menu(
-    selection: Selection, kickstart: str | None, initrds: tuple[str, ...] = ()
+def boot_menu(
+    selection: NodeSelection, kickstart: str | None, initrds: tuple[str, ...] = ()
 ) -> tuple[BootEntry, ...]:
-    """Return the entries of the boot menu. The first one, the default, needs no choice."""
-    title = titles(selection.releases)
+    """Return the entries of the boot menu. The first, the default, needs no user input."""
+    title = release_titles(selection.releases)
 
-    def entry(ident: str, text: str, arguments: str = "") -> BootEntry:
+    def boot_entry(ident: str, text: str, arguments: str = "") -> BootEntry:
         return BootEntry(ident, text, kickstart, arguments, initrds)
 
-    def choosing(node: ResolvedNode) -> str:
+    def node_arguments(node: ResolvedNode) -> str:
+        """Return the kernel arguments that select a node, and its console if that differs."""
         serial = node.kernel.serial(selection.site.install.serial_console)
         consoles: tuple[str, ...] = ()
-        if serial != common:
+        if serial != menu_console:
             consoles = console_arguments(serial) or ("console=tty0",)
         return " ".join((f"b2ct.node={node.name}", *consoles))
 
-    common = _menu_console(selection)
+    menu_console = _menu_console(selection)
     if not selection.whole_site:
         node = selection.nodes[0]
-        return (entry(node.name, f"Install {node.name} ({node.kind}, {title})"),)
-    entries = [entry("b2ct-auto", f"Install this server ({title})")]
+        return (boot_entry(node.name, f"Install {node.name} ({node.kind}, {title})"),)
+    entries = [boot_entry("b2ct-auto", f"Install this server ({title})")]
     entries += [
-        entry(f"b2ct-{node.name}", f"Install {node.name} ({node.kind})", choosing(node))
+        boot_entry(f"b2ct-{node.name}", f"Install {node.name} ({node.kind})", node_arguments(node))
         for node in selection.nodes
     ]
     if selection.site.install.ask:
-        entries.append(entry("b2ct-ask", "Install another server (asks questions)", "b2ct.ask=1"))
+        entries.append(
+            boot_entry("b2ct-ask", "Install another server (asks questions)", "b2ct.ask=1")
+        )
     return tuple(entries)
 
 
@@ -254,7 +270,7 @@ def oemdrv_releases() -> tuple[Release, ...]:
     return tuple(
         release
         for release in RELEASES.values()
-        if release.family is Family.EL and release.major >= _OEMDRV_SINCE
+        if release.family is Family.EL and release.major >= _OEMDRV_MIN_MAJOR
     )
 
 

@@ -11,9 +11,9 @@ from b2ct.model import ReleaseId
 class MediumRequest:
     """The requested nodes: names, or the whole site. ``release`` limits them to one release.
 
-    ``kernel_arguments`` are for a key with system images, and for the systems that it installs.
-    ``run`` makes a medium for one use: its kickstarts differ from those of every other medium, so
-    that they identify the systems that it has installed, and so does its label.
+    ``kernel_arguments`` apply to a medium with system images, and to the systems that it installs.
+    ``run`` is an ID that makes a single-use medium: its label and kickstarts differ from those of
+    every other medium, so the systems that it has installed can be identified.
     """
 
     nodes: tuple[str, ...] = ()

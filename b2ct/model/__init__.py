@@ -1,6 +1,6 @@
-"""The site model: the sections as frozen pydantic models, and nodes with everything filled in.
+"""The site model: site.yml's sections as frozen pydantic models, and the resolved nodes.
 
-One module a section. A new section is one module here and one field of
+Each section has one module. A new section needs a module here, and a field in
 :class:`b2ct.model.sections.Sections`.
 """
 
@@ -13,7 +13,7 @@ from b2ct.model.networks.lvs import Lvs, LvsKind, LvsService
 from b2ct.model.networks.network import IPv4, IPv6, Network, Purpose, Range4, Range6
 from b2ct.model.nodes.fencing import (
     AGENTS_WITHOUT_POWER_OFF,
-    BOARD_AGENTS,
+    BMC_AGENTS,
     FENCE_AGENTS,
     FenceDevice,
 )
@@ -32,7 +32,7 @@ from b2ct.model.nodes.storage import (
     VolumeGroup,
     VolumePurpose,
 )
-from b2ct.model.opennebula.software import OWN_SETTINGS, OpenNebulaDatabase
+from b2ct.model.opennebula.software import RESERVED_SETTINGS, OpenNebulaDatabase
 from b2ct.model.resolved import Kind, Link, ResolvedNode, as_addresses, merged_hardware
 from b2ct.model.services.cache import SquidFlavour
 from b2ct.model.services.rocci import Rocci
@@ -41,11 +41,11 @@ from b2ct.model.types import Role, format_size
 
 __all__ = [
     "AGENTS_WITHOUT_POWER_OFF",
-    "BOARD_AGENTS",
+    "BMC_AGENTS",
     "DEBIAN_RELEASES",
     "FENCE_AGENTS",
-    "OWN_SETTINGS",
     "RELEASES",
+    "RESERVED_SETTINGS",
     "SBD_AGENT",
     "WATCHDOG_PATHS_S",
     "Addresses",

@@ -1,4 +1,4 @@
-"""Marks on the types of keys, which tell the loader how their values may be typed."""
+"""Annotations on the types of settings, which tell the loader how values may be written."""
 
 from __future__ import annotations
 
@@ -9,16 +9,16 @@ from typing import Final
 
 @dataclass(frozen=True)
 class Unit:
-    """The unit of a key, which may follow its value. ``words`` is a pattern of its spellings."""
+    """A setting's unit, which may follow its value. ``pattern`` matches its spellings."""
 
     name: str
-    words: str
+    pattern: str
     seconds: float | None = None
 
     def without(self, text: str) -> str | None:
-        """Return a value without this unit; None if it does not end with it."""
-        found = re.fullmatch(rf"(\d.*?) ?(?:{self.words})", text, re.IGNORECASE)
-        return found[1] if found else None
+        """Return a value with this unit stripped off; None if it does not end with the unit."""
+        match = re.fullmatch(rf"(\d.*?) ?(?:{self.pattern})", text, re.IGNORECASE)
+        return match[1] if match else None
 
 
 MILLISECONDS: Final = Unit("milliseconds", "ms|msec|milliseconds?", 0.001)
@@ -31,18 +31,18 @@ MONTHS: Final = Unit("months", "m|mo|months?")
 PERCENT: Final = Unit("percent", "%|percent")
 BYTES: Final = Unit("bytes", "bytes")
 MEBIBYTES: Final = Unit("MiB", "M|MiB")
-#: Only after a capital B: Mb/s are bits.
+#: Matches only after a capital B, because Mb/s means bits.
 PER_SECOND: Final = Unit("bytes a second", "(?-i:(?<=B))/s")
 PER_HOUR: Final = Unit("bytes an hour", "(?-i:(?<=B))/h")
 DURATIONS: Final = (MILLISECONDS, SECONDS, MINUTES, HOURS, DAYS, WEEKS)
 
 
 @dataclass(frozen=True)
-class Doubt:
-    """A spelling that keeps its meaning, although people often mean something else by it.
+class AmbiguousSpelling:
+    """A valid spelling of a value, by which people often mean something else.
 
-    ``message`` and ``hint`` may name the groups of ``pattern``. With ``is_fault``, `b2ct check`
-    refuses it.
+    ``message`` and ``hint`` may refer to the groups of ``pattern``. With ``is_fault``, `b2ct check`
+    refuses the spelling.
     """
 
     pattern: str
@@ -51,22 +51,22 @@ class Doubt:
     is_fault: bool = False
 
     def about(self, text: str) -> tuple[str, str] | None:
-        """Return message and hint if a value has this spelling."""
-        found = re.fullmatch(self.pattern, text.strip())
-        return (found.expand(self.message), found.expand(self.hint)) if found else None
+        """Return the message and the hint if a value has this spelling, or else None."""
+        match = re.fullmatch(self.pattern, text.strip())
+        return (match.expand(self.message), match.expand(self.hint)) if match else None
 
 
-BARE_LETTER: Final = Doubt(
+BARE_LETTER: Final = AmbiguousSpelling(
     r"([\d.]+) *([KMGTkmgt])",
     r"\1\2 is read as \1\2iB, which is more than a drive that is sold as \1\2B has",
     r"write \1\2B, or \1\2iB if you mean that",
 )
-BITS: Final = Doubt(
+BITS: Final = AmbiguousSpelling(
     r"([\d.]+) *([KMGTkmgt]i?)b",
     r"\1\2b is read as bytes, not as bits",
     r"write \1\2B, or an eighth of it if you mean bits",
 )
-NO_PREFIX_LENGTH: Final = Doubt(
+NO_PREFIX_LENGTH: Final = AmbiguousSpelling(
     r"([\d.]+\.0|[0-9A-Fa-f:]+::)",
     r"\1 has no prefix length, so it is read as a single address",
     "add the length of the subnet after a /",
@@ -75,4 +75,4 @@ NO_PREFIX_LENGTH: Final = Doubt(
 
 @dataclass(frozen=True)
 class CaseMatters:
-    """In another letter case, the value would name something else."""
+    """Marks a type whose values would name something else in another letter case."""

@@ -1,4 +1,4 @@
-"""Nodes with everything from other sections filled in, for templates and checks."""
+"""Resolved nodes: node entries merged with their hardware profile, release and networks."""
 
 from __future__ import annotations
 
@@ -10,9 +10,9 @@ from typing import Literal
 
 from b2ct.model.clusters.cluster import SBD_AGENT
 from b2ct.model.networks.network import Network, Purpose, Route
-from b2ct.model.nodes.bmc import ResolvedBoard, merged_board, resolved_board
-from b2ct.model.nodes.fencing import ResolvedDevice, resolved_devices
-from b2ct.model.nodes.kernel import Kernel
+from b2ct.model.nodes.bmc import ResolvedBmc, merged_bmc, resolved_bmc
+from b2ct.model.nodes.fencing import ResolvedFenceDevice, resolved_fence_devices
+from b2ct.model.nodes.kernel import ResolvedKernel
 from b2ct.model.nodes.node import Addresses, Attachment, Bond, Hardware, Node
 from b2ct.model.nodes.releases import Family, Release
 from b2ct.model.nodes.storage import (
@@ -20,7 +20,7 @@ from b2ct.model.nodes.storage import (
     Disk,
     Volume,
     VolumeGroup,
-    group_name,
+    volume_group_name,
     volume_groups,
 )
 from b2ct.model.opennebula.cloud import VLAN
@@ -28,8 +28,8 @@ from b2ct.model.sections import Sections
 from b2ct.model.types import Role
 from b2ct.node.network_drivers import BRIDGING
 
-#: IFNAMSIZ less the final NUL: the longest name that the kernel takes.
-LONGEST_NAME = 15
+#: The longest interface name that the kernel accepts: IFNAMSIZ without the final NUL.
+MAX_INTERFACE_NAME = 15
 _DEFAULT_ROUTE_ORDER = (Purpose.PUBLIC, Purpose.SERVICE, Purpose.PRIVATE)
 
 
@@ -43,16 +43,17 @@ class Kind(StrEnum):
 def vlan_name(device: str, tag: int) -> str:
     """Return the name of a VLAN's device; ``vlan103`` where ``eno1.103`` would be too long."""
     name = f"{device}.{tag}"
-    return name if len(name) <= LONGEST_NAME else f"vlan{tag}"
+    return name if len(name) <= MAX_INTERFACE_NAME else f"vlan{tag}"
 
 
 @dataclass(frozen=True)
 class Link:
-    """A node's connection to one network, with everything filled in.
+    """A node's connection to one network, with all defaults filled in.
 
-    ``device`` is the card or bond; ``vlan`` is the tag that this node puts on frames, None
-    for untagged; ``interface`` is where the addresses live (bridge, VLAN device or device).
-    ``routes`` are the node's static routes here, those to the other service networks among them.
+    ``device`` is the NIC or bond. ``vlan`` is the tag that this node puts on frames, or None for
+    untagged. ``interface`` carries the addresses: the bridge, the VLAN device or the device itself.
+    ``routes`` are the node's static routes on this link, including those to the other service
+    networks.
     """
 
     network_name: str
@@ -72,33 +73,37 @@ class Link:
 
     @property
     def ip_versions(self) -> frozenset[int]:
-        """The IP versions that the node speaks here: 4, 6, both or none."""
+        """The IP versions that the node uses on this link: 4, 6, both or none."""
         return frozenset(
             version for version, ip in ((4, self.ipv4), (6, self.ipv6)) if ip is not None
         )
 
     @property
     def fixed(self) -> tuple[str, ...]:
-        """The addresses that the site file gives the node here, IPv4 first."""
+        """The node's static addresses on this link, IPv4 first."""
         static = [ip for ip in (self.ipv4, self.ipv6) if ip and not isinstance(ip, str)]
         return tuple(str(interface.ip) for interface in static)
 
     @property
     def has_route(self) -> bool:
-        """Whether the node can have its default route over IPv4 here."""
+        """Whether this link can carry the node's IPv4 default route."""
         if self.ipv4 == "dhcp":
             return True
-        net = self.network.ipv4
-        return self.ipv4 is not None and net is not None and net.gateway is not None
+        ipv4_settings = self.network.ipv4
+        return (
+            self.ipv4 is not None
+            and ipv4_settings is not None
+            and ipv4_settings.gateway is not None
+        )
 
 
 @dataclass(frozen=True)
 class ResolvedNode:
-    """One machine with everything filled in.
+    """A node with its hardware profile, release and networks filled in.
 
-    ``mirror`` is the base address of the release's packages. ``nics`` are all card names,
-    ``macs`` the MAC address of those that are known. ``trunks`` are the cards and bonds that only
-    virtual networks use, as their PHYDEV, each with its MTU.
+    ``mirror`` is the base URL of the release's packages. ``nics`` are all NIC names, and ``macs``
+    the MAC addresses that are known. ``trunks`` are the NICs and bonds that only virtual networks
+    use, as their PHYDEV, each with its MTU.
     """
 
     name: str
@@ -114,19 +119,19 @@ class ResolvedNode:
     links: tuple[Link, ...]
     disk: Disk | None
     volumes: Mapping[str, Volume]
-    fence: tuple[ResolvedDevice, ...] = ()
+    fence: tuple[ResolvedFenceDevice, ...] = ()
     trunks: Mapping[str, int] = field(default_factory=dict)
-    kernel: Kernel = field(default_factory=Kernel)
+    kernel: ResolvedKernel = field(default_factory=ResolvedKernel)
     disks: Mapping[str, Disk] = field(default_factory=dict)
-    board: ResolvedBoard | None = None
+    board: ResolvedBmc | None = None
 
-    def cards_of(self, device: str) -> tuple[str, ...]:
-        """Return the network cards of a device: the members of a bond, or the card itself."""
+    def nics_of(self, device: str) -> tuple[str, ...]:
+        """Return the NICs of a device: the members of a bond, or the NIC itself."""
         return self.bonds[device].members if device in self.bonds else (device,)
 
     @property
     def groups(self) -> tuple[VolumeGroup, ...]:
-        """The volume groups, the system's first."""
+        """The LVM volume groups, that of the system disk first."""
         return volume_groups(self.disk, self.disks, self.volumes)
 
     @property
@@ -136,24 +141,28 @@ class ResolvedNode:
 
     def group_of(self, volume: str) -> str:
         """Return the name of the volume group that holds a volume."""
-        return group_name(self.volumes[volume].disk)
+        return volume_group_name(self.volumes[volume].disk)
 
     @property
     def kept(self) -> tuple[str, ...]:
-        """The names of the volumes that keep their data when the node is installed again."""
+        """The names of the volumes that keep their data when the node is reinstalled."""
         return tuple(name for name, volume in self.volumes.items() if volume.keep)
 
     @property
     def kept_by_image(self) -> tuple[str, ...]:
-        """Those of them that only a key with a system image keeps; Anaconda keeps further disks."""
+        """The kept volumes that only an install from a system image can preserve.
+
+        On Enterprise Linux these are the volumes on the system disk; Anaconda preserves the other
+        disks.
+        """
         return self.groups[0].kept if self.release.family is Family.EL else self.kept
 
     @property
     def used_cards(self) -> tuple[str, ...]:
-        """The Ethernet cards that its networks use; installers do not see those of InfiniBand."""
+        """The Ethernet NICs that the node's networks use; installers do not see InfiniBand."""
         ethernet = (link.device for link in self.links if link.network.infiniband is None)
         devices = (*ethernet, *self.trunks)
-        names = (name for device in devices for name in self.cards_of(device))
+        names = (name for device in devices for name in self.nics_of(device))
         return tuple(dict.fromkeys(names))
 
     @property
@@ -163,32 +172,33 @@ class ResolvedNode:
 
     @property
     def service_address(self) -> str:
-        """The fixed address on the service network; empty without one."""
+        """The static address on the service network; empty without one."""
         link = self.service_link
         return link.fixed[0] if link is not None and link.fixed else ""
 
     @property
     def address(self) -> str:
-        """How other machines reach it: its fixed address, or its full name where DHCP gives one."""
+        """The address by which others reach the node: its static one, or with DHCP its FQDN."""
         return self.service_address or self.fqdn
 
     @property
-    def fence_from_outside(self) -> tuple[ResolvedDevice, ...]:
-        """The fence devices that nodes outside of the cluster can use: all but SBD's disks."""
+    def fence_from_outside(self) -> tuple[ResolvedFenceDevice, ...]:
+        """The fence devices that nodes outside the cluster can use: all except SBD."""
         return tuple(device for device in self.fence if device.agent != SBD_AGENT)
 
     @property
     def default_link(self) -> Link | None:
         """The link with the IPv4 default route: public first, then service, then private."""
         routed = [link for link in self.links if link.has_route]
-        return min(routed, key=_by_purpose, default=None)
+        return min(routed, key=_default_route_rank, default=None)
 
     @property
     def default_link6(self) -> Link | None:
-        """The link with the IPv6 default route, chosen in the same order."""
-        # Where the site file names no router, router advertisements are believed.
+        """The link with the IPv6 default route: public first, then service, then private."""
+        # Any IPv6 link qualifies: without a gateway in site.yml, router advertisements are
+        # accepted.
         routed = [link for link in self.links if link.ipv6]
-        return min(routed, key=_by_purpose, default=None)
+        return min(routed, key=_default_route_rank, default=None)
 
     @property
     def install_links(self) -> tuple[Link, ...]:
@@ -197,27 +207,28 @@ class ResolvedNode:
         That is the service link, and another one if the service link has no route. Debian's
         installer brings up one link only. Empty if the node has no address on the service network.
         """
-        service = self.service_link
-        if service is None or not service.ip_versions:
+        service_link = self.service_link
+        if service_link is None or not service_link.ip_versions:
             return ()
-        default = self.default_link or (None if service.ipv6 else self.default_link6)
-        if default is None or default is service or service.has_route:
-            return (service,)
+        default_link = self.default_link or (None if service_link.ipv6 else self.default_link6)
+        if default_link is None or default_link is service_link or service_link.has_route:
+            return (service_link,)
         if self.release.family is Family.DEBIAN:
-            return (service,) if service.ipv4 is None else (default,)
-        return (service, default)
+            return (service_link,) if service_link.ipv4 is None else (default_link,)
+        return (service_link, default_link)
 
     def link_on(self, network: str) -> Link | None:
         """Return the link to a network, or None; a node has at most one."""
         return next((link for link in self.links if link.network_name == network), None)
 
 
-def _by_purpose(link: Link) -> int:
+def _default_route_rank(link: Link) -> int:
+    """Return a link's rank for the default route, by its network's purpose; lowest wins."""
     return _DEFAULT_ROUTE_ORDER.index(link.network.purpose)
 
 
 def as_addresses(value: Addresses | IPv4Address | IPv6Address | Literal["dhcp"]) -> Addresses:
-    """Spell out the short form of a node's addresses."""
+    """Expand a bare address or ``dhcp`` to an :class:`Addresses` object."""
     if isinstance(value, Addresses):
         return value
     if isinstance(value, IPv6Address):
@@ -226,59 +237,66 @@ def as_addresses(value: Addresses | IPv4Address | IPv6Address | Literal["dhcp"])
 
 
 def merged_hardware(site: Sections, node: Node) -> Hardware:
-    """Return a node's hardware: its description, with what the node itself sets on top."""
-    base = (site.hardware.get(node.hardware) if node.hardware else None) or Hardware()
-    volumes = {**base.volumes, **node.volumes}
-    disks: dict[str, Disk | None] = dict(base.disks)
+    """Return a node's hardware profile, overridden by the node's own settings."""
+    profile = (site.hardware.get(node.hardware) if node.hardware else None) or Hardware()
+    volumes = {**profile.volumes, **node.volumes}
+    disks: dict[str, Disk | None] = dict(profile.disks)
     for key, node_disk in node.disks.items():
         # None removes the profile's disk.
-        disks[key] = None if node_disk is None else _merged_disk(base.disks.get(key), node_disk)
+        disks[key] = None if node_disk is None else _merged_disk(profile.disks.get(key), node_disk)
     return Hardware.model_construct(
-        nics=tuple(dict.fromkeys((*base.nics, *node.nics, *node.macs))),
-        bonds={**base.bonds, **node.bonds},
-        attach=_merged_attachments(site, base, node),
-        disk=_merged_disk(base.disk, node.disk),
+        nics=tuple(dict.fromkeys((*profile.nics, *node.nics, *node.macs))),
+        bonds={**profile.bonds, **node.bonds},
+        attach=_merged_attachments(site, profile, node),
+        disk=_merged_disk(profile.disk, node.disk),
         disks={key: disk for key, disk in disks.items() if disk is not None},
         volumes={name: volume for name, volume in volumes.items() if volume is not None},
-        fence=node.fence or base.fence,
-        board=merged_board(base.board, node.board),
+        fence=node.fence or profile.fence,
+        board=merged_bmc(profile.board, node.board),
     )
 
 
-def _merged_attachments(site: Sections, base: Hardware, node: Node) -> dict[str, Attachment]:
-    """A service network that a node attaches itself replaces that of its hardware."""
-    service = set(site.service_networks)
-    replaced = service - set(node.attach) if service & set(node.attach) else set()
+def _merged_attachments(site: Sections, profile: Hardware, node: Node) -> dict[str, Attachment]:
+    """Merge the network attachments of a hardware profile and a node.
+
+    If the node attaches a service network itself, that replaces the profile's service network.
+    """
+    service_networks = set(site.service_networks)
+    replaced = service_networks - set(node.attach) if service_networks & set(node.attach) else set()
     inherited = {
-        name: attachment for name, attachment in base.attach.items() if name not in replaced
+        name: attachment for name, attachment in profile.attach.items() if name not in replaced
     }
     return inherited | node.attach
 
 
-def _merged_disk(base: Disk | None, own: Disk | None) -> Disk | None:
-    """A node that names its own drive keeps the size, RAID level and consent of its hardware.
+def _merged_disk(profile_disk: Disk | None, node_disk: Disk | None) -> Disk | None:
+    """Merge a node's disk with its hardware profile's.
 
-    A selector of its own replaces the hardware's; none of its own keeps it.
+    The node inherits the size, RAID level and consents that it does not set. A selector of the node
+    replaces the profile's selector; without one, the profile's is inherited.
     """
-    if base is None or own is None:
-        return own or base
+    if profile_disk is None or node_disk is None:
+        return node_disk or profile_disk
     selectors = {*SELECTORS, "members"}
-    kept = {"size", "erase", "consent_to_unstable_name", "raid"}
-    if not own.model_fields_set & selectors:
-        kept |= selectors
-    single = "raid" in own.model_fields_set and own.raid is None
-    if not single and not own.model_fields_set & (selectors - {"rule"}):
-        kept.add("count")
-    kept -= own.model_fields_set
-    return own.model_copy(update={key: getattr(base, key) for key in kept})
+    inherited = {"size", "erase", "consent_to_unstable_name", "raid"}
+    if not node_disk.model_fields_set & selectors:
+        inherited |= selectors
+    disables_raid = "raid" in node_disk.model_fields_set and node_disk.raid is None
+    if not disables_raid and not node_disk.model_fields_set & (selectors - {"rule"}):
+        inherited.add("count")
+    inherited -= node_disk.model_fields_set
+    return node_disk.model_copy(update={key: getattr(profile_disk, key) for key in inherited})
 
 
-def resolve(site: Sections, name: str, node: Node) -> ResolvedNode:
-    """Return a node with everything filled in, without unknown names: the rules report those."""
+def resolve_node(site: Sections, name: str, node: Node) -> ResolvedNode:
+    """Return a node with profile, release and networks filled in.
+
+    References to unknown names are skipped; the rules of `b2ct check` report them.
+    """
     release = site.release_of(node)
     hardware = merged_hardware(site, node)
     links = [
-        _link(site.networks[network_name], network_name, attachment, node)
+        _resolve_link(site.networks[network_name], network_name, attachment, node)
         for network_name, attachment in hardware.attach.items()
         if network_name in site.networks
     ]
@@ -293,65 +311,77 @@ def resolve(site: Sections, name: str, node: Node) -> ResolvedNode:
         nics=hardware.nics,
         macs=node.macs,
         bonds=hardware.bonds,
-        links=tuple(replace(link, routes=_routes(site, link, links)) for link in links),
+        links=tuple(replace(link, routes=_link_routes(site, link, links)) for link in links),
         disk=hardware.disk,
         disks=hardware.disks,
         volumes=hardware.volumes,
-        fence=resolved_devices(name, hardware.fence),
-        kernel=Kernel.of(
+        fence=resolved_fence_devices(name, hardware.fence),
+        kernel=ResolvedKernel.of(
             site.hardware.get(node.hardware or ""), node, hypervisor=Role.HYPERVISOR in node.roles
         ),
-        board=resolved_board(name, hardware.board, resolved_devices(name, hardware.fence)),
-        trunks=_trunks(site, hardware) if Role.HYPERVISOR in node.roles else {},
+        board=resolved_bmc(name, hardware.board, resolved_fence_devices(name, hardware.fence)),
+        trunks=_trunk_mtus(site, hardware) if Role.HYPERVISOR in node.roles else {},
     )
 
 
-def _routes(site: Sections, link: Link, links: Sequence[Link]) -> tuple[Route, ...]:
-    """Return a network's routes without those that a node on ``links`` has no use for."""
-    direct = []
+def _link_routes(site: Sections, link: Link, links: Sequence[Link]) -> tuple[Route, ...]:
+    """Return a link's static routes, without those that are useless to the node.
+
+    These are routes of an IP version that the link lacks, via the node itself, or to a subnet that
+    one of its ``links`` reaches directly.
+    """
+    direct_subnets = []
     for other_link in links:
-        for version, settings in other_link.network.sides.items():
+        for version, settings in other_link.network.ip_settings.items():
             if version in other_link.ip_versions:
-                direct.append(settings.subnet)
+                direct_subnets.append(settings.subnet)
     return tuple(
         route
         for route in network_routes(site, link.network_name)
         if route.to.version in link.ip_versions
         and str(route.via) not in link.fixed
-        and not any(map(route.is_inside, direct))
+        and not any(map(route.is_inside, direct_subnets))
     )
 
 
 def network_routes(site: Sections, name: str) -> Iterator[Route]:
-    """Yield a network's routes, and for a service network those to the others.
+    """Yield a network's routes; for a service network, also routes to the other ones.
 
-    Without the latter, a node whose default route is on a public network would answer there.
+    Without these, a node whose default route is on a public network would send its replies there.
     """
-    service = site.service_networks
-    others = [site.networks[other] for other in service if other != name and name in service]
-    for version, side in site.networks[name].sides.items():
-        yield from side.routes
-        peer_subnets = (peer.sides[version].subnet for peer in others if version in peer.sides)
+    service_networks = site.service_networks
+    peers = [
+        site.networks[other]
+        for other in service_networks
+        if other != name and name in service_networks
+    ]
+    for version, settings in site.networks[name].ip_settings.items():
+        yield from settings.routes
+        peer_subnets = (
+            peer.ip_settings[version].subnet for peer in peers if version in peer.ip_settings
+        )
         for subnet in peer_subnets:
-            if side.gateway and not any(route.leads_to(subnet) for route in side.routes):
-                yield Route(to=subnet, via=side.gateway)
+            if settings.gateway and not any(route.leads_to(subnet) for route in settings.routes):
+                yield Route(to=subnet, via=settings.gateway)
 
 
-def _trunks(site: Sections, hardware: Hardware) -> dict[str, int]:
-    taken = {one.device for one in hardware.attach.values()}
-    taken |= {card for bond in hardware.bonds.values() for card in bond.members}
-    free = {*hardware.nics, *hardware.bonds} - taken
-    found: dict[str, int] = {}
-    for name, virtual in site.opennebula.virtual_networks.items():
-        device = virtual.text("PHYDEV") or ""
-        if device in free and virtual.vn_mad in (*BRIDGING, VLAN):
-            below = site.networks.get(virtual.network or name)
-            mtu = virtual.number("MTU") or (below.mtu if below else 0)
-            found[device] = max(mtu, found.get(device, 1500))
-    return found
+def _trunk_mtus(site: Sections, hardware: Hardware) -> dict[str, int]:
+    """Return the MTU of each NIC or bond that only virtual networks use, as their PHYDEV."""
+    used_devices = {attachment.device for attachment in hardware.attach.values()}
+    used_devices |= {nic for bond in hardware.bonds.values() for nic in bond.members}
+    unused_devices = {*hardware.nics, *hardware.bonds} - used_devices
+    mtu_by_device: dict[str, int] = {}
+    for name, virtual_network in site.opennebula.virtual_networks.items():
+        device = virtual_network.text("PHYDEV") or ""
+        if device in unused_devices and virtual_network.vn_mad in (*BRIDGING, VLAN):
+            network = site.networks.get(virtual_network.network or name)
+            mtu = virtual_network.number("MTU") or (network.mtu if network else 0)
+            mtu_by_device[device] = max(mtu, mtu_by_device.get(device, 1500))
+    return mtu_by_device
 
 
-def _link(network: Network, name: str, attachment: Attachment, node: Node) -> Link:
+def _resolve_link(network: Network, name: str, attachment: Attachment, node: Node) -> Link:
+    """Build a node's link to a network from its attachment and its addresses."""
     vlan = network.vlan if attachment.tagged is not False else None
     device = attachment.device
     value = node.addresses.get(name)

@@ -1,4 +1,4 @@
-"""The whole site file: every section as it is written."""
+"""The whole of site.yml: every section as it is written."""
 
 from __future__ import annotations
 
@@ -123,20 +123,25 @@ class Sections(Model):
 
     @field_validator("nodes", mode="before")
     @classmethod
-    def _with_defaults(cls, nodes: Any, info: ValidationInfo) -> Any:  # noqa: ANN401 - raw YAML
+    def _apply_node_defaults(cls, nodes: Any, info: ValidationInfo) -> Any:  # noqa: ANN401 - raw YAML
+        """Fill ``node_defaults`` into each raw node entry, before the nodes are validated."""
         if not isinstance(nodes, dict):
             return nodes
-        # If the defaults are refused, that is the problem: not each node that then lacks roles.
+        # If node_defaults is invalid, assume a role: report that one error, not missing roles on
+        # every node.
         defaults = info.data.get("node_defaults", {"roles": (Role.HYPERVISOR,)})
-        given = {key: value for key, value in dict(defaults).items() if value}
+        set_defaults = {key: value for key, value in dict(defaults).items() if value}
         return {
-            name: (given | node) if isinstance(node, dict) else node for name, node in nodes.items()
+            name: (set_defaults | node) if isinstance(node, dict) else node
+            for name, node in nodes.items()
         }
 
     @cached_property
     def service_networks(self) -> tuple[str, ...]:
-        """Names of the networks of installation, ssh and storage; routers connect them."""
-        return tuple(name for name, one in self.networks.items() if one.purpose is Purpose.SERVICE)
+        """The names of the networks for installation, SSH and storage; routers connect them."""
+        return tuple(
+            name for name, network in self.networks.items() if network.purpose is Purpose.SERVICE
+        )
 
     def release_of(self, node: Node) -> Release:
         """Return the release that a node runs: its own, or that of the site."""

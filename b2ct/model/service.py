@@ -1,4 +1,4 @@
-"""What a service needs from its node: open ports, and secrets of the vault."""
+"""What a service needs on its node: open firewall ports, and secrets from the vault."""
 
 from __future__ import annotations
 
@@ -9,10 +9,10 @@ from typing import Any, Literal
 
 @dataclass(frozen=True)
 class Ports:
-    """Open ports of one service. Nothing else is open on a node but ssh and ICMP.
+    """The open ports of one service. Apart from these, a node allows only SSH and ICMP.
 
     ``ports`` are numbers or ranges such as ``49152-49215``; ``vrrp`` and ``igmp`` have none.
-    ``sources`` are subnets and addresses that may connect; with none, everybody may.
+    ``sources`` are the subnets and addresses that may connect; if empty, anyone may.
     """
 
     name: str
@@ -21,23 +21,23 @@ class Ports:
     protocol: Literal["tcp", "udp", "sctp", "vrrp", "igmp"] = "tcp"
 
     def as_rule(self) -> dict[str, Any]:
-        """Return it as an element of ``base_firewall_rules``."""
+        """Return the ports as an element of the role variable ``base_firewall_rules``."""
         return {
             "name": self.name,
             "protocol": self.protocol,
             "ports": [str(port) for port in self.ports],
-            # A list may be one that many hosts share: a copy would not be.
+            # Do not copy a list: many hosts may share the same list object.
             "sources": self.sources if isinstance(self.sources, list) else list(self.sources),
         }
 
 
 @dataclass(frozen=True)
 class Secret:
-    """A variable's value that is in the vault, and is taken from there only when it is needed.
+    """A placeholder for a value in the vault, which is read only when it is needed.
 
-    ``name`` is the variable of vault.yml, such as ``vault_mariadb_password``. ``optional``: the
+    ``name`` is the variable in vault.yml, such as ``vault_mariadb_password``. If ``optional``, the
     site works without it, and the value is then an empty mapping. ``keys`` are the keys that a
-    mapping of secrets must have. ``lines``: it may be a text of several lines.
+    mapping of secrets must have. With ``lines``, the value may have several lines.
     """
 
     name: str
@@ -47,5 +47,5 @@ class Secret:
 
     @property
     def needed(self) -> bool:
-        """Whether the role fails without it."""
+        """Whether the role fails if the vault lacks this secret."""
         return bool(self.keys) or not self.optional

@@ -1,4 +1,4 @@
-"""A site: its sections, its resolved nodes, and what most of b2ct asks about them."""
+"""The site: its sections, its resolved nodes, and facts derived from them."""
 
 from __future__ import annotations
 
@@ -6,13 +6,13 @@ from collections.abc import Collection, Iterable
 from functools import cached_property
 from ipaddress import IPv4Address, IPv4Interface
 
-from b2ct.model.clusters.cluster import Sbd, SbdTimes, sbd_times
+from b2ct.model.clusters.cluster import Sbd, SbdTimeouts, sbd_times
 from b2ct.model.clusters.database import DatabaseMode
 from b2ct.model.clusters.ha import HaService
 from b2ct.model.clusters.san import SanTransport
 from b2ct.model.nodes.releases import RELEASES, Release, ReleaseId
-from b2ct.model.nodes.requirements import Override
-from b2ct.model.resolved import ResolvedNode, resolve
+from b2ct.model.nodes.requirements import RequirementOverride
+from b2ct.model.resolved import ResolvedNode, resolve_node
 from b2ct.model.sections import Sections
 from b2ct.model.types import Role
 
@@ -22,35 +22,39 @@ class Site(Sections):
 
     @cached_property
     def service_network(self) -> str | None:
-        """Name of the first service network, that of unknown machines; the checks demand one."""
+        """The name of the first service network, which unknown servers are installed on.
+
+        None only in an invalid site: `b2ct check` requires one.
+        """
         return next(iter(self.service_networks), None)
 
     def by_service_network(self, nodes: Iterable[str]) -> dict[str, list[str]]:
-        """Group nodes by their service network, without unknown ones and those that have none."""
-        found: dict[str, list[str]] = {}
+        """Group nodes by service network, skipping unknown nodes and those without one."""
+        nodes_by_network: dict[str, list[str]] = {}
         for name in nodes:
             if name in self.resolved and (link := self.resolved[name].service_link):
-                found.setdefault(link.network_name, []).append(name)
-        return found
+                nodes_by_network.setdefault(link.network_name, []).append(name)
+        return nodes_by_network
 
     def service_network_of(self, nodes: Iterable[str]) -> str | None:
         """Return the service network that some nodes share; None if they are on several."""
-        found = self.by_service_network(nodes)
-        if len(found) > 1:
+        nodes_by_network = self.by_service_network(nodes)
+        if len(nodes_by_network) > 1:
             return None
-        return next(iter(found), self.service_network)
+        return next(iter(nodes_by_network), self.service_network)
 
     @cached_property
     def service_subnets(self) -> tuple[str, ...]:
-        """The subnets over which the site's machines talk to each other."""
+        """The subnets of the service networks, over which the nodes talk to each other."""
         return self._subnets(self.service_networks)
 
     @cached_property
     def subnets(self) -> tuple[str, ...]:
-        """The subnets of all networks, those of virtual machines among them."""
+        """The subnets of all networks, including those for VMs."""
         return self._subnets(self.networks)
 
     def _subnets(self, names: Iterable[str]) -> tuple[str, ...]:
+        """Return the IPv4 and IPv6 subnets of the named networks."""
         subnets = []
         for name in names:
             network = self.networks[name]
@@ -65,29 +69,30 @@ class Site(Sections):
 
     @cached_property
     def buildings(self) -> dict[str, tuple[str, ...]]:
-        """The names of the nodes of each building."""
-        found: dict[str, tuple[str, ...]] = {}
+        """The node names by building."""
+        nodes_by_building: dict[str, tuple[str, ...]] = {}
         for name, node in self.nodes.items():
             if node.building:
-                found[node.building] = (*found.get(node.building, ()), name)
-        return found
+                nodes_by_building[node.building] = (*nodes_by_building.get(node.building, ()), name)
+        return nodes_by_building
 
     @cached_property
     def database_nodes(self) -> tuple[str, ...]:
-        """Names of the servers of the database: those said, else control nodes.
+        """The names of the database servers: ``mariadb.nodes``, by default control nodes.
 
-        Both nodes of a failover pair that moves it, though it runs on one of them at a time.
+        If the database fails over with the HA pair, these are both of its nodes, although the
+        database runs on only one at a time.
         """
         if self.ha is not None and HaService.MARIADB in self.ha.services:
             return self.ha_nodes
         if self.mariadb.nodes:
             return self.mariadb.nodes
-        control = self.with_role(Role.CONTROL)
-        return control if self.mariadb.mode is DatabaseMode.GALERA else control[:1]
+        control_nodes = self.with_role(Role.CONTROL)
+        return control_nodes if self.mariadb.mode is DatabaseMode.GALERA else control_nodes[:1]
 
     @cached_property
     def cluster_nodes(self) -> tuple[str, ...]:
-        """Names of the nodes that share storage: those of the cluster, else all hypervisors."""
+        """The names of the nodes that share storage: ``cluster.nodes``, or all hypervisors."""
         if self.cluster is not None and self.cluster.nodes:
             return self.cluster.nodes
         if self.cluster is None and self.san is None:
@@ -99,8 +104,8 @@ class Site(Sections):
         """Names of the networks over which the cluster's members communicate."""
         if self.cluster is not None and self.cluster.links:
             return self.cluster.links
-        shared = self.service_network_of(self.cluster_nodes)
-        return (shared,) if shared else ()
+        service_network = self.service_network_of(self.cluster_nodes)
+        return (service_network,) if service_network else ()
 
     @property
     def cluster_arbitrator(self) -> str | None:
@@ -109,30 +114,30 @@ class Site(Sections):
 
     @property
     def sbd(self) -> Sbd | None:
-        """Fencing of the cluster through shared disks, where there is some."""
+        """The cluster's SBD fencing settings, if it has any."""
         return self.cluster.sbd if self.cluster is not None else None
 
     @cached_property
     def shared_disks(self) -> dict[str, str]:
-        """WWIDs of the disks that several nodes share, with their place in the site file."""
-        san = self.san.luns if self.san is not None else {}
-        sbd = self.sbd.disks if self.sbd is not None else {}
+        """The SAN LUNs and SBD disks: the path of each one's setting in site.yml, by WWID."""
+        luns = self.san.luns if self.san is not None else {}
+        sbd_disks = self.sbd.disks if self.sbd is not None else {}
         return {
-            **{disk.wwid: f"cluster.sbd.disks.{name}" for name, disk in sbd.items()},
-            **{lun.wwid: f"san.luns.{name}" for name, lun in san.items()},
+            **{disk.wwid: f"cluster.sbd.disks.{name}" for name, disk in sbd_disks.items()},
+            **{lun.wwid: f"san.luns.{name}" for name, lun in luns.items()},
         }
 
     @property
     def sbd_has_paths(self) -> bool:
-        """Whether SBD reads a disk over paths that may die before the disk is lost."""
-        iscsi = self.san is not None and self.san.transport is SanTransport.ISCSI
+        """Whether SBD uses multipath or iSCSI, where a path can fail without losing the disk."""
+        uses_iscsi = self.san is not None and self.san.transport is SanTransport.ISCSI
         return self.sbd is not None and (
-            iscsi or any(disk.paths > 1 for disk in self.sbd.disks.values())
+            uses_iscsi or any(disk.paths > 1 for disk in self.sbd.disks.values())
         )
 
     @cached_property
-    def sbd_times(self) -> SbdTimes:
-        """The times of SBD; only for a site that has it."""
+    def sbd_times(self) -> SbdTimeouts:
+        """SBD's timeouts; valid only for a site that has SBD."""
         assert self.sbd is not None
         return sbd_times(
             self.sbd, paths=self.sbd_has_paths, arbitrator=bool(self.cluster_arbitrator)
@@ -140,13 +145,13 @@ class Site(Sections):
 
     @cached_property
     def journals(self) -> int:
-        """How many journals the shared file system has."""
+        """The number of GFS2 journals; by default one more than the cluster has members."""
         journals = self.san.filesystem.journals if self.san is not None else None
         return journals if journals is not None else len(self.cluster_nodes) + 1
 
     @cached_property
     def ha_nodes(self) -> tuple[str, ...]:
-        """Names of the nodes of the failover pair, the preferred one first; none without one."""
+        """The names of the HA pair's nodes, the preferred one first; empty without HA."""
         if self.ha is None:
             return ()
         return self.ha.nodes or self.with_role(Role.CONTROL)
@@ -154,27 +159,29 @@ class Site(Sections):
     @cached_property
     def resolved(self) -> dict[str, ResolvedNode]:
         """Every node with hardware, release and networks filled in, by name."""
-        return {name: resolve(self, name, node) for name, node in self.nodes.items()}
+        return {name: resolve_node(self, name, node) for name, node in self.nodes.items()}
 
     @cached_property
     def taken_service_ipv4(self) -> tuple[tuple[int, int], ...]:
-        """IPv4 addresses of the service network that this file assigns.
+        """The IPv4 addresses on the first service network that site.yml assigns.
 
-        Ascending ranges (first, last) of addresses as numbers, neighbours merged: nodes, the
-        routers, service addresses and what virtual machines get.
+        They cover nodes, routers, virtual IPs and VM ranges. The result is ascending ranges (first,
+        last) of addresses as integers, with adjacent ranges merged.
         """
         name = self.service_network
         network = self.networks[name] if name is not None else None
         if network is None or network.ipv4 is None:
             return ()
-        given = [*network.service_addresses.values(), network.ipv4.gateway]
-        given += [route.via for route in network.ipv4.routes]
+        assigned = [*network.service_addresses.values(), network.ipv4.gateway]
+        assigned += [route.via for route in network.ipv4.routes]
         for node in self.resolved.values():
             link = node.link_on(name or "")
             if link is not None and isinstance(link.ipv4, IPv4Interface):
-                given.append(link.ipv4.ip)
-        ranges = [(int(one), int(one)) for one in given if isinstance(one, IPv4Address)]
-        ranges += [(int(vms.first), int(vms.last)) for vms in network.ipv4.vm_ranges]
+                assigned.append(link.ipv4.ip)
+        ranges = [
+            (int(address), int(address)) for address in assigned if isinstance(address, IPv4Address)
+        ]
+        ranges += [(int(vm_range.first), int(vm_range.last)) for vm_range in network.ipv4.vm_ranges]
         merged: list[tuple[int, int]] = []
         for first, last in sorted(ranges):
             if merged and first <= merged[-1][1] + 1:
@@ -185,24 +192,27 @@ class Site(Sections):
         return tuple(merged)
 
     @cached_property
-    def requirement_overrides(self) -> tuple[Override, ...]:
-        """What the variables beside the site file require of the hardware; the last one wins."""
+    def requirement_overrides(self) -> tuple[RequirementOverride, ...]:
+        """Hardware requirements set by Ansible variables next to site.yml; the last one wins."""
         return ()
 
-    def override_requirements(self, overrides: Iterable[Override]) -> None:
+    def override_requirements(self, overrides: Iterable[RequirementOverride]) -> None:
         """Set :attr:`requirement_overrides` of a site that has just been created."""
         self.__dict__["requirement_overrides"] = tuple(overrides)
 
     def without_requirements(self) -> Site:
-        """Return the same site for VMs that stand in for its servers: any hardware will do."""
+        """Return a copy without hardware requirements, for VMs that simulate the servers."""
         site = self.with_sections()
-        site.override_requirements([Override("all", self.nodes, memory_mb=0, virtualization=False)])
+        site.override_requirements(
+            [RequirementOverride("all", self.nodes, memory_mb=0, virtualization=False)]
+        )
         return site
 
     def narrowed(self, names: Collection[str]) -> Site:
-        """Return the same site with only the named nodes.
+        """Return a copy of the site with only the named nodes.
 
-        The addresses of the others stay taken: no installer may suggest them for a new server.
+        The addresses of the other nodes stay reserved, so that no installer suggests them for a new
+        server.
         """
         narrowed = self.with_sections(
             nodes={name: node for name, node in self.nodes.items() if name in names}
@@ -211,15 +221,15 @@ class Site(Sections):
         return narrowed
 
     def with_sections(self, **sections: object) -> Site:
-        """Return the same site with other sections. They are not checked."""
+        """Return a copy of the site with some sections replaced, without validating them."""
         # Not model_copy: it would carry over what cached_property has stored.
-        own = {name: getattr(self, name) for name in type(self).model_fields}
-        site = Site.model_construct(**{**own, **sections})
+        current_sections = {name: getattr(self, name) for name in type(self).model_fields}
+        site = Site.model_construct(**{**current_sections, **sections})
         site.override_requirements(self.requirement_overrides)
         return site
 
     @cached_property
     def releases(self) -> tuple[Release, ...]:
         """The releases that the nodes use, in catalogue order."""
-        used = {self.release_of(node).id for node in self.nodes.values()}
-        return tuple(RELEASES[ident] for ident in ReleaseId if ident in used)
+        used_ids = {self.release_of(node).id for node in self.nodes.values()}
+        return tuple(RELEASES[release_id] for release_id in ReleaseId if release_id in used_ids)

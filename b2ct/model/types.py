@@ -1,4 +1,4 @@
-"""The scalar types of the site file, each with the error text its admin will read."""
+"""The scalar types of site.yml, with error messages written for admins."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from b2ct.model.marks import CaseMatters
 #: The newest format of site.yml, lab.yml and vault.yml. A file that names none has format 1.
 FORMAT: Final = 1
 #: Binary and decimal units, in bytes. A bare letter is binary, as in LVM and kickstart.
-_UNITS: Final = {
+_UNIT_BYTES: Final = {
     "": 1,
     "K": 1 << 10,
     "M": 1 << 20,
@@ -36,11 +36,11 @@ _UNITS: Final = {
     "GIB": 1 << 30,
     "TIB": 1 << 40,
 }
-_SIZE = re.compile(r"\s*(\d+(?:\.\d+)?)\s*([A-Za-z]*)\s*")
-_MAC = re.compile(r"[0-9a-f]{2}(?::[0-9a-f]{2}){5}")
+_SIZE_PATTERN = re.compile(r"\s*(\d+(?:\.\d+)?)\s*([A-Za-z]*)\s*")
+_MAC_PATTERN = re.compile(r"[0-9a-f]{2}(?::[0-9a-f]{2}){5}")
 _HOST_LABEL = re.compile(r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?")
-#: Characters of a FAT volume label (Microsoft's FAT specification, short names) that survive
-#: a kernel command line; the blank is FAT-legal too, but splits LABEL= there.
+#: The characters of a FAT volume label (Microsoft's FAT specification, short names) that are safe
+#: on a kernel command line. FAT also allows a space, but that would split LABEL= there.
 _FAT_LABEL = re.compile(r"[A-Z0-9_-]+")
 _FAT_LABEL_MAX = 11
 
@@ -53,61 +53,62 @@ class Model(BaseModel):
     )
 
 
-def section(kind: type[Model], description: str) -> Any:  # noqa: ANN401 - as pydantic's Field
-    """Return the field of a section that has its defaults if the site file leaves it out."""
-    return Field(default_factory=lambda: kind.model_validate({}), description=description)
+def section(model_class: type[Model], description: str) -> Any:  # noqa: ANN401 - as pydantic's Field
+    """Return the field for a section that gets its defaults if site.yml leaves it out."""
+    return Field(default_factory=lambda: model_class.model_validate({}), description=description)
 
 
-#: Pattern -> what a text of that pattern is, for the message when one does not fit.
+#: For each pattern, a description of the texts that match it, for the error message.
 PATTERNS: Final[dict[str, str]] = {}
 
 
-def matching(pattern: str, what: str, max_length: int | None = None) -> StringConstraints:
-    """Constrain a text to a pattern; ``what`` completes "… is no fit: write <what>"."""
-    PATTERNS[pattern] = what
+def matching(pattern: str, description: str, max_length: int | None = None) -> StringConstraints:
+    """Constrain a string to a pattern; ``description`` follows "write" in the error."""
+    PATTERNS[pattern] = description
     return StringConstraints(pattern=pattern, max_length=max_length)
 
 
-def decimal_comma(text: str) -> tuple[str, str] | None:
-    """Return message and hint for a number like ``1,5 TB``; None for other texts."""
-    found = re.fullmatch(r"(\d+),(\d+) *([KMGTkmgt](?:i?[Bb])?)?", text.strip())
-    if found is None:
+def decimal_comma_problem(text: str) -> tuple[str, str] | None:
+    """Return the message and hint for a number with a comma, like ``1,5 TB``; else None."""
+    match = re.fullmatch(r"(\d+),(\d+) *([KMGTkmgt](?:i?[Bb])?)?", text.strip())
+    if match is None:
         return None
-    whole, rest, unit = found.groups("")
-    hint = f"write {whole}.{rest}{unit}"
-    if len(rest) == 3 and int(whole):
-        hint += f" or {whole}{rest}{unit}, whichever you mean"
+    integer_part, fraction, unit = match.groups("")
+    hint = f"write {integer_part}.{fraction}{unit}"
+    if len(fraction) == 3 and int(integer_part):
+        hint += f" or {integer_part}{fraction}{unit}, whichever you mean"
     return f"{text!r} has a comma", hint
 
 
-def parse_size(value: Any, least: int = 1 << 20) -> int:  # noqa: ANN401 - raw YAML scalar
-    """Return the bytes of ``40 GiB``, ``40G`` (both binary) or ``480 GB`` (decimal)."""
+def parse_size(value: Any, minimum: int = 1 << 20) -> int:  # noqa: ANN401 - raw YAML scalar
+    """Parse a size into bytes: ``40 GiB`` and ``40G`` are binary, ``480 GB`` is decimal."""
     if isinstance(value, bool) or not isinstance(value, int | float | str):
         raise ValueError("this is not a size; write a number with a unit, such as 40GiB or 480GB")
     if isinstance(value, str) and len(value) > 32:
         raise ValueError("this is not a size; write a number with a unit, such as 40GiB or 480GB")
-    if comma := decimal_comma(str(value)):
-        raise ValueError("; ".join(comma))
-    match = _SIZE.fullmatch(str(value))
-    if match is None or match[2].upper() not in _UNITS:
+    if comma_problem := decimal_comma_problem(str(value)):
+        raise ValueError("; ".join(comma_problem))
+    match = _SIZE_PATTERN.fullmatch(str(value))
+    if match is None or match[2].upper() not in _UNIT_BYTES:
         raise ValueError(
             f"{value!r} is not a size; write a number with a unit, such as 40GiB or 480GB"
         )
-    size = int(float(match[1]) * _UNITS[match[2].upper()])
+    size = int(float(match[1]) * _UNIT_BYTES[match[2].upper()])
     if size >= 1 << 60:
         raise ValueError(f"{value!r} is larger than any disk; correct the number or its unit")
-    if not match[2] and size < _UNITS["M"]:
-        # OpenNebula and others write sizes in MB: 16384 is seldom meant as 16 TiB.
-        unit = "MiB" if size >= _UNITS["K"] else "GiB"
+    if not match[2] and size < _UNIT_BYTES["M"]:
+        # Choose a likely unit for the hint. OpenNebula and others write sizes in MB, so 16384
+        # seldom means 16 TiB.
+        unit = "MiB" if size >= _UNIT_BYTES["K"] else "GiB"
         raise ValueError(f"{value} has no unit; write for example {value}{unit}")
-    if size < least:
-        smallest = format_size(least)
-        raise ValueError(f"{value!r} is less than {smallest}; correct the number or its unit")
+    if size < minimum:
+        minimum_text = format_size(minimum)
+        raise ValueError(f"{value!r} is less than {minimum_text}; correct the number or its unit")
     return size
 
 
 def format_size(size: int) -> str:
-    """Write bytes as a person would: the largest binary unit that keeps it short."""
+    """Format bytes in the largest binary unit that fits, such as ``1.5 GiB``."""
     for unit, name in ((1 << 40, "TiB"), (1 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB")):
         if size >= unit:
             number = size / unit
@@ -115,16 +116,18 @@ def format_size(size: int) -> str:
     return f"{size} B"
 
 
-def _mac(value: str) -> str:
+def _validate_mac(value: str) -> str:
+    """Validate a unicast MAC address, and return it in lower case with colons."""
     lowered = value.strip().lower().replace("-", ":")
-    if not _MAC.fullmatch(lowered):
+    if not _MAC_PATTERN.fullmatch(lowered):
         raise ValueError(f"{value!r} is not a MAC address; write it like 52:54:00:12:34:56")
     if int(lowered[:2], 16) & 1:
         raise ValueError(f"{value} is a multicast address, which no NIC has")
     return lowered
 
 
-def _host_name(value: str) -> str:
+def _validate_host_name(value: str) -> str:
+    """Validate a short, lower-case host name."""
     if value != value.lower():
         raise ValueError(f"{value!r} has capital letters; write {value.lower()!r}")
     if "." in value:
@@ -138,23 +141,25 @@ def _host_name(value: str) -> str:
     return value
 
 
-def _domain(value: str) -> str:
+def _validate_domain(value: str) -> str:
+    """Validate a DNS domain, and return it in lower case without a trailing dot."""
     labels = value.lower().rstrip(".").split(".")
     if len(value) > 253 or not all(_HOST_LABEL.fullmatch(label) for label in labels):
         raise ValueError(f"{value!r} is not a valid domain name; write it like cloud.example.org")
     return ".".join(labels)
 
 
-def _host_or_address(value: str) -> str:
+def _validate_host_or_ip(value: str) -> str:
+    """Validate and normalize an IP address or a DNS name."""
     try:
         return str(ipaddress.ip_address(value))
     except ValueError:
         if re.fullmatch(r"[\d.]+", value):
             raise ValueError(f"{value!r} is not an IP address") from None
-        return _domain(value)
+        return _validate_domain(value)
 
 
-def _fat_label(value: str) -> str:
+def _validate_fat_label(value: str) -> str:
     if len(value) > _FAT_LABEL_MAX:
         raise ValueError(
             f"volume label {value!r} has {len(value)} characters, FAT allows {_FAT_LABEL_MAX};"
@@ -167,42 +172,46 @@ def _fat_label(value: str) -> str:
     return value
 
 
-#: A set of characters for patterns: control characters and line separators end a line of an
-#: install file, and braces mark what its templates fill in.
+#: The characters that install files cannot hold, for use in a regex character class: control
+#: characters and line separators would end a line, and braces mark template placeholders.
 NOT_IN_INSTALL_FILES: Final = r"{}\x00-\x1f\x7f-\x9f\u2028\u2029"
 
 
-def _url(value: str) -> str:
+def _validate_url(value: str) -> str:
+    """Validate an http or https URL, and return it without a trailing slash."""
     if not re.match(r"https?://[^\s/$.?#'\"]", value):
         raise ValueError(f"{value!r} is not a web address; write https://host/path")
-    # RFC 3986, 2; without the apostrophe, which ends a word of a shell.
-    foreign = re.search(r"[^A-Za-z0-9._~:/?#\[\]@!$&()*+,;=%-]", value)
-    if foreign:
+    # The characters of RFC 3986, section 2, except the apostrophe, which would end shell quoting.
+    bad_character = re.search(r"[^A-Za-z0-9._~:/?#\[\]@!$&()*+,;=%-]", value)
+    if bad_character:
         raise ValueError(
-            f"{value!r} has {foreign[0]!r}, which is not allowed in web addresses; write it without"
+            f"{value!r} has {bad_character[0]!r}, which is not allowed in web addresses; write"
+            " it without"
         )
     return value.rstrip("/")
 
 
-def _https(value: str) -> str:
+def _validate_https_url(value: str) -> str:
     if value.startswith("http://"):
         raise ValueError(f"{value!r} is not encrypted; write https://")
-    return _url(value)
+    return _validate_url(value)
 
 
-def _repository_url(value: str) -> str:
-    _https(value.replace("{major}", "9").replace("{arch}", "x86_64"))
+def _validate_repository_url(value: str) -> str:
+    """Validate an https URL that may contain the placeholders ``{major}`` and ``{arch}``."""
+    _validate_https_url(value.replace("{major}", "9").replace("{arch}", "x86_64"))
     return value.rstrip("/")
 
 
-def _whole_number(value: Any) -> Any:  # noqa: ANN401 - raw YAML scalar
+def _refuse_boolean(value: Any) -> Any:  # noqa: ANN401 - raw YAML scalar
+    """Refuse a YAML boolean where an integer is expected."""
     if isinstance(value, bool):
         raise ValueError("this is a truth value; write a whole number")
     return value
 
 
-#: For whole numbers: YAML's yes and on are none.
-NOT_A_BOOLEAN: Final = BeforeValidator(_whole_number)
+#: For integer settings: refuses YAML's yes and on, which Python would count as numbers.
+NOT_A_BOOLEAN: Final = BeforeValidator(_refuse_boolean)
 Format = Annotated[int, Field(ge=1, le=FORMAT), NOT_A_BOOLEAN]
 SizeText = Annotated[
     str,
@@ -211,45 +220,47 @@ SizeText = Annotated[
 Size = Annotated[int, BeforeValidator(parse_size, json_schema_input_type=SizeText)]
 
 
-def size_between(least: int, most: int) -> BeforeValidator:
-    """Return the validator of a size with limits of its own, in bytes."""
+def size_between(minimum: int, maximum: int) -> BeforeValidator:
+    """Return a validator for a size between two limits in bytes."""
 
     def validate(value: Any) -> int:  # noqa: ANN401 - raw YAML scalar
-        size = parse_size(value, least)
-        if size > most:
-            raise ValueError(f"{value!r} is too large; the maximum is {format_size(most)}")
+        size = parse_size(value, minimum)
+        if size > maximum:
+            raise ValueError(f"{value!r} is too large; the maximum is {format_size(maximum)}")
         return size
 
     return BeforeValidator(validate, json_schema_input_type=SizeText)
 
 
-def for_editors(pattern: str, what: str) -> Any:  # noqa: ANN401 - pydantic's FieldInfo
-    """Put a pattern into the JSON Schema only: the validator tells faults in better words."""
-    PATTERNS[pattern] = what
+def schema_pattern(pattern: str, description: str) -> Any:  # noqa: ANN401 - pydantic's FieldInfo
+    """Add a pattern to the JSON Schema only; the type's validator gives better errors."""
+    PATTERNS[pattern] = description
     return Field(json_schema_extra={"pattern": pattern})
 
 
 _DOMAIN_PATTERN: Final = r"^[A-Za-z0-9]([A-Za-z0-9-]*[A-Za-z0-9])?(\.[A-Za-z0-9-]+)*\.?$"
 HostName = Annotated[
     str,
-    AfterValidator(_host_name),
-    for_editors(r"^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$", "a short host name"),
+    AfterValidator(_validate_host_name),
+    schema_pattern(r"^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$", "a short host name"),
 ]
-DomainName = Annotated[str, AfterValidator(_domain), for_editors(_DOMAIN_PATTERN, "a DNS domain")]
+DomainName = Annotated[
+    str, AfterValidator(_validate_domain), schema_pattern(_DOMAIN_PATTERN, "a DNS domain")
+]
 HostOrAddress = Annotated[
     str,
-    AfterValidator(_host_or_address),
-    for_editors(r"^[A-Za-z0-9][A-Za-z0-9.:-]*$", "a DNS name or an address"),
+    AfterValidator(_validate_host_or_ip),
+    schema_pattern(r"^[A-Za-z0-9][A-Za-z0-9.:-]*$", "a DNS name or an address"),
 ]
 Mac = Annotated[
     str,
-    AfterValidator(_mac),
-    for_editors(r"^[0-9A-Fa-f]{2}([:-][0-9A-Fa-f]{2}){5}$", "a MAC address"),
+    AfterValidator(_validate_mac),
+    schema_pattern(r"^[0-9A-Fa-f]{2}([:-][0-9A-Fa-f]{2}){5}$", "a MAC address"),
 ]
 FatLabel = Annotated[
     str,
-    AfterValidator(_fat_label),
-    for_editors(
+    AfterValidator(_validate_fat_label),
+    schema_pattern(
         r"^[A-Z0-9_-]{1,11}$", "a volume label: capital letters, digits, - and _, 11 at most"
     ),
 ]
@@ -262,15 +273,19 @@ VaultName = Annotated[
     str, matching(r"^vault_[a-z0-9_]+$", "a variable of vault.yml such as vault_repository_login")
 ]
 Fingerprint = Annotated[str, matching(r"^[0-9A-F]{40}$", "the 40 digits of a fingerprint")]
-Url = Annotated[str, AfterValidator(_url), for_editors("^https?://", "a web address")]
+Url = Annotated[str, AfterValidator(_validate_url), schema_pattern("^https?://", "a web address")]
 HttpsUrl = Annotated[
-    str, AfterValidator(_https), for_editors("^https://", "a web address with https")
+    str,
+    AfterValidator(_validate_https_url),
+    schema_pattern("^https://", "a web address with https"),
 ]
-#: With ``{major}`` and ``{arch}`` in it.
+#: An https URL that may contain ``{major}`` and ``{arch}``.
 RepositoryUrl = Annotated[
-    str, AfterValidator(_repository_url), for_editors("^https://", "a web address with https")
+    str,
+    AfterValidator(_validate_repository_url),
+    schema_pattern("^https://", "a web address with https"),
 ]
-#: A user that useradd takes on every release.
+#: A user name that useradd accepts on every release.
 LOGIN: Final = r"^[a-z_](?:[a-z0-9_.-]{0,30}[a-z0-9_-])?$"
 UserName = Annotated[
     str,
@@ -288,7 +303,7 @@ DeviceName = Annotated[
         "a device name such as eno1 or bond0: letters, digits, - and _, 15 at most",
     ),
 ]
-#: A logical volume (lvm(8), "Valid names"), without what a shell would treat.
+#: A logical volume's name (lvm(8), "Valid names"), without characters that are special to a shell.
 VolumeName = Annotated[
     str,
     matching(

@@ -1,4 +1,4 @@
-"""Attributes whose values are in the vault: site.yml has ``"{{ vault_name }}"`` in their place."""
+"""Attributes whose values are in the vault; site.yml has ``"{{ vault_name }}"`` for them."""
 
 from __future__ import annotations
 
@@ -12,23 +12,23 @@ _REFERENCE: Final = re.compile(r"\s*\{\{\s*(vault_\w+)\s*\}\}\s*", re.ASCII)
 
 
 def vault_variable(value: object) -> str | None:
-    """Return the variable of the vault that a whole value names; None for any other value."""
-    found = _REFERENCE.fullmatch(value) if isinstance(value, str) else None
-    return found[1] if found else None
+    """Return the vault variable if a value is exactly ``{{ vault_name }}``, or else None."""
+    match = _REFERENCE.fullmatch(value) if isinstance(value, str) else None
+    return match[1] if match else None
 
 
 def with_secrets(value: Any) -> Any:  # noqa: ANN401 - attributes and their parts
-    """Return attributes with a ``Secret`` in place of each value from the vault."""
+    """Return attributes with each vault reference replaced by a ``Secret``, recursively."""
     if isinstance(value, Mapping):
-        return {key: with_secrets(part) for key, part in value.items()}
+        return {key: with_secrets(item) for key, item in value.items()}
     if isinstance(value, list | tuple):
-        return [with_secrets(part) for part in value]
+        return [with_secrets(item) for item in value]
     name = vault_variable(value)
     return value if name is None else Secret(name, lines=True)
 
 
 def secret_keys(value: Any, key: str = "") -> list[str]:  # noqa: ANN401 - as above
-    """Return the keys of all levels whose values are from the vault."""
+    """Return the keys, at any depth, whose values refer to the vault."""
     names: list[str] = []
     if isinstance(value, Mapping):
         for inner_key, item in value.items():

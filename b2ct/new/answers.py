@@ -1,4 +1,4 @@
-"""The questions for a new site file, and the checks of the answers."""
+"""The questions of `b2ct new`, and the validation of the answers."""
 
 from __future__ import annotations
 
@@ -17,45 +17,45 @@ from b2ct.model.nodes.releases import release_hint
 from b2ct.model.types import DomainName, HostName, HostOrAddress, UserName
 from b2ct.new.addresses import (
     NO_RANGE,
-    Plan,
+    AddressPlan,
     PrivateNetwork,
     VmRange,
-    boards_problem,
+    bmc_address_problem,
     free_ha_subnet,
-    free_range,
     gateway_problem,
     overlap_problem,
     parse_range,
-    planned,
     private_network,
-    range_problem,
+    require_address_plan,
+    suggest_vm_range,
+    vm_range_problem,
 )
-from b2ct.new.defaults import MachineDefaults, read_text
-from b2ct.new.disk import MIRROR, ONLY, check_system_disk, has_room_for_cache
+from b2ct.new.defaults import WorkstationDefaults, read_text
+from b2ct.new.disk import MIRROR, ONLY_DISK, check_system_disk, has_space_for_cache
 from b2ct.new.field import (
     NONE,
     AnswerCheck,
     Condition,
     Field,
+    answer_values,
+    check_user_name,
     fits_type,
-    number,
+    list_of,
+    number_between,
     or_none,
-    several,
-    user_name,
-    words,
 )
 from b2ct.new.nics import NIC_FIELDS, Uplink, check_nic, taken_nic_problem, uplink
 from b2ct.new.san import HAS_SAN, SAN_FIELDS, NewSan, new_san
 from b2ct.text.suggest import did_you_mean
 
 _MIN_ADDRESSES: Final = 16
-#: The number of control nodes that are a failover pair.
-_PAIR: Final = "2"
+#: The answer for the number of control nodes that makes an HA pair.
+_HA_CONTROL_COUNT: Final = "2"
 _SERVICES: Final = frozenset({"squid", "rocci"})
-#: Scripts count on it, so it stays, although the prompt suggests another release.
+#: Scripts rely on this default, so it stays, although the prompt suggests another release.
 DEFAULT_RELEASE: Final = ReleaseId.ALMALINUX_9.value
 BEST_TESTED: Final = ReleaseId.DEBIAN_13.value
-#: What the other releases lack, as docs/test-evidence.md has it.
+#: The limits of the other releases, according to docs/test-evidence.md.
 OTHER_RELEASES: Final = (
     "debian-12 was installed, but never ran with the real OpenNebula.",
     "Enterprise Linux (almalinux-9, rocky-9 and others) was never installed, and b2ct rehearse"
@@ -73,7 +73,7 @@ class HaLink:
 
 @dataclass(frozen=True)
 class Answers:
-    """The checked answers, from which the new site file is written."""
+    """The validated answers, from which the new site.yml is written."""
 
     name: str
     domain: str
@@ -90,7 +90,7 @@ class Answers:
     uplink: Uplink
     disk: str
     controls: int
-    #: The management board of each node of a failover pair; empty without a pair.
+    #: The BMC address of each node of an HA pair; empty without HA.
     boards: Mapping[str, str]
     board_user: str
     ha_link: HaLink | None
@@ -99,25 +99,26 @@ class Answers:
     services: tuple[str, ...]
     vm_range: VmRange | None
     private: PrivateNetwork | None
-    plan: Plan
+    plan: AddressPlan
 
     @property
     def machines(self) -> str:
-        """The network of virtual machines; empty without hypervisors."""
+        """The name of the network for VMs; empty without hypervisors."""
         return "service" if self.vm_range else "machines" if self.private else ""
 
 
-def _boards(text: str) -> str:
-    boards = several(fits_type(HostOrAddress))(text)
-    if len(boards.split()) != 2:
+def _check_bmc_addresses(text: str) -> str:
+    """Validate the answer with the two BMC addresses of an HA pair."""
+    addresses = list_of(fits_type(HostOrAddress))(text)
+    if len(addresses.split()) != 2:
         raise ValueError(
             f"{text!r} is not two BMC addresses; write that of control1, then of control2"
         )
-    return boards
+    return addresses
 
 
-def _ssh_key(text: str) -> str:
-    """Take a key, or the file that holds one."""
+def _check_ssh_key(text: str) -> str:
+    """Validate an SSH public key, given directly or as the path of its file."""
     if "AAAA" not in text and ("/" in text or text.endswith(".pub") or Path(text[:255]).is_file()):
         try:
             text = read_text(Path(text).expanduser())
@@ -127,9 +128,10 @@ def _ssh_key(text: str) -> str:
     return fits_type(SshKey)(text)
 
 
-def _release(text: str) -> str:
-    known = [ident.value for ident in ReleaseId]
-    if text not in known:
+def _check_release(text: str) -> str:
+    """Validate the ID of an OS release; refuse releases without security updates."""
+    release_ids = [release_id.value for release_id in ReleaseId]
+    if text not in release_ids:
         raise ValueError(f"{text!r} is not a release; {release_hint(text)}")
     if RELEASES[ReleaseId(text)].legacy:
         raise ValueError(
@@ -139,7 +141,8 @@ def _release(text: str) -> str:
     return text
 
 
-def _subnet(text: str) -> str:
+def _check_subnet(text: str) -> str:
+    """Validate an IPv4 subnet, and refuse one that is too small for a site."""
     subnet = IPv4Network(fits_type(Subnet4)(text))
     if subnet.num_addresses < _MIN_ADDRESSES:
         raise ValueError(
@@ -148,7 +151,7 @@ def _subnet(text: str) -> str:
     return str(subnet)
 
 
-def _timezone(text: str) -> str:
+def _check_timezone(text: str) -> str:
     import zoneinfo
 
     try:
@@ -158,75 +161,80 @@ def _timezone(text: str) -> str:
     return text
 
 
-def _among(what: str, known: Callable[[], frozenset[str]], suffix: str = "") -> AnswerCheck:
+def _one_of(noun: str, get_choices: Callable[[], frozenset[str]], suffix: str = "") -> AnswerCheck:
+    """Return a check that accepts only one of ``get_choices()``, with an optional suffix."""
+
     def check(text: str) -> str:
-        if text.removesuffix(suffix) not in known():
+        if text.removesuffix(suffix) not in get_choices():
             raise ValueError(
-                f"{text!r} is not a known {what}; {did_you_mean(text, known())}".rstrip("; ")
+                f"{text!r} is not a known {noun}; {did_you_mean(text, get_choices())}".rstrip("; ")
             )
         return text
 
     return check
 
 
-def _vm_range(text: str) -> str:
+def _check_vm_range(text: str) -> str:
+    """Validate and normalize an address range for VMs, or ``none``."""
     return str(parse_range(text) or NO_RANGE)
 
 
-def _first_host(machine: MachineDefaults, answers: Mapping[str, str]) -> str:
+def _default_gateway(workstation: WorkstationDefaults, answers: Mapping[str, str]) -> str:
+    """Return the first host address of the service network, as the default gateway."""
     subnet = IPv4Network(answers["subnet"])
     return str(subnet.network_address + 1)
 
 
 def _cache_problem(answers: Mapping[str, str]) -> str:
-    if "squid" not in words(answers, "services") or has_room_for_cache(answers["disk"]):
+    """Return a message if Squid is selected but the disk is too small for it, else ""."""
+    if "squid" not in answer_values(answers, "services") or has_space_for_cache(answers["disk"]):
         return ""
     return "the disk has no room for Squid's cache; give a larger disk, or leave out squid"
 
 
-_IS_PAIR: Final = Condition(
-    lambda answers: answers["controls"] == _PAIR, "an HA pair", "--controls 2"
+_IS_HA_PAIR: Final = Condition(
+    lambda answers: answers["controls"] == _HA_CONTROL_COUNT, "an HA pair", "--controls 2"
 )
-_BOARD_USER: Final = Field(
+_BMC_USER_FIELD: Final = Field(
     "board_user",
     "User name on these BMCs",
     "For an HA pair or a SAN: user name on the BMCs. Default: b2ct.",
-    user_name,
-    lambda machine, answers: "b2ct",
-    only=replace(_IS_PAIR, subject="an HA pair or a SAN"),
+    check_user_name,
+    lambda workstation, answers: "b2ct",
+    only=replace(_IS_HA_PAIR, subject="an HA pair or a SAN"),
 )
 
-#: In the order of the questions. A key that is there twice is asked for where it first applies.
+#: The questions in order. A key that appears twice is asked at the first place where it applies.
 FIELDS: Final[tuple[Field, ...]] = (
     Field(
         "domain",
         "DNS domain of the nodes",
         "DNS domain of the nodes, such as cloud.example.org.",
         fits_type(DomainName),
-        lambda machine, answers: machine.domain,
+        lambda workstation, answers: workstation.domain,
     ),
     Field(
         "admin",
         "Login name of the first admin",
         "Login name of the first admin.",
         fits_type(UserName),
-        lambda machine, answers: machine.login or "admin",
+        lambda workstation, answers: workstation.login or "admin",
     ),
     Field(
         "ssh_key",
         "The admin's ssh public key, or its file",
         "The admin's ssh public key, or the file that holds it.",
-        _ssh_key,
-        lambda machine, answers: machine.ssh_key,
+        _check_ssh_key,
+        lambda workstation, answers: workstation.ssh_key,
     ),
     Field(
         "release",
         "Release to install",
         f"Release to install. The prompt suggests {BEST_TESTED}, which is the best tested. Without"
         f" a prompt, as with --yes, the default is {DEFAULT_RELEASE}.",
-        _release,
-        lambda machine, answers: DEFAULT_RELEASE,
-        suggestion=lambda machine: BEST_TESTED,
+        _check_release,
+        lambda workstation, answers: DEFAULT_RELEASE,
+        suggestion=lambda workstation: BEST_TESTED,
         preface=(
             f"{BEST_TESTED} is the best tested release. (--yes would choose {DEFAULT_RELEASE}.)",
             *OTHER_RELEASES,
@@ -236,15 +244,15 @@ FIELDS: Final[tuple[Field, ...]] = (
         "subnet",
         "Subnet of the service network",
         "IPv4 subnet of the service network: installation, ssh and storage run there.",
-        _subnet,
-        lambda machine, answers: FIRST_ANSWERS["subnet"],
+        _check_subnet,
+        lambda workstation, answers: FIRST_ANSWERS["subnet"],
     ),
     Field(
         "gateway",
         "Gateway of the service network",
         "Gateway of the service network. Default: its first address.",
         fits_type(Address4),
-        _first_host,
+        _default_gateway,
         gateway_problem,
     ),
     Field(
@@ -252,45 +260,45 @@ FIELDS: Final[tuple[Field, ...]] = (
         "DNS servers, separated by commas",
         "IPv4 addresses of the DNS servers, separated by commas. The prompt suggests this"
         " workstation's; the default is the first of them.",
-        several(fits_type(Address4)),
-        lambda machine, answers: next(iter(machine.name_servers), answers["gateway"]),
-        suggestion=lambda machine: ", ".join(machine.name_servers),
+        list_of(fits_type(Address4)),
+        lambda workstation, answers: next(iter(workstation.name_servers), answers["gateway"]),
+        suggestion=lambda workstation: ", ".join(workstation.name_servers),
     ),
     Field(
         "ntp",
         "NTP servers, separated by commas",
         "Names or addresses of the NTP servers, separated by commas.",
-        several(fits_type(HostOrAddress)),
-        lambda machine, answers: "pool.ntp.org",
+        list_of(fits_type(HostOrAddress)),
+        lambda workstation, answers: "pool.ntp.org",
     ),
     Field(
         "timezone",
         "Time zone",
         "Time zone, such as Europe/Rome. Default: this workstation's.",
-        _timezone,
-        lambda machine, answers: machine.timezone,
+        _check_timezone,
+        lambda workstation, answers: workstation.timezone,
     ),
     Field(
         "keyboard",
         "Console keyboard",
         "Console keyboard, such as us or it. Default: this workstation's.",
-        _among("keyboard", keyboards),
-        lambda machine, answers: machine.keyboard,
+        _one_of("keyboard", keyboards),
+        lambda workstation, answers: workstation.keyboard,
     ),
     Field(
         "language",
         "Language",
         "System locale, such as en_US.UTF-8. Default: this workstation's.",
-        _among("locale", locales, ".UTF-8"),
-        lambda machine, answers: machine.language,
+        _one_of("locale", locales, ".UTF-8"),
+        lambda workstation, answers: workstation.language,
     ),
     *NIC_FIELDS,
     Field(
         "disk",
-        f"Disk to install on: '{ONLY}' if the servers have one, else type and size, such as"
+        f"Disk to install on: '{ONLY_DISK}' if the servers have one, else type and size, such as"
         " 'ssd 480GB'",
-        f"Install disk: '{ONLY}' if each server has a single disk, otherwise its type and size,"
-        " such as 'ssd 480GB'. Among identical disks, use its name in /dev/disk/by-path."
+        f"Install disk: '{ONLY_DISK}' if each server has a single disk, otherwise its type and"
+        " size, such as 'ssd 480GB'. Among identical disks, use its name in /dev/disk/by-path."
         f" For RAID 1 on two disks, begin with '{MIRROR}', as in '{MIRROR} ssd 480GB'.",
         check_system_disk,
         preface=(f"For RAID 1 on two disks, begin with '{MIRROR}', as in '{MIRROR} ssd 480GB'.",),
@@ -299,8 +307,8 @@ FIELDS: Final[tuple[Field, ...]] = (
         "controls",
         "Number of control nodes (1, or 2 for an HA pair)",
         "Number of control nodes: 1, or 2 for an HA pair.",
-        number(1),
-        lambda machine, answers: FIRST_ANSWERS["controls"],
+        number_between(1),
+        lambda workstation, answers: FIRST_ANSWERS["controls"],
         preface=("If a direct cable joins an HA pair, add its NIC to the number: '2 eno2'.",),
         second_word="ha_card",
     ),
@@ -310,19 +318,21 @@ FIELDS: Final[tuple[Field, ...]] = (
         "For an HA pair: NIC of a direct cable between its nodes, for DRBD and as a second"
         " heartbeat link. Default: none.",
         or_none(check_nic),
-        lambda machine, answers: NONE,
+        lambda workstation, answers: NONE,
         lambda answers: taken_nic_problem(answers, "ha_card"),
-        only=_IS_PAIR,
+        only=_IS_HA_PAIR,
     ),
     Field(
         "ha_subnet",
         "Subnet for this cable, which your site does not use",
         "IPv4 subnet for that cable, which your site does not use. Default: 10.21.0.0/24, if free.",
-        _subnet,
-        lambda machine, answers: free_ha_subnet(answers),
+        _check_subnet,
+        lambda workstation, answers: free_ha_subnet(answers),
         lambda answers: overlap_problem(answers, "ha_subnet"),
         only=Condition(
-            lambda answers: bool(words(answers, "ha_card")), "a direct cable", "--ha-card eno2"
+            lambda answers: bool(answer_values(answers, "ha_card")),
+            "a direct cable",
+            "--ha-card eno2",
         ),
     ),
     Field(
@@ -330,26 +340,26 @@ FIELDS: Final[tuple[Field, ...]] = (
         "BMC addresses of control1 and control2, separated by a comma",
         "For an HA pair: names or addresses of the two BMCs, separated by a comma. Default:"
         " bmc-control1 and bmc-control2 in the nodes' domain.",
-        _boards,
-        lambda machine, answers: ", ".join(
+        _check_bmc_addresses,
+        lambda workstation, answers: ", ".join(
             f"bmc-control{number}.{answers.get('domain') or 'example.org'}" for number in (1, 2)
         ),
-        boards_problem,
+        bmc_address_problem,
         preface=("In an HA pair, a node fences its failed peer: it powers it off over IPMI.",),
-        only=_IS_PAIR,
+        only=_IS_HA_PAIR,
     ),
-    _BOARD_USER,
+    _BMC_USER_FIELD,
     Field(
         "hypervisors",
         "Number of hypervisors",
         "Number of hypervisors.",
-        number(0),
-        lambda machine, answers: FIRST_ANSWERS["hypervisors"],
+        number_between(0),
+        lambda workstation, answers: FIRST_ANSWERS["hypervisors"],
         preface=("If the KVM hosts share a SAN, add its kind to the number: '4 fc' or '4 iscsi'.",),
         second_word="san",
     ),
     *SAN_FIELDS,
-    replace(_BOARD_USER, only=HAS_SAN),
+    replace(_BMC_USER_FIELD, only=HAS_SAN),
     Field(
         "vm_range",
         "Address range for VMs, which no host or DHCP server uses;"
@@ -357,26 +367,26 @@ FIELDS: Final[tuple[Field, ...]] = (
         "Address range for VMs on the service network, such as 10.20.0.200-10.20.0.249."
         " Nothing else may use it, including DHCP servers. With"
         f" '{NO_RANGE}', VMs get a private network behind a control node.",
-        _vm_range,
-        lambda machine, answers: free_range(answers),
-        range_problem,
+        _check_vm_range,
+        lambda workstation, answers: suggest_vm_range(answers),
+        vm_range_problem,
     ),
     Field(
         "services",
         "",
         "Further services for the control nodes, separated by commas: squid, rocci. Default: none.",
-        or_none(several(_among("service", lambda: _SERVICES))),
-        lambda machine, answers: NONE,
+        or_none(list_of(_one_of("service", lambda: _SERVICES))),
+        lambda workstation, answers: NONE,
         _cache_problem,
     ),
 )
-#: Each option once.
+#: The fields by key, one for each command-line option.
 OPTIONS: Final[Mapping[str, Field]] = {
-    field.key: _BOARD_USER if field.key == _BOARD_USER.key else field for field in FIELDS
+    field.key: _BMC_USER_FIELD if field.key == _BMC_USER_FIELD.key else field for field in FIELDS
 }
 
 
-#: From these the defaults of other answers follow, where an answer is missing or refused.
+#: Fallback answers, from which other defaults are derived if an answer is missing or invalid.
 FIRST_ANSWERS: Final[Mapping[str, str]] = {
     "subnet": "10.20.0.0/24",
     "gateway": "10.20.0.1",
@@ -385,15 +395,19 @@ FIRST_ANSWERS: Final[Mapping[str, str]] = {
 }
 
 
-def _missing(field: Field) -> Problem:
+def _missing_option_problem(field: Field) -> Problem:
+    """Return the problem for a required option that has neither a value nor a default."""
     if field.only is not None:
         return Problem(field.option, 0, f"is needed for {field.only.subject}", "add this option")
     message = "is needed, and this workstation has no value for it"
     return Problem(field.option, 0, message, "add this option")
 
 
-def _needless(fields: Iterable[Field], refused: Collection[str]) -> Iterator[Problem]:
-    """Iterate over the problems of options for other sites, unless a refused option is to blame."""
+def _inapplicable_options(fields: Iterable[Field], refused: Collection[str]) -> Iterator[Problem]:
+    """Yield a problem for each given option that does not apply to this kind of site.
+
+    An option is skipped if the option that would make it apply was itself refused.
+    """
     for field in fields:
         if field.only is not None and field.only.remedy.split()[0] not in refused:
             yield Problem(
@@ -401,41 +415,46 @@ def _needless(fields: Iterable[Field], refused: Collection[str]) -> Iterator[Pro
             )
 
 
-def check_answers(name: str, values: Mapping[str, str | None], machine: MachineDefaults) -> Answers:
-    """Check all answers at once; missing ones get their defaults.
+def check_answers(
+    name: str, values: Mapping[str, str | None], workstation: WorkstationDefaults
+) -> Answers:
+    """Validate all answers at once; missing answers get their defaults.
 
     :raises ProblemsError: with every answer that is invalid or missing.
     """
     problems: list[Problem] = []
     answers = dict(FIRST_ANSWERS)
 
-    def take(where: str, check: AnswerCheck, text: str) -> str:
+    def validate(label: str, check: AnswerCheck, text: str) -> str:
+        """Return a checked answer; if it is invalid, record the problem and return ""."""
         try:
             return check(text)
         except ValueError as error:
             message, _, hint = str(error).partition("; ")
-            problems.append(Problem(where, 0, message, hint))
+            problems.append(Problem(label, 0, message, hint))
             return ""
 
-    site = take("the site's name", fits_type(HostName), name)
-    applied: dict[str, Field] = {}
+    site_name = validate("the site's name", fits_type(HostName), name)
+    applicable: dict[str, Field] = {}
     for field in FIELDS:
-        if field.key in applied or not field.applies(answers):
+        if field.key in applicable or not field.applies(answers):
             continue
-        applied[field.key] = field
+        applicable[field.key] = field
         text = values.get(field.key)
         if text is None:
-            text = field.default(machine, answers)
+            text = field.default(workstation, answers)
             if not text:
-                problems.append(_missing(field))
+                problems.append(_missing_option_problem(field))
                 continue
-        answer = take(field.option, field.check, text)
+        answer = validate(field.option, field.check, text)
         answers[field.key] = answer or answers.get(field.key, "")
-    needless = [OPTIONS[key] for key in OPTIONS.keys() - applied if values.get(key) is not None]
-    problems += _needless(needless, {problem.file for problem in problems})
+    inapplicable = [
+        OPTIONS[key] for key in OPTIONS.keys() - applicable if values.get(key) is not None
+    ]
+    problems += _inapplicable_options(inapplicable, {problem.file for problem in problems})
     if not problems:
         conflicts = {
-            field.option: field.conflict(answers).partition("; ") for field in applied.values()
+            field.option: field.conflict(answers).partition("; ") for field in applicable.values()
         }
         problems = [
             Problem(option, 0, message, hint)
@@ -445,7 +464,7 @@ def check_answers(name: str, values: Mapping[str, str | None], machine: MachineD
     if problems:
         raise ProblemsError(problems)
     return Answers(
-        name=site,
+        name=site_name,
         domain=answers["domain"],
         admin=answers["admin"],
         ssh_key=answers["ssh_key"],
@@ -460,15 +479,18 @@ def check_answers(name: str, values: Mapping[str, str | None], machine: MachineD
         uplink=uplink(answers),
         disk=answers["disk"],
         controls=int(answers["controls"]),
-        boards={f"control{n}": one for n, one in enumerate(answers.get("boards", "").split(), 1)},
+        boards={
+            f"control{index}": address
+            for index, address in enumerate(answers.get("boards", "").split(), 1)
+        },
         board_user=answers.get("board_user", ""),
         ha_link=HaLink(answers["ha_card"], IPv4Network(answers["ha_subnet"]))
         if "ha_subnet" in answers
         else None,
         hypervisors=int(answers["hypervisors"]),
         san=new_san(answers),
-        services=words(answers, "services"),
+        services=answer_values(answers, "services"),
         vm_range=parse_range(answers["vm_range"]),
         private=private_network(answers),
-        plan=planned(answers),
+        plan=require_address_plan(answers),
     )

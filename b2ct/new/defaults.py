@@ -1,4 +1,4 @@
-"""Defaults for a new site file, read from the admin's machine."""
+"""Defaults for a new site.yml, read from the admin's workstation."""
 
 from __future__ import annotations
 
@@ -13,12 +13,12 @@ from pathlib import Path
 from b2ct.check.nodes.general import keyboards, locales
 from b2ct.model.types import LOGIN
 
-_ZONES = "zoneinfo/"
+_ZONEINFO_FOLDER = "zoneinfo/"
 
 
 @dataclass(frozen=True)
-class MachineDefaults:
-    """Defaults for the answers; empty where nothing is known."""
+class WorkstationDefaults:
+    """Defaults for the answers, taken from the workstation; empty where unknown."""
 
     domain: str = ""
     login: str = ""
@@ -29,84 +29,93 @@ class MachineDefaults:
     language: str = "en_US.UTF-8"
 
 
-def read_defaults(home: Path, etc: Path = Path("/etc")) -> MachineDefaults:
-    """Read defaults from the admin's machine; missing files are ignored.
+def read_defaults(home: Path, etc: Path = Path("/etc")) -> WorkstationDefaults:
+    """Read the defaults from the admin's workstation; missing files are ignored.
 
     :param home: folder with ``.ssh/id_*.pub``.
     :param etc: folder with resolv.conf, localtime and default/keyboard.
     """
-    return MachineDefaults(
-        domain=_domain(),
-        login=_login(),
-        ssh_key=_ssh_key(home / ".ssh"),
-        name_servers=tuple(_name_servers(etc / "resolv.conf")),
-        timezone=_timezone(etc / "localtime"),
-        keyboard=_keyboard(etc / "default" / "keyboard"),
-        language=_language(),
+    return WorkstationDefaults(
+        domain=_workstation_domain(),
+        login=_admin_login(),
+        ssh_key=_find_ssh_key(home / ".ssh"),
+        name_servers=tuple(_read_name_servers(etc / "resolv.conf")),
+        timezone=_read_timezone(etc / "localtime"),
+        keyboard=_read_keyboard_layout(etc / "default" / "keyboard"),
+        language=_workstation_locale(),
     )
 
 
 def read_text(path: Path) -> str:
-    """Return the text of a file, also of one that Windows saved with a BOM or as UTF-16."""
+    """Return the text of a file, even if Windows saved it with a BOM or as UTF-16."""
     raw = path.read_bytes()
     return raw.decode("utf-16" if raw[:2] in (b"\xff\xfe", b"\xfe\xff") else "utf-8-sig", "replace")
 
 
-def _lines(path: Path) -> list[str]:
+def _read_lines(path: Path) -> list[str]:
+    """Return the lines of a file, or none if it cannot be read."""
     try:
         return read_text(path).splitlines()
     except OSError:
         return []
 
 
-def _domain() -> str:
+def _workstation_domain() -> str:
     _, dot, domain = socket.gethostname().partition(".")
     return domain.lower() if dot else ""
 
 
-def _login() -> str:
+def _admin_login() -> str:
+    """Return the user's login name, also under sudo; "" if it is root or invalid."""
     login = os.environ.get("SUDO_USER") or os.environ.get("USER") or ""
     return login if re.fullmatch(LOGIN, login) and login != "root" else ""
 
 
-def _ssh_key(folder: Path) -> str:
+def _find_ssh_key(folder: Path) -> str:
+    """Return the first SSH public key in a folder, preferring Ed25519; "" if there is none."""
     for name in ("id_ed25519", "id_ecdsa", "id_rsa"):
-        for line in _lines(folder / f"{name}.pub"):
+        for line in _read_lines(folder / f"{name}.pub"):
             if line.strip():
                 return line.strip()
     return ""
 
 
-def _name_servers(path: Path) -> Iterator[str]:
-    """Iterate over the IPv4 servers: a new site has no IPv6 addresses."""
-    for line in _lines(path):
-        words = line.split()
-        if len(words) > 1 and words[0] == "nameserver":
+def _read_name_servers(path: Path) -> Iterator[str]:
+    """Yield the IPv4 name servers in resolv.conf, except loopback and link-local ones.
+
+    IPv6 servers are skipped, because a new site has no IPv6 addresses.
+    """
+    for line in _read_lines(path):
+        fields = line.split()
+        if len(fields) > 1 and fields[0] == "nameserver":
             try:
-                address = IPv4Address(words[1])
+                address = IPv4Address(fields[1])
             except ValueError:
                 continue
             if not address.is_loopback and not address.is_link_local:
                 yield str(address)
 
 
-def _timezone(path: Path) -> str:
+def _read_timezone(path: Path) -> str:
+    """Return the time zone that the ``localtime`` symlink points to; by default UTC."""
     try:
         target = os.readlink(path)  # noqa: PTH115 - a relative target is wanted as it is
     except OSError:
         return "Etc/UTC"
-    return target.partition(_ZONES)[2] or "Etc/UTC"
+    return target.partition(_ZONEINFO_FOLDER)[2] or "Etc/UTC"
 
 
-def _keyboard(path: Path) -> str:
-    for line in _lines(path):
+def _read_keyboard_layout(path: Path) -> str:
+    """Return the first XKBLAYOUT in a keyboard file if b2ct knows it; by default ``us``."""
+    for line in _read_lines(path):
         layout = re.fullmatch(r'XKBLAYOUT="?([a-z]+)[,"a-z]*', line.strip())
         if layout and layout[1] in keyboards():
             return layout[1]
     return "us"
 
 
-def _language() -> str:
-    plain, _, charset = os.environ.get("LANG", "").partition(".")
-    known = charset.upper() in ("UTF-8", "UTF8") and plain in locales()
-    return f"{plain}.UTF-8" if known else "en_US.UTF-8"
+def _workstation_locale() -> str:
+    """Return the locale in $LANG if it is a known UTF-8 locale; by default en_US.UTF-8."""
+    locale, _, charset = os.environ.get("LANG", "").partition(".")
+    is_supported = charset.upper() in ("UTF-8", "UTF8") and locale in locales()
+    return f"{locale}.UTF-8" if is_supported else "en_US.UTF-8"

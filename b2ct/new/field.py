@@ -10,7 +10,7 @@ from typing import Any, Final
 from pydantic import TypeAdapter, ValidationError
 
 from b2ct.model.types import PATTERNS
-from b2ct.new.defaults import MachineDefaults
+from b2ct.new.defaults import WorkstationDefaults
 
 AnswerCheck = Callable[[str], str]
 
@@ -20,7 +20,7 @@ NONE: Final = "none"
 
 @dataclass(frozen=True)
 class Condition:
-    """The sites that need a question. ``remedy`` is the option that makes a site one of them."""
+    """The kind of site that a question applies to. ``remedy`` is the option that enables it."""
 
     holds: Callable[[Mapping[str, str]], bool]
     subject: str
@@ -29,29 +29,32 @@ class Condition:
 
 @dataclass(frozen=True)
 class Field:
-    """A question; one without a text is only an option.
+    """A question of `b2ct new`. Without a ``question`` text it is only an option.
 
-    ``default`` returns the proposed answer, empty if there is none. ``conflict`` returns why a
-    valid answer does not go together with those before it, empty if it does. ``suggestion``
-    replaces the default at a terminal, where ``preface`` stands above the question.
+    ``default`` returns the proposed answer, or "" if there is none. ``conflict`` returns why a
+    valid answer contradicts the earlier ones, or "". At a terminal, ``suggestion`` replaces the
+    default, and ``preface`` is shown above the question.
 
-    Scripts answer the questions in their order, so a further one must depend on an answer that
-    they do not give. At a prompt, that can be a second word, for the field named ``second_word``.
+    Scripts answer the questions in order, so a new question must depend on an answer that existing
+    scripts do not give. At a prompt, that can be a second word, which answers the field named by
+    ``second_word``.
     """
 
     key: str
     question: str
     help: str
     check: AnswerCheck
-    default: Callable[[MachineDefaults, Mapping[str, str]], str] = lambda machine, answers: ""
+    default: Callable[[WorkstationDefaults, Mapping[str, str]], str] = lambda workstation, answers: (
+        ""
+    )
     conflict: Callable[[Mapping[str, str]], str] = lambda answers: ""
-    suggestion: Callable[[MachineDefaults], str] = lambda machine: ""
+    suggestion: Callable[[WorkstationDefaults], str] = lambda workstation: ""
     preface: tuple[str, ...] = ()
     only: Condition | None = None
     second_word: str = ""
 
     def applies(self, answers: Mapping[str, str]) -> bool:
-        """Return whether a site with the answers before it needs this one."""
+        """Return whether this question applies, given the earlier answers."""
         return self.only is None or self.only.holds(answers)
 
     @property
@@ -60,57 +63,60 @@ class Field:
         return f"--{self.key.replace('_', '-')}"
 
 
-def fits_type(kind: Any) -> AnswerCheck:  # noqa: ANN401 - a type
-    """Take what site.yml takes for a type."""
-    adapter = TypeAdapter(kind)
+def fits_type(value_type: Any) -> AnswerCheck:  # noqa: ANN401 - a type
+    """Return a check that accepts what site.yml accepts for a pydantic type."""
+    adapter = TypeAdapter(value_type)
 
     def check(text: str) -> str:
         try:
             return str(adapter.validate_python(text))
         except ValidationError as error:
-            first = error.errors()[0]
-            context = first.get("ctx", {})
+            first_error = error.errors()[0]
+            context = first_error.get("ctx", {})
             if "error" in context:
                 raise ValueError(str(context["error"])) from None
-            fitting = PATTERNS.get(context.get("pattern", ""), "something else")
-            raise ValueError(f"{text!r} is not valid; write {fitting}") from None
+            expected = PATTERNS.get(context.get("pattern", ""), "something else")
+            raise ValueError(f"{text!r} is not valid; write {expected}") from None
 
     return check
 
 
-def several(check: AnswerCheck) -> AnswerCheck:
-    """Take values that commas or blanks separate, each once; the answer has blanks."""
+def list_of(check: AnswerCheck) -> AnswerCheck:
+    """Return a check for a list of values, separated by commas or spaces.
 
-    def each(text: str) -> str:
+    It applies ``check`` to each value, drops duplicates, and joins the values with spaces.
+    """
+
+    def check_each(text: str) -> str:
         return " ".join(dict.fromkeys(map(check, re.findall(r"[^\s,]+", text) or [text])))
 
-    return each
+    return check_each
 
 
 def or_none(check: AnswerCheck) -> AnswerCheck:
-    """Also take ``none``."""
+    """Return a check that accepts ``none`` or ``no``, and otherwise applies ``check``."""
     return lambda text: NONE if text.lower() in (NONE, "no") else check(text)
 
 
-def number(least: int, most: int = 200) -> AnswerCheck:
-    """Take a whole number within limits."""
+def number_between(minimum: int, maximum: int = 200) -> AnswerCheck:
+    """Return a check that accepts an integer between two limits, inclusive."""
 
     def check(text: str) -> str:
-        if not text.isdecimal() or not least <= int(text) <= most:
-            raise ValueError(f"{text!r} is not valid; write a number from {least} to {most}")
+        if not text.isdecimal() or not minimum <= int(text) <= maximum:
+            raise ValueError(f"{text!r} is not valid; write a number from {minimum} to {maximum}")
         return str(int(text))
 
     return check
 
 
-def user_name(text: str) -> str:
-    """Take the name of a user on a BMC or a disk array."""
+def check_user_name(text: str) -> str:
+    """Validate the name of a user on a BMC or a disk array."""
     if not re.fullmatch(r"[\w.@-]+", text, re.ASCII):
         raise ValueError(f"{text!r} is not a user name; write letters, digits and . _ - @")
     return text
 
 
-def words(answers: Mapping[str, str], key: str) -> tuple[str, ...]:
-    """Return the values of a checked answer; there are none for ``none``, or without an answer."""
+def answer_values(answers: Mapping[str, str], key: str) -> tuple[str, ...]:
+    """Return the values of a validated answer; empty if it is ``none`` or missing."""
     answer = answers.get(key, NONE)
     return () if answer == NONE else tuple(answer.split())

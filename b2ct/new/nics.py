@@ -1,4 +1,4 @@
-"""The questions on a new site's NICs: one NIC or a bond, with or without a VLAN tag."""
+"""The questions about a new site's NICs: one NIC or a bond, with or without a VLAN tag."""
 
 from __future__ import annotations
 
@@ -10,12 +10,13 @@ from typing import Final
 from b2ct.model import BondMode
 from b2ct.model.networks.device_kinds import VirtualDevice, virtual_device
 from b2ct.model.types import DeviceName
-from b2ct.new.field import Condition, Field, fits_type, several, words
+from b2ct.new.field import Condition, Field, answer_values, fits_type, list_of
 
-_BOND: Final = "bond0"
-_LAST_VLAN: Final = 4094
-#: With the kernel's numbers. balance-alb fails under the hypervisors' bridge.
-_MODES: Final = {
+_BOND_NAME: Final = "bond0"
+_MAX_VLAN_ID: Final = 4094
+#: The bonding modes by name and by the kernel's number. balance-alb is left out: it fails under the
+#: hypervisors' bridge.
+_BOND_MODES: Final = {
     **dict.fromkeys(("active-backup", "1"), BondMode.ACTIVE_BACKUP),
     **dict.fromkeys(("802.3ad", "lacp", "4"), BondMode.LACP),
     **dict.fromkeys(("balance-xor", "2"), BondMode.BALANCE_XOR),
@@ -30,7 +31,7 @@ _REMEDIES: Final = {
 
 @dataclass(frozen=True)
 class Uplink:
-    """The device on the service network. ``bond_mode`` is empty if it is the only NIC itself."""
+    """The NIC or bond on the service network. ``bond_mode`` is empty for a single NIC."""
 
     device: str
     nics: tuple[str, ...]
@@ -39,18 +40,18 @@ class Uplink:
 
 
 def uplink(answers: Mapping[str, str]) -> Uplink:
-    """Return the device on the service network."""
-    names, _, tag = answers["card"].partition(".")
+    """Return the NIC or bond on the service network, according to the answers."""
+    names, _, vlan_tag = answers["card"].partition(".")
     return Uplink(
-        device=_BOND if " " in names else names,
-        nics=words(answers, "bond_members") or tuple(names.split()),
+        device=_BOND_NAME if " " in names else names,
+        nics=answer_values(answers, "bond_members") or tuple(names.split()),
         bond_mode=answers.get("bond_mode", ""),
-        vlan=int(tag) if tag else None,
+        vlan=int(vlan_tag) if vlan_tag else None,
     )
 
 
 def check_nic(text: str) -> str:
-    """Take the name of a NIC, but not that of a device on top of one."""
+    """Validate the name of a NIC; refuse the name of a bond, VLAN, bridge or loopback."""
     name = fits_type(DeviceName)(text)
     if kind := virtual_device(name):
         raise ValueError(f"{name!r} is a {kind}, not a NIC; {_REMEDIES[kind]}")
@@ -58,18 +59,20 @@ def check_nic(text: str) -> str:
 
 
 def taken_nic_problem(answers: Mapping[str, str], key: str) -> str:
-    """Return which NIC of an answer is on the service network already; empty if none is."""
-    taken = [nic for nic in words(answers, key) if nic in uplink(answers).nics]
+    """Return a message if a NIC in the answer ``key`` is on the service network, else ""."""
+    taken = [nic for nic in answer_values(answers, key) if nic in uplink(answers).nics]
     return f"{taken[0]} is on the service network; write another NIC" if taken else ""
 
 
 def _check_nics(text: str) -> str:
-    return several(check_nic)(text.replace("+", ","))
+    """Validate a list of NIC names, separated by commas, spaces or plus signs."""
+    return list_of(check_nic)(text.replace("+", ","))
 
 
 def _check_device(text: str) -> str:
-    """Return several NICs, or one NIC or bond, which may have a tag, as in ``bond0.100``."""
-    # `ip link` shows a VLAN with its parent: eno1.100@eno1, vlan100@eno1.
+    """Validate several NICs, or one NIC or bond with an optional tag, as in ``bond0.100``."""
+    # Convert the forms in which `ip link` shows a VLAN with its parent: eno1.100@eno1,
+    # vlan100@eno1.
     text = re.sub(r"^(?:vlan|[\w-]+\.)(\d+)@([\w-]+)$", r"\2.\1", text)
     tagged = re.fullmatch(r"([\w-]+)\.([0-9]{1,9})", text)
     name = tagged[1] if tagged else text
@@ -77,24 +80,27 @@ def _check_device(text: str) -> str:
     device = fits_type(DeviceName)(name) if is_bond else _check_nics(name)
     if not tagged:
         return device
-    if not 1 <= int(tagged[2]) <= _LAST_VLAN:
-        raise ValueError(f"{tagged[2]} is not a VLAN tag; write one from 1 to {_LAST_VLAN}")
+    if not 1 <= int(tagged[2]) <= _MAX_VLAN_ID:
+        raise ValueError(f"{tagged[2]} is not a VLAN tag; write one from 1 to {_MAX_VLAN_ID}")
     return f"{device}.{int(tagged[2])}"
 
 
-def _check_mode(text: str) -> str:
-    if text.lower() not in _MODES:
-        modes = ", ".join(dict.fromkeys(_MODES.values()))
+def _check_bond_mode(text: str) -> str:
+    """Validate a bonding mode, given by name or number, and return its standard name."""
+    if text.lower() not in _BOND_MODES:
+        modes = ", ".join(dict.fromkeys(_BOND_MODES.values()))
         raise ValueError(f"{text!r} is not a bonding mode for a new site; choose from: {modes}")
-    return _MODES[text.lower()].value
+    return _BOND_MODES[text.lower()].value
 
 
 def _names_a_bond(answers: Mapping[str, str]) -> bool:
+    """Return whether the NIC answer is the name of a bond, such as ``bond0``."""
     return virtual_device(answers["card"].partition(".")[0]) is VirtualDevice.BOND
 
 
 def _has_bond(answers: Mapping[str, str]) -> bool:
-    return _names_a_bond(answers) or len(words(answers, "card")) > 1
+    """Return whether the NIC answer describes a bond, by its name or by several NICs."""
+    return _names_a_bond(answers) or len(answer_values(answers, "card")) > 1
 
 
 NIC_FIELDS: Final = (
@@ -105,7 +111,7 @@ NIC_FIELDS: Final = (
         " (eno1,eno2) or its name (bond0). For a tagged VLAN, eno1.100 or bond0.100."
         " Default: eno1.",
         _check_device,
-        lambda machine, answers: "eno1",
+        lambda workstation, answers: "eno1",
         preface=("For a bond, answer eno1,eno2 or bond0. For a tagged VLAN, answer eno1.100.",),
     ),
     Field(
@@ -119,8 +125,8 @@ NIC_FIELDS: Final = (
         "bond_mode",
         "Bonding mode: active-backup, or 802.3ad if the switch has LACP on these ports",
         "Bonding mode: active-backup, 802.3ad (LACP) or balance-xor. Default: active-backup.",
-        _check_mode,
-        lambda machine, answers: BondMode.ACTIVE_BACKUP.value,
+        _check_bond_mode,
+        lambda workstation, answers: BondMode.ACTIVE_BACKUP.value,
         only=Condition(_has_bond, "a bond", "--card eno1,eno2"),
     ),
 )

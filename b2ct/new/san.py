@@ -17,22 +17,22 @@ from b2ct.model.networks.addresses import Address4, Subnet4
 from b2ct.model.nodes.fencing import NODE_PLACEHOLDER
 from b2ct.model.types import HostOrAddress
 from b2ct.new.addresses import (
-    boards_problem,
+    bmc_address_problem,
     overlap_problem,
     portal_addresses,
     storage_addresses,
 )
-from b2ct.new.defaults import MachineDefaults
+from b2ct.new.defaults import WorkstationDefaults
 from b2ct.new.field import (
     NONE,
     Condition,
     Field,
+    answer_values,
+    check_user_name,
     fits_type,
-    number,
+    list_of,
+    number_between,
     or_none,
-    several,
-    user_name,
-    words,
 )
 from b2ct.new.nics import check_nic, taken_nic_problem, uplink
 
@@ -85,17 +85,19 @@ def new_san(answers: Mapping[str, str]) -> NewSan | None:
             nic,
             storage_addresses(subnet, answers),
         )
-        for position, subnet, nic in zip(count(1), _subnets(answers), words(answers, "san_cards"))
+        for position, subnet, nic in zip(
+            count(1), _subnets(answers), answer_values(answers, "san_cards")
+        )
     ]
     return NewSan(
         transport=answers["san"],
-        wwids=words(answers, "luns"),
+        wwids=answer_values(answers, "luns"),
         paths=int(answers["paths"]),
-        boards=words(answers, "hypervisor_boards"),
-        portals=words(answers, "portals"),
-        targets=words(answers, "targets"),
+        boards=answer_values(answers, "hypervisor_boards"),
+        portals=answer_values(answers, "portals"),
+        targets=answer_values(answers, "targets"),
         initiator=answers.get("initiator", ""),
-        chap_user="".join(words(answers, "chap_user")),
+        chap_user="".join(answer_values(answers, "chap_user")),
         networks=tuple(networks),
     )
 
@@ -118,7 +120,7 @@ def _members_problem(answers: Mapping[str, str]) -> str:
 def _check_portal(text: str) -> str:
     address, colon, port = text.partition(":")
     address = fits_type(Address4)(address)
-    return f"{address}:{number(1, _LAST_PORT)(port)}" if colon else address
+    return f"{address}:{number_between(1, _LAST_PORT)(port)}" if colon else address
 
 
 def _check_initiator(text: str) -> str:
@@ -127,14 +129,14 @@ def _check_initiator(text: str) -> str:
     return fits_type(Iqn)(text)
 
 
-def _initiator(machine: MachineDefaults, answers: Mapping[str, str]) -> str:
+def _initiator(machine: WorkstationDefaults, answers: Mapping[str, str]) -> str:
     """Return a name as in RFC 3720, 3.2.6.3.1: a month in which the site owns its domain."""
     authority = ".".join(reversed((answers.get("domain") or "example.org").lower().split(".")))
     return f"iqn.{datetime.now(UTC):%Y-%m}.{authority}:{NODE_PLACEHOLDER}"
 
 
 def _subnets(answers: Mapping[str, str]) -> list[IPv4Network]:
-    return [IPv4Network(subnet) for subnet in words(answers, "san_subnets")]
+    return [IPv4Network(subnet) for subnet in answer_values(answers, "san_subnets")]
 
 
 def _portals_elsewhere(answers: Mapping[str, str]) -> list[IPv4Address]:
@@ -142,7 +144,7 @@ def _portals_elsewhere(answers: Mapping[str, str]) -> list[IPv4Address]:
     return [portal for portal in portal_addresses(answers) if portal not in service]
 
 
-def _usual_subnets(machine: MachineDefaults, answers: Mapping[str, str]) -> str:
+def _usual_subnets(machine: WorkstationDefaults, answers: Mapping[str, str]) -> str:
     portals = _portals_elsewhere(answers)
     subnets = (IPv4Network((portal, _USUAL_PREFIX), strict=False) for portal in portals)
     return ", ".join(dict.fromkeys(map(str, subnets)))
@@ -162,7 +164,7 @@ def _subnets_problem(answers: Mapping[str, str]) -> str:
     return overlap_problem(answers, "san_subnets")
 
 
-def _next_nics(machine: MachineDefaults, answers: Mapping[str, str]) -> str:
+def _next_nics(machine: WorkstationDefaults, answers: Mapping[str, str]) -> str:
     """Return the ports that follow those on the service network, such as eno2 after eno1."""
     taken = uplink(answers).nics
     last = re.fullmatch(r"(.*?)(\d+)", taken[-1] if taken else "")
@@ -174,14 +176,14 @@ def _next_nics(machine: MachineDefaults, answers: Mapping[str, str]) -> str:
 
 
 def _nics_problem(answers: Mapping[str, str]) -> str:
-    subnets = words(answers, "san_subnets")
-    if len(words(answers, "san_cards")) != len(subnets):
+    subnets = answer_values(answers, "san_subnets")
+    if len(answer_values(answers, "san_cards")) != len(subnets):
         return f"this is not one NIC for each subnet; write one for each of {', '.join(subnets)}"
     return taken_nic_problem(answers, "san_cards")
 
 
 def _paths_problem(answers: Mapping[str, str]) -> str:
-    logins = len(words(answers, "portals")) * len(words(answers, "targets"))
+    logins = len(answer_values(answers, "portals")) * len(answer_values(answers, "targets"))
     if logins and int(answers["paths"]) > logins:
         return f"the portals and targets give at most {logins}; write fewer paths"
     return ""
@@ -189,24 +191,24 @@ def _paths_problem(answers: Mapping[str, str]) -> str:
 
 def _check_boards(text: str) -> str:
     if NODE_PLACEHOLDER not in text:
-        return several(fits_type(HostOrAddress))(text)
+        return list_of(fits_type(HostOrAddress))(text)
     fits_type(HostOrAddress)(text.replace(NODE_PLACEHOLDER, "node1"))
     return text
 
 
 def _hypervisor_boards_problem(answers: Mapping[str, str]) -> str:
-    boards = words(answers, "hypervisor_boards")
+    boards = answer_values(answers, "hypervisor_boards")
     if NODE_PLACEHOLDER not in boards[0] and len(boards) != int(answers["hypervisors"]):
         return (
             f"this is not one BMC for each hypervisor; write {answers['hypervisors']} different"
             f" ones, or a name with {NODE_PLACEHOLDER}"
         )
-    if shared := [board for board in boards if board in words(answers, "boards")]:
+    if shared := [board for board in boards if board in answer_values(answers, "boards")]:
         return f"{shared[0]} is the BMC of a control node; write those of the hypervisors"
-    return boards_problem(answers, "hypervisor_boards")
+    return bmc_address_problem(answers, "hypervisor_boards")
 
 
-HAS_SAN: Final = Condition(lambda answers: bool(words(answers, "san")), "a SAN", "--san fc")
+HAS_SAN: Final = Condition(lambda answers: bool(answer_values(answers, "san")), "a SAN", "--san fc")
 _HAS_ISCSI: Final = Condition(
     lambda answers: answers["san"] == SanTransport.ISCSI, "an iSCSI SAN", "--san iscsi"
 )
@@ -230,7 +232,7 @@ SAN_FIELDS: Final = (
         "luns",
         "WWIDs of the empty LUNs, as the array or `multipath -ll` shows them",
         "For a SAN: WWIDs of its empty LUNs, separated by commas.",
-        several(fits_type(Wwid)),
+        list_of(fits_type(Wwid)),
         only=HAS_SAN,
     ),
     Field(
@@ -238,14 +240,14 @@ SAN_FIELDS: Final = (
         "IPv4 addresses of the iSCSI portals, separated by commas",
         "For iSCSI: IPv4 addresses of the portals, each with an optional port, separated by"
         " commas.",
-        several(_check_portal),
+        list_of(_check_portal),
         only=_HAS_ISCSI,
     ),
     Field(
         "targets",
         "Names (IQNs) of the iSCSI targets, separated by commas",
         "For iSCSI: names (IQNs) of the targets, separated by commas.",
-        several(fits_type(Iqn)),
+        list_of(fits_type(Iqn)),
         only=_HAS_ISCSI,
     ),
     Field(
@@ -261,7 +263,7 @@ SAN_FIELDS: Final = (
         "chap_user",
         f"CHAP user, or '{NONE}'",
         "For iSCSI: CHAP user. Default: none.",
-        or_none(user_name),
+        or_none(check_user_name),
         lambda machine, answers: NONE,
         only=_HAS_ISCSI,
     ),
@@ -270,7 +272,7 @@ SAN_FIELDS: Final = (
         "Subnets of the portals, separated by commas",
         "For portals outside the service network: their subnets, separated by commas. The"
         " hypervisors get addresses there. Default: the /24 of each portal.",
-        several(fits_type(Subnet4)),
+        list_of(fits_type(Subnet4)),
         _usual_subnets,
         _subnets_problem,
         only=_HAS_STORAGE_NETWORK,
@@ -280,7 +282,7 @@ SAN_FIELDS: Final = (
         "The hypervisors' NIC on each of these subnets, separated by commas",
         "The hypervisors' NIC on each of these subnets, separated by commas. Default: the next"
         " ports, such as eno2.",
-        several(check_nic),
+        list_of(check_nic),
         _next_nics,
         _nics_problem,
         only=_HAS_STORAGE_NETWORK,
@@ -289,8 +291,8 @@ SAN_FIELDS: Final = (
         "paths",
         "Number of paths from a hypervisor to each LUN",
         "For a SAN: number of paths to each LUN. Default: 2, or one for each iSCSI portal.",
-        number(1, 64),
-        lambda machine, answers: str(len(words(answers, "portals")) or 2),
+        number_between(1, 64),
+        lambda machine, answers: str(len(answer_values(answers, "portals")) or 2),
         _paths_problem,
         only=HAS_SAN,
     ),

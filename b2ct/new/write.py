@@ -18,7 +18,7 @@ from b2ct.load import VAULT_FILE, check_text
 from b2ct.load.vault_passwords import Vault
 from b2ct.model import RELEASES, Family, Release, ReleaseId
 from b2ct.model.clusters.cluster import CLUSTER_NAME_MAX
-from b2ct.model.opennebula.lines import published_for
+from b2ct.model.opennebula.lines import lines_published_for
 from b2ct.new.answers import Answers
 from b2ct.new.disk import CACHE_GIB, disk_lines, replicated_gib
 from b2ct.new.vault import vault_text
@@ -51,7 +51,7 @@ def site_text(answers: Answers, file: Path, shown: str) -> str:
         schema=shlex.quote(str(file.with_name("site.schema.json"))),
         label=_label(answers.name),
         image=_IMAGE,
-        version=published_for(release)[-1],
+        version=lines_published_for(release)[-1],
         elrepo=ELREPO if answers.boards and release.family is Family.EL else "",
         disk=disk_lines(answers.disk),
         replicated=replicated_gib(answers.disk, with_cache="squid" in answers.services),

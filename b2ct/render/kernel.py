@@ -7,13 +7,13 @@ from __future__ import annotations
 
 from b2ct.data import collection_folder
 from b2ct.model import ResolvedNode, Site
-from b2ct.model.nodes.kernel import Kernel, console_arguments
+from b2ct.model.nodes.kernel import ResolvedKernel, console_arguments
 from b2ct.render.parts import TargetFile
 from b2ct.render.views import UnknownMachine
 
 
-def _kernel(machine: ResolvedNode | UnknownMachine) -> Kernel:
-    return machine.kernel if isinstance(machine, ResolvedNode) else Kernel()
+def _kernel(machine: ResolvedNode | UnknownMachine) -> ResolvedKernel:
+    return machine.kernel if isinstance(machine, ResolvedNode) else ResolvedKernel()
 
 
 def command_line(site: Site, machine: ResolvedNode | UnknownMachine) -> tuple[str, ...]:

@@ -6,9 +6,9 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from b2ct.derived.pair import HaPair, resolve_ha_pair
-from b2ct.model import BOARD_AGENTS, ResolvedNode, San, SanDriver, SanTransport, Site, format_size
+from b2ct.model import BMC_AGENTS, ResolvedNode, San, SanDriver, SanTransport, Site, format_size
 from b2ct.model.clusters.cluster import SBD_AGENT
-from b2ct.model.nodes.fencing import ResolvedDevice
+from b2ct.model.nodes.fencing import ResolvedFenceDevice
 
 _Row = tuple[str, ...]
 _SETTINGS = ("setting", "value")
@@ -97,11 +97,11 @@ def _fence_rows(node: ResolvedNode) -> Iterator[_Row]:
         yield node.name, "-", "none; for b2ct install", node.board.url, node.board.user or "-"
 
 
-def _place(device: ResolvedDevice, node: str) -> str:
+def _place(device: ResolvedFenceDevice, node: str) -> str:
     if device.agent == SBD_AGENT:
         return "the SBD disks"
     address = device.options.get("ip") or device.options.get("ipaddr", "")
     port = device.options.get("ipport")
-    outlet = device.plug or ("" if device.agent in BOARD_AGENTS else node)
+    outlet = device.plug or ("" if device.agent in BMC_AGENTS else node)
     parts = (address.rpartition("@")[2], port and f"port {port}", outlet and f"plug {outlet}")
     return ", ".join(filter(None, parts))

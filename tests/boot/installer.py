@@ -23,8 +23,8 @@ from typing import Self
 
 from b2ct.errors import B2ctError
 from b2ct.load import load_site
-from b2ct.media.debian import build_debian_key
-from b2ct.media.make import prepare
+from b2ct.media.debian import build_debian_usb_key
+from b2ct.media.make import prepare_medium
 from b2ct.media.request import MediumRequest
 from b2ct.render import Hashes, Rendered
 from b2ct.vendor.catalogue import NetbootEntry, load_catalogue
@@ -131,7 +131,7 @@ def lab_key(
     base = installer_base(release)
     assert base.netboot is not None
     site = load_site(site_file).without_requirements()
-    prepared = prepare(site, hashes, MediumRequest(everything=True), base, kind="usb")
+    prepared = prepare_medium(site, hashes, MediumRequest(everything=True), base, kind="usb")
     parts = supplement(base.netboot.initrd, mirror.local, mirror.suite) if complete else None
     plan = prepared.plan
     files = {**plan.files, _TRUST: mirror.trust}
@@ -153,7 +153,9 @@ def lab_key(
         for entry in plan.entries
     )
     image = folder / "key.img"
-    build_debian_key(base.netboot, image, dataclasses.replace(plan, files=files, entries=entries))
+    build_debian_usb_key(
+        base.netboot, image, dataclasses.replace(plan, files=files, entries=entries)
+    )
     return LabKey(image, prepared.rendered, parts is not None)
 
 

@@ -8,12 +8,12 @@ import pytest
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import datastore_changes
 
 from b2ct.check.opennebula import frontend, readers
-from b2ct.model.changes import DECLARED, ChangeClass, on_change
+from b2ct.model.changes import CHANGE_POLICIES, ChangeClass, on_change
 from b2ct.node.programs.deployed.rules import PROCEDURES
 from b2ct.schema import model_schema
 
 ROOT = Path(__file__).parents[2]
-PATTERNS = [pattern for patterns in DECLARED.values() for pattern in patterns]
+PATTERNS = [pattern for patterns in CHANGE_POLICIES.values() for pattern in patterns]
 NAMES_A_PLACE = re.compile(
     r"(^|_)(DIRS?|PATH|LOCATION|SOURCE|MAD|DRIVER|TYPE|PHYDEV|IDS?|HOST|SERVER|NAME|LIST|CONF"
     r"|BRIDGE|TARGET|PREFIX|IQN|SECRET|KEY|PASSWORD)$"
@@ -72,7 +72,7 @@ def test_each_entry_names_a_setting_once(settings):
 
 def test_each_class_but_safe_has_a_procedure():
     page = (ROOT / PROCEDURES).read_text()
-    for declared in DECLARED:
+    for declared in CHANGE_POLICIES:
         assert declared.change_class is ChangeClass.SAFE or f"\n## {declared.procedure}\n" in page
 
 

@@ -39,7 +39,7 @@ from b2ct.leftovers import report as leftovers_report
 from b2ct.leftovers.sources import SearchResult
 from b2ct.maintain.backups.dumps import Dumps
 from b2ct.maintain.backups.restic import open_restic
-from b2ct.maintain.backups.saved import Saved, whole_backups
+from b2ct.maintain.backups.saved import StoredBackup, complete_backups
 from b2ct.maintain.status import Status
 from b2ct.maintain.work import Work
 from b2ct.media.manifest import Manifest as MediaManifest
@@ -119,7 +119,7 @@ def playbook_events() -> dict[str, Any]:
 
 
 def backup_list() -> Any:
-    with stubbed(open_restic, None), stubbed(whole_backups, [example(Saved)]):
+    with stubbed(open_restic, None), stubbed(complete_backups, [example(StoredBackup)]):
         return run_command("backup", "list", SITES / "ha2")
 
 

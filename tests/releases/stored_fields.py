@@ -31,9 +31,8 @@ from b2ct.image.revocations import PublisherState
 from b2ct.image.store import Manifest as ImageManifest
 from b2ct.lab.running import LabDescription
 from b2ct.lab.settings import Settings as LabSettings
-from b2ct.maintain.backups.saved import About, Saved, mark_tags
-from b2ct.maintain.updates.upgrade_steps import Fact
-from b2ct.maintain.updates.upgrade_steps import Plan as UpgradePlan
+from b2ct.maintain.backups.saved import BackupMetadata, StoredBackup, marker_tags
+from b2ct.maintain.updates.upgrade_steps import Fact, UpgradePlan
 from b2ct.media.manifest import Manifest as MediaManifest
 from b2ct.node import rounds
 from b2ct.node.capacity import Needs
@@ -100,7 +99,7 @@ def quarantine_record() -> Any:
 
 
 def backup_tags() -> dict[str, None]:
-    return dict.fromkeys(tag.partition("=")[0] for tag in mark_tags(example(Saved), []))
+    return dict.fromkeys(tag.partition("=")[0] for tag in marker_tags(example(StoredBackup), []))
 
 
 def stored_files() -> dict[str, list[Any]]:
@@ -114,7 +113,7 @@ def stored_files() -> dict[str, list[Any]]:
     objects = ObjectRecord(set(), [], set(), 1).write()
     return {
         **written,
-        "about.json": [fields_of(About)],
+        "about.json": [fields_of(BackupMetadata)],
         "backup tags": [backup_tags()],
         "base media record": [fields_of(MediaRecord)],
         "base media proof folder": [fields_of(Documents)],

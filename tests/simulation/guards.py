@@ -23,8 +23,8 @@ def _blind(owner, *names):
 
 
 def _only_the_last_backup(patch):
-    everywhere(patch, backup_cloud.strangeness, lambda *_: "")
-    patch.setattr(retention, "kept", lambda backups, *_: {backups[-1].name})
+    everywhere(patch, backup_cloud.cloud_mismatch, lambda *_: "")
+    patch.setattr(retention, "backups_to_keep", lambda backups, *_: {backups[-1].name})
 
 
 def _only_named_workers(patch):
@@ -36,12 +36,12 @@ def _only_named_workers(patch):
 GUARDS = {
     "causes": _blind(gate, "excuse_in_step"),
     "preemption": _only_named_workers,
-    "final-check": _blind(restore, "only_the_check"),
+    "final-check": _blind(restore, "pending_final_check"),
     "give-up-hint": lambda patch: patch.setattr(unfinished, "can_give_up", lambda *_: True),
-    "quorum": _blind(spare, "_cluster"),
-    "pair": _blind(spare, "_pair"),
+    "quorum": _blind(spare, "_pacemaker_blockers"),
+    "pair": _blind(spare, "_ha_pair_blockers"),
     "signs-of-life": lambda patch: patch.setattr(liveness, "_SIGNS_OF_LIFE", re.compile("(?!)")),
-    "unfinished-in-status": _blind(status, "_unfinished"),
+    "unfinished-in-status": _blind(status, "_collect_unfinished"),
     "backup-waits": lambda patch: patch.setitem(unfinished.ALLOWED_DURING, "upgrade", {"backup"}),
     "retention": _only_the_last_backup,
     "new-ids": _blind(Reconciler, "counters"),

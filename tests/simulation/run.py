@@ -11,7 +11,7 @@ from random import Random
 from click.testing import CliRunner
 
 from b2ct.cli import main
-from b2ct.maintain.backups.backup import whole_backups
+from b2ct.maintain.backups.backup import complete_backups
 from tests.simulation.admin import advised, heal
 from tests.simulation.programs import DUMP
 from tests.simulation.repository import unpacked
@@ -138,7 +138,7 @@ class Life:
         world.no_route = dice.random() < 0.03
         if world.no_route:
             self.tell("the workstation has no route")
-        backup = dice.choice(whole_backups(world.repository, "unit")).name
+        backup = dice.choice(complete_backups(world.repository, "unit")).name
         line = line.replace("HOST", host).replace("NODE", node).replace("BACKUP", backup)
         if not self.is_a_lie(line):
             _, output = self.b2ct(line, mishaps=0.65)
@@ -370,7 +370,7 @@ class Life:
     def _good_backups(self):
         """Iterate over the names of those with the database and the key of the site's own cloud."""
         repository = self.world.repository
-        for one in whole_backups(repository, "unit"):
+        for one in complete_backups(repository, "unit"):
             files = {}
             for snapshot in one.snapshots.values():
                 files |= unpacked(b"".join(repository.read(snapshot, "")))

@@ -13,7 +13,7 @@ from b2ct.derived.datastores import datastores as all_datastores
 from b2ct.derived.equipment import parse_endpoint
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import Lun, ResolvedNode, San, SanDriver, SanTransport, Site, format_size
-from b2ct.model.nodes.storage import group_name
+from b2ct.model.nodes.storage import volume_group_name
 from b2ct.model.paths import VOLUME_GROUP
 from b2ct.text.suggest import did_you_mean
 
@@ -180,7 +180,7 @@ def _missing_route_hint(site: Site, node: ResolvedNode, portal: str) -> str | No
     if any(address in route.to for link in links for route in link.routes):
         return None
     for name, network in site.networks.items():
-        ip_config = network.sides.get(version)
+        ip_config = network.ip_settings.get(version)
         if ip_config is None or address not in ip_config.subnet:
             continue
         if any(link.network_name == name for link in links):
@@ -220,7 +220,7 @@ def check_driver(report: Report) -> None:
             )
             break
     extra_disk_keys = (key for node in report.site.resolved.values() for key in node.disks)
-    if san.volume_group in {VOLUME_GROUP, *map(group_name, extra_disk_keys)}:
+    if san.volume_group in {VOLUME_GROUP, *map(volume_group_name, extra_disk_keys)}:
         report.problem(
             ("san", "volume_group"),
             f"{san.volume_group!r} is the volume group of the installed systems",

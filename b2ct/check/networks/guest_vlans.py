@@ -6,7 +6,7 @@ from b2ct.check.networks.virtual_networks import virtual_network_path
 from b2ct.check.report import Report, short_list
 from b2ct.derived.vlans import TRUNK_ATTRIBUTES, guest_vlans, pci_nics
 from b2ct.derived.wiring import wirings
-from b2ct.model.opennebula.cloud import FILTERING, VXLAN
+from b2ct.model.opennebula.cloud import FILTERING_DRIVERS, VXLAN
 from b2ct.node.network_drivers import NAT_BRIDGE
 
 
@@ -49,7 +49,7 @@ def check_sriov_networks(report: Report) -> None:
                 f"a PCI NIC cannot join the overlay {name!r}: it would be on the native VLAN",
                 "use a network with a VLAN, or an ordinary NIC",
             )
-        elif wiring.driver in FILTERING:
+        elif wiring.driver in FILTERING_DRIVERS:
             report.note(
                 path,
                 f"the security groups and spoofing filters of {name!r} do not apply to a PCI NIC",

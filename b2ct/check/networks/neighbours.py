@@ -193,7 +193,7 @@ def is_filtered(site: Site, wiring: Wiring) -> bool:
     )
     attributes = default_filters | wiring.section.attributes
     section = wiring.section.model_copy(update={"attributes": attributes})
-    return bool(default_filters) and all(map(section.says_yes, _SPOOFING_FILTERS))
+    return bool(default_filters) and all(map(section.is_enabled, _SPOOFING_FILTERS))
 
 
 def _queue_network_hint(site: Site, wiring: Wiring) -> str:

@@ -70,7 +70,7 @@ class IpConfig:
 
 def ip_configs_of(name: str, network: Network) -> Iterator[IpConfig]:
     """Yield the IPv4 and IPv6 configurations of a network."""
-    for version, ip_config in network.sides.items():
+    for version, ip_config in network.ip_settings.items():
         ranges: tuple[Range4 | Range6, ...] = ip_config.vm_ranges
         parsed_ranges = tuple(
             VmAddressRange(
@@ -106,7 +106,7 @@ def check_service_network(report: Report) -> None:
         )
         return
     for name in names:
-        if not report.site.networks[name].sides:
+        if not report.site.networks[name].ip_settings:
             report.problem(
                 ("networks", name),
                 "the service network has no subnet",

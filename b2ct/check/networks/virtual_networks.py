@@ -21,8 +21,8 @@ from b2ct.derived.wiring import (
 )
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import Role, Site
-from b2ct.model.opennebula.cloud import FILTERING, VLAN, VXLAN
-from b2ct.model.resolved import LONGEST_NAME
+from b2ct.model.opennebula.cloud import FILTERING_DRIVERS, VLAN, VXLAN
+from b2ct.model.resolved import MAX_INTERFACE_NAME
 from b2ct.node.network_drivers import BRIDGING, NAT_BRIDGE
 from b2ct.text.suggest import did_you_mean
 
@@ -30,7 +30,7 @@ _SECTION_PATH: Final[YamlPath] = ("opennebula", "virtual_networks")
 #: The sections that determine the hypervisors' network devices.
 _DEVICE_PATHS: Final[tuple[YamlPath, ...]] = (("nodes",), ("hardware",), ("networks",))
 #: The drivers in ``VN_MAD_CONF`` of oned.conf.
-_BUILT_IN_DRIVERS: Final = (*FILTERING, "bridge", "dummy", "ovswitch", "ovswitch_vxlan")
+_BUILT_IN_DRIVERS: Final = (*FILTERING_DRIVERS, "bridge", "dummy", "ovswitch", "ovswitch_vxlan")
 _MAX_ID_BY_DRIVER: Final = {VLAN: 4094, VXLAN: (1 << 24) - 1}
 
 
@@ -178,11 +178,11 @@ class _VirtualNetworkRules:
             return False
         automatic_ids = vxlan_ids(self._site) if wiring.driver == VXLAN and wiring.automatic else ()
         device_name = wiring.port or f"{wiring.phydev}.{min(automatic_ids, default=2)}"
-        if len(device_name) > LONGEST_NAME:
+        if len(device_name) > MAX_INTERFACE_NAME:
             return self._add_finding(
                 "PHYDEV",
                 f"OpenNebula's device {device_name!r} has {len(device_name)} characters, the"
-                f" kernel allows {LONGEST_NAME}",
+                f" kernel allows {MAX_INTERFACE_NAME}",
                 "use a smaller VLAN_ID, or a bond or bridge with a shorter name",
             )
         colliding_ids = [

@@ -10,7 +10,7 @@ from b2ct.check.report import Report, short_list
 from b2ct.check.setups import HardwareSetup, hardware_setups
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import Disk, DiskRule, DiskType, Drive, Erase, Family, VolumeGroup, format_size
-from b2ct.model.nodes.storage import LEAST_MEMBERS, SELECTORS
+from b2ct.model.nodes.storage import MIN_RAID_MEMBERS, SELECTORS
 
 _PARTITION_NAME: Final = re.compile(
     r"(?:[shv]d[a-z]+\d+|xvd[a-z]+\d+|(?:nvme\d+n\d+|mmcblk\d+)p\d+)"
@@ -135,7 +135,9 @@ def _raid_problem(group: VolumeGroup, disk: Disk) -> tuple[str, str, str] | None
     if group.key is None and disk.raid != 1:
         hint = "write raid: 1, and put other levels below disks:, for the volumes with data"
         return "raid", f"a server cannot start from one disk of a RAID {disk.raid}", hint
-    if (selector_names or disk.members) and drive_count < (min_members := LEAST_MEMBERS[disk.raid]):
+    if (selector_names or disk.members) and drive_count < (
+        min_members := MIN_RAID_MEMBERS[disk.raid]
+    ):
         message = f"RAID {disk.raid} needs {min_members} disks or more, not {drive_count}"
         return (
             "raid",

@@ -8,7 +8,7 @@ from ipaddress import ip_address
 from b2ct.check.nodes.fence_options import check_options, known_agents
 from b2ct.check.report import Report
 from b2ct.documents.yaml_path import YamlPath
-from b2ct.model import BOARD_AGENTS, FENCE_AGENTS, FenceDevice, Site
+from b2ct.model import BMC_AGENTS, FENCE_AGENTS, FenceDevice, Site
 from b2ct.text.suggest import nearest
 
 _SECRET_OPTION = re.compile(r"pass(?:w(?:or)?d)?(?:_script)?|passphrase|token|.*_password|secret")
@@ -45,7 +45,7 @@ def _check_device(report: Report, path: YamlPath, device: FenceDevice) -> None:
             )
         elif name in _RESERVED_OPTIONS:
             report.problem(option_path, f"b2ct itself sets {name}", "remove it")
-    if agent in BOARD_AGENTS and "ip" not in device.options:
+    if agent in BMC_AGENTS and "ip" not in device.options:
         report.problem(
             (*path, "options"), f"{agent} needs the address of the BMC", "add ip: ADDRESS"
         )
@@ -69,7 +69,7 @@ def check_bmc_addresses(report: Report) -> None:
     for name, node in site.resolved.items():
         for position, device in enumerate(node.fence):
             address = normalize_address(device.options.get("ip", ""))
-            if device.agent not in BOARD_AGENTS or not address:
+            if device.agent not in BMC_AGENTS or not address:
                 continue
             path = (*fence_device_path(site, name, position), "options")
             if address in node_by_address:

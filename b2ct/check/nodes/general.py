@@ -8,7 +8,7 @@ from importlib import resources
 from typing import Final
 
 from b2ct.check.report import Report
-from b2ct.model.nodes.public_keys import public_key
+from b2ct.model.nodes.public_keys import parse_public_key
 from b2ct.text.suggest import did_you_mean, nearest
 
 #: Well-known console keymap names, and the X layouts that correspond to them.
@@ -113,7 +113,7 @@ def _check_ssh_keys(report: Report, admin_index: int) -> None:
     index_by_blob: dict[str, int] = {}
     for key_index, key in enumerate(report.site.site.admins[admin_index].ssh_keys):
         path = ("site", "admins", admin_index, "ssh_keys", key_index)
-        blob = public_key(key).body
+        blob = parse_public_key(key).body
         if blob in index_by_blob:
             report.problem(
                 path,
@@ -134,7 +134,9 @@ def _check_ssh_keys(report: Report, admin_index: int) -> None:
 def _check_legacy_key_types(report: Report, admin_index: int) -> None:
     """Check that each legacy release supports at least one of an admin's SSH key types."""
     # OpenSSH learnt ed25519 in 6.5 and security keys in 8.2; CentOS 6 has 5.3, CentOS 7 has 7.4.
-    key_types = {public_key(key).type for key in report.site.site.admins[admin_index].ssh_keys}
+    key_types = {
+        parse_public_key(key).type for key in report.site.site.admins[admin_index].ssh_keys
+    }
     for release in report.site.releases:
         if not release.legacy:
             continue
@@ -152,7 +154,7 @@ def _check_legacy_key_types(report: Report, admin_index: int) -> None:
 
 def _rsa_bits(key: str) -> int | None:
     """Return the size of an RSA public key in bits, or None for another key type."""
-    parsed = public_key(key)
+    parsed = parse_public_key(key)
     if parsed.type != "ssh-rsa":
         return None
     parts = parsed.strings  # type, exponent, modulus

@@ -10,11 +10,11 @@ from typing import Final
 from b2ct.check.nodes.fencing import fence_device_path, normalize_address
 from b2ct.check.report import Report
 from b2ct.derived.pair import resolve_ha_pair
-from b2ct.model import BOARD_AGENTS, HaEngine
-from b2ct.model.nodes.fencing import ResolvedDevice
+from b2ct.model import BMC_AGENTS, HaEngine
+from b2ct.model.nodes.fencing import ResolvedFenceDevice
 
 #: Agents that ignore ``plug``, because the address alone names the server (fence-agents 4.12).
-_AGENTS_WITHOUT_PLUG: Final = (BOARD_AGENTS - {"fence_drac5"}) | {
+_AGENTS_WITHOUT_PLUG: Final = (BMC_AGENTS - {"fence_drac5"}) | {
     *("fence_alom", "fence_amt", "fence_amt_ws", "fence_drac", "fence_ipmilanplus"),
     *("fence_ilo_mp", "fence_ilo_ssh", "fence_ilo3_ssh", "fence_ilo4_ssh", "fence_ilo5_ssh"),
     *("fence_rsa", "fence_rsb"),
@@ -48,7 +48,7 @@ class _OutletUse:
     """A node's use of an outlet. ``parts`` are the options that select a part of the device."""
 
     node: str
-    device: ResolvedDevice
+    device: ResolvedFenceDevice
     parts: dict[str, str]
 
     def collides_with(self, other: _OutletUse) -> bool:
@@ -123,13 +123,13 @@ def check_pacemaker_plugs(report: Report) -> None:
 
 
 def _switched_outlets(
-    node: str, device: ResolvedDevice, domain: str
+    node: str, device: ResolvedFenceDevice, domain: str
 ) -> list[tuple[_Outlet, _OutletUse]]:
     """Return the outlets that a node's fence device switches, normalized for comparison."""
     options = device.options
     address = next((options[name] for name in _ADDRESS_OPTIONS if name in options), "")
     plug = device.plug or options.get("uuid")
-    if device.agent in _AGENTS_WITHOUT_PLUG or (device.agent in BOARD_AGENTS and not plug):
+    if device.agent in _AGENTS_WITHOUT_PLUG or (device.agent in BMC_AGENTS and not plug):
         if options.get("port_as_ip", "").lower() in {"1", "yes", "on", "true"}:
             address = plug or node
         plug_names = [""] if address else []
@@ -159,10 +159,10 @@ def _normalize_name(name: str) -> str:
     return re.sub(r"^0+(?=\d+$)", "", name.strip().lower())
 
 
-def _same_bmc(first: ResolvedDevice, second: ResolvedDevice) -> bool:
+def _same_bmc(first: ResolvedFenceDevice, second: ResolvedFenceDevice) -> bool:
     """Return whether two fence devices are BMCs with the same ``ip``, ``ipport`` and plug."""
     endpoints = {
         (normalize_address(device.options.get("ip", "")), device.options.get("ipport"), device.plug)
         for device in (first, second)
     }
-    return {first.agent, second.agent} <= BOARD_AGENTS and len(endpoints) == 1
+    return {first.agent, second.agent} <= BMC_AGENTS and len(endpoints) == 1

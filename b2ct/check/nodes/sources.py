@@ -9,7 +9,7 @@ from b2ct.check.report import RELEASE_PATHS, Report, short_list
 from b2ct.derived.sources import needs_opennebula, split_login
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import Family, Release, Site
-from b2ct.model.opennebula.lines import LINES, NEWEST, is_newer_than_table, published_for
+from b2ct.model.opennebula.lines import LINES, NEWEST, is_newer_than_table, lines_published_for
 
 _VERSION_PATH: Final[YamlPath] = ("opennebula", "version")
 _REPOSITORIES_PATH: Final[YamlPath] = ("install", "repositories")
@@ -64,16 +64,16 @@ def check_packages_published(report: Report) -> None:
     opennebula = site.opennebula
     releases = _cloud_releases(site)
     common_lines = [
-        line for line in LINES if all(line in published_for(release) for release in releases)
+        line for line in LINES if all(line in lines_published_for(release) for release in releases)
     ]
     for release, names in releases.items():
-        if opennebula.line.name in published_for(release):
+        if opennebula.line.name in lines_published_for(release):
             continue
         message = (
             f"OpenNebula {opennebula.version} has no public packages for {release.title},"
             f" the release of {short_list(names)}"
         )
-        hint = f"choose another release: this one has {', '.join(published_for(release))}"
+        hint = f"choose another release: this one has {', '.join(lines_published_for(release))}"
         if common_lines:
             hint = f'write version: "{common_lines[-1]}", or choose another release'
         if opennebula.has_own_repository:

@@ -22,7 +22,7 @@ from b2ct.model import (
     VolumePurpose,
     format_size,
 )
-from b2ct.model.nodes.storage import LEAST_MEMBERS
+from b2ct.model.nodes.storage import MIN_RAID_MEMBERS
 from b2ct.text.suggest import did_you_mean
 
 MIB: Final = 1 << 20
@@ -313,7 +313,7 @@ def _check_volumes_fit(
             depends_on=setup.depends_on(keys[0]),
         )
         return
-    if disk.raid is not None and len(disk.drives) < LEAST_MEMBERS[disk.raid]:
+    if disk.raid is not None and len(disk.drives) < MIN_RAID_MEMBERS[disk.raid]:
         return  # disks.check_raid reports this
     disk_text = "disk" if disk.size else "smallest disk that the rule takes"
     if disk.raid is not None:

@@ -168,7 +168,7 @@ def check_ineffective_settings(report: Report) -> None:
     """Report settings of virtual networks, hooks and hosts that have no effect."""
     cloud = report.site.opennebula
     for name, network in cloud.virtual_networks.items():
-        if network.says_yes("AUTOMATIC_VLAN_ID") and network.number("VLAN_ID") is not None:
+        if network.is_enabled("AUTOMATIC_VLAN_ID") and network.number("VLAN_ID") is not None:
             path: YamlPath = (
                 _OPENNEBULA_SECTION,
                 "virtual_networks",

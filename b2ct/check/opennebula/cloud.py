@@ -16,10 +16,10 @@ from b2ct.documents.yaml_path import YamlPath
 from b2ct.errors import B2ctError
 from b2ct.model import Role
 from b2ct.model.opennebula.cloud import (
+    BUILTIN_GROUPS,
+    BUILTIN_USERS,
     DIRECTORY_DRIVERS,
     NO_CLUSTER_IDS,
-    OWN_GROUPS,
-    OWN_USERS,
     WORKER_IMAGE,
     DatastoreType,
     Quota,
@@ -61,7 +61,7 @@ def _check_names_exist(
 def _user_and_group_names(report: Report) -> tuple[tuple[str, ...], tuple[str, ...]]:
     """Return the names of all users and of all groups, including those of workers."""
     cloud = with_workers(report.site)
-    return (*OWN_USERS, *cloud.users), (*OWN_GROUPS, *cloud.groups)
+    return (*BUILTIN_USERS, *cloud.users), (*BUILTIN_GROUPS, *cloud.groups)
 
 
 def check_hosts(report: Report) -> None:

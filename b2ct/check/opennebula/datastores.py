@@ -19,7 +19,7 @@ from b2ct.derived.datastores import (
 from b2ct.derived.oneadmin_logins import datastore_logins, is_managed
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import Site
-from b2ct.model.clusters.ceph import OWN_ACCESS
+from b2ct.model.clusters.ceph import ACCESS_ATTRIBUTES
 from b2ct.model.opennebula.cloud import DatastoreType
 from b2ct.node.storage_drivers import stays_compressed
 from b2ct.text.suggest import did_you_mean
@@ -201,7 +201,9 @@ def check_manual_setup(report: Report) -> None:
         if driver in _MANUAL_SETUP_BY_DRIVER:
             hint = f"do that on each hypervisor, by OpenNebula's guide for the driver {driver}"
             if driver == "ceph":
-                access_attributes = [key for key in OWN_ACCESS if key in store.section.attributes]
+                access_attributes = [
+                    key for key in ACCESS_ATTRIBUTES if key in store.section.attributes
+                ]
                 without_text = (
                     f", without {', '.join(access_attributes)} here" if access_attributes else ""
                 )

@@ -12,8 +12,8 @@ from urllib.parse import urlsplit
 from b2ct.check.report import Report, short_list
 from b2ct.derived.pair import front_end_pair, front_end_url
 from b2ct.documents.yaml_path import YamlPath
-from b2ct.model import OWN_SETTINGS, Role, Site
-from b2ct.model.opennebula.cloud import DIRECTORY_DRIVERS, OWN_USERS
+from b2ct.model import RESERVED_SETTINGS, Role, Site
+from b2ct.model.opennebula.cloud import BUILTIN_USERS, DIRECTORY_DRIVERS
 from b2ct.model.opennebula.lines import LINES, is_newer_than_table, line_of
 from b2ct.model.ports import CONSOLE_PORTS, HTTPS_PORT, ONEGATE_PORT
 from b2ct.text.suggest import did_you_mean
@@ -46,7 +46,7 @@ def check_oned_settings(report: Report) -> None:
     }
     for name, value in report.site.opennebula.settings.items():
         path = (*_SETTINGS_PATH, name)
-        if name in OWN_SETTINGS:
+        if name in RESERVED_SETTINGS:
             report.problem(
                 path, f"b2ct itself sets {name}", f"remove it; see {_DOCS_PAGE} for what decides it"
             )
@@ -179,14 +179,14 @@ def check_server_accounts(report: Report) -> None:
                 driver_path, "has no effect: serveradmin has the guard's driver", "remove it"
             )
         elif driver.startswith("server") and cloud.server_accounts.get(name) != driver:
-            is_built_in = name in OWN_USERS
+            is_built_in = name in BUILTIN_USERS
             report.note(
                 driver_path,
                 f"oned does not accept the driver {driver} for {name}",
                 "remove it" if is_built_in else "name the account in opennebula.server_accounts",
                 depends_on=[path],
             )
-    for name in cloud.server_accounts.keys() & set(OWN_USERS):
+    for name in cloud.server_accounts.keys() & set(BUILTIN_USERS):
         report.problem((*path, name), "is one of OpenNebula's own accounts", "remove it")
     groups_with_admins = [group_name for group_name, group in cloud.groups.items() if group.admins]
     if cloud.server_accounts and groups_with_admins:

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from importlib import resources
 
-from b2ct.model.opennebula.lines import LINES, numbers
+from b2ct.model.opennebula.lines import LINES, major_minor
 
 
 @dataclass(frozen=True)
@@ -37,7 +37,9 @@ def attribute_specs() -> Mapping[str, Mapping[str, AttributeSpec]]:
             lines = tuple(
                 line
                 for line in LINES
-                if numbers(first_line or line) <= numbers(line) <= numbers(last_line or line)
+                if major_minor(first_line or line)
+                <= major_minor(line)
+                <= major_minor(last_line or line)
             )
             spec = AttributeSpec(form, lines)
             for context in contexts.split(","):

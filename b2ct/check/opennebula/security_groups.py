@@ -9,7 +9,7 @@ from b2ct.check.report import Report
 from b2ct.derived.cloud_resolved import virtual_networks
 from b2ct.derived.workers_resolved import with_workers
 from b2ct.documents.yaml_path import YamlPath
-from b2ct.model.opennebula.cloud import FILTERING, CloudNetwork, SecurityRule
+from b2ct.model.opennebula.cloud import FILTERING_DRIVERS, CloudNetwork, SecurityRule
 from b2ct.text.suggest import did_you_mean
 
 _OPENNEBULA_SECTION: Final = "opennebula"
@@ -78,7 +78,7 @@ def check_network_groups(report: Report) -> None:
                 did_you_mean(group, known_groups),
                 depends_on=[(_OPENNEBULA_SECTION,)],
             )
-        if network.vn_mad not in FILTERING:
+        if network.vn_mad not in FILTERING_DRIVERS:
             _report_unfiltered(report, path, network)
         elif groups is not None and not unknown:
             _note_surprising_groups(report, (*path, "security_groups"), groups)
@@ -90,7 +90,7 @@ def _report_unfiltered(report: Report, path: YamlPath, network: CloudNetwork) ->
     filter_paths: list[YamlPath] = [
         ("attributes", key)
         for key in ("FILTER_IP_SPOOFING", "FILTER_MAC_SPOOFING")
-        if network.says_yes(key)
+        if network.is_enabled(key)
     ]
     if network.text("SECURITY_GROUPS") not in (None, "0"):
         filter_paths.append(("attributes", "SECURITY_GROUPS"))
@@ -137,7 +137,7 @@ def check_template_nics(report: Report) -> None:
             if not isinstance(nic, dict) or str(nic.get("SECURITY_GROUPS", "0")) == "0":
                 continue
             network = networks_by_name.get(str(nic.get("NETWORK")))
-            if network is not None and network.vn_mad not in FILTERING:
+            if network is not None and network.vn_mad not in FILTERING_DRIVERS:
                 section_path = (
                     ("workers",) if name in site.workers else (_OPENNEBULA_SECTION, "templates")
                 )

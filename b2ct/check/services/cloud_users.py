@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from b2ct.check.report import Report
 from b2ct.documents.yaml_path import YamlPath
-from b2ct.model.opennebula.cloud import OWN_GROUPS, OWN_USERS, CloudAccount
+from b2ct.model.opennebula.cloud import BUILTIN_GROUPS, BUILTIN_USERS, CloudAccount
 from b2ct.text.suggest import did_you_mean
 
 
@@ -13,7 +13,7 @@ def _require_ordinary_user(
 ) -> CloudAccount | None:
     """Return the named user of site.yml; if unknown or an admin, report it and return None."""
     users = report.site.opennebula.users
-    if name in OWN_USERS or (name in users and OWN_GROUPS[0] in users[name].groups):
+    if name in BUILTIN_USERS or (name in users and BUILTIN_GROUPS[0] in users[name].groups):
         report.problem(path, f"{name} is an administrator: {reason}", "name an ordinary user")
         return None
     if name not in users:

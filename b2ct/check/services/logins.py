@@ -10,8 +10,8 @@ from b2ct.check.report import Report
 from b2ct.derived.workers_resolved import with_workers
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import Role
-from b2ct.model.opennebula.cloud import OWN_GROUPS, OWN_USERS
-from b2ct.model.services.identity import compact
+from b2ct.model.opennebula.cloud import BUILTIN_GROUPS, BUILTIN_USERS
+from b2ct.model.services.identity import compact_dn
 from b2ct.text.suggest import did_you_mean
 
 if TYPE_CHECKING:
@@ -55,7 +55,7 @@ def check_ldap(report: Report) -> None:
     site = report.site
     if not site.identity or not (ldap := site.identity.ldap):
         return
-    known_groups = (*OWN_GROUPS, *with_workers(site).groups)
+    known_groups = (*BUILTIN_GROUPS, *with_workers(site).groups)
     seen_dns = set()
     for dn, group in ldap.groups.items():
         path: YamlPath = ("identity", "ldap", "groups", dn)
@@ -72,8 +72,8 @@ def check_ldap(report: Report) -> None:
                 "whoever can change this group in the directory controls the whole cloud",
                 "map it to another group, unless you want that",
             )
-        normalized_dn = compact(dn).lower()
-        base_dn = compact(ldap.base).lower()
+        normalized_dn = compact_dn(dn).lower()
+        base_dn = compact_dn(ldap.base).lower()
         if normalized_dn in seen_dns:
             report.problem(path, "is mapped twice, in another spelling", "remove one of the two")
         seen_dns.add(normalized_dn)
@@ -124,7 +124,7 @@ def check_user_subjects(report: Report) -> None:
         path = ("opennebula", "users", name, "subject")
         if not user.subject:
             continue
-        if name in OWN_USERS or name in site.workers:
+        if name in BUILTIN_USERS or name in site.workers:
             report.problem(path, f"programs log in as {name} with a password", "remove it")
         elif "auth_driver" in user.model_fields_set:
             report.problem(path, "chooses the driver itself", "remove auth_driver")

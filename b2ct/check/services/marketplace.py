@@ -5,7 +5,7 @@ from __future__ import annotations
 from b2ct.check.report import Report
 from b2ct.derived.workers_resolved import with_workers
 from b2ct.model import HaService, Role
-from b2ct.model.opennebula.cloud import OWN_GROUPS
+from b2ct.model.opennebula.cloud import BUILTIN_GROUPS
 from b2ct.node.appliances import FOLDER
 from b2ct.text.suggest import did_you_mean
 
@@ -15,7 +15,7 @@ def check_publisher_groups(report: Report) -> None:
     site = report.site
     if site.marketplace is None:
         return
-    known_groups = (*OWN_GROUPS, *with_workers(site).groups)
+    known_groups = (*BUILTIN_GROUPS, *with_workers(site).groups)
     for position, group in enumerate(site.marketplace.groups):
         if group not in known_groups:
             report.problem(

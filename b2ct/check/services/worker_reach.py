@@ -15,7 +15,7 @@ from b2ct.derived.workers_resolved import lease_subnets
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.inventory.roles.cache import cache_addresses, client_networks
 from b2ct.model import Site
-from b2ct.model.opennebula.cloud import FILTERING
+from b2ct.model.opennebula.cloud import FILTERING_DRIVERS
 from b2ct.model.ports import SQUID_PORT
 
 #: Attributes of a network or a template that can add routes besides the gateway.
@@ -151,7 +151,7 @@ def _firewall_obstacle(site: Site, wiring: Wiring, port: int) -> _Obstacle | Non
         site.opennebula.security_groups.get(group_name)
         for group_name in wiring.section.security_groups or ()
     ]
-    if not groups or wiring.driver not in FILTERING:
+    if not groups or wiring.driver not in FILTERING_DRIVERS:
         return None
     if any(
         group is None or any(rule.opens("outbound", port) for rule in group.rules)

@@ -12,8 +12,8 @@ from b2ct.derived.workers_resolved import with_workers
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import Role, Site, format_size
 from b2ct.model.opennebula.cloud import (
-    OWN_GROUPS,
-    OWN_USERS,
+    BUILTIN_GROUPS,
+    BUILTIN_USERS,
     WORKER_IMAGE,
     CloudImage,
     DatastoreType,
@@ -33,7 +33,7 @@ def check_organisations(report: Report) -> None:
     """Check that each organisation is known or lists repositories, and is no built-in group."""
     for name, workers in report.site.workers.items():
         path: YamlPath = (_WORKERS_SECTION, name, "organisation")
-        if workers.organisation in OWN_GROUPS:
+        if workers.organisation in BUILTIN_GROUPS:
             report.problem(
                 path,
                 f"{workers.organisation!r} is a group of OpenNebula's own, with more rights than"
@@ -55,7 +55,7 @@ def check_name_conflicts(report: Report) -> None:
     """Check that no other OpenNebula user or template has the name of a ``workers`` entry."""
     cloud = report.site.opennebula
     for name in report.site.workers:
-        if name in OWN_USERS:
+        if name in BUILTIN_USERS:
             report.problem(
                 (_WORKERS_SECTION, name),
                 f"{name!r} is a user of OpenNebula's own",

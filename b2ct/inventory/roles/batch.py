@@ -16,9 +16,9 @@ from b2ct.inventory.roles.workers_vpn import cache_relays
 from b2ct.inventory.secrets import CLOUD_PASSWORDS
 from b2ct.model import ResolvedNode, Site
 from b2ct.model.ports import (
+    KEEPALIVE_PORT,
     NFS_PORT,
     ONED_PORT,
-    SIGN_OF_LIFE_PORT,
     SLURMCTLD_PORT,
     SRUN_PORTS,
     TUNNEL_ECHO_PORT,
@@ -87,7 +87,7 @@ def _bursting_variables(site: Site) -> dict[str, Any]:
             "mtu": site.vpn.mtu,
             "subnet": str(tunnel.subnet),
             "address": str(tunnel.subnet.network_address + 1),
-            "port": SIGN_OF_LIFE_PORT,
+            "port": KEEPALIVE_PORT,
             "echo_port": TUNNEL_ECHO_PORT,
             "caches": cache_relays(site),
         },

@@ -8,7 +8,7 @@ from typing import Any, Final
 from b2ct.derived.workers_resolved import ec2_users
 from b2ct.inventory.roles.opennebula_objects import USER_PASSWORDS
 from b2ct.model import ResolvedNode, Role, Site
-from b2ct.model.opennebula.cloud import OWN_USERS
+from b2ct.model.opennebula.cloud import BUILTIN_USERS
 from b2ct.model.service import Secret
 from b2ct.node.serveradmin import FILTER
 
@@ -34,7 +34,7 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
         "ec2_users": list(users),
         "ec2_secrets": Secret(EC2_SECRETS_VARIABLE, keys=users),
         "ec2_passwords": Secret(USER_PASSWORDS, keys=users),
-        "ec2_owners": [OWN_USERS[0]],
+        "ec2_owners": [BUILTIN_USERS[0]],
         "ec2_objects": {
             kind: {name: entry.owner for name, entry in objects.items() if entry.owner}
             for kind, objects in objects_by_kind.items()

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any
 
-from b2ct.model import BOARD_AGENTS, ResolvedNode, Role, Site
+from b2ct.model import BMC_AGENTS, ResolvedNode, Role, Site
 from b2ct.model.service import Secret
 
 _PASSWORDS_VARIABLE = "vault_fence_passwords"
@@ -31,7 +31,7 @@ def fence_passwords(nodes: Iterable[ResolvedNode]) -> Secret:
         node.name
         for node in nodes
         for device in node.fence
-        if device.agent in BOARD_AGENTS
+        if device.agent in BMC_AGENTS
         and {"username", "login"} & set(device.options)
         and not {"identity_file", "password_script"} & set(device.options)
     ]
@@ -45,7 +45,7 @@ def fence_devices(node: ResolvedNode) -> list[dict[str, Any]]:
     entries = []
     for device in node.fence_from_outside:
         options = dict(device.options)
-        if device.plug is not None or device.agent not in BOARD_AGENTS:
+        if device.plug is not None or device.agent not in BMC_AGENTS:
             options["plug"] = device.plug or node.name
         entries.append({"agent": device.agent, "level": device.level, "options": options})
     return entries

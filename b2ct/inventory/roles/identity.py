@@ -6,7 +6,7 @@ from typing import Any
 
 from b2ct.model import ResolvedNode, Role, Site
 from b2ct.model.service import Secret
-from b2ct.model.services.identity import compact, ldap_server
+from b2ct.model.services.identity import compact_dn, ldap_server
 
 
 def group_members(site: Site) -> tuple[str, ...]:
@@ -22,7 +22,7 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
     if ldap := site.identity.ldap:
         variables["ldap"] = ldap.model_dump(mode="json", exclude_none=True) | {
             "servers": [ldap_server(url) for url in ldap.servers],
-            "groups": [{"dn": compact(dn), "name": name} for dn, name in ldap.groups.items()],
+            "groups": [{"dn": compact_dn(dn), "name": name} for dn, name in ldap.groups.items()],
         }
         if ldap.bind_dn:
             variables["ldap_password"] = Secret("vault_ldap_password")

@@ -22,9 +22,9 @@ from b2ct.inventory.shared_templates import with_owners
 from b2ct.inventory.virtual_networks import network_variable, security_group_rules
 from b2ct.model import ResolvedNode, Role, Site
 from b2ct.model.opennebula.cloud import (
+    BUILTIN_USERS,
     CERTIFICATE_DRIVER,
     DIRECTORY_DRIVERS,
-    OWN_USERS,
     CloudAccount,
     CloudHost,
     CloudImage,
@@ -105,11 +105,11 @@ def _password_variables(site: Site) -> dict[str, Secret]:
     with_password = tuple(
         name
         for name, user in with_workers(site).users.items()
-        if user.auth_driver == "core" and not user.subject and name not in OWN_USERS
+        if user.auth_driver == "core" and not user.subject and name not in BUILTIN_USERS
     )
     if with_password:
         return {"opennebula_objects_user_passwords": Secret(USER_PASSWORDS, keys=with_password)}
-    if site.opennebula.users.keys() - set(OWN_USERS):
+    if site.opennebula.users.keys() - set(BUILTIN_USERS):
         # Optional values, such as certificate subject DNs, which only a new user needs.
         return {"opennebula_objects_user_passwords": Secret(USER_PASSWORDS, optional=True)}
     return {}
@@ -217,7 +217,7 @@ def _template_entry(site: Site, name: str, template: CloudTemplate) -> dict[str,
 def _user_entry(site: Site, name: str, user: CloudAccount) -> dict[str, Any]:
     """Return a user's entry, omitting defaults for what OpenNebula or LDAP decides."""
     fields = {"groups", "auth_driver", "enabled", "attributes"}
-    if name in OWN_USERS:
+    if name in BUILTIN_USERS:
         fields &= user.model_fields_set
         if name == "serveradmin":
             # The role opennebula_frontend gives serveradmin the guard's driver.

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from b2ct.model import ResolvedNode, Role, Site
-from b2ct.model.nodes.proxy import is_among
+from b2ct.model.nodes.proxy import matches_destination
 
 
 def group_members(site: Site) -> tuple[str, ...]:
@@ -23,6 +23,10 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
         "purge_after_days": site.usage.purge_after_days or 0,
         "apel": apel.model_dump(mode="json", exclude_none=True) if apel else {},
     }
-    if apel and proxy and not is_among(f"//{apel.server}", (site.site.domain, *proxy.direct)):
+    if (
+        apel
+        and proxy
+        and not matches_destination(f"//{apel.server}", (site.site.domain, *proxy.direct))
+    ):
         variables["proxy"] = proxy.url
     return {f"usage_{name}": value for name, value in variables.items()}

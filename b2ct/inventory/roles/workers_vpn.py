@@ -9,8 +9,8 @@ from b2ct.inventory.roles.cache import cache_addresses
 from b2ct.model import ResolvedNode, Site
 from b2ct.model.ports import (
     FIRST_CACHE_RELAY_PORT,
+    KEEPALIVE_PORT,
     NFS_PORT,
-    SIGN_OF_LIFE_PORT,
     SLURMCTLD_PORT,
     SQUID_PORT,
     SRUN_PORTS,
@@ -40,7 +40,7 @@ def cache_relays(site: Site) -> list[dict[str, Any]]:
 def _ports_for_workers(site: Site) -> tuple[str | int, ...]:
     """Return the controller's ports that remote workers reach through the VPN."""
     tunnel_ports = (
-        SIGN_OF_LIFE_PORT,
+        KEEPALIVE_PORT,
         TUNNEL_ECHO_PORT,
         *(relay["relay"] for relay in cache_relays(site)),
     )

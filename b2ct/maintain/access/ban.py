@@ -14,9 +14,9 @@ from functools import partial
 
 from b2ct.errors import B2ctError
 from b2ct.maintain.access.rotate_serveradmin import serveradmin_password
-from b2ct.maintain.site import RunningSite, until_none
+from b2ct.maintain.site import RunningSite, wait_until_ok
 from b2ct.maintain.work import Step, Work
-from b2ct.model.opennebula.cloud import OWN_USERS
+from b2ct.model.opennebula.cloud import BUILTIN_USERS
 from b2ct.node import vms as vm_model
 from b2ct.node.bans import Keeper
 from b2ct.node.pools import RECORD_TYPE, read_pools
@@ -58,7 +58,7 @@ def ban(
             _require_bannable(running, name, users, in_advance=in_advance)
         accounts = [users[name] for name in names if name in users]
     work = serveradmin_password(running)
-    work.goes_on = True
+    work.continue_on_error = True
     apply_ban = partial(_apply_ban, running, names, reason)
     vm_lines: list[str] = []
 
@@ -125,7 +125,7 @@ def unban(running: RunningSite, names: Collection[str]) -> Work:
     frontend = running.frontend()
     with running.oned() as oned:
         users = read_accounts(oned)
-        pools = read_pools(oned.info, OWN_USERS[0], RECORD_TYPE)
+        pools = read_pools(oned.info, BUILTIN_USERS[0], RECORD_TYPE)
     removed_user_keys = compare(pools, running.targets[frontend.name].variables).lost("user")
     work = Work(remedy="change opennebula.users in site.yml, deploy, and run the command again")
     for name in names:
@@ -162,7 +162,7 @@ def _require_bannable(
 
     With LDAP and ``in_advance``, a valid login name may be banned before its first login.
     """
-    if name in OWN_USERS:
+    if name in BUILTIN_USERS:
         raise B2ctError(
             f"OpenNebula needs {name} itself", "see docs/guides/manage-secrets-and-certificates.md"
         )
@@ -248,7 +248,7 @@ def _stop_vms(running: RunningSite, users: Sequence[Account], timeout_s: float) 
                 if (reason := _stop_vm(oned, vm))
             ]
 
-        return until_none(stop_round, timeout_s)
+        return wait_until_ok(stop_round, timeout_s)
 
 
 def _stop_vm(oned: Oned, vm: Machine) -> str:

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from b2ct.errors import B2ctError
 from b2ct.maintain.access.rotate import run_on_nodes
-from b2ct.maintain.site import RunningSite, step_of
+from b2ct.maintain.site import RunningSite, role_script_command
 from b2ct.remote.connection import Connection, NodeBackend
 
 
@@ -63,7 +63,7 @@ def edit_known_hosts(
 ) -> None:
     """Run the known_hosts role's edit.sh on the given local files, then on the nodes."""
     if local_files:
-        command = step_of("known_hosts", "edit.sh", action, *local_files)
+        command = role_script_command("known_hosts", "edit.sh", action, *local_files)
         result = subprocess.run(
             ["/bin/sh", "-c", command], input=lines, capture_output=True, text=True, check=False
         )
@@ -72,5 +72,9 @@ def edit_known_hosts(
                 f"cannot change this workstation's known_hosts: {result.stderr.strip()}"
             )
     run_on_nodes(
-        running, nodes, "change known_hosts", step_of("known_hosts", "edit.sh", action), lines
+        running,
+        nodes,
+        "change known_hosts",
+        role_script_command("known_hosts", "edit.sh", action),
+        lines,
     )

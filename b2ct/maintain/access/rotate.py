@@ -19,7 +19,7 @@ from b2ct.clusters.pair_nodes import PairNodes
 from b2ct.derived.batch_resolved import batch_node
 from b2ct.errors import B2ctError
 from b2ct.maintain.final_check import final_check
-from b2ct.maintain.site import RunningSite, step_of, until_none
+from b2ct.maintain.site import RunningSite, role_script_command, wait_until_ok
 from b2ct.maintain.work import Step, Work
 from b2ct.model import HaEngine
 from b2ct.remote.record import Job
@@ -107,7 +107,7 @@ class _SharedKey:
 
     def script(self, *arguments: str) -> str:
         """Return the shell command that runs the role's key.sh with the new key's file."""
-        return step_of(self.role, "key.sh", *arguments, self.file)
+        return role_script_command(self.role, "key.sh", *arguments, self.file)
 
     def step(self, title: str, action: str, nodes: Sequence[str] = ()) -> Step:
         """Return the step that runs a key.sh action on the given nodes, by default on all."""
@@ -183,7 +183,7 @@ def _plan_corosync_key(running: RunningSite, nodes: Sequence[str], work: Work) -
         # One reload is enough, unless a member has started with the new key and lost contact.
         for node in nodes:
             running.run(node, "reload Corosync", key.script("reload"))
-        return until_none(find_problems, _SETTLE_TIMEOUT_S)
+        return wait_until_ok(find_problems, _SETTLE_TIMEOUT_S)
 
     write_step = key.step("Write it to Corosync's file", "write")
     work.steps += key.wrap_steps(write_step, Step("Let all members change to it together", reload))
@@ -217,7 +217,9 @@ def _plan_heartbeat_key(running: RunningSite, nodes: Sequence[str], work: Work) 
 def rotation_job(running: RunningSite, key_kind: str, names: Sequence[str] = ()) -> Job:
     """Return the job record for rotating a kind of key, on the named nodes or on all."""
     is_all = {*names} == {*running.site.nodes}
-    return running.job("rotate", key_kind, [key_kind, *(() if is_all else running.known(names))])
+    return running.job(
+        "rotate", key_kind, [key_kind, *(() if is_all else running.ordered_nodes(names))]
+    )
 
 
 def check_step(running: RunningSite, job: Job, nodes: Sequence[str], title: str = "") -> Step:
@@ -265,7 +267,7 @@ def plan_pair_keys(running: RunningSite) -> Work:
     is_resumed |= is_drbd_resumed
     work.steps += drbd.wrap_steps(drbd.step("Give it to the volumes", "write"))
     await_healthy = partial(
-        until_none, lambda: list(pair.query_pair_status(pair_nodes).problems), _SETTLE_TIMEOUT_S
+        wait_until_ok, lambda: list(pair.query_pair_status(pair_nodes).problems), _SETTLE_TIMEOUT_S
     )
     work.steps.append(Step("Wait until the HA pair is healthy", await_healthy))
     # Only finishing an interrupted rotation repairs what it broke, so skip the health check then.

@@ -1,7 +1,7 @@
-"""Replace the password with which the web interfaces, OneGate and OneFlow act for users.
+"""Rotate the serveradmin password, which the web interfaces, OneGate and OneFlow use.
 
-FireEdge's cookie holds a token that is made with it, and lasts for hours. A new password ends all
-tokens at once.
+They act for users with it. FireEdge's cookie holds a token that is derived from this password and
+lasts for hours. A new password invalidates all tokens at once.
 """
 
 from __future__ import annotations
@@ -14,39 +14,51 @@ from b2ct.maintain.site import RunningSite
 from b2ct.maintain.work import Step, Work
 from b2ct.node import packing
 
-#: With the argument "new" it changes the password in oned, and prints it; else it reads it.
+#: With the argument "new" this script sets a new password in oned and prints it; otherwise it reads
+#: the password.
 _PROGRAM: Final = packing.script("oned_serveradmin")
-_LIMIT_S: Final = 300.0
+_TIMEOUT_S: Final = 300.0
 
 
 def serveradmin_password(running: RunningSite) -> Work:
-    """Plan the change. A standby that is down does not hold it up, because a ban is urgent."""
+    """Plan the rotation of serveradmin's password.
+
+    A standby node that is down does not block it, because banning a user is urgent.
+    """
     work = Work()
     title = "Replace serveradmin's password, and restart the web services: everybody logs in again"
-    work.steps.append(Step(title, partial(_replace, running, work)))
+    work.steps.append(Step(title, partial(_replace_password, running, work)))
     return work
 
 
-def _replace(running: RunningSite, work: Work) -> None:
-    front = running.frontend()
-    change = shlex.join(["python3", "-c", _PROGRAM, front.endpoint, front.auth_file, front.ca_file])
-    units = " ".join(one.unit for one in running.site.opennebula.line.services)
-    # The units allow three starts in a minute; reset-failed clears that count.
-    # A restart gives the guard a new secret; a site that an earlier release has deployed has none.
-    guard = "systemctl try-restart b2ct-guard.service 2>/dev/null"
-    restarter = "systemctl try-restart"
+def _replace_password(running: RunningSite, work: Work) -> None:
+    """Set a new password, copy it to the standby node, and restart the web services."""
+    frontend = running.frontend()
+    password_command = shlex.join(
+        ["python3", "-c", _PROGRAM, frontend.endpoint, frontend.auth_file, frontend.ca_file]
+    )
+    units = " ".join(service.unit for service in running.site.opennebula.line.services)
+    # The units allow three starts a minute; reset-failed clears that count. A restart gives
+    # b2ct-guard a new secret; a site deployed by an earlier release has no guard.
+    restart_guard = "systemctl try-restart b2ct-guard.service 2>/dev/null"
+    restart_program = "systemctl try-restart"
     if running.site.ha:
-        restarter = shlex.join(["python3", "-I", "-c", packing.script("restart")])
-    restart = f"{guard}; systemctl reset-failed {units}; {restarter} {units}"
+        restart_program = shlex.join(["python3", "-I", "-c", packing.script("restart")])
+    restart_script = f"{restart_guard}; systemctl reset-failed {units}; {restart_program} {units}"
     try:
-        password = running.run(front.name, "change serveradmin", f"{change} new", _LIMIT_S)
-        standby = {name: change for name in running.site.ha_nodes if name != front.name}
+        password = running.run(
+            frontend.name, "change serveradmin", f"{password_command} new", _TIMEOUT_S
+        )
+        standby_commands = {
+            name: password_command for name in running.site.ha_nodes if name != frontend.name
+        }
         work.notes += [
-            f"{name} lacks the new password ({done.reason}); before it takes over, run:"
+            f"{name} lacks the new password ({result.reason}); before it takes over, run:"
             f" {running.command('rotate')} serveradmin"
-            for name, done in running.hosts.run_each(standby, feed=password).items()
-            if done.code != 0
+            for name, result in running.hosts.run_each(standby_commands, feed=password).items()
+            if result.code != 0
         ]
     finally:
-        # This ends the sessions in their memory, even if the password has stayed.
-        running.run(front.name, "restart the web services", restart, _LIMIT_S)
+        # The restart ends the sessions that the services hold in memory, even if the password did
+        # not change.
+        running.run(frontend.name, "restart the web services", restart_script, _TIMEOUT_S)

@@ -1,4 +1,7 @@
-"""Replace ssh keys: all accept the new one before it is used, and the old one until that works."""
+"""Rotate SSH keys without a lockout.
+
+All nodes accept the new key before it is used, and accept the old key until the new one works.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +24,7 @@ from b2ct.maintain.access.rotate import (
     run_on_nodes,
     script_step,
 )
-from b2ct.maintain.site import RunningSite, step_of, until_none
+from b2ct.maintain.site import RunningSite, role_script_command, wait_until_ok
 from b2ct.maintain.work import Step, Work
 from b2ct.model import Role
 from b2ct.node.ssh_errors import HINT
@@ -31,126 +34,178 @@ from b2ct.remote.hosts import ANSWER_S
 _RELOAD_S: Final = 30.0
 
 
-def _as_oneadmin(*words: str) -> str:
-    user = 'setpriv --reuid oneadmin --regid "$(id -g oneadmin)" --init-groups'
-    return f"cd / && {user} {step_of('opennebula_frontend', 'key.sh', *words)}"
+def _oneadmin_key_command(*args: str) -> str:
+    """Return the command that runs the front-end role's key.sh as oneadmin."""
+    as_oneadmin = 'setpriv --reuid oneadmin --regid "$(id -g oneadmin)" --init-groups'
+    return f"cd / && {as_oneadmin} {role_script_command('opennebula_frontend', 'key.sh', *args)}"
 
 
 def oneadmin_key(running: RunningSite) -> Work:
-    """Plan to replace the key with which OpenNebula logs in to its hosts."""
+    """Plan the rotation of the SSH key with which OpenNebula logs in to its hosts."""
     site = running.site
     work = Work(remedy=REMEDY)
-    fronts = site.with_role(Role.CONTROL)
+    frontends = site.with_role(Role.CONTROL)
     peers = site.with_role(Role.CONTROL, Role.HYPERVISOR)
-    begun = query_nodes(running, fronts, _as_oneadmin("look"), work)
-    query_nodes(running, [name for name in peers if name not in fronts], "true", work)
+    pending_keys = query_nodes(running, frontends, _oneadmin_key_command("look"), work)
+    query_nodes(running, [name for name in peers if name not in frontends], "true", work)
     if work.obstacles:
         return work
-    maker = next((name for name in fronts if begun[name]), "")
-    if maker:
+    key_node = next((name for name in frontends if pending_keys[name]), "")
+    if key_node:
         work.notes.append(RESUMED_NOTE)
-    change = _Oneadmin(running, fronts, peers, sorted(set(_strangers(running))), work)
+    key_rotation = _OneadminKeyRotation(
+        running, frontends, peers, sorted(set(_unmanaged_hosts(running))), work
+    )
     work.steps = [
-        Step(f"Make a new key for {short_list(fronts)}", partial(change.make, maker)),
-        Step(f"Authorize it on {short_list(peers)}", partial(change.tell, "authorize")),
-        Step("Log in with it everywhere", change.prove, change.strangers),
-        script_step(running, fronts, "Use it, also in the ssh agent", _as_oneadmin("switch")),
-        Step("Withdraw the old key everywhere", partial(change.tell, "retire")),
-        script_step(running, fronts, "Take the old key out of the ssh agent", _as_oneadmin("end")),
-        check_step(running, rotation_job(running, "oneadmin"), fronts),
+        Step(
+            f"Make a new key for {short_list(frontends)}",
+            partial(key_rotation.create_key, key_node),
+        ),
+        Step(
+            f"Authorize it on {short_list(peers)}",
+            partial(key_rotation.edit_authorized_keys, "authorize"),
+        ),
+        Step("Log in with it everywhere", key_rotation.test_logins, key_rotation.unmanaged_hosts),
+        script_step(
+            running, frontends, "Use it, also in the ssh agent", _oneadmin_key_command("switch")
+        ),
+        Step(
+            "Withdraw the old key everywhere", partial(key_rotation.edit_authorized_keys, "retire")
+        ),
+        script_step(
+            running,
+            frontends,
+            "Take the old key out of the ssh agent",
+            _oneadmin_key_command("end"),
+        ),
+        check_step(running, rotation_job(running, "oneadmin"), frontends),
     ]
     work.notes.append("backups have the old key; make a new one")
     return work
 
 
-def _strangers(running: RunningSite) -> Iterator[str]:
-    """Iterate over the hosts that OpenNebula logs in to, and that are not in site.yml."""
+def _unmanaged_hosts(running: RunningSite) -> Iterator[str]:
+    """Yield the hosts that OpenNebula logs in to but that site.yml does not list."""
     with running.oned() as oned:
         hosts = oned.info("one.hostpool.info")
         datastores = oned.info("one.datastorepool.info")
-    names = [one.findtext("NAME", "") for one in hosts if one.findtext("VM_MAD") != "dummy"]
+    names = [host.findtext("NAME", "") for host in hosts if host.findtext("VM_MAD") != "dummy"]
     for template in datastores.iterfind("DATASTORE/TEMPLATE"):
         names += datastore_logins({attribute.tag: attribute.text for attribute in template})
     return (name for name in names if not is_managed(running.site, name))
 
 
 @dataclass
-class _Oneadmin:
+class _OneadminKeyRotation:
+    """The steps that rotate oneadmin's SSH key.
+
+    ``peers`` are the control nodes and hypervisors; ``unmanaged_hosts`` are not in site.yml.
+    """
+
     running: RunningSite
-    fronts: Sequence[str]
+    frontends: Sequence[str]
     peers: Sequence[str]
-    strangers: Sequence[str]
+    unmanaged_hosts: Sequence[str]
     work: Work
-    #: The new public key, and then the old ones.
+    #: The new public key, followed by the old ones.
     keys: list[str] = field(default_factory=list)
 
-    def make(self, maker: str) -> None:
+    def create_key(self, key_node: str) -> None:
+        """Create the new key on ``key_node`` or the first front-end; copy it to the others."""
         run = partial(run_on_nodes, self.running)
-        maker = maker or self.fronts[0]
-        run([maker], "make a key", _as_oneadmin("make"))
-        if others := [name for name in self.fronts if name != maker]:
-            key = run([maker], "read the new key", _as_oneadmin("show"))[maker]
-            run(others, "keep the new key", _as_oneadmin("take"), key)
-        said = run(self.fronts, "read the public keys", _as_oneadmin("prepare"))
-        new = said[maker].splitlines()[0]
-        lines = "\n".join(said.values()).splitlines()
-        # After an interruption, the key that a front-end uses may be the new one.
-        self.keys = [new, *(line for line in lines if line and new.split()[1] not in line)]
+        key_node = key_node or self.frontends[0]
+        run([key_node], "make a key", _oneadmin_key_command("make"))
+        if other_frontends := [name for name in self.frontends if name != key_node]:
+            key = run([key_node], "read the new key", _oneadmin_key_command("show"))[key_node]
+            run(other_frontends, "keep the new key", _oneadmin_key_command("take"), key)
+        public_keys = run(self.frontends, "read the public keys", _oneadmin_key_command("prepare"))
+        new_key = public_keys[key_node].splitlines()[0]
+        lines = "\n".join(public_keys.values()).splitlines()
+        # After an interrupted run, a front-end may already use the new key.
+        self.keys = [new_key, *(line for line in lines if line and new_key.split()[1] not in line)]
 
-    def tell(self, verb: str) -> None:
+    def edit_authorized_keys(self, verb: str) -> None:
+        """Authorize the new key, or retire the old ones, on all peers, as ``verb`` says."""
         keys = "\n".join(self.keys)
-        run_on_nodes(self.running, self.peers, "change authorized_keys", _as_oneadmin(verb), keys)
+        run_on_nodes(
+            self.running, self.peers, "change authorized_keys", _oneadmin_key_command(verb), keys
+        )
 
-    def prove(self) -> Iterator[str]:
-        script = _as_oneadmin("try", *self.peers, *self.strangers)
-        failed = set()
-        for front, text in run_on_nodes(self.running, self.fronts, "try the key", script).items():
-            for host, works, *why in map(str.split, text.splitlines()):
-                failed.add(host)
+    def test_logins(self) -> Iterator[str]:
+        """Try the new key from each front-end; yield the failures that stop the rotation."""
+        script = _oneadmin_key_command("try", *self.peers, *self.unmanaged_hosts)
+        failed_hosts = set()
+        for frontend, output in run_on_nodes(
+            self.running, self.frontends, "try the key", script
+        ).items():
+            for host, login_result, *reason_words in map(str.split, output.splitlines()):
+                failed_hosts.add(host)
                 if host in self.peers:
-                    yield f"{front} cannot log in to {host} with the new key: {' '.join(why)}"
-                elif works == "only-old":
+                    yield (
+                        f"{frontend} cannot log in to {host} with the new key:"
+                        f" {' '.join(reason_words)}"
+                    )
+                elif login_result == "only-old":
                     yield (
                         f"{host} is not in site.yml, and accepts only the old key; authorize"
-                        f" /var/lib/one/.ssh/id_rsa.next.pub of {front} there"
+                        f" /var/lib/one/.ssh/id_rsa.next.pub of {frontend} there"
                     )
-        for host in self.strangers:
-            first_task = "authorize the new key, and " if host in failed else ""
+        for host in self.unmanaged_hosts:
+            first_task = "authorize the new key, and " if host in failed_hosts else ""
             self.work.notes.append(
                 f"{host} is not in site.yml: {first_task}remove the old key there"
             )
 
 
 def host_keys(running: RunningSite, names: Sequence[str]) -> Work:
-    """Plan to replace the host keys of some nodes, and of those whose change was interrupted."""
+    """Plan to rotate the SSH host keys of some nodes, and finish interrupted rotations."""
     work = Work(remedy=REMEDY)
-    script = partial(step_of, "base", "host_keys.sh")
-    # Any node may know the keys of the others.
+    script = partial(role_script_command, "base", "host_keys.sh")
+    # Query all nodes: any of them may have the others' keys in its known_hosts file.
     answers = query_nodes(running, running.site.nodes, script("look"), work)
     if work.obstacles:
         return work
-    keys = {}
+    keys_by_node = {}
     for name, output in answers.items():
         types_and_keys = output.removeprefix("begun").split()
-        keys[name] = set(types_and_keys[1::2])
-    begun = [name for name, output in answers.items() if output.startswith("begun")]
-    if begun:
-        work.notes.append(f"{short_list(begun)}: {RESUMED_NOTE}")
-    nodes = running.known({*names, *begun})
+        keys_by_node[name] = set(types_and_keys[1::2])
+    interrupted = [name for name, output in answers.items() if output.startswith("begun")]
+    if interrupted:
+        work.notes.append(f"{short_list(interrupted)}: {RESUMED_NOTE}")
+    nodes = running.ordered_nodes({*names, *interrupted})
     lookups = {name: known_hosts.host_key_lookup(running.hosts.connections[name]) for name in nodes}
     for name, lookup in lookups.items():
-        if twins := [one for one in keys if one not in nodes and keys[one] & keys[name]]:
-            work.obstacles.append(f"{name} has the keys of {short_list(twins)}; name them, too")
-        if lookup.strict and not lookup.has(keys[name]):
+        if same_key_nodes := [
+            other
+            for other in keys_by_node
+            if other not in nodes and keys_by_node[other] & keys_by_node[name]
+        ]:
+            work.obstacles.append(
+                f"{name} has the keys of {short_list(same_key_nodes)}; name them, too"
+            )
+        if lookup.strict and not lookup.has(keys_by_node[name]):
             work.obstacles.append(f"this workstation has the key of {name} in no known_hosts file")
-    change = _HostKeys(running, lookups, work)
+    key_rotation = _HostKeyRotation(running, lookups, work)
     job = rotation_job(running, "host-keys", names)
     work.steps = [
-        Step(f"Make new keys on {short_list(nodes)}", partial(change.make, script("prepare"))),
-        Step("Add them wherever the old ones are known", partial(change.tell, "add"), change.files),
+        Step(
+            f"Make new keys on {short_list(nodes)}",
+            partial(key_rotation.create_keys, script("prepare")),
+        ),
+        Step(
+            "Add them wherever the old ones are known",
+            partial(key_rotation.edit_known_hosts, "add"),
+            key_rotation.files,
+        ),
         script_step(running, nodes, "Let sshd use them", script("switch")),
-        Step("Log in, trusting only the new keys", partial(until_none, change.prove, _RELOAD_S)),
-        Step("Remove the old keys wherever they are known", partial(change.tell, "replace")),
+        Step(
+            "Log in, trusting only the new keys",
+            partial(wait_until_ok, key_rotation.test_logins, _RELOAD_S),
+        ),
+        Step(
+            "Remove the old keys wherever they are known",
+            partial(key_rotation.edit_known_hosts, "replace"),
+        ),
         script_step(running, nodes, "End the change", script("end")),
         check_step(running, job, tuple(running.site.nodes), "Check the site"),
     ]
@@ -159,40 +214,46 @@ def host_keys(running: RunningSite, names: Sequence[str]) -> Work:
 
 
 @dataclass
-class _HostKeys:
+class _HostKeyRotation:
+    """The steps that rotate the SSH host keys of the nodes in ``lookups``."""
+
     running: RunningSite
     lookups: dict[str, known_hosts.HostKeyLookup]
     work: Work
-    #: By node: each old key, and the type and text of its new one.
+    #: By node, a row for each key: the old key, the type of the new key, and the new key.
     keys: dict[str, list[list[str]]] = field(default_factory=dict)
 
     @property
     def files(self) -> list[str]:
-        return sorted({str(file) for one in self.lookups.values() for file in one.files})
+        """The workstation's known_hosts files for these nodes."""
+        return sorted({str(file) for lookup in self.lookups.values() for file in lookup.files})
 
-    def make(self, script: str) -> None:
-        for name, text in run_on_nodes(self.running, self.lookups, "make keys", script).items():
-            self.keys[name] = [line.split() for line in text.splitlines()]
-            for _, kind, key in self.keys[name]:
+    def create_keys(self, script: str) -> None:
+        """Create the new host keys, and add their fingerprints to the notes."""
+        for name, output in run_on_nodes(self.running, self.lookups, "make keys", script).items():
+            self.keys[name] = [line.split() for line in output.splitlines()]
+            for _, key_type, key in self.keys[name]:
                 digest = base64.b64encode(hashlib.sha256(base64.b64decode(key)).digest())
-                self.work.notes.append(f"{name}: {kind} SHA256:{digest.decode().rstrip('=')}")
+                self.work.notes.append(f"{name}: {key_type} SHA256:{digest.decode().rstrip('=')}")
 
-    def tell(self, verb: str) -> None:
-        lines = "".join(f"{' '.join(one)}\n" for keys in self.keys.values() for one in keys)
+    def edit_known_hosts(self, verb: str) -> None:
+        """Add the new keys to all known_hosts files, or replace the old ones, per ``verb``."""
+        lines = "".join(f"{' '.join(row)}\n" for rows in self.keys.values() for row in rows)
         known_hosts.edit_known_hosts(self.running, self.running.site.nodes, self.files, verb, lines)
 
-    def prove(self) -> list[str]:
-        file = self.running.hosts.sockets / "new_keys"
+    def test_logins(self) -> list[str]:
+        """Log in to each node while trusting only its new keys; return the failures."""
+        known_hosts_file = self.running.hosts.sockets / "new_keys"
         problems = []
         entries = []
         for name, rows in self.keys.items():
             entries += [f"{name} {key_type} {key}\n" for _, key_type, key in rows]
-        file.write_text("".join(entries))
+        known_hosts_file.write_text("".join(entries))
         for name in self.keys:
             connection = self.running.hosts.connections[name]
             options = (
                 *("-o", f"HostKeyAlias={name}"),
-                *("-o", f"UserKnownHostsFile={file}"),
+                *("-o", f"UserKnownHostsFile={known_hosts_file}"),
                 *("-o", "UpdateHostKeys=no"),
                 *("-o", "GlobalKnownHostsFile=/dev/null"),
                 *("-o", "StrictHostKeyChecking=yes"),
@@ -201,6 +262,7 @@ class _HostKeys:
             try:
                 NodeBackend(replace(connection, options=options), None, ANSWER_S).run("true")
             except (NotReachableError, TooSlowError) as error:
-                # The remedies are for the admin's known_hosts, which this login does not use.
+                # Drop the error's hint: it is about the admin's known_hosts, which this login does
+                # not use.
                 problems.append(f"{name}: {str(error).partition(HINT)[0]}")
         return problems

@@ -1,1 +1,1 @@
-"""Save what cannot be rebuilt, and bring it back."""
+"""Back up and restore the data of a site that a deployment cannot rebuild."""

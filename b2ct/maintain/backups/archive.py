@@ -1,4 +1,4 @@
-"""Streams in the format of GNU tar: read one from a node, and split one into its members."""
+"""GNU tar streams: read an archive from a node, and split an archive into its members."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from itertools import chain
 from typing import IO, Final, NamedTuple, NoReturn
 
 from b2ct.errors import B2ctError
-from b2ct.maintain.backups.restic import CHUNK
+from b2ct.maintain.backups.restic import CHUNK_BYTES
 from b2ct.model.services.grid import GRID_JOBS
 from b2ct.node.user_text import printable
 from b2ct.remote.connection import NodeBackend
@@ -25,40 +25,43 @@ from b2ct.system.process import tied
 from b2ct.text import debug
 from b2ct.text.console import human_count, human_size
 
-_BLOCK: Final = 512
+_BLOCK_BYTES: Final = 512
 #: The positions of fields in a header block.
 _NAME_FIELD: Final = slice(0, 100)
 _SIZE_FIELD: Final = slice(124, 136)
 _TYPE_FIELD: Final = slice(156, 157)
-#: The flag that a further block of the sparse map follows: in a header, and in such a block.
+#: Offsets of the flag "another sparse map block follows": in a header, and in a map block.
 _HEADER_IS_EXTENDED: Final = 482
 _MAP_IS_EXTENDED: Final = 504
-END: Final = bytes(2 * _BLOCK)
-#: Writes the files whose names come on standard input. A file that changes meanwhile gives code 1.
+END_OF_ARCHIVE: Final = bytes(2 * _BLOCK_BYTES)
+#: Archives the files named on standard input. Exit code 1 means that a file changed while read.
 _TAR: Final = (
     "LC_ALL=C tar --create --format=gnu --quoting-style=literal --directory=/"
     # Grid jobs hold other people's credentials, and are useless without Slurm's queue.
     f" --anchored --exclude={GRID_JOBS[1:]} --null --files-from=-"
 )
-#: sudo leaves a password on standard input if it needs none; the names follow this line.
-_NAMES: Final = "b2ct: names"
-#: A dead file server lets tar wait for ever, and with it the parts that are saved already.
-SILENCE_S: float = 3600.0
+#: If sudo needs no password, it leaves the password on standard input. The file names follow this
+#: marker line.
+_NAMES_MARKER: Final = "b2ct: names"
+#: With a dead file server, tar would hang forever and hold up the parts that are already saved.
+NO_DATA_TIMEOUT_S: float = 3600.0
 
 
 class TarError(B2ctError):
-    """tar, or what ran before it, has failed with an exit code and some lines."""
+    """tar, or a command before it in the pipeline, failed on a node."""
 
-    def __init__(self, node: str, what: str, code: int, said: str) -> None:
-        super().__init__(f"{node}: cannot read {what}: {printable(' '.join(said[:2000].split()))}")
+    def __init__(self, node: str, description: str, code: int, stderr: str) -> None:
+        super().__init__(
+            f"{node}: cannot read {description}: {printable(' '.join(stderr[:2000].split()))}"
+        )
         self.code = code
-        self.said = said
-        #: The lines that are tar's own, without its name.
-        self.lines: list[str] = re.findall(r"^\S*tar: (.*)", said, re.MULTILINE)
+        self.stderr = stderr
+        #: tar's own messages, without the prefix "tar: ".
+        self.lines: list[str] = re.findall(r"^\S*tar: (.*)", stderr, re.MULTILINE)
 
 
-class DamagedError(B2ctError):
-    """An archive has data that belong to no member, or it ends too early."""
+class DamagedArchiveError(B2ctError):
+    """An archive has data outside any member, or is truncated."""
 
 
 class Member(NamedTuple):
@@ -70,18 +73,18 @@ class Member(NamedTuple):
 
     @property
     def is_directory(self) -> bool:
-        """Whether it is a directory."""
+        """Whether the member is a directory."""
         return self.kind == b"5"
 
     @property
     def is_sparse(self) -> bool:
-        """Whether it is a file that is stored without its holes."""
+        """Whether the member is a sparse file, stored without its holes."""
         return self.kind == b"S"
 
 
 @dataclass(frozen=True)
-class Contents:
-    """The number of an archive's files and links, and its bytes without long runs of zeros."""
+class ArchiveStats:
+    """The number of files and links in an archive, and its size without runs of zeros."""
 
     files: int
     size: int
@@ -95,65 +98,75 @@ class Contents:
 def from_node(
     hosts: RemoteHosts,
     node: str,
-    what: str,
+    description: str,
     script: str,
     names: Sequence[str] | None = None,
     *,
     user: str = "root",
     sparse: bool = True,
 ) -> Iterator[bytes]:
-    """Iterate over the bytes of an archive of the paths that a script prints, one on each line.
+    """Stream a tar archive of the paths that a script on a node prints, one per line.
 
-    :param names: the script gets these as arguments, in portions, and ends each path with a zero.
-    :param user: who reads them; a file server may refuse root.
-    :param sparse: leave out the holes of files. If such a file shrinks while it is read, GNU tar
-        writes more blocks than its header announces (sparse_dump_region in src/sparse.c).
+    If ``names`` is given, the script gets the names as arguments, in batches, and must end each
+    path with a NUL. ``user`` reads the files, because a file server may refuse root.
+
+    With ``sparse``, the holes of files are left out. If a sparse file shrinks while it is read, GNU
+    tar writes more blocks than its header announces (sparse_dump_region in src/sparse.c).
     """
-    paths = f"files=$({script}) || exit 2; printf '%s\\n' \"$files\" | tr '\\n' '\\0'"
+    list_paths = f"files=$({script}) || exit 2; printf '%s\\n' \"$files\" | tr '\\n' '\\0'"
     if names is not None:
-        paths = f"xargs --null --no-run-if-empty {script}"
+        list_paths = f"xargs --null --no-run-if-empty {script}"
     tar_command = f"{_TAR} --sparse" if sparse else _TAR
     # Normalize the slashes, because a restore compares the names.
-    script = f"{paths} | tr -s / | sed -z s,^/,, | {tar_command}"
+    script = f"{list_paths} | tr -s / | sed -z s,^/,, | {tar_command}"
     if user != "root":
         script = f"cd / && runuser -u {user} -- sh -c {shlex.quote(script)}"
-    return from_script(hosts, node, what, script, names)
+    return from_script(hosts, node, description, script, names)
 
 
 def from_script(
-    hosts: RemoteHosts, node: str, what: str, script: str, names: Sequence[str] | None
+    hosts: RemoteHosts, node: str, description: str, script: str, names: Sequence[str] | None
 ) -> Iterator[bytes]:
-    """Iterate over the archive that a script writes. It reads the names, each before a NUL."""
-    given = b""
+    """Stream the archive that a script on a node writes to standard output.
+
+    The script gets ``names`` on standard input, each terminated by a NUL.
+    """
+    names_input = b""
     if names is not None:
-        script = f'while read -r line && [ "$line" != "{_NAMES}" ]; do :; done; {script}'
-        given = "".join([f"{_NAMES}\n", *(f"{name}\0" for name in names)]).encode()
-    argv, typed = NodeBackend(hosts.connections[node], hosts.sockets, 0).call(script)
+        script = f'while read -r line && [ "$line" != "{_NAMES_MARKER}" ]; do :; done; {script}'
+        names_input = "".join([f"{_NAMES_MARKER}\n", *(f"{name}\0" for name in names)]).encode()
+    argv, sudo_input = NodeBackend(hosts.connections[node], hosts.sockets, 0).call(script)
     pipe = subprocess.PIPE
-    with debug.timed("ssh", node, script), tempfile.TemporaryFile() as errors:
-        with subprocess.Popen(tied(argv), stdin=pipe, stdout=pipe, stderr=errors) as tar:
+    with debug.timed("ssh", node, script), tempfile.TemporaryFile() as stderr_file:
+        with subprocess.Popen(tied(argv), stdin=pipe, stdout=pipe, stderr=stderr_file) as tar:
             assert tar.stdout is not None
-            feeding = threading.Thread(target=_feed, args=(tar.stdin, (typed or b"") + given))
-            feeding.start()
+            stdin_writer = threading.Thread(
+                target=_write_and_close, args=(tar.stdin, (sudo_input or b"") + names_input)
+            )
+            stdin_writer.start()
             try:
-                while select.select([tar.stdout], [], [], SILENCE_S)[0]:
-                    if not (chunk := os.read(tar.stdout.fileno(), CHUNK)):
+                while select.select([tar.stdout], [], [], NO_DATA_TIMEOUT_S)[0]:
+                    if not (chunk := os.read(tar.stdout.fileno(), CHUNK_BYTES)):
                         break
                     yield chunk
                 else:
-                    raise B2ctError(f"{node}: cannot read {what}: no data for {SILENCE_S:.0f} s")
+                    raise B2ctError(
+                        f"{node}: cannot read {description}: no data for {NO_DATA_TIMEOUT_S:.0f} s"
+                    )
             except BaseException:
                 tar.terminate()
                 raise
             finally:
-                feeding.join()
-        errors.seek(0)
+                stdin_writer.join()
+        stderr_file.seek(0)
         if tar.returncode:
-            raise TarError(node, what, tar.returncode, errors.read().decode(errors="replace"))
+            raise TarError(
+                node, description, tar.returncode, stderr_file.read().decode(errors="replace")
+            )
 
 
-def _feed(pipe: IO[bytes], data: bytes) -> None:
-    with contextlib.suppress(BrokenPipeError), pipe:  # the exit code tells
+def _write_and_close(pipe: IO[bytes], data: bytes) -> None:
+    with contextlib.suppress(BrokenPipeError), pipe:  # the exit code reports the failure
         pipe.write(data)
 
 
@@ -164,36 +177,36 @@ def members(chunks: Iterable[bytes]) -> Iterator[Member]:
 
     :raises DamagedError: a header is wrong, or data follow the end mark.
     """
-    stream = _Stream(chunks)
-    before = b""
-    name = b""
+    stream = _ChunkReader(chunks)
+    headers = b""
+    long_name = b""
     path = ""
-    while any(header := stream.read(_BLOCK)):
+    while any(header := stream.read(_BLOCK_BYTES)):
         if not _is_header(header):
-            stream.fail(path)
-        kind = header[_TYPE_FIELD]
+            stream.raise_damaged(path)
+        type_flag = header[_TYPE_FIELD]
         size = _padded_size(header)
-        before += header
-        if kind in (b"L", b"K"):  # the long name, or the long link target, of the next member
-            text = stream.read(size)
-            before += text
-            if kind == b"L":
-                name = text
+        headers += header
+        if type_flag in (b"L", b"K"):  # the long name, or the long link target, of the next member
+            long_text = stream.read(size)
+            headers += long_text
+            if type_flag == b"L":
+                long_name = long_text
             continue
-        more_holes = kind == b"S" and header[_HEADER_IS_EXTENDED]
-        while more_holes:
-            map_block = stream.read(_BLOCK)
-            before += map_block
-            more_holes = map_block[_MAP_IS_EXTENDED]
-        data = stream.take(size)
-        path = (name or header[_NAME_FIELD]).partition(b"\0")[0].decode(errors="replace")
-        yield Member(path.rstrip("/"), kind, chain([before], data))
+        has_more_map = type_flag == b"S" and header[_HEADER_IS_EXTENDED]
+        while has_more_map:
+            map_block = stream.read(_BLOCK_BYTES)
+            headers += map_block
+            has_more_map = map_block[_MAP_IS_EXTENDED]
+        data = stream.iter_bytes(size)
+        path = (long_name or header[_NAME_FIELD]).partition(b"\0")[0].decode(errors="replace")
+        yield Member(path.rstrip("/"), type_flag, chain([headers], data))
         for _ in data:  # skip what the caller has not read
             pass
-        before = b""
-        name = b""
-    if not all(map(_is_zeros, stream.rest())):
-        stream.fail(path)
+        headers = b""
+        long_name = b""
+    if not all(map(_is_zeros, stream.remaining_chunks())):
+        stream.raise_damaged(path)
 
 
 def _padded_size(header: bytes) -> int:
@@ -201,12 +214,12 @@ def _padded_size(header: bytes) -> int:
     field = header[_SIZE_FIELD]
     is_binary = field[0] & 128  # from 8 GiB on; smaller sizes are octal
     size = int.from_bytes(field[1:]) if is_binary else int(field.strip(b"\0 ") or b"0", 8)
-    padding = -size % _BLOCK
+    padding = -size % _BLOCK_BYTES
     return size + padding
 
 
-def walk(chunks: Iterable[bytes]) -> tuple[Contents, list[str]]:
-    """Read each member of an archive; return its contents, and the names of its sparse files."""
+def scan_archive(chunks: Iterable[bytes]) -> tuple[ArchiveStats, list[str]]:
+    """Read a whole archive; return its statistics and the names of its sparse files."""
     files = 0
     size = 0
     sparse_files = []
@@ -216,7 +229,7 @@ def walk(chunks: Iterable[bytes]) -> tuple[Contents, list[str]]:
         size += sum(len(piece) for piece in member.data if not _is_zeros(piece))
         if member.is_sparse:
             sparse_files.append(member.name)
-    return Contents(files, size), sparse_files
+    return ArchiveStats(files, size), sparse_files
 
 
 def _is_zeros(data: bytes) -> bool:
@@ -224,34 +237,39 @@ def _is_zeros(data: bytes) -> bool:
 
 
 def _is_header(block: bytes) -> bool:
-    """Whether its checksum is right; that field itself counts as blanks."""
+    """Return whether a block has a valid tar checksum, whose own field counts as blanks."""
     checksum = sum(block[:148]) + 8 * ord(" ") + sum(block[156:])
     return block[148:156].strip(b"\0 ").lstrip(b"0") == b"%o" % checksum
 
 
-class _Stream:
+class _ChunkReader:
+    """Reads exact numbers of bytes from an iterable of chunks."""
+
     def __init__(self, chunks: Iterable[bytes]) -> None:
         self.chunks = iter(chunks)
-        self._rest = memoryview(b"")
+        self._buffer = memoryview(b"")
 
-    def take(self, size: int) -> Iterator[bytes]:
+    def iter_bytes(self, size: int) -> Iterator[bytes]:
+        """Yield the next ``size`` bytes in pieces; raise if the archive ends before that."""
         while size:
-            if not self._rest:
-                self._rest = memoryview(next(self.chunks, b""))
-            if not self._rest:
-                raise DamagedError("the archive is cut off")
-            piece = self._rest[:size]
-            self._rest = self._rest[size:]
+            if not self._buffer:
+                self._buffer = memoryview(next(self.chunks, b""))
+            if not self._buffer:
+                raise DamagedArchiveError("the archive is cut off")
+            piece = self._buffer[:size]
+            self._buffer = self._buffer[size:]
             size -= len(piece)
             yield bytes(piece)
 
     def read(self, size: int) -> bytes:
-        return b"".join(self.take(size))
+        return b"".join(self.iter_bytes(size))
 
-    def rest(self) -> Iterator[bytes]:
-        return chain([bytes(self._rest)], self.chunks)
+    def remaining_chunks(self) -> Iterator[bytes]:
+        return chain([bytes(self._buffer)], self.chunks)
 
-    def fail(self, last_member: str) -> NoReturn:
-        for _ in self.chunks:  # their source reports its errors at the end, and knows the cause
+    def raise_damaged(self, last_member: str) -> NoReturn:
+        """Read the stream to its end, then report damage after ``last_member``."""
+        # The source raises its own error at the end, and that error names the cause.
+        for _ in self.chunks:
             pass
-        raise DamagedError(f"the archive is damaged after /{printable(last_member)}")
+        raise DamagedArchiveError(f"the archive is damaged after /{printable(last_member)}")

@@ -1,6 +1,7 @@
-"""Save what cannot be rebuilt: a tar archive of each part, in a repository of restic.
+"""Back up a site: one tar archive for each part, stored in a restic repository.
 
-No part depends on another. One that cannot be read is named, and taken from the backup before.
+The parts are independent. A part that cannot be read is reported, and its copy in the previous
+backup is reused.
 """
 
 from __future__ import annotations
@@ -19,41 +20,56 @@ from b2ct.deploy.unfinished import blocking_entries
 from b2ct.errors import B2ctError
 from b2ct.maintain.backups import saved
 from b2ct.maintain.backups.archive import (
-    Contents,
-    DamagedError,
+    ArchiveStats,
+    DamagedArchiveError,
     TarError,
     from_node,
     from_script,
-    walk,
+    scan_archive,
 )
-from b2ct.maintain.backups.backup_cloud import cloud_now, described, strangeness
-from b2ct.maintain.backups.backup_images import ChangedError, Images, held_key
-from b2ct.maintain.backups.backup_listing import listing
-from b2ct.maintain.backups.emptied import last_full
+from b2ct.maintain.backups.backup_cloud import backup_metadata, cloud_mismatch, describe_cloud
+from b2ct.maintain.backups.backup_images import FileChangedError, ImageArchiver, paths_key
+from b2ct.maintain.backups.backup_listing import list_part
+from b2ct.maintain.backups.emptied import last_full_backup
 from b2ct.maintain.backups.restic import Restic
-from b2ct.maintain.backups.retention import tidy
-from b2ct.maintain.backups.saved import DATABASE, About, Saved, whole_backups
-from b2ct.maintain.backups.stores import IMAGES, LISTED, VOLUMES, member_with_san, site_stores
+from b2ct.maintain.backups.retention import prune_backups
+from b2ct.maintain.backups.saved import DATABASE, BackupMetadata, StoredBackup, complete_backups
+from b2ct.maintain.backups.stores import (
+    IMAGES,
+    ONED_LISTED_PARTS,
+    VOLUMES,
+    member_with_san,
+    site_stores,
+)
 from b2ct.maintain.backups.volumes import volumes_command
-from b2ct.maintain.site import BOOT_ID, RunningSite, is_this_machine
+from b2ct.maintain.site import BOOT_ID, RunningSite, is_workstation
 from b2ct.maintain.work import Step, Work
 from b2ct.model import Role
-from b2ct.model.services.backup import note_command
+from b2ct.model.services.backup import backup_note_command
 from iso_builder.progress import Progress
 
-__all__ = ["About", "Part", "Saved", "Saving", "backup", "parts", "whole_backups"]
+__all__ = [
+    "BackupMetadata",
+    "BackupPart",
+    "BackupRun",
+    "StoredBackup",
+    "backup",
+    "complete_backups",
+    "parts",
+]
 
-#: How often the images are read, if files change meanwhile.
-_TRIES: Final = 3
-#: These parts fit only one release of OpenNebula.
-_OF_A_RELEASE: Final = (DATABASE, "opennebula")
+#: How many times the images are read, if files change during the read.
+_IMAGE_ATTEMPTS: Final = 3
+#: These parts work only with the OpenNebula release that wrote them.
+_RELEASE_BOUND_PARTS: Final = (DATABASE, "opennebula")
 
 
 @dataclass(frozen=True)
-class Part:
-    """Files of a node. ``script`` prints their paths; some of them may change if ``busy``.
+class BackupPart:
+    """A set of files to back up from a node.
 
-    ``node`` is empty if none is active. ``others`` have the same files.
+    ``script`` prints their paths. If ``busy``, files may change while they are read. ``node`` is
+    empty if no node is active. The nodes in ``others`` have the same files.
     """
 
     name: str
@@ -63,30 +79,45 @@ class Part:
     busy: bool = False
     others: Sequence[str] = ()
     user: str = "root"
-    #: What it would lack at the time of the plan.
+    #: Messages about the items that could not have been saved when the backup was planned.
     left_out: Sequence[str] = ()
 
 
-def parts(running: RunningSite, notes: list[str]) -> Iterator[Part]:
-    """Iterate over what a site must save, each from the node that has it now."""
+def parts(running: RunningSite, notes: list[str]) -> Iterator[BackupPart]:
+    """Yield the parts to back up, each with the node that has its data now.
+
+    Items that will be left out are added to ``notes``.
+    """
     assert running.site.backup is not None
-    for one in site_stores(running):
+    for site_store in site_stores(running):
         left_out: list[str] = []
-        if one.name in LISTED:
+        if site_store.name in ONED_LISTED_PARTS:
             if not running.site.backup.images:
                 continue
-            with contextlib.suppress(B2ctError):  # its step asks again, and tells
-                listed = listing(running, one.name)
-                left_out = listed.left_out()
+            # the part's step lists again, and reports the error
+            with contextlib.suppress(B2ctError):
+                part_listing = list_part(running, site_store.name)
+                left_out = part_listing.left_out()
                 notes += left_out
-                if not listed.owners:
+                if not part_listing.owners:
                     continue
-        node, *others = one.sources(running) or [""]
-        store = one.store
+        node, *fallback_nodes = site_store.sources(running) or [""]
+        store = site_store.store
         script = (
-            volumes_command(running, "save") if one.name == VOLUMES else one.command(store.files)
+            volumes_command(running, "save")
+            if site_store.name == VOLUMES
+            else site_store.command(store.files)
         )
-        yield Part(one.name, node, store.what, script, store.busy, others, store.user, left_out)
+        yield BackupPart(
+            site_store.name,
+            node,
+            store.what,
+            script,
+            store.busy,
+            fallback_nodes,
+            store.user,
+            left_out,
+        )
 
 
 def backup(
@@ -100,55 +131,58 @@ def backup(
 ) -> Work:
     """Plan a backup.
 
-    :param create: make the repository if there is none. A disk that is not mounted looks the same.
-    :param consent: save the cloud even if it is not that of the last backup, and accept that parts
-        have become empty.
-    :param prune: remove old backups even if site.yml says not to.
+    :param create: create a missing repository. An unmounted disk looks like a missing one.
+
+    :param consent: accept a cloud other than the last backup's, and parts that became empty.
+
+    :param prune: remove old backups even if site.yml disables pruning.
     """
     assert running.site.backup is not None
-    work = Work(goes_on=True)
+    work = Work(continue_on_error=True)
     if restic.repository.startswith("/"):
-        answers = running.hosts.run_each(dict.fromkeys(running.site.nodes, f"cat {BOOT_ID}"))
+        boot_ids = running.hosts.run_each(dict.fromkeys(running.site.nodes, f"cat {BOOT_ID}"))
         work.obstacles = [
             f"this workstation is the node {name}, and the repository is a folder of it"
-            for name, answer in answers.items()
-            if is_this_machine(answer.text)
+            for name, result in boot_ids.items()
+            if is_workstation(result.text)
         ]
-    saving = Saving(running, restic, progress, work.notes, cloud_now(running))
+    backup_run = BackupRun(running, restic, progress, work.notes, describe_cloud(running))
     try:
-        backups = whole_backups(restic, running.site.site.name)
+        backups = complete_backups(restic, running.site.site.name)
     except saved.NewerBackupError:
         raise
     except B2ctError as error:
         backups = []
         if create:
-            work.steps.append(Step(f"Create the repository {restic.repository}", saving.create))
+            work.steps.append(Step(f"Create the repository {restic.repository}", backup_run.create))
         else:
             work.obstacles.append(error.message)
             work.remedy = "check the repository and its password; for the first backup, add --init"
-    if strange := strangeness(running, restic, saving.about, backups):
-        saving.anew = True
-        (work.notes if consent else work.obstacles).append(strange)
+    if mismatch := cloud_mismatch(running, restic, backup_run.about, backups):
+        backup_run.is_new_cloud = True
+        (work.notes if consent else work.obstacles).append(mismatch)
         work.remedy = (
             f"if it was deployed by mistake, see {running.command('backup list')} and restore one;"
             " to save it nevertheless, add --consent"
         )
     elif backups:
-        saving.earlier = backups
-    saving.may_be_empty = consent
-    for part in parts(running, saving.missing):
+        backup_run.earlier = backups
+    backup_run.may_be_empty = consent
+    for part in parts(running, backup_run.missing):
         title = f"Save {part.name} from {part.node or 'the active node'}, and read it back"
-        work.steps.append(Step(title, partial(saving.save, part), [part.what]))
-    work.notes += saving.missing
-    work.steps.append(Step("Mark the backup as complete", saving.finish, only_if=saving.changes))
+        work.steps.append(Step(title, partial(backup_run.save, part), [part.what]))
+    work.notes += backup_run.missing
+    work.steps.append(
+        Step("Mark the backup as complete", backup_run.finish, precheck=backup_run.site_changes)
+    )
     if prune or running.site.backup.prune:
-        work.steps.append(Step("Remove old backups", saving.forget))
+        work.steps.append(Step("Remove old backups", backup_run.prune))
     return work
 
 
 @dataclass
-class _Counted:
-    """Chunks whose bytes are counted, and shown as progress."""
+class _CountedChunks:
+    """Wraps an iterable of chunks, counts their bytes, and reports progress."""
 
     chunks: Iterable[bytes]
     progress: Progress
@@ -164,43 +198,46 @@ class _Counted:
 
 
 @dataclass
-class Saving:
-    """The steps of one backup. ``earlier`` has the backups so far, unless the cloud is another."""
+class BackupRun:
+    """The steps and state of one backup.
+
+    ``earlier`` holds the existing backups, unless they are of a different cloud.
+    """
 
     running: RunningSite
     restic: Restic
     progress: Progress
     notes: list[str] = field(default_factory=list)
-    about: About = field(default_factory=About)
-    earlier: Sequence[Saved] = ()
-    anew: bool = False
+    about: BackupMetadata = field(default_factory=BackupMetadata)
+    earlier: Sequence[StoredBackup] = ()
+    is_new_cloud: bool = False
     may_be_empty: bool = False
     missing: list[str] = field(default_factory=list)
     _time: str = field(default_factory=lambda: time.strftime("%Y-%m-%d %H:%M:%S"))
     _name: str = field(default_factory=lambda: secrets.token_hex(4))
     _snapshots: dict[str, str] = field(default_factory=dict)
-    #: Why some parts are not saved.
+    #: For each part that could not be saved, the reason.
     _failed: dict[str, str] = field(default_factory=dict)
-    _held: dict[str, dict[str, str]] = field(default_factory=dict)
-    _contents: dict[str, Contents] = field(default_factory=dict)
+    _paths_by_key: dict[str, dict[str, str]] = field(default_factory=dict)
+    _contents: dict[str, ArchiveStats] = field(default_factory=dict)
     _emptied: dict[str, str] = field(default_factory=dict)
-    #: For each part that is not up to date, the time of its last good copy; empty without one.
-    _older: dict[str, str] = field(default_factory=dict)
-    #: tar's messages about the files that have changed while it read the last part.
-    _changed: str = ""
+    #: For each outdated part, the time of its last good copy; empty if there is none.
+    _last_good_times: dict[str, str] = field(default_factory=dict)
+    #: tar's messages about files that changed while it read the most recent part.
+    _change_warnings: str = ""
     _is_marked: bool = False
 
     @property
-    def before(self) -> Saved | None:
-        """The last backup."""
+    def previous(self) -> StoredBackup | None:
+        """The most recent earlier backup, if any."""
         return self.earlier[-1] if self.earlier else None
 
     def create(self) -> None:
         """Create the repository."""
         self.restic.run("init")
 
-    def save(self, part: Part) -> list[str]:
-        """Save a part, and read it back."""
+    def save(self, part: BackupPart) -> list[str]:
+        """Save and verify a part, trying each of its nodes in turn; return the problems."""
         if not self._snapshots and not self._failed:
             self.restic.unlock()
         problems = []
@@ -208,54 +245,70 @@ class Saving:
             try:
                 if not node:
                     raise B2ctError(f"cannot read {part.what}: no control node is active")
-                if part.name in LISTED:
+                if part.name in ONED_LISTED_PARTS:
                     self._save_images(replace(part, node=node))
                 else:
                     self._save_files(replace(part, node=node))
             except B2ctError as error:
                 problems.append(error.message)
             else:
-                self.notes += [f"{one}; it is saved from {node}" for one in problems]
-                return [] if part.name in LISTED else self._judge_contents(part.name)
+                self.notes += [f"{problem}; it is saved from {node}" for problem in problems]
+                return [] if part.name in ONED_LISTED_PARTS else self._check_not_emptied(part.name)
         self._failed[part.name] = problems[0]
-        self._keep_age(part.name, self.before)
+        self._inherit_age(part.name, self.previous)
         return problems
 
-    def _keep_age(self, part: str, source: Saved | None) -> None:
-        """Note that a part is no newer than in another backup."""
-        self._older[part] = source.time_of(part) if source and part in source.snapshots else ""
+    def _inherit_age(self, part: str, source: StoredBackup | None) -> None:
+        """Record that a part's data are only as recent as in the backup ``source``."""
+        self._last_good_times[part] = (
+            source.time_of(part) if source and part in source.snapshots else ""
+        )
 
-    def _judge_contents(self, part: str) -> list[str]:
+    def _check_not_emptied(self, part: str) -> list[str]:
+        """Return a problem if a part has become (nearly) empty since an earlier backup."""
         contents = self._contents[part]
-        full = None if self.may_be_empty else last_full(self.restic, self.earlier, part, contents)
-        if not full:
+        full_backup = (
+            None
+            if self.may_be_empty
+            else last_full_backup(self.restic, self.earlier, part, contents)
+        )
+        if not full_backup:
             return []
-        self._emptied[part] = full.name
-        self._keep_age(part, full)
+        self._emptied[part] = full_backup.name
+        self._inherit_age(part, full_backup)
         state = f"nearly empty ({contents})" if contents.files else "empty"
-        fact = f"the part {part} has become {state}; the backup {full.name} has its data"
-        self.missing.append(fact)
-        restore = f"{self.running.command('restore')} --only {part} --backup {full.name}"
-        return [f"{fact}. Mount its disk, or run: {restore}; if this is intended, add --consent"]
+        message = f"the part {part} has become {state}; the backup {full_backup.name} has its data"
+        self.missing.append(message)
+        restore_command = (
+            f"{self.running.command('restore')} --only {part} --backup {full_backup.name}"
+        )
+        return [
+            f"{message}. Mount its disk, or run: {restore_command}; if this is intended,"
+            " add --consent"
+        ]
 
-    def _save_files(self, part: Part) -> None:
-        """Save files without their holes; but with them, if a sparse file is being written to."""
+    def _save_files(self, part: BackupPart) -> None:
+        """Save a part without the holes of sparse files; redo it with holes if one changed."""
         try:
-            sparse_files = self._save(part.name, self._archive(part))
-            # Even if the archive looks sound: a surplus block of such a file can pass for a header.
-            if not any(f"tar: {name}: " in self._changed for name in sparse_files):
+            sparse_files = self._store_and_verify(part.name, self._stream_archive(part))
+            # Check even if the archive looks intact: an extra block of a changed sparse file can
+            # pass for a header.
+            if not any(f"tar: {name}: " in self._change_warnings for name in sparse_files):
                 return
-        except DamagedError:
-            if not self._changed:
+        except DamagedArchiveError:
+            if not self._change_warnings:
                 raise
         self._snapshots.pop(part.name, None)
         self._contents.pop(part.name, None)
-        self._save(part.name, self._archive(part, sparse=False))
+        self._store_and_verify(part.name, self._stream_archive(part, sparse=False))
 
-    def _images(self, part: Part) -> Images:
-        return Images(self.running, self.restic, self.before, part.name, partial(self._read, part))
+    def _image_archiver(self, part: BackupPart) -> ImageArchiver:
+        return ImageArchiver(
+            self.running, self.restic, self.previous, part.name, partial(self._read_paths, part)
+        )
 
-    def _read(self, part: Part, paths: Sequence[str]) -> Iterator[bytes]:
+    def _read_paths(self, part: BackupPart, paths: Sequence[str]) -> Iterator[bytes]:
+        """Stream an archive of some image paths or logical volumes from the part's node."""
         read = from_script if part.name == VOLUMES else partial(from_node, user=part.user)
         try:
             yield from read(self.running.hosts, part.node, part.what, part.script, paths)
@@ -264,142 +317,169 @@ class Saving:
             raise
         self._require_san(part)
 
-    def _require_san(self, part: Part) -> None:
-        """Fail if a member lacks the SAN, because all files would then count as missing."""
+    def _require_san(self, part: BackupPart) -> None:
+        """Raise if a SAN part's node cannot reach the SAN: all files would seem missing."""
         if part.name != IMAGES:
             member_with_san(self.running, [part.node])
 
-    def _save_images(self, part: Part) -> None:
+    def _save_images(self, part: BackupPart) -> None:
+        """Save a part with images or VM disks, retrying if a file changes while it is read."""
         self._require_san(part)
-        images = self._images(part)
-        for tries_left in reversed(range(_TRIES)):
+        archiver = self._image_archiver(part)
+        for tries_left in reversed(range(_IMAGE_ATTEMPTS)):
             try:
-                # Listed after the dump of the database, so that it has all which that names.
-                self._save(part.name, images.archive(listing(self.running, part.name)))
+                # List after the database dump, so that the archive has every image that the dump
+                # refers to.
+                self._store_and_verify(
+                    part.name, archiver.archive(list_part(self.running, part.name))
+                )
                 break
-            except ChangedError:
+            except FileChangedError:
                 if not tries_left:
                     raise
-        self.notes[:] = [one for one in self.notes if one not in part.left_out]
-        self.notes += [*images.notes, *images.missing]
-        self.missing = [line for line in self.missing if line not in part.left_out] + images.missing
-        self._held[held_key(part.name)] = images.held
-        if images.is_missing:
-            self._keep_age(part.name, self.before)
+        self.notes[:] = [note for note in self.notes if note not in part.left_out]
+        self.notes += [*archiver.notes, *archiver.missing]
+        self.missing = [
+            line for line in self.missing if line not in part.left_out
+        ] + archiver.missing
+        self._paths_by_key[paths_key(part.name)] = archiver.held
+        if archiver.all_missing:
+            self._inherit_age(part.name, self.previous)
 
-    def _archive(self, part: Part, *, sparse: bool = True) -> Iterator[bytes]:
-        if part.name in LISTED:
-            yield from self._images(part).archive(listing(self.running, part.name))
+    def _stream_archive(self, part: BackupPart, *, sparse: bool = True) -> Iterator[bytes]:
+        """Stream a part's tar archive; tolerate changed files if the part is marked busy."""
+        if part.name in ONED_LISTED_PARTS:
+            yield from self._image_archiver(part).archive(list_part(self.running, part.name))
             return
-        self._changed = ""
+        self._change_warnings = ""
         read = from_node if sparse else partial(from_node, sparse=False)
         try:
             yield from read(self.running.hosts, part.node, part.what, part.script)
         except TarError as error:
             if not (part.busy and error.code == 1 and error.lines):
                 raise
-            self._changed = error.said
+            self._change_warnings = error.stderr
 
-    def _save(self, part: str, archive: Iterable[bytes]) -> list[str]:
+    def _store_and_verify(self, part: str, archive: Iterable[bytes]) -> list[str]:
         """Store an archive, read each member back, and return the names of its sparse files."""
         file = f"/{part}.tar"
-        written = _Counted(archive, self.progress, f"saving {part}")
-        snapshot = self._store(file, written, [saved.PART])
-        read = self._read_back(snapshot, part, written.size)
-        contents, sparse_files = walk(read)
-        if read.size != written.size:
-            raise B2ctError(f"{file} has {read.size} bytes in restic, and had {written.size}")
+        written = _CountedChunks(archive, self.progress, f"saving {part}")
+        snapshot = self._store_snapshot(file, written, [saved.PART_TAG])
+        read_back = self._read_back(snapshot, part, written.size)
+        contents, sparse_files = scan_archive(read_back)
+        if read_back.size != written.size:
+            raise B2ctError(f"{file} has {read_back.size} bytes in restic, and had {written.size}")
         self._snapshots[part] = snapshot
         self._contents[part] = contents
         return sparse_files
 
-    def _store(self, file: str, data: Iterable[bytes], tags: Iterable[str]) -> str:
-        every = (saved.OURS, f"{saved.RUN}{self._name}", *tags)
-        options = ["--host", self.running.site.site.name, *(f"--tag={tag}" for tag in every)]
+    def _store_snapshot(self, file: str, data: Iterable[bytes], tags: Iterable[str]) -> str:
+        """Store data as a one-file restic snapshot of this backup; return the snapshot ID."""
+        all_tags = (saved.B2CT_TAG, f"{saved.RUN_TAG_PREFIX}{self._name}", *tags)
+        options = ["--host", self.running.site.site.name, *(f"--tag={tag}" for tag in all_tags)]
         options += ["--stdin", "--stdin-filename", file, "--time", self._time, "--json", "--quiet"]
-        said = self.restic.run("backup", *options, given=data)
-        return str(json.loads(said.splitlines()[-1])["snapshot_id"])
+        output = self.restic.run("backup", *options, given=data)
+        return str(json.loads(output.splitlines()[-1])["snapshot_id"])
 
-    def _read_back(self, snapshot: str, part: str, total: int = 0) -> _Counted:
+    def _read_back(self, snapshot: str, part: str, total: int = 0) -> _CountedChunks:
+        """Return the chunks of a part's archive from restic, with progress reporting."""
         chunks = self.restic.read(snapshot, f"/{part}.tar")
-        return _Counted(chunks, self.progress, f"reading {part}", total)
+        return _CountedChunks(chunks, self.progress, f"reading {part}", total)
 
-    def _borrow(self, part: str) -> str:
-        """Take a part from the backup before, and say whether that was possible."""
-        before = self.before
-        if not before or part not in before.snapshots:
+    def _reuse_previous(self, part: str) -> str:
+        """Reuse a part of the previous backup if possible; return the outcome as text."""
+        previous = self.previous
+        if not previous or part not in previous.snapshots:
             return "the backup lacks it"
         try:
-            about = described(self.restic, before)
-            if part in _OF_A_RELEASE and self.about.release not in (None, about.release):
+            metadata = backup_metadata(self.restic, previous)
+            if part in _RELEASE_BOUND_PARTS and self.about.release not in (None, metadata.release):
                 return "the backup lacks it: the one before is of another release"
-            # Not member by member: a restore also reads an earlier release's damaged archive.
-            for _ in self._read_back(before.snapshots[part], part):
+            # Do not validate each member: a restore also accepts an earlier release's damaged
+            # archive.
+            for _ in self._read_back(previous.snapshots[part], part):
                 pass
         except B2ctError as error:
             return f"the backup lacks it: in the one before, {error.message}"
-        self._snapshots[part] = before.snapshots[part]
-        if part in before.contents:
-            self._contents[part] = before.contents[part]
-        if part in before.emptied:
-            self._emptied[part] = before.emptied[part]
+        self._snapshots[part] = previous.snapshots[part]
+        if part in previous.contents:
+            self._contents[part] = previous.contents[part]
+        if part in previous.emptied:
+            self._emptied[part] = previous.emptied[part]
         if part == DATABASE:
-            self.about = replace(about, cloud=self.about.cloud or about.cloud)
-        return f"it is taken from the backup {dict(before.lenders).get(part, before.name)}"
+            self.about = replace(metadata, cloud=self.about.cloud or metadata.cloud)
+        return f"it is taken from the backup {dict(previous.lenders).get(part, previous.name)}"
 
-    def changes(self) -> list[str]:
-        """Say why the parts may not belong together: reading them can take hours."""
-        found = [str(one) for one in blocking_entries(self.running.record.read(), "backup")]
-        now = cloud_now(self.running, counting=False)
-        for before, after in ((self.about.cloud, now.cloud), (self.about.release, now.release)):
+    def site_changes(self) -> list[str]:
+        """Return site changes that make the parts inconsistent; a backup can take hours."""
+        reasons = [
+            str(operation) for operation in blocking_entries(self.running.record.read(), "backup")
+        ]
+        current = describe_cloud(self.running, counting=False)
+        for before, after in (
+            (self.about.cloud, current.cloud),
+            (self.about.release, current.release),
+        ):
             if before and after and before != after:
-                found.append(f"the site had {before}, and has {after} now")
-        return [f"no backup was made: {one}" for one in found]
+                reasons.append(f"the site had {before}, and has {after} now")
+        return [f"no backup was made: {reason}" for reason in reasons]
 
     def finish(self) -> list[str]:
-        """Fill the gaps, save the mark, and tell the control nodes."""
+        """Reuse old copies of failed parts, write the marker, and notify the control nodes."""
         if not self._snapshots:
             return ["no backup was made: no part was saved"]
         gaps = [
-            f"the part {part} is not saved ({why[:200]}); {self._borrow(part)}"
-            for part, why in self._failed.items()
+            f"the part {part} is not saved ({reason[:200]}); {self._reuse_previous(part)}"
+            for part, reason in self._failed.items()
         ]
         if DATABASE in self._failed and DATABASE not in self._snapshots:
             return ["no backup was made: it would have no database"]
-        about = replace(self.about, missing=(*gaps, *self.missing))
-        description = {"format": saved.FORMAT, **asdict(about), "held": None, **self._held}
-        backup = Saved(
-            self._name, self._time, self._snapshots, about, anew=self.anew,
-            contents=self._contents, emptied=self._emptied, older=self._older,
+        metadata = replace(self.about, missing=(*gaps, *self.missing))
+        description = {
+            "format": saved.FORMAT,
+            **asdict(metadata),
+            "held": None,
+            **self._paths_by_key,
+        }
+        new_backup = StoredBackup(
+            self._name, self._time, self._snapshots, metadata, anew=self.is_new_cloud,
+            contents=self._contents, emptied=self._emptied, older=self._last_good_times,
         )  # fmt: skip
-        every = saved.site_snapshots(self.restic, self.running.site.site.name)
+        all_snapshots = saved.site_snapshots(self.restic, self.running.site.site.name)
         text = json.dumps(description, indent=1)
-        self._store(saved.MARK, [text.encode()], saved.mark_tags(backup, every))
+        self._store_snapshot(
+            saved.MARKER_FILE, [text.encode()], saved.marker_tags(new_backup, all_snapshots)
+        )
         self._is_marked = True
         if gaps:
             self.notes += [*gaps, f"the backup {self._name} was made nevertheless"]
-        self._note_ages()
+        self._record_ages()
         return []
 
-    def _note_ages(self) -> None:
+    def _record_ages(self) -> None:
+        """Record this backup, and the age of each outdated part, on the control nodes."""
         site = self.running.site
         assert site.backup is not None
         ages_s = {
-            part: time.time() - datetime.fromisoformat(last).timestamp() if last else None
-            for part, last in self._older.items()
+            part: time.time() - datetime.fromisoformat(last_good_time).timestamp()
+            if last_good_time
+            else None
+            for part, last_good_time in self._last_good_times.items()
         }
-        # A node that is down gets it the next time.
-        control = site.with_role(Role.CONTROL)
-        self.running.hosts.run_each(dict.fromkeys(control, note_command(site.backup, ages_s)))
+        # A node that is down gets the record at the next backup.
+        control_nodes = site.with_role(Role.CONTROL)
+        self.running.hosts.run_each(
+            dict.fromkeys(control_nodes, backup_note_command(site.backup, ages_s))
+        )
 
-    def forget(self) -> list[str]:
-        """Remove the backups that were cut off, and those that are not kept."""
+    def prune(self) -> list[str]:
+        """Remove incomplete backups, and those that the retention policy does not keep."""
         site = self.running.site
         assert site.backup is not None
         if not self._is_marked:
             return ["no old backup was removed"]
         try:
-            tidy(self.restic, site.site.name, site.backup.keep, self._name)
+            prune_backups(self.restic, site.site.name, site.backup.keep, self._name)
         except B2ctError as error:
             hint = "the backup was made; if the repository only appends, set backup.prune to false"
             raise B2ctError(error.message, hint) from None

@@ -1,4 +1,4 @@
-"""Which cloud a backup is of, and whether the site still has that one."""
+"""Identify the cloud that a backup belongs to, and compare it with the running cloud."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from typing import Final
 
 from b2ct.errors import B2ctError
 from b2ct.maintain.backups.restic import Restic
-from b2ct.maintain.backups.saved import About, Saved
+from b2ct.maintain.backups.saved import BackupMetadata, StoredBackup
 from b2ct.maintain.site import RunningSite
 from b2ct.model import Role
 from b2ct.model.paths import ONEADMIN_HOME
@@ -21,97 +21,123 @@ from b2ct.node.vms import ANY_STATE, NOT_DONE
 from b2ct.opennebula.oned import Oned
 from b2ct.remote.hosts import in_sections, sections
 
-#: A cloud is named after a hash of the first of these that it has; each is in a part. oned makes
+#: Key files by backup part. A cloud's ID is a hash of the first of them that exists. oned creates
 #: one_key at its first start, and never again (OpenNebulaTemplate::load_key).
-_KEYS: Final = {"opennebula": f"{ONEADMIN_HOME}/.one/one_key", "authority": "/etc/b2ct/ca/key.pem"}
-_VERSION: Final = f"{ONEADMIN_HOME}/remotes/VERSION"
+_IDENTITY_KEY_FILES: Final = {
+    "opennebula": f"{ONEADMIN_HOME}/.one/one_key",
+    "authority": "/etc/b2ct/ca/key.pem",
+}
+_VERSION_FILE: Final = f"{ONEADMIN_HOME}/remotes/VERSION"
 _SALT = "b2ct"
-_DIGITS = 12
+_CLOUD_ID_DIGITS = 12
 
 
-def cloud_now(running: RunningSite, *, counting: bool = True) -> About:
-    """Describe the cloud as far as its nodes answer; for ``counting``, oned is asked."""
-    control = list(running.site.with_role(Role.CONTROL))
+def describe_cloud(running: RunningSite, *, counting: bool = True) -> BackupMetadata:
+    """Return the ID and release of the running cloud, as far as its nodes answer.
+
+    With ``counting``, also ask oned for the numbers of VMs and images.
+    """
+    control_nodes = list(running.site.with_role(Role.CONTROL))
     with contextlib.suppress(B2ctError):
         active = running.frontend().name
-        control.sort(key=lambda name: name != active)
-    questions = {
+        control_nodes.sort(key=lambda name: name != active)
+    hash_commands = {
         part: f"test -s {file} && {{ printf {_SALT}; cat {file}; }} | sha256sum"
-        for part, file in _KEYS.items()
+        for part, file in _IDENTITY_KEY_FILES.items()
     }
-    script = in_sections(questions | {"release": f"cat {_VERSION} 2>/dev/null"})
-    answers = running.hosts.run_each(dict.fromkeys(control, script))
-    said = [sections(result.text) for result in answers.values()]
-    key_hashes = [output[part] for part in _KEYS for output in said if output.get(part)]
-    cloud = key_hashes[0][:_DIGITS] if key_hashes else None
-    versions = [output["release"] for output in said if output.get("release")]
-    release = _release(versions[0]) if versions else None
+    script = in_sections(hash_commands | {"release": f"cat {_VERSION_FILE} 2>/dev/null"})
+    results = running.hosts.run_each(dict.fromkeys(control_nodes, script))
+    outputs = [sections(result.text) for result in results.values()]
+    key_hashes = [
+        output[part] for part in _IDENTITY_KEY_FILES for output in outputs if output.get(part)
+    ]
+    cloud_id = key_hashes[0][:_CLOUD_ID_DIGITS] if key_hashes else None
+    versions = [output["release"] for output in outputs if output.get("release")]
+    release = _clean_version(versions[0]) if versions else None
     if not counting:
-        return About(cloud, release)
+        return BackupMetadata(cloud_id, release)
     with contextlib.suppress(B2ctError), running.oned() as oned:
-        vm_count = _count(oned, "one.vmpool.info")
-        image_count = _count(oned, "one.imagepool.info")
-        return About(cloud, release or oned.call("one.system.version"), vm_count, image_count)
-    return About(cloud, release)
+        vm_count = _count_pool(oned, "one.vmpool.info")
+        image_count = _count_pool(oned, "one.imagepool.info")
+        return BackupMetadata(
+            cloud_id, release or oned.call("one.system.version"), vm_count, image_count
+        )
+    return BackupMetadata(cloud_id, release)
 
 
-def _count(oned: Oned, method: str, state: int = NOT_DONE) -> int:
-    large: list[int] = []
-    elements = oned.pool(method, lambda object_id, _: large.append(object_id), state=state)
-    return len(elements) + len(large)
+def _count_pool(oned: Oned, method: str, state: int = NOT_DONE) -> int:
+    """Count the objects in an oned pool, including those that are too large to be read."""
+    oversized_ids: list[int] = []
+    elements = oned.pool(method, lambda object_id, _: oversized_ids.append(object_id), state=state)
+    return len(elements) + len(oversized_ids)
 
 
-def _release(text: str) -> str:
+def _clean_version(text: str) -> str:
     return printable(text.strip()[:40])
 
 
-def described(restic: Restic, saved: Saved) -> About:
-    """Return a backup's description; for one of an earlier release, what its files tell."""
-    if saved.mark:
-        return saved.about
+def backup_metadata(restic: Restic, backup: StoredBackup) -> BackupMetadata:
+    """Return a backup's metadata; for a backup without a marker, derive it from its files."""
+    if backup.mark:
+        return backup.about
 
-    def file(part: str, path: str) -> bytes:
-        if part not in saved.snapshots:
+    def read_file(part: str, path: str) -> bytes:
+        if part not in backup.snapshots:
             return b""
-        return _telling(restic, saved.snapshots[part], part).get(path, b"")
+        return _read_identity_files(restic, backup.snapshots[part], part).get(path, b"")
 
-    key = next(filter(None, (file(part, path) for part, path in _KEYS.items())), b"")
-    cloud = hashlib.sha256(_SALT.encode() + key).hexdigest()[:_DIGITS] if key else None
-    release = _release(file("opennebula", _VERSION).decode(errors="replace"))
-    return replace(saved.about, cloud=cloud, release=release or None)
+    key = next(
+        filter(None, (read_file(part, path) for part, path in _IDENTITY_KEY_FILES.items())), b""
+    )
+    cloud_id = hashlib.sha256(_SALT.encode() + key).hexdigest()[:_CLOUD_ID_DIGITS] if key else None
+    release = _clean_version(read_file("opennebula", _VERSION_FILE).decode(errors="replace"))
+    return replace(backup.about, cloud=cloud_id, release=release or None)
 
 
 @lru_cache
-def _telling(restic: Restic, snapshot: str, part: str) -> dict[str, bytes]:
+def _read_identity_files(restic: Restic, snapshot: str, part: str) -> dict[str, bytes]:
+    """Return the identity keys and the version file in a part's archive, by path."""
     data = io.BytesIO(b"".join(restic.read(snapshot, f"/{part}.tar")))
     files = {}
     with tarfile.open(fileobj=data) as tar:
         for member in tar:
             path = f"/{member.name}"
-            is_wanted = member.isfile() and path in {*_KEYS.values(), _VERSION}
+            is_wanted = member.isfile() and path in {*_IDENTITY_KEY_FILES.values(), _VERSION_FILE}
             if is_wanted and (stream := tar.extractfile(member)):
                 files[path] = stream.read()
     return files
 
 
-def strangeness(running: RunningSite, restic: Restic, now: About, backups: list[Saved]) -> str:
-    """Say why the site's cloud may not be that of the last backups, if so."""
-    for last in reversed(backups):
+def cloud_mismatch(
+    running: RunningSite, restic: Restic, current: BackupMetadata, backups: list[StoredBackup]
+) -> str:
+    """Return why the running cloud may not be the one of the latest backups, or ""."""
+    for backup in reversed(backups):
         try:
-            cloud = described(restic, last).cloud
+            cloud_id = backup_metadata(restic, backup).cloud
         except B2ctError as error:
-            return f"cannot tell which cloud the backup {last.name} is of: {error.message}"
-        if cloud and now.cloud and cloud != now.cloud:
-            return f"the site has another cloud ({now}) than the backup {last.name} of {last.date}"
-        if cloud or last.anew:
+            return f"cannot tell which cloud the backup {backup.name} is of: {error.message}"
+        if cloud_id and current.cloud and cloud_id != current.cloud:
+            return (
+                f"the site has another cloud ({current}) than the backup {backup.name} of"
+                f" {backup.date}"
+            )
+        if cloud_id or backup.anew:
             break
-    counted = [one for one in backups if one.about.machines is not None or one.anew]
-    if counted and now.machines == 0 and (had := counted[-1].about.machines):
-        # The keys may have survived the database. Terminated machines stay in it.
+    counted_backups = [
+        candidate for candidate in backups if candidate.about.machines is not None or candidate.anew
+    ]
+    if (
+        counted_backups
+        and current.machines == 0
+        and (old_vm_count := counted_backups[-1].about.machines)
+    ):
+        # The keys may have outlived the database. Count VMs in all states: terminated VMs stay in
+        # the database.
         with contextlib.suppress(B2ctError), running.oned() as oned:
-            if _count(oned, "one.vmpool.info", ANY_STATE) < had:
+            if _count_pool(oned, "one.vmpool.info", ANY_STATE) < old_vm_count:
                 return (
-                    f"the cloud knows nothing of the {had} VMs of the backup"
-                    f" {counted[-1].name}, as if its database is new"
+                    f"the cloud knows nothing of the {old_vm_count} VMs of the backup"
+                    f" {counted_backups[-1].name}, as if its database is new"
                 )
     return ""

@@ -1,4 +1,4 @@
-"""A part with images and the disks of stored VMs, which users change while it is read."""
+"""Archive images and the disks of stored VMs, which users may change during the backup."""
 
 from __future__ import annotations
 
@@ -10,30 +10,35 @@ from pathlib import PurePosixPath
 from typing import Final
 
 from b2ct.errors import B2ctError
-from b2ct.maintain.backups.archive import END, TarError, members
-from b2ct.maintain.backups.backup_listing import Listing, is_still_stored, is_unchanged, listing
+from b2ct.maintain.backups.archive import END_OF_ARCHIVE, TarError, members
+from b2ct.maintain.backups.backup_listing import (
+    PartListing,
+    is_still_stored,
+    is_unchanged,
+    list_part,
+)
 from b2ct.maintain.backups.restic import Restic
-from b2ct.maintain.backups.saved import MARK, Saved
+from b2ct.maintain.backups.saved import MARKER_FILE, StoredBackup
 from b2ct.maintain.backups.stores import IMAGES
 from b2ct.maintain.site import RunningSite
 
-_LAST_LINE: Final = "Exiting with failure status"
-_USED: Final = "a VM used it during the backup"
-_STARTED: Final = "the VM was started during the backup"
+_TAR_EXIT_MESSAGE: Final = "Exiting with failure status"
+_REASON_USED: Final = "a VM used it during the backup"
+_REASON_STARTED: Final = "the VM was started during the backup"
 
 
-def held_key(part: str) -> str:
-    """Return the key under which a backup's mark lists the paths of a part."""
+def paths_key(part: str) -> str:
+    """Return the key under which a backup's marker file lists the paths of a part."""
     return "held" if part == IMAGES else f"held.{part}"
 
 
-class ChangedError(B2ctError):
-    """The archive has a file that is not whole. The next one leaves it out."""
+class FileChangedError(B2ctError):
+    """The archive has an inconsistent file. The next attempt leaves that file out."""
 
 
 @dataclass(frozen=True)
-class _Guard:
-    """Paths that a VM may start to write to, which only oned can tell."""
+class _WriteGuard:
+    """Paths that a VM may start to write to, with a check that asks oned whether one has."""
 
     owner: str
     paths: list[str]
@@ -41,119 +46,138 @@ class _Guard:
     reason: str
 
 
-def _guards(running: RunningSite, listed: Listing) -> Iterator[_Guard]:
-    """Yield each VM's disks that stay in place when it starts, then each image's volume."""
-    for vm in dict.fromkeys(listed.writers.values()):
-        paths = [path for path, writer in listed.writers.items() if writer is vm]
-        yield _Guard(str(vm), paths, partial(is_still_stored, running, vm), _STARTED)
-    for path, image in listed.resting.items():
-        yield _Guard(listed.owners[path], [path], partial(is_unchanged, running, image), _USED)
+def _write_guards(running: RunningSite, part_listing: PartListing) -> Iterator[_WriteGuard]:
+    """Yield a guard for each stored VM whose disks are used in place, then for each volume."""
+    for vm in dict.fromkeys(part_listing.writers.values()):
+        paths = [path for path, writer in part_listing.writers.items() if writer is vm]
+        yield _WriteGuard(str(vm), paths, partial(is_still_stored, running, vm), _REASON_STARTED)
+    for path, image in part_listing.idle_images.items():
+        yield _WriteGuard(
+            part_listing.owners[path], [path], partial(is_unchanged, running, image), _REASON_USED
+        )
 
 
 @dataclass
-class Images:
-    """Makes the archive; what it cannot read comes from that of the backup ``before``."""
+class ImageArchiver:
+    """Builds a part's archive; unreadable paths are copied from the ``previous`` backup."""
 
     running: RunningSite
     restic: Restic
-    before: Saved | None
+    previous: StoredBackup | None
     part: str
-    #: Returns the node's archive of some paths.
+    #: Streams a tar archive of the given paths from the node.
     read: Callable[[Sequence[str]], Iterator[bytes]]
-    #: The paths in the archive; with a date, if the copy is of an earlier backup.
+    #: The paths in the archive, each with a date if it was copied from an earlier backup.
     held: dict[str, str] = field(default_factory=dict)
     missing: list[str] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
-    #: None of the files was there, as when the datastores are not mounted.
-    is_missing: bool = False
-    _spoiled: dict[str, str] = field(default_factory=dict)
+    #: None of the files existed, as happens when the datastores are not mounted.
+    all_missing: bool = False
+    _changed_paths: dict[str, str] = field(default_factory=dict)
 
-    def archive(self, listed: Listing) -> Iterator[bytes]:
-        """Iterate over the bytes of the archive."""
+    def archive(self, part_listing: PartListing) -> Iterator[bytes]:
+        """Stream the archive of a listing, and record which items could not be saved."""
         self.held = {}
-        unfit = listed.unfit | self._spoiled
-        wanted = [path for path in listed.owners if path not in unfit]
-        for guard in _guards(self.running, listed):
-            yield from self._guarded(guard, unfit)
-        guarded = {*listed.writers, *listed.resting}
-        if others := [path for path in wanted if path not in guarded]:
-            yield from self._fresh(others, unfit)
-        lost = {path: who for path, who in listed.owners.items() if path not in self.held}
+        unreadable = part_listing.unreadable | self._changed_paths
+        readable_paths = [path for path in part_listing.owners if path not in unreadable]
+        for guard in _write_guards(self.running, part_listing):
+            yield from self._read_guarded(guard, unreadable)
+        guarded_paths = {*part_listing.writers, *part_listing.idle_images}
+        if unguarded_paths := [path for path in readable_paths if path not in guarded_paths]:
+            yield from self._read_from_node(unguarded_paths, unreadable)
+        unsaved = {
+            path: owner for path, owner in part_listing.owners.items() if path not in self.held
+        }
         try:
-            still = listing(self.running, self.part).owners if lost else {}
+            still_listed = list_part(self.running, self.part).owners if unsaved else {}
         except B2ctError:
-            still = lost
-        gone = [who for path, who in lost.items() if path not in still]
-        lost = {path: who for path, who in lost.items() if path in still}
-        self.notes = [f"{who} is not saved: it was deleted or started meanwhile" for who in gone]
-        self.is_missing = not self.held and any(path not in unfit for path in lost)
-        yield from self._earlier(lost)
-        yield END
+            still_listed = unsaved
+        gone_owners = [owner for path, owner in unsaved.items() if path not in still_listed]
+        unsaved = {path: owner for path, owner in unsaved.items() if path in still_listed}
+        self.notes = [
+            f"{owner} is not saved: it was deleted or started meanwhile" for owner in gone_owners
+        ]
+        self.all_missing = not self.held and any(path not in unreadable for path in unsaved)
+        yield from self._copy_from_previous(unsaved)
+        yield END_OF_ARCHIVE
         messages = []
-        for path, owner in lost.items():
-            reason = unfit.get(path, f"/{path} is missing")
+        for path, owner in unsaved.items():
+            reason = unreadable.get(path, f"/{path} is missing")
             message = f"{owner} is not saved: {reason}"
             if path in self.held:
                 message += f"; the backup has the copy of {self.held[path]}"
             messages.append(message)
-        self.missing = messages + listed.elsewhere
+        self.missing = messages + part_listing.unsaved_notes
 
-    def _guarded(self, guard: _Guard, unfit: dict[str, str]) -> Iterator[bytes]:
-        """Ask oned before and after reading the paths."""
-        paths = [path for path in guard.paths if path not in unfit]
+    def _read_guarded(self, guard: _WriteGuard, unreadable: dict[str, str]) -> Iterator[bytes]:
+        """Stream a guard's paths, checking with oned before and after that no VM uses them."""
+        paths = [path for path in guard.paths if path not in unreadable]
         if not paths:
             return
         if not guard.is_at_rest():
-            unfit |= dict.fromkeys(paths, guard.reason)
+            unreadable |= dict.fromkeys(paths, guard.reason)
             return
-        yield from self._fresh(paths, unfit)
+        yield from self._read_from_node(paths, unreadable)
         if not guard.is_at_rest():
-            self._spoiled |= dict.fromkeys(paths, guard.reason)
-            raise ChangedError(f"{guard.owner} is not saved: {guard.reason}")
+            self._changed_paths |= dict.fromkeys(paths, guard.reason)
+            raise FileChangedError(f"{guard.owner} is not saved: {guard.reason}")
 
-    def _fresh(self, paths: list[str], unfit: dict[str, str]) -> Iterator[bytes]:
-        wanted = set(paths)
+    def _read_from_node(self, paths: list[str], unreadable: dict[str, str]) -> Iterator[bytes]:
+        """Stream the tar members of some paths; add those tar rejects to ``unreadable``."""
+        requested = set(paths)
         try:
             for name, _, data in members(self.read([f"/{path}" for path in paths])):
-                self.held[_among(name, wanted)] = ""
+                self.held[_owning_path(name, requested)] = ""
                 yield from data
         except TarError as error:
-            about = {}
+            errors_by_path = {}
             # In reverse, so that tar's first message about a path wins.
             for line in reversed(error.lines):
-                if not line.startswith(_LAST_LINE):
+                if not line.startswith(_TAR_EXIT_MESSAGE):
                     file_name = line.partition(": ")[0]
-                    about[_among(file_name, wanted)] = line.split(": ")[-1]
-            if error.code not in (1, 2) or not about or "" in about:
+                    errors_by_path[_owning_path(file_name, requested)] = line.split(": ")[-1]
+            if error.code not in (1, 2) or not errors_by_path or "" in errors_by_path:
                 raise
-            unfit |= about
-            if spoiled := {path: why for path, why in about.items() if path in self.held}:
-                self._spoiled |= spoiled
-                raise ChangedError(error.message) from None
+            unreadable |= errors_by_path
+            if changed := {
+                path: reason for path, reason in errors_by_path.items() if path in self.held
+            }:
+                self._changed_paths |= changed
+                raise FileChangedError(error.message) from None
 
-    def _earlier(self, lost: Collection[str]) -> Iterator[bytes]:
-        before = self.before
-        if not lost or not before or self.part not in before.snapshots:
+    def _copy_from_previous(self, unsaved: Collection[str]) -> Iterator[bytes]:
+        """Stream the tar members of unsaved paths from the previous backup."""
+        previous = self.previous
+        if not unsaved or not previous or self.part not in previous.snapshots:
             return
         try:
-            mark = json.loads(b"".join(self.restic.read(before.mark, MARK))) if before.mark else {}
-            dates = mark.get(held_key(self.part))
-            # A file that was lost long ago must not cost the reading of all images each night.
-            if dates is not None and dates.keys().isdisjoint(lost):
+            marker = (
+                json.loads(b"".join(self.restic.read(previous.mark, MARKER_FILE)))
+                if previous.mark
+                else {}
+            )
+            dates = marker.get(paths_key(self.part))
+            # Skip the old archive if it has none of the paths; otherwise a file that was lost long
+            # ago would cause all images to be read every night.
+            if dates is not None and dates.keys().isdisjoint(unsaved):
                 return
-            archive = self.restic.read(before.snapshots[self.part], f"/{self.part}.tar")
+            archive = self.restic.read(previous.snapshots[self.part], f"/{self.part}.tar")
             for name, _, data in members(archive):
-                if path := _among(name, lost):
-                    self.held[path] = (dates or {}).get(path) or before.date
+                if path := _owning_path(name, unsaved):
+                    self.held[path] = (dates or {}).get(path) or previous.date
                     yield from data
         except B2ctError as error:
-            # Or each later backup would fail, and take the same damaged part.
-            self.before = None
-            raise ChangedError(error.message) from None
+            # Give up on the previous backup; otherwise each later backup would fail and reuse the
+            # same damaged part.
+            self.previous = None
+            raise FileChangedError(error.message) from None
 
 
-def _among(name: str, paths: Collection[str]) -> str:
-    """Return the path that a member belongs to, if any. An image's snapshots are beside it."""
+def _owning_path(name: str, paths: Collection[str]) -> str:
+    """Return the path in ``paths`` that a tar member belongs to, or "".
+
+    The snapshots of an image are next to it, in ``PATH.snap``.
+    """
     for ancestor in (name, *map(str, PurePosixPath(name).parents)):
         for candidate in (ancestor, ancestor.removesuffix(".snap")):
             if candidate in paths:

@@ -1,4 +1,4 @@
-"""Which images and stored VMs oned has, and in which part of a backup each belongs."""
+"""List oned's images and stored VMs, and assign each to a part of the backup."""
 
 from __future__ import annotations
 
@@ -18,188 +18,212 @@ from b2ct.node.user_text import number_of, text_of
 from b2ct.node.vms import ALL, Machine
 from b2ct.opennebula.vms.state import STORED
 
-#: States of an image whose file is whole, and does not change (include/Image.h).
-_RESTING: Final = {"1", "2", "3", "6"}
+#: Image states in which the file is complete and does not change (include/Image.h).
+_STABLE_IMAGE_STATES: Final = {"1", "2", "3", "6"}
 _DELETED = "7"
 _USED_PERSISTENT = "8"
-#: With these transfer drivers, the disks of a machine are in its folder.
-_OF_FILES: Final = {"local", "ssh", *SHARED_FOLDER}
+#: With these transfer drivers, a VM's disks are files in its folder.
+_FILE_DRIVERS: Final = {"local", "ssh", *SHARED_FOLDER}
 
 
 @dataclass
-class Listing:
-    """What oned has for one part. Paths are written as in an archive."""
+class PartListing:
+    """The paths of one backup part according to oned, written as in a tar archive."""
 
-    #: The image or machine of each path.
+    #: For each path, a description of the image or VM that owns it.
     owners: dict[str, str] = field(default_factory=dict)
-    #: Why some of the paths cannot be read now.
-    unfit: dict[str, str] = field(default_factory=dict)
+    #: For each path that cannot be read now, the reason.
+    unreadable: dict[str, str] = field(default_factory=dict)
     #: The stored VM that would write to a path in place if it were resumed.
     writers: dict[str, Machine] = field(default_factory=dict)
-    #: The image of each volume that no VM writes to now.
-    resting: dict[str, Element] = field(default_factory=dict)
-    #: A sentence for each thing that has no path there.
-    elsewhere: list[str] = field(default_factory=list)
+    #: For each logical volume that no VM writes to now, its image.
+    idle_images: dict[str, Element] = field(default_factory=dict)
+    #: A message for each item that has no path in this part, and so is not saved.
+    unsaved_notes: list[str] = field(default_factory=list)
 
-    def add(self, path: str, owner: str, unfit: str = "", writer: Machine | None = None) -> None:
-        """Add a path as oned writes it, with double slashes."""
+    def add(
+        self, path: str, owner: str, skip_reason: str = "", writer: Machine | None = None
+    ) -> None:
+        """Add a path and its owner, normalizing the double slashes that oned writes."""
         path = re.sub("/+", "/", path).strip("/")
         self.owners[path] = owner
-        if unfit:
-            self.unfit[path] = unfit
+        if skip_reason:
+            self.unreadable[path] = skip_reason
         if writer:
             self.writers[path] = writer
 
     def left_out(self) -> list[str]:
-        """Return a sentence for each thing that will not be read."""
-        unfit = (f"{self.owners[path]} is not saved: {why}" for path, why in self.unfit.items())
-        return [*unfit, *self.elsewhere]
+        """Return a message for each item that will not be saved."""
+        messages = (
+            f"{self.owners[path]} is not saved: {reason}"
+            for path, reason in self.unreadable.items()
+        )
+        return [*messages, *self.unsaved_notes]
 
 
-def listing(running: RunningSite, part: str) -> Listing:
+def list_part(running: RunningSite, part: str) -> PartListing:
     """Ask oned for the images and stored VMs of a part."""
-    parts: dict[str, Listing] = defaultdict(Listing)
-    elsewhere = parts[VOLUMES if part == VOLUMES else IMAGES].elsewhere
+    parts: dict[str, PartListing] = defaultdict(PartListing)
+    unsaved_notes = parts[VOLUMES if part == VOLUMES else IMAGES].unsaved_notes
     # The short description of a VM lacks the drivers of its disks.
     method = "one.vmpool.infoextended" if part == VOLUMES else "one.vmpool.info"
 
-    def leave_out(_number: int, why: str) -> None:
-        elsewhere.append(why)
+    def leave_out(_object_id: int, reason: str) -> None:
+        """Record why an object of a pool is not saved."""
+        unsaved_notes.append(reason)
 
     with running.oned() as oned:
         images = oned.pool("one.imagepool.info", leave_out)
-        pools = [oned.pool(method, leave_out, state=state) for state in STORED]
-        stores = {store.findtext("ID"): store for store in oned.info("one.datastorepool.info")}
-    stored = {vm.number: vm for pool in pools for vm in map(Machine, pool)}
+        vm_pools = [oned.pool(method, leave_out, state=state) for state in STORED]
+        datastores = {
+            datastore.findtext("ID"): datastore for datastore in oned.info("one.datastorepool.info")
+        }
+    stored_vms = {vm.number: vm for pool in vm_pools for vm in map(Machine, pool)}
     for image in images:
-        store = stores.get(image.findtext("DATASTORE_ID"))
-        if store is not None and image.findtext("STATE") != _DELETED:
-            _add_image(parts, running.site, store, image, stored)
-    for vm in stored.values():
-        store = stores.get(vm.last.findtext("DS_ID"))
-        if store is None:
-            elsewhere.append(f"{vm} is not saved: its datastore does not exist")
+        datastore = datastores.get(image.findtext("DATASTORE_ID"))
+        if datastore is not None and image.findtext("STATE") != _DELETED:
+            _add_image(parts, running.site, datastore, image, stored_vms)
+    for vm in stored_vms.values():
+        datastore = datastores.get(vm.last.findtext("DS_ID"))
+        if datastore is None:
+            unsaved_notes.append(f"{vm} is not saved: its datastore does not exist")
         else:
-            _add_vm(parts, running.site, store, vm)
-    elsewhere[:] = dict.fromkeys(elsewhere)
+            _add_vm(parts, running.site, datastore, vm)
+    unsaved_notes[:] = dict.fromkeys(unsaved_notes)
     return parts[part]
 
 
 def is_still_stored(running: RunningSite, vm: Machine) -> bool:
-    """Return whether a stored VM has not run since it was listed; each start adds a record."""
+    """Return whether a stored VM has not run since it was listed.
+
+    Each start adds a history record with a new sequence number.
+    """
     with running.oned() as oned:
         pool = oned.info("one.vmpool.info", ALL, vm.number, vm.number, vm.state)
     sequence = number_of(vm.last, "SEQ")
-    return any(number_of(Machine(now).last, "SEQ") == sequence for now in pool)
+    return any(number_of(Machine(element).last, "SEQ") == sequence for element in pool)
 
 
 def is_unchanged(running: RunningSite, image: Element) -> bool:
     """Return whether no VM can have written to an image since it was listed."""
-    number = number_of(image, "ID")
+    image_id = number_of(image, "ID")
     with running.oned() as oned:
-        now = oned.info("one.imagepool.info", ALL, number, number).find("IMAGE")
-    if now is None or text_of(now, "STATE") not in _RESTING:
+        current = oned.info("one.imagepool.info", ALL, image_id, image_id).find("IMAGE")
+    if current is None or text_of(current, "STATE") not in _STABLE_IMAGE_STATES:
         return False
     # oned sets MODTIME when a VM releases a persistent image.
-    return all(text_of(now, key) == text_of(image, key) for key in ("PERSISTENT", "MODTIME"))
+    return all(text_of(current, key) == text_of(image, key) for key in ("PERSISTENT", "MODTIME"))
 
 
 def _add_image(
-    parts: dict[str, Listing],
+    parts: dict[str, PartListing],
     site: Site,
-    store: Element,
+    datastore: Element,
     image: Element,
-    stored: dict[int, Machine],
+    stored_vms: dict[int, Machine],
 ) -> None:
+    """Add an image's file or logical volume to its part, or note why it is not saved."""
     state = text_of(image, "STATE")
-    unfit = "" if state in _RESTING else "it is not ready"
+    skip_reason = "" if state in _STABLE_IMAGE_STATES else "it is not ready"
     owner = f"the image {text_of(image, 'ID')}"
     source = text_of(image, "SOURCE")
     writer = None
     if state == _USED_PERSISTENT:
-        users = image.findall("VMS/ID")
-        writer = stored.get(number_of(users[0], ".")) if len(users) == 1 else None
-        unfit = "" if writer else "a VM writes to it"
-    if text_of(store, "DS_MAD") == "lvm" and _group(store) == _san_group(site):
+        vm_ids = image.findall("VMS/ID")
+        writer = stored_vms.get(number_of(vm_ids[0], ".")) if len(vm_ids) == 1 else None
+        skip_reason = "" if writer else "a VM writes to it"
+    if text_of(datastore, "DS_MAD") == "lvm" and _volume_group(datastore) == _san_volume_group(
+        site
+    ):
         volumes = parts[VOLUMES]
-        path = f"dev/{_group(store)}/img-one-{text_of(image, 'ID')}"
+        path = f"dev/{_volume_group(datastore)}/img-one-{text_of(image, 'ID')}"
         if source:
-            volumes.add(path, owner, unfit, writer)
-        if source and state in _RESTING:
-            volumes.resting[path] = image
+            volumes.add(path, owner, skip_reason, writer)
+        if source and state in _STABLE_IMAGE_STATES:
+            volumes.idle_images[path] = image
         if image.find("SNAPSHOTS/SNAPSHOT") is not None:
-            volumes.elsewhere.append(f"the snapshots of {owner} are not saved")
+            volumes.unsaved_notes.append(f"the snapshots of {owner} are not saved")
         return
-    part = SAN if _has_san_bridge(site, store) else IMAGES
-    if text_of(store, "DS_MAD") != "fs" or (part == IMAGES and _bridges(store)):
-        name = text_of(store, "NAME")
-        parts[IMAGES].elsewhere.append(f"the datastore {name} is not saved: it is elsewhere")
+    part = SAN if _has_san_bridge(site, datastore) else IMAGES
+    if text_of(datastore, "DS_MAD") != "fs" or (part == IMAGES and _bridge_hosts(datastore)):
+        name = text_of(datastore, "NAME")
+        parts[IMAGES].unsaved_notes.append(f"the datastore {name} is not saved: it is elsewhere")
         return
     if source:
-        parts[part].add(source, owner, unfit, writer)
+        parts[part].add(source, owner, skip_reason, writer)
 
 
-def _add_vm(parts: dict[str, Listing], site: Site, store: Element, vm: Machine) -> None:
-    folder = f"{text_of(store, 'BASE_PATH')}/{vm.number}"
+def _add_vm(parts: dict[str, PartListing], site: Site, datastore: Element, vm: Machine) -> None:
+    """Add a stored VM's folder and logical volumes to the parts that they belong to."""
+    folder = f"{text_of(datastore, 'BASE_PATH')}/{vm.number}"
     # A VM keeps its driver when that of its datastore changes.
-    driver = system_driver(vm) or text_of(store, "TM_MAD")
+    driver = system_driver(vm) or text_of(datastore, "TM_MAD")
     if driver in SHARED_FOLDER:
-        part = SAN if _has_san_bridge(site, store) or _ran_on_san(site, store, vm) else IMAGES
+        part = (
+            SAN if _has_san_bridge(site, datastore) or _ran_on_san(site, datastore, vm) else IMAGES
+        )
         parts[part].add(folder, f"machine {vm.number}", writer=vm)
         return
     # Ceph's and LVM's drivers move the folder to the front-end, too (src/tm_mad/*/mv).
     parts[IMAGES].add(folder, f"machine {vm.number}")
     if (
         driver in LVM
-        and _san_group(site)
-        and (driver == "lvm" or _group(store) == _san_group(site))
+        and _san_volume_group(site)
+        and (driver == "lvm" or _volume_group(datastore) == _san_volume_group(site))
     ):
-        _add_volumes(parts[VOLUMES], _san_group(site), vm)
-    elif not {driver, text_of(store, "TM_MAD")} <= _OF_FILES:
-        parts[IMAGES].elsewhere.append(
-            f"of the machines in the datastore {text_of(store, 'NAME')}, only the folders are"
+        _add_volumes(parts[VOLUMES], _san_volume_group(site), vm)
+    elif not {driver, text_of(datastore, "TM_MAD")} <= _FILE_DRIVERS:
+        parts[IMAGES].unsaved_notes.append(
+            f"of the machines in the datastore {text_of(datastore, 'NAME')}, only the folders are"
             " saved: their disks are elsewhere"
         )
 
 
-def _add_volumes(volumes: Listing, group: str, vm: Machine) -> None:
+def _add_volumes(volumes: PartListing, volume_group: str, vm: Machine) -> None:
+    """Add the logical volumes of a VM's disks; note the disks and snapshots left out."""
     for disk in vm.element.findall("TEMPLATE/DISK"):
-        number = number_of(disk, "DISK_ID")
-        owner = f"disk {number} of machine {vm.number}"
+        disk_id = number_of(disk, "DISK_ID")
+        owner = f"disk {disk_id} of machine {vm.number}"
         driver = text_of(disk, "TM_MAD") or system_driver(vm)
-        snapshot = vm.element.find(f"SNAPSHOTS[DISK_ID='{number}']/SNAPSHOT")
+        snapshot = vm.element.find(f"SNAPSHOTS[DISK_ID='{disk_id}']/SNAPSHOT")
         if driver in LVM and snapshot is not None:
-            volumes.elsewhere.append(f"the snapshots of {owner} are not saved")
+            volumes.unsaved_notes.append(f"the snapshots of {owner} are not saved")
         if driver == "lvm":
-            # The other disks are their image's own volume (datastore_mad/remotes/lvm.rb).
+            # Persistent and read-only disks use their image's own volume
+            # (datastore_mad/remotes/lvm.rb).
             if all(text_of(disk, key).lower() != "yes" for key in ("PERSISTENT", "READONLY")):
-                volumes.add(f"dev/{group}/vm-one-{vm.number}-{number}", owner, writer=vm)
+                volumes.add(f"dev/{volume_group}/vm-one-{vm.number}-{disk_id}", owner, writer=vm)
         elif driver in LVM:
-            volumes.add(f"dev/{group}/lv-one-{vm.number}-{number}", owner, writer=vm)
-        elif driver not in _OF_FILES:
-            volumes.elsewhere.append(f"{owner} is not saved: it is elsewhere")
+            volumes.add(f"dev/{volume_group}/lv-one-{vm.number}-{disk_id}", owner, writer=vm)
+        elif driver not in _FILE_DRIVERS:
+            volumes.unsaved_notes.append(f"{owner} is not saved: it is elsewhere")
 
 
-def _group(store: Element) -> str:
-    return f"vg-one-{text_of(store, 'ID')}"
+def _volume_group(datastore: Element) -> str:
+    return f"vg-one-{text_of(datastore, 'ID')}"
 
 
-def _san_group(site: Site) -> str:
+def _san_volume_group(site: Site) -> str:
+    """Return the SAN's volume group, or "" if the site has no SAN with the LVM driver."""
     return site.san.volume_group if site.san and site.san.driver is SanDriver.LVM else ""
 
 
-def _bridges(store: Element) -> list[str]:
-    return text_of(store, "TEMPLATE/BRIDGE_LIST").split()
+def _bridge_hosts(datastore: Element) -> list[str]:
+    return text_of(datastore, "TEMPLATE/BRIDGE_LIST").split()
 
 
-def _has_san_bridge(site: Site, store: Element) -> bool:
-    mounts = (mount for bridge in _bridges(store) for mount in gfs2_mounts(site, bridge))
-    return any(is_inside(text_of(store, "BASE_PATH"), mount) for mount in mounts)
+def _has_san_bridge(site: Site, datastore: Element) -> bool:
+    """Return whether a datastore lies on a GFS2 mount of one of its bridge hosts."""
+    mounts = (mount for bridge in _bridge_hosts(datastore) for mount in gfs2_mounts(site, bridge))
+    return any(is_inside(text_of(datastore, "BASE_PATH"), mount) for mount in mounts)
 
 
-def _ran_on_san(site: Site, store: Element, vm: Machine) -> bool:
-    """Return whether only the members have a VM's folder. Earlier releases set no bridges."""
-    placement = placements(site).get(text_of(store, "NAME"))
+def _ran_on_san(site: Site, datastore: Element, vm: Machine) -> bool:
+    """Return whether a VM's folder is on GFS2, which only the SAN members can read.
+
+    This is needed because earlier releases set no BRIDGE_LIST.
+    """
+    placement = placements(site).get(text_of(datastore, "NAME"))
     if placement is None or set(site.with_role(Role.CONTROL)) <= set(placement.sharing):
         return False
     return text_of(vm.last, "HOSTNAME") in placement.on_gfs2

@@ -18,10 +18,10 @@ from b2ct.remote.hosts import RemoteHosts
 from b2ct.remote.liveness import no_answer
 from b2ct.text.suggest import did_you_mean
 
-#: Each dump is read to its end.
-_READ_S: Final = 3600.0
-#: What an old database undoes, apart from the machines.
-TAKEN_BACK: Final = (
+#: Long, because listing reads each dump to its end.
+_READ_TIMEOUT_S: Final = 3600.0
+#: Warns of what restoring an old database reverts, apart from the VMs.
+OLD_DATABASE_WARNING: Final = (
     "users, their passwords, tokens and rights, and serveradmin's password are those of the old"
     " database; repeat each ban since then with b2ct user ban, and b2ct rotate SITE serveradmin"
 )
@@ -29,22 +29,22 @@ TAKEN_BACK: Final = (
 
 @dataclass(frozen=True)
 class Dumps:
-    """The dumps by node, oldest first, and why the other nodes listed none."""
+    """The database dumps by node, oldest first, and the errors of nodes that listed none."""
 
     by_node: Mapping[str, Sequence[Mapping[str, Any]]]
     problems: Mapping[str, str]
 
     def as_json(self) -> dict[str, Any]:
-        """Return them for programs; ``contents`` is None for a damaged dump."""
+        """Return the dumps as JSON data; ``contents`` is None for a damaged dump."""
         dumps = [
             {"node": node, **{key: dump[key] for key in ("file", "made", "contents")}}
-            for node, its_dumps in self.by_node.items()
-            for dump in its_dumps
+            for node, node_dumps in self.by_node.items()
+            for dump in node_dumps
         ]
         return {"dumps": dumps, "problems": dict(self.problems)}
 
     def as_text(self) -> str:
-        """Return a line for each."""
+        """Return the dumps as text, grouped by node, followed by the errors."""
         lines = []
         for node, dumps in self.by_node.items():
             lines.append(f"{node}:")
@@ -54,8 +54,8 @@ class Dumps:
 
 
 def list_dumps(loaded: LoadedSite, vault: VaultOptions, login: Login) -> Dumps:
-    """Read the dumps of all database servers."""
-    # It is sent along: the nodes may have been deployed with a release that did not install it.
+    """List the dumps on all database servers."""
+    # Send the script along: the nodes may have been deployed by a release that did not install it.
     source = script("database_dumps")
     servers = [
         target
@@ -63,15 +63,17 @@ def list_dumps(loaded: LoadedSite, vault: VaultOptions, login: Login) -> Dumps:
         if target.variables.get("mariadb_member") != "arbitrator"
     ]
     commands = {
-        one.name: shlex.join(
-            ["python3", "-Ic", source, one.variables["mariadb_backup_folder"], "--json"]
+        server.name: shlex.join(
+            ["python3", "-Ic", source, server.variables["mariadb_backup_folder"], "--json"]
         )
-        for one in servers
+        for server in servers
     }
     with socket_folder() as sockets:
-        hosts = RemoteHosts(loaded.site, {one.name: one.connection for one in servers}, sockets)
-        results = hosts.run_each(commands, _READ_S)
-    if results and all(done.error for done in results.values()):
+        hosts = RemoteHosts(
+            loaded.site, {server.name: server.connection for server in servers}, sockets
+        )
+        results = hosts.run_each(commands, _READ_TIMEOUT_S)
+    if results and all(result.error for result in results.values()):
         raise no_answer(hosts, servers[0].name, results[servers[0].name].error)
     by_node = {}
     problems = {}
@@ -83,14 +85,16 @@ def list_dumps(loaded: LoadedSite, vault: VaultOptions, login: Login) -> Dumps:
     return Dumps(by_node, problems)
 
 
-def may_be_lost(site: Site) -> list[str]:
-    """Return the nodes that a restore can do without: the mere hypervisors."""
-    return [it for it in site.with_role(Role.HYPERVISOR) if it not in site.with_role(Role.CONTROL)]
+def expendable_nodes(site: Site) -> list[str]:
+    """Return the nodes that a restore can do without: hypervisors without the control role."""
+    return [
+        name for name in site.with_role(Role.HYPERVISOR) if name not in site.with_role(Role.CONTROL)
+    ]
 
 
-def refuse_as_lost(site: Site, names: Iterable[str]) -> None:
-    """Refuse to restore a dump without nodes that are not mere hypervisors."""
-    allowed = may_be_lost(site)
+def require_expendable(site: Site, names: Iterable[str]) -> None:
+    """Raise unless each node named with --is-off is a hypervisor without the control role."""
+    allowed = expendable_nodes(site)
     for name in names:
         if name not in allowed:
             hint = "install it again" if name in site.nodes else did_you_mean(name, allowed)

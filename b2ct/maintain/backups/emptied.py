@@ -1,4 +1,4 @@
-"""Parts that have become empty, as when a disk is not mounted or was replaced."""
+"""Detect backup parts that have become empty, as when a disk is unmounted or was replaced."""
 
 from __future__ import annotations
 
@@ -7,39 +7,49 @@ from collections.abc import Sequence
 from typing import Final
 
 from b2ct.errors import B2ctError
-from b2ct.maintain.backups.archive import Contents, members
+from b2ct.maintain.backups.archive import ArchiveStats, members
 from b2ct.maintain.backups.restic import Restic
-from b2ct.maintain.backups.saved import Saved
+from b2ct.maintain.backups.saved import StoredBackup
 
-#: A deployment puts a few files into new home directories, so "empty" must allow for some.
-_SHRUNK: Final = 10
+#: A part counts as empty once it has shrunk by this factor, because a deployment puts a few files
+#: into new home directories.
+_SHRINK_FACTOR: Final = 10
 
 
-def contents_of(restic: Restic, saved: Saved, part: str) -> Contents:
-    """Return what a part holds. If an earlier release saved it, count only up to its first file."""
-    if part in saved.contents:
-        return saved.contents[part]
-    # Whoever needs the part reads all of it, and reports the error.
+def part_stats(restic: Restic, backup: StoredBackup, part: str) -> ArchiveStats:
+    """Return the file count and size of a part in a backup.
+
+    Earlier releases recorded neither; for their backups, only find out if there is any file.
+    """
+    if part in backup.contents:
+        return backup.contents[part]
+    # Ignore read errors here: the code that needs the part reads all of it, and reports them.
     with contextlib.suppress(B2ctError):
-        archive = restic.read(saved.snapshots[part], f"/{part}.tar")
+        archive = restic.read(backup.snapshots[part], f"/{part}.tar")
         with contextlib.closing(archive):
             if all(member.is_directory for member in members(archive)):
-                return Contents(files=0, size=0)
-    return Contents(files=1, size=0)
+                return ArchiveStats(files=0, size=0)
+    return ArchiveStats(files=1, size=0)
 
 
-def last_full(restic: Restic, earlier: Sequence[Saved], part: str, now: Contents) -> Saved | None:
+def last_full_backup(
+    restic: Restic, earlier: Sequence[StoredBackup], part: str, current: ArchiveStats
+) -> StoredBackup | None:
     """Return the last backup with a part's data, if the part has become empty since."""
-    for saved in reversed(earlier):
-        if part not in saved.snapshots or part in saved.emptied:
+    for backup in reversed(earlier):
+        if part not in backup.snapshots or part in backup.emptied:
             continue
-        if now.files and part not in saved.contents:
+        if current.files and part not in backup.contents:
             return None
-        before = contents_of(restic, saved, part)
-        has_shrunk = now.files * _SHRUNK < before.files and now.size * _SHRUNK < before.size
-        if has_shrunk or (before.files and not now.files):
-            return saved
-        # An earlier release saved an empty part without asking.
-        if part in saved.contents:
+        previous = part_stats(restic, backup, part)
+        has_shrunk = (
+            current.files * _SHRINK_FACTOR < previous.files
+            and current.size * _SHRINK_FACTOR < previous.size
+        )
+        if has_shrunk or (previous.files and not current.files):
+            return backup
+        # Search further back only if this backup is from an earlier release, which saved empty
+        # parts without asking.
+        if part in backup.contents:
             return None
     return None

@@ -1,4 +1,4 @@
-"""A repository of restic, through the program on this workstation."""
+"""Access a restic repository by running restic on this workstation."""
 
 from __future__ import annotations
 
@@ -19,61 +19,66 @@ from b2ct.load import VAULT_FILE, LoadedSite, VaultOptions, load_secrets
 from b2ct.system.process import tied
 from b2ct.text import debug
 
-CHUNK: Final = 1 << 20
+CHUNK_BYTES: Final = 1 << 20
 
 
 @dataclass(frozen=True)
 class Restic:
-    """A repository. Logins for its server come from the environment, as restic documents them."""
+    """A restic repository. Credentials for its server come from restic's usual environment."""
 
     repository: str
     password: str = field(repr=False)
 
     @contextlib.contextmanager
-    def _started(self, *words: str, output: IO[bytes] | int) -> Iterator[subprocess.Popen[bytes]]:
-        """Run restic while the block does; raise its error if it has failed."""
+    def _process(self, *args: str, output: IO[bytes] | int) -> Iterator[subprocess.Popen[bytes]]:
+        """Run restic for the duration of the block; raise B2ctError if it fails."""
         if not shutil.which("restic"):
             raise B2ctError("restic is not installed", "install the package restic")
-        # From an inherited pipe, the password is in no environment and no process list.
+        # An inherited pipe keeps the password out of the environment and the process list.
         reader, writer = os.pipe()
         with os.fdopen(writer, "w", encoding="utf-8") as pipe:
             pipe.write(self.password)
-        argv = ["restic", "--repo", self.repository, "--password-file", f"/dev/fd/{reader}", *words]
-        own = ("RESTIC_PASSWORD", "RESTIC_REPOSITORY")
+        argv = ["restic", "--repo", self.repository, "--password-file", f"/dev/fd/{reader}", *args]
+        excluded_prefixes = ("RESTIC_PASSWORD", "RESTIC_REPOSITORY")
         with (
-            debug.timed("restic", "repository", words[0]),
-            tempfile.TemporaryFile() as errors,
+            debug.timed("restic", "repository", args[0]),
+            tempfile.TemporaryFile() as stderr_file,
             os.fdopen(reader, "rb"),
         ):
             with subprocess.Popen(
-                tied(argv, signal.SIGINT),  # with this signal it removes its lock
+                tied(argv, signal.SIGINT),  # on SIGINT, restic removes its lock
                 bufsize=0,
                 stdin=subprocess.PIPE,
                 stdout=output,
-                stderr=errors,
+                stderr=stderr_file,
                 pass_fds=[reader],
-                env={name: text for name, text in os.environ.items() if not name.startswith(own)},
+                env={
+                    name: value
+                    for name, value in os.environ.items()
+                    if not name.startswith(excluded_prefixes)
+                },
             ) as process:
                 try:
-                    with contextlib.suppress(BrokenPipeError):  # its error says why
+                    # restic's stderr explains a broken pipe
+                    with contextlib.suppress(BrokenPipeError):
                         yield process
                 except BaseException:
                     process.send_signal(signal.SIGINT)
                     raise
             if process.returncode:
-                errors.seek(0)
-                said = " ".join(errors.read().decode(errors="replace").split())[-400:]
-                raise B2ctError(f"restic {words[0]}: {said or f'exit code {process.returncode}'}")
+                stderr_file.seek(0)
+                message = " ".join(stderr_file.read().decode(errors="replace").split())[-400:]
+                raise B2ctError(f"restic {args[0]}: {message or f'exit code {process.returncode}'}")
 
-    def run(self, *words: str, given: Iterable[bytes] = ()) -> str:
-        """Run a command of restic, and return its output."""
+    def run(self, *args: str, given: Iterable[bytes] = ()) -> str:
+        """Run a restic command with the chunks ``given`` as its input; return its output."""
         with tempfile.TemporaryFile() as output:
-            with self._started(*words, output=output) as process:
+            with self._process(*args, output=output) as process:
                 assert process.stdin is not None
                 for chunk in given:
-                    rest = memoryview(chunk)
-                    while rest:
-                        rest = rest[process.stdin.write(rest) :]
+                    unwritten = memoryview(chunk)
+                    while unwritten:
+                        unwritten = unwritten[process.stdin.write(unwritten) :]
             output.seek(0)
             return output.read().decode(errors="replace")
 
@@ -82,22 +87,22 @@ class Restic:
         return json.loads(self.run("snapshots", "--json", "--no-lock", *filters)) or []
 
     def unlock(self) -> None:
-        """Remove the locks of runs that have ended, which restic never does by itself."""
-        with contextlib.suppress(B2ctError):  # a lock that is in the way fails the next command
+        """Remove the stale locks of ended runs, which restic never does by itself."""
+        with contextlib.suppress(B2ctError):  # a remaining lock fails the next command
             self.run("unlock")
 
     def read(self, snapshot: str, file: str) -> Generator[bytes, None, None]:
-        """Iterate over the bytes of a file; restic checks each block against its hash."""
-        # Without a lock of its own, it needs no right to write, and no stale lock stops it.
-        words = ("dump", "--no-cache", "--no-lock", snapshot, file)
-        with self._started(*words, output=subprocess.PIPE) as process:
+        """Stream a file of a snapshot; restic checks each block against its hash."""
+        # With --no-lock, restic needs no write access, and a stale lock cannot block it.
+        args = ("dump", "--no-cache", "--no-lock", snapshot, file)
+        with self._process(*args, output=subprocess.PIPE) as process:
             assert process.stdout is not None
-            while chunk := process.stdout.read(CHUNK):
+            while chunk := process.stdout.read(CHUNK_BYTES):
                 yield chunk
 
 
 def open_restic(loaded: LoadedSite, vault: VaultOptions) -> Restic:
-    """Return the repository of a site."""
+    """Return the site's restic repository, with its password from the vault."""
     site = loaded.site
     folder = loaded.path.parent
     if site.backup is None:

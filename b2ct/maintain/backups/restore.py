@@ -1,7 +1,7 @@
-"""Bring lost control nodes back from a backup, while the virtual machines go on.
+"""Restore lost control nodes from a backup, while the VMs keep running.
 
-oned never runs with an empty database, nor with an old one that was not compared with the nodes:
-it is installed stopped, and starts when its keys and its reconciled database are there.
+oned never runs with an empty database, nor with an old one that was not compared with the nodes: it
+is installed stopped, and starts once its keys and its reconciled database are in place.
 """
 
 from __future__ import annotations
@@ -16,17 +16,22 @@ from b2ct.deploy.session import stages_of
 from b2ct.derived.pair import front_end_pair
 from b2ct.load import load_secrets
 from b2ct.maintain.backups import restore_choice, restore_database, restore_dump, restore_keys
-from b2ct.maintain.backups.backup import whole_backups
-from b2ct.maintain.backups.dumps import refuse_as_lost
+from b2ct.maintain.backups.backup import complete_backups
+from b2ct.maintain.backups.dumps import require_expendable
 from b2ct.maintain.backups.restic import Restic
-from b2ct.maintain.backups.restore_choice import DATABASE, OPENNEBULA, Choice
-from b2ct.maintain.backups.restore_files import Archives, feed
-from b2ct.maintain.backups.restore_plan import Plan, parts_in
+from b2ct.maintain.backups.restore_choice import DATABASE, OPENNEBULA, RestoreOptions
+from b2ct.maintain.backups.restore_files import BackupArchives, run_with_input
+from b2ct.maintain.backups.restore_plan import RestorePlan, parts_in
 from b2ct.maintain.backups.stores import SiteStore, site_stores
-from b2ct.maintain.final_check import final_check, only_the_check
-from b2ct.maintain.services import STOPPED, release_opennebula, start_opennebula, stop_opennebula
-from b2ct.maintain.site import RunningSite, until_none
-from b2ct.maintain.switching.power_vms import is_shut_down, open_zone
+from b2ct.maintain.final_check import final_check, pending_final_check
+from b2ct.maintain.services import (
+    STOPPED_FLAG_FILE,
+    start_opennebula,
+    stop_opennebula,
+    unmask_opennebula,
+)
+from b2ct.maintain.site import RunningSite, wait_until_ok
+from b2ct.maintain.switching.power_vms import is_shut_down, reenable_zone
 from b2ct.maintain.work import Step, Work
 from b2ct.model import HaEngine, Role
 from b2ct.model.paths import ONEADMIN_HOME, RESTORE_NOTES
@@ -36,73 +41,92 @@ from b2ct.remote.liveness import against_off
 from b2ct.remote.record import Job
 from iso_builder.progress import Progress
 
-#: Where the findings stay.
-FINDINGS: Final = "/var/lib/b2ct/restored.txt"
+#: The file on the control nodes that keeps the restore's findings.
+FINDINGS_FILE: Final = "/var/lib/b2ct/restored.txt"
 _STAGE: Final = "opennebula"
 _CHECKS_S: Final = 300.0
-#: What onecfg migrates. An older release's drivers and probes must not come back.
-_OF_RELEASE: Final = ("/etc/one", f"{ONEADMIN_HOME}/remotes")
-_RESOURCE: Final = "crm_resource --resource b2ct-unit-opennebula"
-_ENABLE: Final = f"{_RESOURCE} --meta --delete-parameter target-role"
-#: Prints a word if Pacemaker has an oned that does not run. The role pair_pacemaker then keeps it
-#: stopped; otherwise it would start it on the old database, or wait for it in vain.
+#: The paths that onecfg migrates. An older release's drivers and probes must not be restored.
+_RELEASE_BOUND_PATHS: Final = ("/etc/one", f"{ONEADMIN_HOME}/remotes")
+_CRM_RESOURCE: Final = "crm_resource --resource b2ct-unit-opennebula"
+_ENABLE_COMMAND: Final = f"{_CRM_RESOURCE} --meta --delete-parameter target-role"
+#: Prints "held" if Pacemaker manages an oned that is not running. The role pair_pacemaker then
+#: keeps oned stopped; otherwise the role would start it on the old database, or wait for it in
+#: vain.
 HOLD_IF_DOWN: Final = (
-    f"if {_RESOURCE} --locate 2>&1 | grep -q 'is NOT running';"
-    f" then mkdir -p {Path(STOPPED).parent} && touch {STOPPED} && echo held; fi"
+    f"if {_CRM_RESOURCE} --locate 2>&1 | grep -q 'is NOT running';"
+    f" then mkdir -p {Path(STOPPED_FLAG_FILE).parent} && touch {STOPPED_FLAG_FILE} && echo held; fi"
 )
 
 
-def restore(running: RunningSite, restic: Restic, progress: Progress, choice: Choice) -> Work:
-    """Plan a restore, or the rest of one."""
+def restore(
+    running: RunningSite, restic: Restic, progress: Progress, options: RestoreOptions
+) -> Work:
+    """Plan a restore, or the remaining steps of an interrupted one."""
     site = running.site
     job = running.job("restore")
-    every = site_stores(running)
+    all_stores = site_stores(running)
     work = Work(job=job)
     facts = job.facts
-    restore_choice.refuse_unknown(every, choice.only)
-    refuse_as_lost(site, choice.lost)
-    if rest := only_the_check(running, _as_typed(job, choice), _CHECKS_S):
-        restore_choice.judge_lost_again(running, restic, every, choice, rest)
-        return rest
+    restore_choice.require_known_parts(all_stores, options.only)
+    require_expendable(site, options.lost)
+    if check_only := pending_final_check(running, _job_with_options(job, options), _CHECKS_S):
+        restore_choice.check_not_lost_again(running, restic, all_stores, options, check_only)
+        return check_only
     work.obstacles += [
-        f"--is-off is refused: {why}" for why in against_off(running.hosts, choice.lost)
+        f"--is-off is refused: {reason}" for reason in against_off(running.hosts, options.lost)
     ]
-    nodes = tuple(name for name in site.nodes if name not in choice.lost)
-    said = restore_choice.ask(running, nodes, every, work)
-    noted, *begun = facts.get("choice", "").split() or [""]
-    backups = whole_backups(restic, site.site.name)
-    saved = restore_choice.chosen(running, backups, choice.backup or noted, work)
-    control = [said.get(name) for name in site.with_role(Role.CONTROL)]
-    if "loaded" in facts and all(one and not one["release"] for one in control):
-        noted = ""  # they were installed again since, so what it has loaded is gone
-    only = restore_choice.with_followers(every, choice.only, saved)
-    so_far = restore_choice.with_followers(every, begun, saved)
-    asked = only & saved.snapshots.keys() if only else so_far
-    goes_on = saved.name == noted and asked == so_far
-    if noted and not goes_on and not choice.replace:
-        work.obstacles.append(f"a restore of {', '.join(begun)} from {noted} is not finished")
+    nodes = tuple(name for name in site.nodes if name not in options.lost)
+    node_reports = restore_choice.query_nodes(running, nodes, all_stores, work)
+    job_backup, *job_parts = facts.get("choice", "").split() or [""]
+    backups = complete_backups(restic, site.site.name)
+    backup = restore_choice.choose_backup(running, backups, options.backup or job_backup, work)
+    control_reports = [node_reports.get(name) for name in site.with_role(Role.CONTROL)]
+    if "loaded" in facts and all(report and not report["release"] for report in control_reports):
+        job_backup = ""  # The control nodes were reinstalled since, so the loaded data are gone.
+    selected_parts = restore_choice.with_dependent_parts(all_stores, options.only, backup)
+    parts_in_progress = restore_choice.with_dependent_parts(all_stores, job_parts, backup)
+    requested_parts = (
+        selected_parts & backup.snapshots.keys() if selected_parts else parts_in_progress
+    )
+    is_resumed = backup.name == job_backup and requested_parts == parts_in_progress
+    if job_backup and not is_resumed and not options.replace:
+        work.obstacles.append(
+            f"a restore of {', '.join(job_parts)} from {job_backup} is not finished"
+        )
         work.remedy = "leave out --backup and --only to finish it, or add --consent"
         return work
-    wanted = begun if goes_on else only
-    stores = [one.without(choice.lost) for one in every if not wanted or one.name in wanted]
-    stores = restore_choice.held(saved, stores, choice, work)
-    if not goes_on:
-        is_chosen = bool(choice.backup)
-        restore_choice.judge_emptied(restic, backups, saved, stores, work, is_chosen=is_chosen)
-    work.notes += restore_choice.also_lost(every, stores, saved, said)
-    archives = Archives(running, restic, progress, saved, work.notes)
-    it = _Restoring(running, job, work, choice, archives, stores, nodes, said, goes_on)
-    it.judge()
+    part_filter = job_parts if is_resumed else selected_parts
+    stores = [
+        site_store.without(options.lost)
+        for site_store in all_stores
+        if not part_filter or site_store.name in part_filter
+    ]
+    stores = restore_choice.stores_in_backup(backup, stores, options, work)
+    if not is_resumed:
+        is_chosen = bool(options.backup)
+        restore_choice.check_emptied_parts(
+            restic, backups, backup, stores, work, is_chosen=is_chosen
+        )
+    work.notes += restore_choice.other_lost_parts(all_stores, stores, backup, node_reports)
+    archives = BackupArchives(running, restic, progress, backup, work.notes)
+    restoration = _RestoreSteps(
+        running, job, work, options, archives, stores, nodes, node_reports, is_resumed
+    )
+    restoration.validate()
     if stores:
-        work.steps += it.steps()
+        work.steps += restoration.steps()
     return work
 
 
-def _as_typed(job: Job, choice: Choice) -> Job:
-    """Return the job with the options that tell one restore from another."""
-    values = {"--backup": [choice.backup], "--only": choice.only, "--is-off": choice.lost}
+def _job_with_options(job: Job, options: RestoreOptions) -> Job:
+    """Return the job with the command-line options that identify this restore."""
+    values_by_option = {
+        "--backup": [options.backup],
+        "--only": options.only,
+        "--is-off": options.lost,
+    }
     argv = []
-    for option, option_values in values.items():
+    for option, option_values in values_by_option.items():
         for value in sorted(option_values):
             if value:
                 argv += [option, value]
@@ -110,121 +134,159 @@ def _as_typed(job: Job, choice: Choice) -> Job:
 
 
 def give_up(running: RunningSite, job: Job) -> Work:
-    """Plan to end a restore that has replaced nothing."""
+    """Plan to abandon a restore, which is possible only if it has replaced nothing."""
     facts = job.facts
     work = Work()
-    # Earlier releases have not noted how far they came.
+    # Earlier releases did not record their progress.
     if "choice" in facts and "living" not in facts:
         work.obstacles.append("it may have replaced something")
     elif parts := parts_in(facts, "replaced") | (parts_in(facts, "written") & {DATABASE}):
         work.obstacles.append(f"it has begun to replace {', '.join(sorted(parts))}")
     elif "stopped" in facts and {DATABASE, OPENNEBULA} <= parts_in(facts, "living"):
         work.steps.append(Step("Start OpenNebula", partial(start_opennebula, running)))
-        # The restore has set it up as on a node that stands by.
+        # The restore has configured OpenNebula as on a standby node.
         work.notes.append(f"to start it at each boot again: {running.command('deploy')} --full")
     elif "stopped" in facts:
-        work.steps.append(Step("Let OpenNebula start again", partial(release_opennebula, running)))
+        work.steps.append(Step("Let OpenNebula start again", partial(unmask_opennebula, running)))
         work.notes.append("without a database, a deployment makes an empty cloud")
         pair = front_end_pair(running.site)
         if pair and pair.engine is HaEngine.PACEMAKER:
-            work.notes.append(f"if Pacemaker has OpenNebula disabled, this starts it: {_ENABLE}")
-    work.steps.append(Step("Remove the restore's lists", partial(_forget, running)))
+            work.notes.append(
+                f"if Pacemaker has OpenNebula disabled, this starts it: {_ENABLE_COMMAND}"
+            )
+    work.steps.append(Step("Remove the restore's lists", partial(_remove_survivor_lists, running)))
     return work
 
 
-def _forget(running: RunningSite) -> None:
+def _remove_survivor_lists(running: RunningSite) -> None:
+    """Remove the restore's lists of surviving files from all reachable nodes."""
     running.hosts.run_each(dict.fromkeys(running.record.answering, f"rm -fr {RESTORE_NOTES}"))
 
 
 def set_up_stopped(running: RunningSite, nodes: Iterable[str], *roles: str) -> list[str]:
-    """Run roles of the stage opennebula as on a node that stands by, and return the failures."""
-    extra = ("--tags", ",".join(roles), "--extra-vars", '{"opennebula_frontend_active": false}')
-    return running.play(_STAGE, nodes, *extra)
+    """Run roles of the stage opennebula as on a standby node; return the failures."""
+    ansible_args = (
+        "--tags",
+        ",".join(roles),
+        "--extra-vars",
+        '{"opennebula_frontend_active": false}',
+    )
+    return running.play(_STAGE, nodes, *ansible_args)
 
 
-class _Restoring(Plan):
+class _RestoreSteps(RestorePlan):
+    """The steps that carry out a planned restore."""
+
     def steps(self) -> Iterator[Step]:
+        """Yield the steps of the restore.
+
+        The parts are restored in three phases: before any deployment, while OpenNebula is stopped,
+        and after the deployment.
+        """
         running = self.running
-        first = self._of("first")
-        stopped = self._of("stopped")
-        last = self._of("last")
+        first_stores = self._stores_in_phase("first")
+        stopped_stores = self._stores_in_phase("stopped")
+        last_stores = self._stores_in_phase("last")
         stages = stages_of(running.site, ())
-        early = stages[: stages.index(_STAGE)]
-        late = stages[stages.index(_STAGE) :]
-        saved = self.archives.saved
-        title = f"{'Go on with' if self.goes_on else 'Begin'} the restore of the backup {saved}"
-        yield Step(title, self._begin)
+        early_stages = stages[: stages.index(_STAGE)]
+        late_stages = stages[stages.index(_STAGE) :]
+        backup = self.archives.saved
+        title = f"{'Go on with' if self.is_resumed else 'Begin'} the restore of the backup {backup}"
+        yield Step(title, self._record_start)
         if self._is_loaded:
-            # A run that was killed at its very end has already removed the lists of survivors.
-            if last:
-                yield self._noting_survivors(last)
+            # A run that was killed at its very end has already removed the lists of surviving
+            # files.
+            if last_stores:
+                yield self._survivors_step(last_stores)
         else:
-            yield from map(self._unpacking, first)
-            if stopped or last:
-                yield Step(f"Deploy {', '.join(early)}", partial(self._deploy_early, early))
-            if stopped:
-                yield Step("Keep OpenNebula stopped", self._stop, only_if=self._without_room)
-                yield Step("Install OpenNebula", partial(self._set_up, "opennebula_frontend"))
-            yield self._noting_survivors(self.stores)
-            yield from map(self._unpacking, stopped)
-            if stopped:
-                yield from self._fitting()
-        if stopped:
-            yield Step("Start OpenNebula", self._start)
-        if stopped or last:
-            yield Step(f"Deploy {', '.join(late)}", partial(self._deploy, late))
+            yield from map(self._unpack_step, first_stores)
+            if stopped_stores or last_stores:
+                yield Step(
+                    f"Deploy {', '.join(early_stages)}", partial(self._deploy_early, early_stages)
+                )
+            if stopped_stores:
+                yield Step(
+                    "Keep OpenNebula stopped", self._stop_opennebula, precheck=self._space_shortages
+                )
+                yield Step(
+                    "Install OpenNebula", partial(self._run_roles_stopped, "opennebula_frontend")
+                )
+            yield self._survivors_step(self.stores)
+            yield from map(self._unpack_step, stopped_stores)
+            if stopped_stores:
+                yield from self._adaptation_steps()
+        if stopped_stores:
+            yield Step("Start OpenNebula", self._start_opennebula)
+        if stopped_stores or last_stores:
+            yield Step(f"Deploy {', '.join(late_stages)}", partial(self._deploy, late_stages))
         else:
             self.work.notes.append(f"nothing is deployed; go on with: {running.command('deploy')}")
-        yield from map(self._unpacking, last)
+        yield from map(self._unpack_step, last_stores)
         yield Step("End the restore", self._end)
-        if stopped:
-            yield Step("Wait until each host has reported anew", self._measured, looks=True)
-        if stopped or last:
-            job = _as_typed(self.job, self.choice)
-            yield final_check(running, job, "Check the site", self._deployed, check=self._check)
+        if stopped_stores:
+            yield Step(
+                "Wait until each host has reported anew", self._wait_for_monitoring, read_only=True
+            )
+        if stopped_stores or last_stores:
+            job = _job_with_options(self.job, self.choice)
+            yield final_check(
+                running, job, "Check the site", self._nodes_to_deploy, check=self._check_site
+            )
 
-    def _noting_survivors(self, stores: list[SiteStore]) -> Step:
+    def _survivors_step(self, stores: list[SiteStore]) -> Step:
+        """Return the step that lists the files of some stores that are still on the nodes."""
         return Step("Note which files have survived", partial(self.archives.note_survivors, stores))
 
-    def _fitting(self) -> Iterator[Step]:
-        if self.older and OPENNEBULA in self._parts:
-            yield Step(f"Migrate the configuration of OpenNebula {self.older}", self._configure)
-        # Otherwise oned could take a host that it cannot enter for dead, and fence it.
-        yield Step("Let the hypervisors accept oneadmin's key", self._authorize)
-        if self.older and DATABASE in self._parts:
-            yield Step(f"Migrate the database of OpenNebula {self.older}", self._migrate)
-        yield Step("Compare the database with the nodes", self._reconcile, only_if=self._returned)
+    def _adaptation_steps(self) -> Iterator[Step]:
+        """Yield the steps that adapt the restored OpenNebula to the current release and nodes."""
+        if self.older and OPENNEBULA in self._stores_by_part:
+            yield Step(
+                f"Migrate the configuration of OpenNebula {self.older}", self._migrate_configuration
+            )
+        # Otherwise oned could mistake a host that it cannot log in to for dead, and fence it.
+        yield Step("Let the hypervisors accept oneadmin's key", self._authorize_oneadmin)
+        if self.older and DATABASE in self._stores_by_part:
+            yield Step(f"Migrate the database of OpenNebula {self.older}", self._migrate_database)
+        yield Step(
+            "Compare the database with the nodes", self._reconcile, precheck=self._lost_nodes_alive
+        )
 
-    def _returned(self) -> list[str]:
+    def _lost_nodes_alive(self) -> list[str]:
+        """Return a problem for each node named with --is-off that is not really off."""
         return [
-            f"{why}; leave out --is-off"
-            for why in against_off(self.running.hosts, self.choice.lost)
+            f"{reason}; leave out --is-off"
+            for reason in against_off(self.running.hosts, self.choice.lost)
         ]
 
-    def _without_room(self) -> Iterator[str]:
-        for one in self._of("stopped"):
-            nodes = one.nodes_now(self.running)
-            names = [name for name in nodes if not self._is_mounted(one, name)]
-            if names:
-                yield from self.archives.without_room(one, names)
+    def _space_shortages(self) -> Iterator[str]:
+        """Yield the disk space problems that could not be checked before the deployment."""
+        for site_store in self._stores_in_phase("stopped"):
+            nodes = site_store.current_nodes(self.running)
+            unchecked_nodes = [name for name in nodes if not self._is_mounted(site_store, name)]
+            if unchecked_nodes:
+                yield from self.archives.space_shortages(site_store, unchecked_nodes)
 
-    def _begin(self) -> None:
+    def _record_start(self) -> None:
+        """Record the chosen backup and parts in the job; take over an unfinished dump restore."""
         facts = self.job.facts
-        of_dump = self.running.job(restore_dump.NAME)
-        noted: dict[str, str | None] = {"living": " ".join(self._living())}
-        if "choice" not in facts or ("loaded" in facts and not self.goes_on):
-            _forget(self.running)
-            noted |= {"written": None, "loaded": None}
+        dump_job = self.running.job(restore_dump.JOB_NAME)
+        new_facts: dict[str, str | None] = {"living": " ".join(self._existing_parts())}
+        if "choice" not in facts or ("loaded" in facts and not self.is_resumed):
+            _remove_survivor_lists(self.running)
+            new_facts |= {"written": None, "loaded": None}
         if "choice" in facts and "living" not in facts:
-            noted["replaced"] = " ".join(facts["choice"].split()[1:])
-        choice = " ".join([self.archives.saved.name, *self._parts])
-        self.job.note(choice=choice, withdrawn=" ".join(self.withdrawn), **noted)
-        if of_dump.is_begun:
-            self._add(DATABASE, "written")
-            restore_dump.forget(self.running)
-            of_dump.end()
+            new_facts["replaced"] = " ".join(facts["choice"].split()[1:])
+        backup_and_parts = " ".join([self.archives.saved.name, *self._stores_by_part])
+        self.job.note(
+            choice=backup_and_parts, withdrawn=" ".join(self.rotated_key_parts), **new_facts
+        )
+        if dump_job.is_begun:
+            self._record_part(DATABASE, "written")
+            restore_dump.remove_note(self.running)
+            dump_job.end()
 
-    def _add(self, part: str, *keys: str) -> None:
+    def _record_part(self, part: str, *keys: str) -> None:
+        """Add a part's name to each of the job facts ``keys``."""
         facts = self.job.facts
         new_facts = {}
         for key in keys:
@@ -233,129 +295,171 @@ class _Restoring(Plan):
         self.job.note(**new_facts)
 
     def _deploy_early(self, stages: Collection[str]) -> list[str]:
-        if self._of("stopped"):
-            for name in self._control:
+        """Deploy the stages before OpenNebula; if Pacemaker's oned is down, keep it stopped."""
+        if self._stores_in_phase("stopped"):
+            for name in self._control_nodes:
                 if self.running.run(name, "ask Pacemaker", HOLD_IF_DOWN):
                     self.job.note(stopped="yes")
         return self._deploy(stages)
 
     def _deploy(self, stages: Collection[str]) -> list[str]:
-        absent = {*self.running.site.nodes} - {*self._deployed}
-        problems = self.running.deploy(stages, self._deployed if absent else (), full=True)
-        of_absent = [one for one in problems if absent & {*re.findall(r"([\w-]+):", one)}]
-        self.work.notes += of_absent
-        return [one for one in problems if one not in of_absent]
+        """Deploy some stages and return the failures; those about skipped nodes become notes."""
+        skipped_nodes = {*self.running.site.nodes} - {*self._nodes_to_deploy}
+        problems = self.running.deploy(
+            stages, self._nodes_to_deploy if skipped_nodes else (), full=True
+        )
+        about_skipped = [
+            problem for problem in problems if skipped_nodes & {*re.findall(r"([\w-]+):", problem)}
+        ]
+        self.work.notes += about_skipped
+        return [problem for problem in problems if problem not in about_skipped]
 
-    def _set_up(self, *roles: str) -> list[str]:
-        return set_up_stopped(self.running, self._deployed, *roles)
+    def _run_roles_stopped(self, *roles: str) -> list[str]:
+        return set_up_stopped(self.running, self._nodes_to_deploy, *roles)
 
-    def _stop(self) -> None:
+    def _stop_opennebula(self) -> None:
         self.job.note(stopped="yes")
         stop_opennebula(self.running)
 
-    def _unpacking(self, one: SiteStore) -> Step:
-        return Step(f"Restore {one.store.what}", partial(self._unpack, one))
+    def _unpack_step(self, site_store: SiteStore) -> Step:
+        return Step(f"Restore {site_store.store.what}", partial(self._unpack, site_store))
 
-    def _unpack(self, one: SiteStore) -> None:
-        left = restore_keys.KEYS[one.name].paths if one.name in self.withdrawn else ()
-        if self.older and one.name == OPENNEBULA:
-            left += _OF_RELEASE
-        # A part that is restored first is mostly unchanged, and no service uses it meanwhile.
-        is_living = one.name in parts_in(self.job.facts, "living") and one.store.restore != "first"
-        fact_keys = ("written", "replaced") if is_living else ("written",)
-        begin = partial(self._add, one.name, *fact_keys)
-        if not one.store.load:
-            begin()
-        settings = "DISCARD=yes" if self.choice.discard else ""
-        has_replaced = self.archives.unpack(one, left, begin, settings)
-        if has_replaced and one.store.restore == "first":
-            self._add(one.name, "replaced")
+    def _unpack(self, site_store: SiteStore) -> None:
+        """Restore one part, and record in the job that it was written or has replaced data."""
+        excluded_paths = (
+            restore_keys.KEYS[site_store.name].paths
+            if site_store.name in self.rotated_key_parts
+            else ()
+        )
+        if self.older and site_store.name == OPENNEBULA:
+            excluded_paths += _RELEASE_BOUND_PATHS
+        # A part of the first phase is mostly unchanged and not in use, so it counts as replaced
+        # only if a file really was.
+        overwrites_data = (
+            site_store.name in parts_in(self.job.facts, "living")
+            and site_store.store.restore != "first"
+        )
+        fact_keys = ("written", "replaced") if overwrites_data else ("written",)
+        record_write = partial(self._record_part, site_store.name, *fact_keys)
+        if not site_store.store.load:
+            record_write()
+        shell_variables = "DISCARD=yes" if self.choice.discard else ""
+        has_replaced = self.archives.unpack(
+            site_store, excluded_paths, record_write, shell_variables
+        )
+        if has_replaced and site_store.store.restore == "first":
+            self._record_part(site_store.name, "replaced")
 
-    def _configure(self) -> None:
-        for name in self._control:
-            words = "configuration", self.older, self.archives.aside
-            self.work.notes += restore_database.migrate(self.running, name, *words)
+    def _migrate_configuration(self) -> None:
+        for name in self._control_nodes:
+            args = "configuration", self.older, self.archives.aside
+            self.work.notes += restore_database.migrate(self.running, name, *args)
 
-    def _migrate(self) -> None:
-        front = self.running.frontend().name
-        self.work.notes += restore_database.migrate(self.running, front, "database")
+    def _migrate_database(self) -> None:
+        frontend = self.running.frontend().name
+        self.work.notes += restore_database.migrate(self.running, frontend, "database")
 
-    def _authorize(self) -> list[str]:
-        if failed := self._set_up("opennebula_frontend", "opennebula_node"):
-            return failed
-        file = restore_keys.AUTHORIZED
+    def _authorize_oneadmin(self) -> list[str]:
+        """Make all hypervisors accept oneadmin's SSH key, also those that are not deployed."""
+        if failures := self._run_roles_stopped("opennebula_frontend", "opennebula_node"):
+            return failures
+        authorized_keys = restore_keys.AUTHORIZED_KEYS
         run = self.running.run
-        add = f'read -r key && {{ grep -qF "$key" {file} || echo "$key" >>{file}; }}'
-        for name in self.others:
-            for control in self._control:
-                key = run(control, "read oneadmin's key", f"cat {restore_keys.PUBLIC_KEY}")
-                feed(self.running, name, "authorize the key", add, [f"{key}\n".encode()])
+        append_key = f'read -r key && {{ grep -qF "$key" {authorized_keys} || echo "$key" >>{authorized_keys}; }}'
+        for name in self.skipped_hypervisors:
+            for control_node in self._control_nodes:
+                key = run(control_node, "read oneadmin's key", f"cat {restore_keys.PUBLIC_KEY}")
+                run_with_input(
+                    self.running, name, "authorize the key", append_key, [f"{key}\n".encode()]
+                )
         return []
 
     def _reconcile(self) -> list[str]:
-        if database := self._parts.get(DATABASE):
-            nodes, silent = restore_database.survey(self.running, self.choice.lost)
-            if silent:
-                return silent
-            self.work.notes += restore_database.reconcile(self.running, database, nodes)
-        self._keep_notes()
+        """Make the restored database match the nodes' VMs and images; return the problems."""
+        if database := self._stores_by_part.get(DATABASE):
+            inventories, problems = restore_database.survey_nodes(self.running, self.choice.lost)
+            if problems:
+                return problems
+            self.work.notes += restore_database.reconcile(self.running, database, inventories)
+        self._save_findings()
         self.job.note(loaded="")
         return []
 
-    def _start(self) -> None:
-        # The database may be newer than the file with oneadmin's password, or older.
+    def _start_opennebula(self) -> None:
+        """Start OpenNebula, trying oneadmin's vault and backup passwords, and enable its zone."""
+        # The database may be newer or older than the file with oneadmin's password.
         running = self.running
-        vault = load_secrets(running.loaded.path, running.site, running.vault).oneadmin_password
-        saved = self.files.get(f"{ONEADMIN_HOME}/.one/one_auth", b"").decode().strip()
-        logins = []
-        if vault:
-            logins.append(f"oneadmin:{vault.get_secret_value()}")
-        if saved:
-            logins.append(saved)
-        start_opennebula(running, logins=logins)
+        vault_password = load_secrets(
+            running.loaded.path, running.site, running.vault
+        ).oneadmin_password
+        backup_login = self.files.get(f"{ONEADMIN_HOME}/.one/one_auth", b"").decode().strip()
+        credentials = []
+        if vault_password:
+            credentials.append(f"oneadmin:{vault_password.get_secret_value()}")
+        if backup_login:
+            credentials.append(backup_login)
+        start_opennebula(running, logins=credentials)
         # The backup may date from a site shutdown, but the deployment must be able to make changes.
         with running.oned() as oned:
-            open_zone(oned)
+            reenable_zone(oned)
             if any(map(is_shut_down, read_hosts(oned).values())):
                 startup = running.command("startup")
                 self.work.notes.append(f"the backup was made during a shutdown; run: {startup}")
 
-    def _keep_notes(self) -> None:
-        before = f"{FINDINGS}.before-{Path(self.archives.aside).name}"
-        script = f"cat >{FINDINGS}.part && {{ test ! -e {FINDINGS} || mv {FINDINGS} {before}; }}"
-        script = f"mkdir -p {Path(FINDINGS).parent} && {script} && mv {FINDINGS}.part {FINDINGS}"
+    def _save_findings(self) -> None:
+        """Write the notes to the findings file on each control node, keeping the old file."""
+        old_file = f"{FINDINGS_FILE}.before-{Path(self.archives.aside).name}"
+        script = (
+            f"cat >{FINDINGS_FILE}.part &&"
+            f" {{ test ! -e {FINDINGS_FILE} || mv {FINDINGS_FILE} {old_file}; }}"
+        )
+        script = (
+            f"mkdir -p {Path(FINDINGS_FILE).parent} && {script} && mv {FINDINGS_FILE}.part"
+            f" {FINDINGS_FILE}"
+        )
         text = "".join(f"{note}\n" for note in self.work.notes).encode()
-        for name in self._control:
-            feed(self.running, name, "keep the findings", script, [text])
+        for name in self._control_nodes:
+            run_with_input(self.running, name, "keep the findings", script, [text])
 
     def _end(self) -> None:
+        """Merge the saved findings into the notes, and remove the lists of surviving files."""
         notes = self.work.notes
-        name = self._control[0]
-        if self._of("stopped"):
-            # Earlier releases have kept them in their mark.
-            if earlier := self.job.facts.get("loaded"):
-                notes += earlier.splitlines()
-                self._keep_notes()
-            kept = self.running.run(name, "read the findings", f"cat {FINDINGS} 2>/dev/null; true")
-            notes[:] = dict.fromkeys(
-                [*kept.splitlines(), *notes, f"{name} keeps this in {FINDINGS}"]
+        control_node = self._control_nodes[0]
+        if self._stores_in_phase("stopped"):
+            # Earlier releases kept the findings in this job fact.
+            if legacy_findings := self.job.facts.get("loaded"):
+                notes += legacy_findings.splitlines()
+                self._save_findings()
+            saved_findings = self.running.run(
+                control_node, "read the findings", f"cat {FINDINGS_FILE} 2>/dev/null; true"
             )
-        _forget(self.running)
+            notes[:] = dict.fromkeys(
+                [
+                    *saved_findings.splitlines(),
+                    *notes,
+                    f"{control_node} keeps this in {FINDINGS_FILE}",
+                ]
+            )
+        _remove_survivor_lists(self.running)
 
-    def _measured(self) -> list[str]:
-        """Until then, OpenNebula shows the hosts as they were at the time of the backup."""
+    def _wait_for_monitoring(self) -> list[str]:
+        """Wait until each deployed host has been monitored again; return the problems.
+
+        Until then, OpenNebula shows the hosts as they were at the time of the backup.
+        """
         with self.running.oned() as oned:
             measurements = Measurements()
 
-            def missing() -> list[str]:
-                hosts = [one for one in read_hosts(oned).values() if one.state != "offline"]
-                ours = [one for one in hosts if one.name in self._deployed]
-                return [*measurements.missing(oned, ours).values()]
+            def unmonitored_hosts() -> list[str]:
+                hosts = [host for host in read_hosts(oned).values() if host.state != "offline"]
+                deployed_hosts = [host for host in hosts if host.name in self._nodes_to_deploy]
+                return [*measurements.missing(oned, deployed_hosts).values()]
 
-            late = until_none(missing, MEASURED_S)
-        if not late:
+            problems = wait_until_ok(unmonitored_hosts, MEASURED_S)
+        if not problems:
             return []
-        return [*late, "the restore is complete; the same command only checks the site"]
+        return [*problems, "the restore is complete; the same command only checks the site"]
 
-    def _check(self) -> list[str]:
-        return until_none(partial(self.running.check, self._deployed), _CHECKS_S)
+    def _check_site(self) -> list[str]:
+        """Repeat the checks of the deployed nodes until they pass or time out."""
+        return wait_until_ok(partial(self.running.check, self._nodes_to_deploy), _CHECKS_S)

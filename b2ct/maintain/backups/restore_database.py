@@ -1,4 +1,4 @@
-"""Fit a restored OpenNebula to today's nodes: to their release, and to what they have done."""
+"""Adapt a restored OpenNebula to the nodes: to their release, and to their VMs and images."""
 
 from __future__ import annotations
 
@@ -7,56 +7,65 @@ from collections.abc import Collection
 from typing import Any
 
 from b2ct.derived.datastore_folders import datastore_location
-from b2ct.maintain.backups.dumps import may_be_lost
-from b2ct.maintain.backups.restore_files import ASK_S, feed, program
+from b2ct.maintain.backups.dumps import expendable_nodes
+from b2ct.maintain.backups.restore_files import QUERY_TIMEOUT_S, program_command, run_with_input
 from b2ct.maintain.backups.stores import SiteStore
-from b2ct.maintain.site import RunningSite, step_of
+from b2ct.maintain.site import RunningSite, role_script_command
 from b2ct.model import Role
 from b2ct.model.paths import ONEADMIN_HOME
 from b2ct.remote.hosts import CommandResult
 from b2ct.remote.liveness import not_asked
 
 
-def silent(running: RunningSite, name: str, answer: CommandResult) -> str:
-    """Say that a node cannot be asked."""
-    return not_asked(name, answer, f"--is-off {name}" if name in may_be_lost(running.site) else "")
+def unreachable_message(running: RunningSite, name: str, result: CommandResult) -> str:
+    """Return the message for a node that cannot be queried, with --is-off where allowed."""
+    return not_asked(
+        name, result, f"--is-off {name}" if name in expendable_nodes(running.site) else ""
+    )
 
 
-def survey(running: RunningSite, lost: Collection[str]) -> tuple[dict[str, Any], list[str]]:
-    """Return what the nodes have of machines and images, and why some cannot tell."""
+def survey_nodes(running: RunningSite, lost: Collection[str]) -> tuple[dict[str, Any], list[str]]:
+    """Return each node's inventory of VMs and images, and the errors of failed queries.
+
+    The inventory of a ``lost`` node is None.
+    """
     scripts = {}
     for name in running.site.with_role(Role.CONTROL, Role.HYPERVISOR):
-        own = running.targets[name].variables
+        variables = running.targets[name].variables
         if name not in lost:
-            ceph = own["ceph_client_user"], *own["ceph_client_pools"]
-            scripts[name] = program(
-                "survey", "--datastores", datastore_location(running.site), *ceph
+            ceph_args = variables["ceph_client_user"], *variables["ceph_client_pools"]
+            scripts[name] = program_command(
+                "survey", "--datastores", datastore_location(running.site), *ceph_args
             )
     inventories: dict[str, Any] = {}
     problems = []
-    for name, result in running.hosts.run_each(scripts, ASK_S).items():
+    for name, result in running.hosts.run_each(scripts, QUERY_TIMEOUT_S).items():
         if result.code:
-            problems.append(silent(running, name, result))
+            problems.append(unreachable_message(running, name, result))
         else:
             inventories[name] = json.loads(result.text)
     return inventories | dict.fromkeys(lost), problems
 
 
-def reconcile(running: RunningSite, database: SiteStore, nodes: dict[str, Any]) -> list[str]:
-    """Change the database after a :func:`survey`, and return the findings."""
-    name = database.nodes_now(running)[0]
-    which = f"{ONEADMIN_HOME}/one.db"
+def reconcile(running: RunningSite, database: SiteStore, inventories: dict[str, Any]) -> list[str]:
+    """Make the database match the results of :func:`survey_nodes`; return the findings."""
+    node = database.current_nodes(running)[0]
+    path_or_name = f"{ONEADMIN_HOME}/one.db"
     if database.role == "mariadb":
-        which = running.targets[name].variables["mariadb_database"]
-    script = program("reconcile", which)
-    given = [json.dumps(nodes).encode()]
-    return feed(running, name, "change the database", script, given).splitlines()
+        path_or_name = running.targets[node].variables["mariadb_database"]
+    script = program_command("reconcile", path_or_name)
+    stdin_chunks = [json.dumps(inventories).encode()]
+    return run_with_input(running, node, "change the database", script, stdin_chunks).splitlines()
 
 
-def migrate(running: RunningSite, name: str, what: str, *words: str) -> list[str]:
-    """Bring ``configuration`` or ``database`` to the installed release on a node; return notes."""
+def migrate(running: RunningSite, node: str, component: str, *args: str) -> list[str]:
+    """Migrate ``configuration`` or ``database`` to a node's installed release; return notes."""
     packages = running.site.opennebula.line.migration_packages
-    install = step_of("opennebula_repository", "packages.sh", "add", *packages)
-    script = step_of("opennebula_frontend", "upgrade.sh", f"restored-{what}", *words)
-    said = feed(running, name, f"migrate the {what}", f"{install} >&2 && {script}", ())
-    return [f"{name}: {line}" for line in said.splitlines()]
+    install = role_script_command("opennebula_repository", "packages.sh", "add", *packages)
+    script = role_script_command(
+        "opennebula_frontend", "upgrade.sh", f"restored-{component}", *args
+    )
+    output = run_with_input(
+        running, node, f"migrate the {component}", f"{install} >&2 && {script}", ()
+    )
+    return [f"{node}: {line}" for line in output.splitlines()]

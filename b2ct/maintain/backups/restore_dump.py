@@ -1,6 +1,7 @@
-"""`b2ct database restore` in the record of unfinished work.
+"""Track `b2ct database restore` in the record of unfinished operations.
 
-Its playbook also runs without b2ct, so it has a note on the control nodes that counts as the entry.
+Its playbook also runs without b2ct, so it leaves a note file on the control nodes that counts as
+the record's entry.
 """
 
 from __future__ import annotations
@@ -11,7 +12,7 @@ from functools import partial
 from typing import Final
 
 from b2ct.errors import B2ctError, ProblemsError
-from b2ct.maintain.services import release_opennebula, start_opennebula
+from b2ct.maintain.services import start_opennebula, unmask_opennebula
 from b2ct.maintain.site import RunningSite
 from b2ct.maintain.work import Step, Work
 from b2ct.model import Role
@@ -19,52 +20,57 @@ from b2ct.model.paths import DUMP_NOTE
 from b2ct.remote.liveness import against_off
 from b2ct.remote.record import Job
 
-NAME: Final = "database restore"
+JOB_NAME: Final = "database restore"
 
 
 @contextlib.contextmanager
 def recorded(running: RunningSite, file: str, lost: Collection[str]) -> Iterator[None]:
-    """Have the entry while the playbook runs in the block, and for as long as its note stays."""
-    if alive := against_off(running.hosts, lost):
-        raise B2ctError(f"--is-off is refused: {'; '.join(alive)}", "it is for a node that is off")
-    _note(running)  # without a control node it could be neither finished nor given up
-    job = running.job(NAME, words=[file])
+    """Record the job while the block runs the playbook; keep it while the note file exists."""
+    if signs_of_activity := against_off(running.hosts, lost):
+        raise B2ctError(
+            f"--is-off is refused: {'; '.join(signs_of_activity)}", "it is for a node that is off"
+        )
+    # Fail early: without a control node, the job could be neither finished nor abandoned.
+    _read_note(running)
+    job = running.job(JOB_NAME, words=[file])
     job.at(f"Restore {file}")
     try:
         yield
     except ProblemsError:  # a changed setting was refused before the playbook began
-        _end_unless_noted(running, job)
+        _end_job_if_no_note(running, job)
         raise
-    _end_unless_noted(running, job)
+    _end_job_if_no_note(running, job)
 
 
-def _end_unless_noted(running: RunningSite, job: Job) -> None:
-    with contextlib.suppress(B2ctError):  # a silent node may have the note
-        if not _note(running):
+def _end_job_if_no_note(running: RunningSite, job: Job) -> None:
+    """End the job, unless a control node has the playbook's note file or is unreachable."""
+    with contextlib.suppress(B2ctError):  # an unreachable node may have the note
+        if not _read_note(running):
             job.end()
 
 
-def _note(running: RunningSite) -> str:
-    read = f"cat {DUMP_NOTE} 2>/dev/null; true"
-    control = running.site.with_role(Role.CONTROL)
-    return "".join(running.run(name, "be asked", read) for name in control)
+def _read_note(running: RunningSite) -> str:
+    """Return the text of the playbook's note file on all control nodes, concatenated."""
+    read_command = f"cat {DUMP_NOTE} 2>/dev/null; true"
+    control_nodes = running.site.with_role(Role.CONTROL)
+    return "".join(running.run(name, "be asked", read_command) for name in control_nodes)
 
 
 def give_up(running: RunningSite, _job: Job) -> Work:
-    """Plan to end a restore of a dump that has not begun to load it."""
-    said = _note(running)
-    # The note of earlier releases has this word from its beginning.
-    if "succeeds" in said:
+    """Plan to abandon a dump restore that has not started to load the dump."""
+    note = _read_note(running)
+    # Earlier releases wrote this word into the note from the start.
+    if "succeeds" in note:
         return Work(obstacles=["the database may be incomplete"])
-    again = start_opennebula if "has stopped" in said else release_opennebula
+    resume_opennebula = start_opennebula if "has stopped" in note else unmask_opennebula
     steps = [
-        Step("Let OpenNebula run as before", partial(again, running)),
-        Step("Remove the restore's note", partial(forget, running)),
+        Step("Let OpenNebula run as before", partial(resume_opennebula, running)),
+        Step("Remove the restore's note", partial(remove_note, running)),
     ]
-    return Work(steps if said else [])
+    return Work(steps if note else [])
 
 
-def forget(running: RunningSite) -> None:
-    """Remove the playbook's note."""
+def remove_note(running: RunningSite) -> None:
+    """Remove the playbook's note file from the control nodes."""
     for name in running.site.with_role(Role.CONTROL):
         running.run(name, "remove the note of a restore", f"rm -f {DUMP_NOTE}")

@@ -1,4 +1,4 @@
-"""Bring the parts of a backup to the nodes: is there room, what has survived, what is replaced."""
+"""Unpack the parts of a backup on the nodes; check free space and track surviving files."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from b2ct.errors import B2ctError
-from b2ct.maintain.backups.backup import Saved
+from b2ct.maintain.backups.backup import StoredBackup
 from b2ct.maintain.backups.restic import Restic
 from b2ct.maintain.backups.stores import VOLUMES, SiteStore
 from b2ct.maintain.backups.volumes import active_pools, drivers_lock, volumes_command
@@ -31,63 +31,78 @@ from b2ct.text import debug
 from b2ct.text.console import human_size
 from iso_builder.progress import Progress
 
-ASK_S: Final = 600.0
-#: Lists the files that restores have made. It outlasts them: the next may be of the right backup.
-_WRITTEN: Final = "/var/lib/b2ct/restored-files"
-#: sudo leaves a password on standard input if it needs none; the data follow this line.
-_DATA: Final = "b2ct: data"
-_NAMED: Final = 100
-#: Prints the ID, the free blocks and their size for each file system at a folder, and what it has.
-_ROOM: Final = Path(__file__).with_name("free_space.sh").read_text("utf-8")
+QUERY_TIMEOUT_S: Final = 600.0
+#: Lists the files that restores have created. It outlasts a restore, because the next one may be of
+#: the right backup.
+_RESTORED_FILE_LISTS: Final = "/var/lib/b2ct/restored-files"
+#: If sudo needs no password, it leaves the password on standard input. The data follow this marker
+#: line.
+_DATA_MARKER: Final = "b2ct: data"
+_MAX_PATHS_SHOWN: Final = 100
+#: Prints the ID, free blocks and block size of each file system at a folder, and the bytes in the
+#: folder.
+_FREE_SPACE_SCRIPT: Final = Path(__file__).with_name("free_space.sh").read_text("utf-8")
 
 
-def program(name: str, *words: str) -> str:
-    """Return the command for a program of the nodes. It is sent along, not installed."""
-    return shlex.join(["python3", "-Ic", packing.script(name), *words])
+def program_command(name: str, *args: str) -> str:
+    """Return the command that runs a node program, whose source is passed inline."""
+    return shlex.join(["python3", "-Ic", packing.script(name), *args])
 
 
-def feed(running: RunningSite, node: str, what: str, script: str, chunks: Iterable[bytes]) -> str:
-    """Run a script with data on its standard input and no time limit, and return its output."""
+def run_with_input(
+    running: RunningSite, node: str, action: str, script: str, chunks: Iterable[bytes]
+) -> str:
+    """Run a script on a node with data on its standard input; return its output.
+
+    There is no time limit. ``action`` completes the error message "cannot …".
+    """
     hosts = running.hosts
-    # What a killed run has begun may still go on.
-    begin = "cd / && umask 022 && exec 9>/run/b2ct-restore && flock 9"
-    skip = f'while read -r line && [ "$line" != "{_DATA}" ]; do :; done'
+    # Take a lock: the command of a killed run may still be running on the node.
+    take_lock = "cd / && umask 022 && exec 9>/run/b2ct-restore && flock 9"
+    skip_to_data = f'while read -r line && [ "$line" != "{_DATA_MARKER}" ]; do :; done'
     backend = NodeBackend(hosts.connections[node], hosts.sockets, 0)
-    argv, typed = backend.call(f"{begin} && {skip} && {script}")
+    argv, sudo_input = backend.call(f"{take_lock} && {skip_to_data} && {script}")
     with (
         debug.timed("ssh", node, script),
         tempfile.TemporaryFile() as output,
-        tempfile.TemporaryFile() as errors,
+        tempfile.TemporaryFile() as stderr_file,
     ):
-        process = subprocess.Popen(tied(argv), stdin=subprocess.PIPE, stdout=output, stderr=errors)
-        with contextlib.suppress(BrokenPipeError), process:  # its error says why
+        process = subprocess.Popen(
+            tied(argv), stdin=subprocess.PIPE, stdout=output, stderr=stderr_file
+        )
+        # the script's stderr explains a broken pipe
+        with contextlib.suppress(BrokenPipeError), process:
             assert process.stdin is not None
-            process.stdin.writelines(chain([typed or b"", f"{_DATA}\n".encode()], chunks))
+            process.stdin.writelines(
+                chain([sudo_input or b"", f"{_DATA_MARKER}\n".encode()], chunks)
+            )
         if process.wait():
-            errors.seek(0)
-            said = " ".join(errors.read().decode(errors="replace").split())[-400:]
-            raise B2ctError(f"{node}: cannot {what}: {said}")
+            stderr_file.seek(0)
+            message = " ".join(stderr_file.read().decode(errors="replace").split())[-400:]
+            raise B2ctError(f"{node}: cannot {action}: {message}")
         output.seek(0)
         return output.read().decode(errors="replace")
 
 
-def _aside() -> str:
+def _new_aside_folder() -> str:
+    """Return a timestamped folder for the files that a restore moves aside."""
     return f"/var/backups/b2ct/restore-{datetime.now(UTC):%Y%m%dT%H%M%S.%f}"[:-3] + "Z"
 
 
 @dataclass(frozen=True)
-class Archives:
-    """The parts of one backup. What the admin must know of their files is added to ``notes``."""
+class BackupArchives:
+    """The tar archives of one backup. Findings about their files are added to ``notes``."""
 
     running: RunningSite
     restic: Restic
     progress: Progress
-    saved: Saved
+    saved: StoredBackup
     notes: list[str]
-    #: The folder on the nodes for what this run replaces, and for what it does not put in place.
-    aside: str = field(default_factory=_aside)
+    #: The folder on the nodes for files that this run replaces, or cannot put in place.
+    aside: str = field(default_factory=_new_aside_folder)
 
-    def _read(self, part: str) -> Iterator[bytes]:
+    def _stream_part(self, part: str) -> Iterator[bytes]:
+        """Stream a part's archive from restic, reporting progress."""
         size = 0
         for chunk in self.restic.read(self.saved.snapshots[part], f"/{part}.tar"):
             size += len(chunk)
@@ -95,81 +110,105 @@ class Archives:
             yield chunk
 
     def files(self, part: str) -> dict[str, bytes]:
-        """Return the files of a small part by their paths; none if the backup lacks it."""
+        """Return the file contents of a small part by path; empty if the backup lacks it."""
         if part not in self.saved.snapshots:
             return {}
-        with tarfile.open(fileobj=io.BytesIO(b"".join(self._read(part)))) as tar:
-            files = {f"/{one.name}": tar.extractfile(one) for one in tar if one.isreg()}
-            return {name: file.read() for name, file in files.items() if file}
+        with tarfile.open(fileobj=io.BytesIO(b"".join(self._stream_part(part)))) as tar:
+            streams = {
+                f"/{member.name}": tar.extractfile(member) for member in tar if member.isreg()
+            }
+            return {name: stream.read() for name, stream in streams.items() if stream}
 
-    def without_room(self, one: SiteStore, names: Iterable[str]) -> Iterator[str]:
-        """Say which nodes have no room for a part."""
-        folder = one.store.room
+    def space_shortages(self, site_store: SiteStore, names: Iterable[str]) -> Iterator[str]:
+        """Yield a problem for each of the nodes that lacks the disk space for a part."""
+        folder = site_store.store.room
         if not folder:
             return
-        listed = self.restic.run("ls", "--json", "--no-lock", self.saved.snapshots[one.name])
-        size = sum(json.loads(line).get("size", 0) for line in listed.splitlines())
-        # Such a part may be stored with its holes, which are not written.
-        if one.store.busy and one.name in self.saved.contents:
-            size = self.saved.contents[one.name].size
+        restic_listing = self.restic.run(
+            "ls", "--json", "--no-lock", self.saved.snapshots[site_store.name]
+        )
+        size = sum(json.loads(line).get("size", 0) for line in restic_listing.splitlines())
+        # A busy part may be stored with the holes of its sparse files, which a restore does not
+        # write.
+        if site_store.store.busy and site_store.name in self.saved.contents:
+            size = self.saved.contents[site_store.name].size
         # A dump needs its space a second time when it is loaded; a surviving file needs none.
-        if one.store.load:
+        if site_store.store.load:
             size *= 2
-        counting = ""
-        if one.store.keep or one.is_on_san:
-            counting = _as(one) or "env"
-        script = shlex.join(["sh", "-c", _ROOM, folder, counting])
+        du_prefix = ""
+        if site_store.store.keep or site_store.is_on_san:
+            du_prefix = _run_as_prefix(site_store) or "env"
+        script = shlex.join(["sh", "-c", _FREE_SPACE_SCRIPT, folder, du_prefix])
         for name in names:
-            said = self.running.run(name, f"measure the free space in {folder}", script, ASK_S)
-            free, surviving = _parse_free_space(said)
-            needed = size - surviving
-            if needed > free:
+            output = self.running.run(
+                name, f"measure the free space in {folder}", script, QUERY_TIMEOUT_S
+            )
+            free_bytes, surviving_bytes = _parse_free_space(output)
+            needed_bytes = size - surviving_bytes
+            if needed_bytes > free_bytes:
                 yield (
-                    f"{name} has {human_size(free)} free for {folder}, and needs"
-                    f" {human_size(needed)} (part {one.name})"
+                    f"{name} has {human_size(free_bytes)} free for {folder}, and needs"
+                    f" {human_size(needed_bytes)} (part {site_store.name})"
                 )
 
     def note_survivors(self, stores: Iterable[SiteStore]) -> None:
-        """List them once for all runs: what a deployment makes afterwards is none of them."""
-        for one in stores:
-            if not one.store.keep:
+        """List on each node the files of some stores that existed before the restore.
+
+        Each list is written only once, so that a rerun does not count files from a later
+        deployment.
+        """
+        for site_store in stores:
+            if not site_store.store.keep:
                 continue
-            for name in one.nodes_now(self.running):
-                kept = _survivors(one)
-                found = f"{_as(one)} {one.command(one.store.keep)}"
-                write = f"{found} >{kept}.part && sync {kept}.part && mv {kept}.part {kept}"
-                write_once = f"test -e {kept} || {{ {write}; }}"
+            for name in site_store.current_nodes(self.running):
+                list_file = _survivor_list(site_store)
+                find_command = (
+                    f"{_run_as_prefix(site_store)} {site_store.command(site_store.store.keep)}"
+                )
+                write = (
+                    f"{find_command} >{list_file}.part && sync {list_file}.part && mv"
+                    f" {list_file}.part {list_file}"
+                )
+                write_once = f"test -e {list_file} || {{ {write}; }}"
                 script = f"mkdir -p {RESTORE_NOTES} && cd / && {{ {write_once}; }}"
-                self.running.run(name, f"list {one.store.what}", script, ASK_S)
+                self.running.run(name, f"list {site_store.store.what}", script, QUERY_TIMEOUT_S)
 
     def unpack(
-        self, one: SiteStore, left: Sequence[str], before_load: Callable[[], None], settings: str
+        self,
+        site_store: SiteStore,
+        excluded_paths: Sequence[str],
+        before_load: Callable[[], None],
+        shell_variables: str,
     ) -> bool:
-        """Restore a part, except for the paths ``left``; return whether a file was replaced.
+        """Restore a part, except for ``excluded_paths``; return whether a file was replaced.
 
-        :param settings: variables of the shell for the store's command ``load``.
+        :param shell_variables: assignments that precede the store's ``load`` command.
         """
-        store = one.store
-        what = f"restore {one.store.what}"
+        store = site_store.store
+        action = f"restore {site_store.store.what}"
         replaced = False
-        lists = _survivors(one), f"{_WRITTEN}/{one.name}"
-        script = program("unpack", store.user, *lists, self.aside, *left)
-        has_volumes = one.name == VOLUMES
-        for name in one.nodes_now(self.running):
+        list_files = _survivor_list(site_store), f"{_RESTORED_FILE_LISTS}/{site_store.name}"
+        script = program_command("unpack", store.user, *list_files, self.aside, *excluded_paths)
+        has_volumes = site_store.name == VOLUMES
+        for name in site_store.current_nodes(self.running):
             with drivers_lock(self.running) if has_volumes else contextlib.nullcontext():
                 if has_volumes:
-                    others = [member for member in one.nodes if member != name]
-                    busy_pools = active_pools(self.running, others)
+                    other_members = [member for member in site_store.nodes if member != name]
+                    busy_pools = active_pools(self.running, other_members)
                     script = volumes_command(self.running, "restore", *busy_pools)
-                done = json.loads(feed(self.running, name, what, script, self._read(one.name)))
+                report = json.loads(
+                    run_with_input(
+                        self.running, name, action, script, self._stream_part(site_store.name)
+                    )
+                )
             if store.load:
                 before_load()
-                load = f"{settings} {one.command(store.load, done['first'])}"
-                said = feed(self.running, name, what, load, ())
-                self.notes.extend(f"{name}: {line}" for line in said.splitlines())
+                load = f"{shell_variables} {site_store.command(store.load, report['first'])}"
+                output = run_with_input(self.running, name, action, load, ())
+                self.notes.extend(f"{name}: {line}" for line in output.splitlines())
                 continue
-            replaced |= bool(done["replaced"])
-            self._note_findings(name, done)
+            replaced |= bool(report["replaced"])
+            self._note_findings(name, report)
         return replaced
 
     def _note_findings(self, node: str, report: dict[str, Any]) -> None:
@@ -190,8 +229,12 @@ class Archives:
             "their owner has no account, so give these a new one or delete them": ownerless,
         }
         for finding, paths in paths_by_finding.items():
-            suffix = f", and {len(paths) - _NAMED} more" if len(paths) > _NAMED else ""
-            if paths_text := ", ".join(map(printable, paths[:_NAMED])):
+            suffix = (
+                f", and {len(paths) - _MAX_PATHS_SHOWN} more"
+                if len(paths) > _MAX_PATHS_SHOWN
+                else ""
+            )
+            if paths_text := ", ".join(map(printable, paths[:_MAX_PATHS_SHOWN])):
                 self.notes.append(f"{node}: {finding}: {paths_text}{suffix}")
 
 
@@ -208,10 +251,12 @@ def _parse_free_space(output: str) -> tuple[int, int]:
     return sum(free_by_file_system.values()), used_bytes
 
 
-def _survivors(one: SiteStore) -> str:
+def _survivor_list(site_store: SiteStore) -> str:
+    """Return the path of a store's list of surviving files, or "all" for a SAN store."""
     # No deployment writes to the SAN's datastores, and the next run may use another member.
-    return "all" if one.is_on_san else f"{RESTORE_NOTES}/{one.name}.kept"
+    return "all" if site_store.is_on_san else f"{RESTORE_NOTES}/{site_store.name}.kept"
 
 
-def _as(one: SiteStore) -> str:
-    return "" if one.store.user == "root" else f"runuser -u {one.store.user} --"
+def _run_as_prefix(site_store: SiteStore) -> str:
+    """Return the prefix that runs a command as the store's user; empty for root."""
+    return "" if site_store.store.user == "root" else f"runuser -u {site_store.store.user} --"

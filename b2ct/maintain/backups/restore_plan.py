@@ -1,12 +1,12 @@
-"""What is in the way of a restore, and what it will take back. The facts of its job:
+"""Find the obstacles to a restore, and the things that it will revert.
 
-``choice``     the name of the backup, and the parts that come back from it
-``living``     the parts that the nodes still had at the beginning
-``written``    those that it has begun to put in place
-``replaced``   those of them in which something living has given way
-``withdrawn``  those whose key does not come back
-``stopped``    it has stopped OpenNebula
-``loaded``     oned may have run since, so nothing of it is loaded again
+The restore's job has these facts. ``choice``: the name of the backup, and the parts to restore.
+``living``: the parts that the nodes still had at the start. ``written``: the parts that the restore
+has started to put in place. ``replaced``: the written parts in which existing data were
+overwritten.
+
+``withdrawn``: the parts whose key is not restored. ``stopped``: the restore has stopped OpenNebula.
+``loaded``: oned may have run since, so its data are not loaded again.
 """
 
 from __future__ import annotations
@@ -15,154 +15,178 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from b2ct.maintain.backups import restore_choice, restore_database, restore_dump, restore_keys
-from b2ct.maintain.backups.dumps import TAKEN_BACK
-from b2ct.maintain.backups.restore_choice import DATABASE, OPENNEBULA, Answers, Choice
-from b2ct.maintain.backups.restore_files import Archives
+from b2ct.maintain.backups.dumps import OLD_DATABASE_WARNING
+from b2ct.maintain.backups.restore_choice import DATABASE, OPENNEBULA, NodeReports, RestoreOptions
+from b2ct.maintain.backups.restore_files import BackupArchives
 from b2ct.maintain.backups.stores import SiteStore, site_stores
 from b2ct.maintain.site import RunningSite
 from b2ct.maintain.work import Work
 from b2ct.model import Role
-from b2ct.model.opennebula.lines import numbers
+from b2ct.model.opennebula.lines import major_minor
 from b2ct.model.paths import ONEADMIN_HOME
 from b2ct.remote.record import Job
 
 
 def parts_in(facts: Mapping[str, str], key: str) -> set[str]:
-    """Return the parts that a fact names."""
+    """Return the part names that are listed in the job fact ``key``."""
     return {*facts.get(key, "").split()}
 
 
 @dataclass
-class Plan:
-    """A restore of some stores, with what the nodes have ``said``."""
+class RestorePlan:
+    """A restore of some stores, with the nodes' reports about their current state."""
 
     running: RunningSite
     job: Job
     work: Work
-    choice: Choice
-    archives: Archives
+    choice: RestoreOptions
+    archives: BackupArchives
     stores: list[SiteStore]
-    #: All that are not lost.
+    #: All nodes except the lost ones.
     nodes: tuple[str, ...]
-    said: Answers
-    goes_on: bool
-    #: The files of the parts with keys; and the release of the backup, if it is of an older line.
+    node_reports: NodeReports
+    is_resumed: bool
+    #: The files of the parts that contain keys; and the backup's release, if it is of an older
+    #: line.
     files: dict[str, bytes] = field(default_factory=dict)
     older: str = ""
-    #: Hypervisors with another release line, or in an update.
-    others: list[str] = field(default_factory=list)
-    withdrawn: set[str] = field(default_factory=set)
+    #: Hypervisors that have another release line, or an unfinished update.
+    skipped_hypervisors: list[str] = field(default_factory=list)
+    rotated_key_parts: set[str] = field(default_factory=set)
 
-    def _of(self, phase: str) -> list[SiteStore]:
-        return [one for one in self.stores if one.store.restore == phase]
-
-    @property
-    def _parts(self) -> dict[str, SiteStore]:
-        return {one.name: one for one in self.stores}
+    def _stores_in_phase(self, phase: str) -> list[SiteStore]:
+        return [site_store for site_store in self.stores if site_store.store.restore == phase]
 
     @property
-    def _control(self) -> tuple[str, ...]:
+    def _stores_by_part(self) -> dict[str, SiteStore]:
+        return {site_store.name: site_store for site_store in self.stores}
+
+    @property
+    def _control_nodes(self) -> tuple[str, ...]:
         return self.running.site.with_role(Role.CONTROL)
 
     @property
-    def _deployed(self) -> list[str]:
-        return [name for name in self.nodes if name not in self.others]
+    def _nodes_to_deploy(self) -> list[str]:
+        return [name for name in self.nodes if name not in self.skipped_hypervisors]
 
     @property
     def _is_loaded(self) -> bool:
-        return self.goes_on and "loaded" in self.job.facts
+        """Whether this run resumes a restore that has already loaded OpenNebula's data."""
+        return self.is_resumed and "loaded" in self.job.facts
 
-    def _living(self) -> dict[str, list[str]]:
-        """Return the nodes on which each part is there, and is not just this restore's work."""
+    def _existing_parts(self) -> dict[str, list[str]]:
+        """Return, by part, the nodes that have data which this restore did not write itself."""
         facts = self.job.facts
-        own_parts: set[str] = set()
-        if self.goes_on or "loaded" not in facts:
-            own_parts = parts_in(facts, "written") - parts_in(facts, "living")
-        if self.goes_on and "living" in facts:
+        restored_parts: set[str] = set()
+        if self.is_resumed or "loaded" not in facts:
+            restored_parts = parts_in(facts, "written") - parts_in(facts, "living")
+        if self.is_resumed and "living" in facts:
             # The restore's own deployment creates the first files of the last phase's parts.
-            last_parts = {site_store.name for site_store in self._of("last")}
-            own_parts |= last_parts - parts_in(facts, "living")
+            last_parts = {site_store.name for site_store in self._stores_in_phase("last")}
+            restored_parts |= last_parts - parts_in(facts, "living")
         nodes_by_part = {}
         for site_store in site_stores(self.running):
             part = site_store.name
-            if part in own_parts:
+            if part in restored_parts:
                 continue
-            if nodes := [node for node, answers in self.said.items() if answers.get(part)]:
+            if nodes := [node for node, report in self.node_reports.items() if report.get(part)]:
                 nodes_by_part[part] = nodes
         return nodes_by_part
 
-    def judge(self) -> None:
-        """Add to the work what is in its way, and what it will take back."""
+    def validate(self) -> None:
+        """Add the restore's obstacles to the work plan, and notes on what it will revert."""
         running = self.running
         work = self.work
         facts = self.job.facts
-        left = self._of("last") if self._is_loaded else self.stores
-        living = self._living()
+        remaining_stores = self._stores_in_phase("last") if self._is_loaded else self.stores
+        nodes_by_part = self._existing_parts()
         if not self.choice.replace:
-            for one in left:
-                for name in living.get(one.name, ()):
-                    work.obstacles.append(f"{name} still has {one.store.what} (part {one.name})")
+            for site_store in remaining_stores:
+                for name in nodes_by_part.get(site_store.name, ()):
+                    work.obstacles.append(
+                        f"{name} still has {site_store.store.what} (part {site_store.name})"
+                    )
                     work.remedy = (
                         "name the parts that are lost with --only, or add --consent to replace"
                         " these"
                     )
-        is_half = DATABASE in parts_in(facts, "written") and "loaded" not in facts
-        if (is_half or running.job(restore_dump.NAME).is_begun) and DATABASE not in self._parts:
+        database_incomplete = DATABASE in parts_in(facts, "written") and "loaded" not in facts
+        if (
+            database_incomplete or running.job(restore_dump.JOB_NAME).is_begun
+        ) and DATABASE not in self._stores_by_part:
             work.obstacles.append(
                 f"a restore has left the database unfinished: add --only {DATABASE}"
             )
-        if "stopped" in facts and not self._of("stopped"):
+        if "stopped" in facts and not self._stores_in_phase("stopped"):
             work.obstacles.append("a restore has stopped OpenNebula; finish it, or give it up")
-        if DATABASE in self._parts and not work.obstacles and not self._is_loaded:
-            _, survey_problems = restore_database.survey(running, self.choice.lost)
+        if DATABASE in self._stores_by_part and not work.obstacles and not self._is_loaded:
+            _, survey_problems = restore_database.survey_nodes(running, self.choice.lost)
             work.obstacles += survey_problems
         for part in restore_keys.KEYS:
-            # It also tells the release, and oneadmin's password.
-            if part in self._parts or (part == OPENNEBULA and self._of("stopped")):
+            # The part opennebula also holds the release number and oneadmin's password.
+            if part in self._stores_by_part or (
+                part == OPENNEBULA and self._stores_in_phase("stopped")
+            ):
                 self.files |= self.archives.files(part)
         release = self.files.get(f"{ONEADMIN_HOME}/remotes/VERSION", b"").decode().strip()
         release = release or self.archives.saved.about.release or ""
-        if not self._of("stopped"):
+        if not self._stores_in_phase("stopped"):
             release = ""
-        self.others = restore_choice.of_other_lines(running, self.said, release, work)
-        self.others += [it for it in restore_choice.in_update(running, work) if it in self.nodes]
-        self.older = release if numbers(release) < numbers(running.site.opennebula.version) else ""
-        self._judge_keys()
+        self.skipped_hypervisors = restore_choice.check_release_lines(
+            running, self.node_reports, release, work
+        )
+        self.skipped_hypervisors += [
+            name
+            for name in restore_choice.hypervisors_in_update(running, work)
+            if name in self.nodes
+        ]
+        self.older = (
+            release if major_minor(release) < major_minor(running.site.opennebula.version) else ""
+        )
+        self._check_keys()
         if not work.obstacles:
-            for one in left:
-                mounted_on = [name for name in one.nodes if self._is_mounted(one, name)]
-                work.obstacles += self.archives.without_room(one, mounted_on)
+            for site_store in remaining_stores:
+                mounted_on = [
+                    name for name in site_store.nodes if self._is_mounted(site_store, name)
+                ]
+                work.obstacles += self.archives.space_shortages(site_store, mounted_on)
 
     def _is_mounted(self, store: SiteStore, name: str) -> bool:
-        """Whether a node has its room already; a deployment may bring it further volumes."""
+        """Return whether a store's file system is already on a node, and so can be measured.
+
+        A deployment may still add volumes to the node.
+        """
         if store.is_on_san:
             return False
         site = self.running.site
-        own = self.running.targets[name].variables
-        more = site.ha or site.nfs or own.get("opennebula_frontend_datastore_volume")
-        if not more:
+        variables = self.running.targets[name].variables
+        has_extra_volumes = (
+            site.ha or site.nfs or variables.get("opennebula_frontend_datastore_volume")
+        )
+        if not has_extra_volumes:
             return True
-        return not site.ha and bool(self.said.get(name, {}).get(OPENNEBULA))
+        return not site.ha and bool(self.node_reports.get(name, {}).get(OPENNEBULA))
 
-    def _judge_keys(self) -> None:
-        is_asked_for = self.choice.replace and {*self.choice.only} == {"authority"}
-        for part in restore_keys.KEYS.keys() & self._parts.keys():
-            if not self.goes_on and not is_asked_for:
-                if note := restore_keys.withdrawn(part, self.files, self.said):
-                    self.withdrawn.add(part)
+    def _check_keys(self) -> None:
+        """Decide which keys are not restored because they were rotated; add notes on that."""
+        wants_old_ca = self.choice.replace and {*self.choice.only} == {"authority"}
+        for part in restore_keys.KEYS.keys() & self._stores_by_part.keys():
+            if not self.is_resumed and not wants_old_ca:
+                if note := restore_keys.rotated_key_note(part, self.files, self.node_reports):
+                    self.rotated_key_parts.add(part)
                     self.work.notes.append(note)
-            elif self.goes_on and part in parts_in(self.job.facts, "withdrawn"):
-                self.withdrawn.add(part)
+            elif self.is_resumed and part in parts_in(self.job.facts, "withdrawn"):
+                self.rotated_key_parts.add(part)
                 self.work.notes.append(f"{restore_keys.KEYS[part].what} is not the backup's")
-        keys = [
+        restored_keys = [
             key.what
             for part, key in restore_keys.KEYS.items()
-            if part in self._parts and part not in self.withdrawn
+            if part in self._stores_by_part and part not in self.rotated_key_parts
         ]
-        if keys:
+        if restored_keys:
             self.work.notes.append(
-                f"from the backup: {' and '.join(keys)}; if a key was stolen before it was"
+                f"from the backup: {' and '.join(restored_keys)}; if a key was stolen before it was"
                 " replaced, see b2ct rotate --help"
             )
-        if DATABASE in self._parts:
-            self.work.notes.append(TAKEN_BACK)
+        if DATABASE in self._stores_by_part:
+            self.work.notes.append(OLD_DATABASE_WARNING)

@@ -1,8 +1,9 @@
-"""The backups in a repository: a snapshot for each part, and one more that marks them as whole.
+"""The backups in a repository: a snapshot for each part, and a marker snapshot.
 
-restic cannot tell an archive that was cut off from a whole one, hence the mark. It is a snapshot
-because changing a tag needs the right to delete. Its tags repeat the description, so that one call
-of restic lists all. Earlier releases made no mark: they gave each part the tag :data:`WHOLE`.
+restic cannot tell a truncated archive from a complete one, so the marker declares a backup
+complete. The marker is a snapshot because changing a tag needs the right to delete. Its tags repeat
+the metadata, so that one restic call lists all backups. Earlier releases wrote no marker: they gave
+each part the tag :data:`WHOLE_TAG`.
 """
 
 from __future__ import annotations
@@ -15,25 +16,25 @@ from typing import Any, Final
 from urllib.parse import quote, unquote
 
 from b2ct.errors import B2ctError
-from b2ct.maintain.backups.archive import Contents
+from b2ct.maintain.backups.archive import ArchiveStats
 from b2ct.maintain.backups.restic import Restic
 from iso_builder.formats import refuse_newer
 
 FORMAT: Final = 1
-OURS: Final = "b2ct"
-WHOLE: Final = "whole"
-#: The tag of a snapshot that counts only with a mark.
-PART: Final = "part"
-#: The beginning of the tag that the snapshots of one backup share.
-RUN: Final = "run-"
-#: The file of a mark.
-MARK: Final = "/about.json"
+B2CT_TAG: Final = "b2ct"
+WHOLE_TAG: Final = "whole"
+#: The tag of a part's snapshot, which is valid only together with a marker.
+PART_TAG: Final = "part"
+#: The prefix of the tag that all snapshots of one backup share.
+RUN_TAG_PREFIX: Final = "run-"
+#: The only file in a marker snapshot.
+MARKER_FILE: Final = "/about.json"
 DATABASE: Final = "database"
-#: So many of the missing things are in the tags; the mark's file has all.
-_NAMED: Final = 20
+#: At most this many "missing" messages go into the tags; the marker file has all of them.
+_MAX_MISSING_TAGS: Final = 20
 #: The length of the ID that restic 0.14 prints for a new snapshot.
-_DIGITS: Final = 8
-_EARLIER: Final = (
+_SHORT_ID_DIGITS: Final = 8
+_LEGACY_BACKUP_NOTE: Final = (
     "an earlier b2ct made it, and left out the folders of undeployed machines on Ceph or LVM, and"
     " persistent images that were in use"
 )
@@ -45,16 +46,16 @@ class NewerBackupError(B2ctError):
 
 
 @dataclass(frozen=True)
-class About:
-    """What a backup says of itself. None is unknown, as in the backups of earlier releases."""
+class BackupMetadata:
+    """The metadata of a backup. None means unknown, as in backups of earlier releases."""
 
-    #: Stays the same for the life of a cloud; one that is deployed anew has another.
+    #: The cloud's ID. It never changes; a cloud that is deployed from scratch gets a new one.
     cloud: str | None = None
-    #: Of OpenNebula, such as 7.4.0.
+    #: The OpenNebula release, such as 7.4.0.
     release: str | None = None
     machines: int | None = None
     images: int | None = None
-    #: A sentence for each thing that it lacks, or has only from an earlier backup.
+    #: A message for each item that the backup lacks, or has only from an earlier backup.
     missing: tuple[str, ...] = ()
 
     def __str__(self) -> str:
@@ -68,21 +69,21 @@ class About:
 
 
 @dataclass(frozen=True)
-class Saved:
-    """A whole backup, with the snapshot of each part; some may be those of earlier backups."""
+class StoredBackup:
+    """A complete backup, with each part's snapshot ID; some may belong to earlier backups."""
 
     name: str
     time: str
     snapshots: dict[str, str]
-    about: About = About()
-    #: The snapshot of its mark, if it has one.
+    about: BackupMetadata = BackupMetadata()
+    #: The ID of the marker snapshot; empty for backups of earlier releases.
     mark: str = ""
-    #: For each part of an earlier backup, the name of that backup.
+    #: For each part that is reused from an earlier backup: the part, and that backup's name.
     lenders: tuple[tuple[str, str], ...] = ()
-    #: The admin has consented that it is not of the same cloud as the backup before.
+    #: The admin has confirmed that this is a different cloud than in the previous backup.
     anew: bool = False
-    #: What each part holds. Earlier releases did not count that.
-    contents: dict[str, Contents] = field(default_factory=dict)
+    #: The file count and size of each part. Earlier releases did not record them.
+    contents: dict[str, ArchiveStats] = field(default_factory=dict)
     #: For each part that has become empty, the name of the last backup with its data.
     emptied: dict[str, str] = field(default_factory=dict)
     #: For each part whose data are older than the backup, when they were last read from a node.
@@ -94,12 +95,12 @@ class Saved:
 
     @property
     def date(self) -> str:
-        """Its time, for people."""
+        """The time of the backup, formatted for display."""
         return date_of(self.time)
 
     @property
-    def is_doubtful(self) -> bool:
-        """Whether oned did not answer when it was made: the database may be empty or damaged."""
+    def is_suspect(self) -> bool:
+        """Whether oned did not answer during the backup: the database may be empty or damaged."""
         return bool(self.mark) and self.about.machines is None
 
     def __str__(self) -> str:
@@ -107,107 +108,147 @@ class Saved:
 
 
 def date_of(time: str) -> str:
-    """Return the time of a snapshot for people."""
+    """Format a snapshot's ISO timestamp as date, hours and minutes."""
     return time[:16].replace("T", " ")
 
 
-def mark_tags(backup: Saved, snapshots: list[Snapshot]) -> Iterator[str]:
-    """Iterate over the tags of a backup's mark; its parts are among the ``snapshots``."""
-    about = backup.about
+def marker_tags(backup: StoredBackup, snapshots: list[Snapshot]) -> Iterator[str]:
+    """Yield the restic tags that encode a backup's metadata on its marker snapshot.
+
+    ``snapshots`` must include the snapshots of the backup's parts.
+    """
+    metadata = backup.about
     parts = backup.snapshots
-    lasting = {one["id"][:_DIGITS]: _lasting_id(one) for one in snapshots}
-    missing = list(about.missing[:_NAMED])
-    if more := len(about.missing[_NAMED:]):
-        missing.append(f"and {more} more: see the file {MARK} of this backup")
-    values = vars(about) | {"missing": None, "anew": "yes" if backup.anew else None}
+    original_ids = {
+        snapshot["id"][:_SHORT_ID_DIGITS]: _original_id(snapshot) for snapshot in snapshots
+    }
+    missing = list(metadata.missing[:_MAX_MISSING_TAGS])
+    if omitted_count := len(metadata.missing[_MAX_MISSING_TAGS:]):
+        missing.append(f"and {omitted_count} more: see the file {MARKER_FILE} of this backup")
+    values = vars(metadata) | {"missing": None, "anew": "yes" if backup.anew else None}
     values |= {"format": FORMAT}
     values |= {f"files.{part}": contents.files for part, contents in backup.contents.items()}
     values |= {f"size.{part}": contents.size for part, contents in backup.contents.items()}
     values |= {f"emptied.{part}": name for part, name in backup.emptied.items()}
     values |= {f"older.{part}": time for part, time in backup.older.items()}
-    values |= {f"part.{part}": lasting.get(it[:_DIGITS], it) for part, it in parts.items()}
-    values |= {f"missing.{number:02}": text for number, text in enumerate(missing)}
-    yield WHOLE
+    values |= {
+        f"part.{part}": original_ids.get(snapshot_id[:_SHORT_ID_DIGITS], snapshot_id)
+        for part, snapshot_id in parts.items()
+    }
+    values |= {f"missing.{index:02}": text for index, text in enumerate(missing)}
+    yield WHOLE_TAG
     for key, value in values.items():
         if value is not None:
             yield f"{key}={quote(str(value), safe=' :;/()')}"  # restic splits at commas
 
 
-def _lasting_id(snapshot: Snapshot) -> str:
-    """Return its first ID: restic gives a new one to a snapshot that it tags or copies."""
-    return str(snapshot.get("original") or snapshot["id"])[: 2 * _DIGITS]
+def _original_id(snapshot: Snapshot) -> str:
+    """Return a snapshot's first ID; restic assigns a new one when it tags or copies it."""
+    return str(snapshot.get("original") or snapshot["id"])[: 2 * _SHORT_ID_DIGITS]
 
 
-def run_of(snapshot: Snapshot) -> str:
-    """Return the name of the backup that has made a snapshot."""
-    return next((tag.removeprefix(RUN) for tag in snapshot["tags"] if tag.startswith(RUN)), "")
+def backup_name_of(snapshot: Snapshot) -> str:
+    """Return the name of the backup that created a snapshot, or "" if there is none."""
+    return next(
+        (
+            tag.removeprefix(RUN_TAG_PREFIX)
+            for tag in snapshot["tags"]
+            if tag.startswith(RUN_TAG_PREFIX)
+        ),
+        "",
+    )
 
 
 def site_snapshots(restic: Restic, site: str) -> list[Snapshot]:
-    """Return the snapshots that backups of a site have made."""
-    return [one for one in restic.snapshots("--host", site, "--tag", OURS) if run_of(one)]
+    """Return the restic snapshots that belong to backups of a site."""
+    return [
+        snapshot
+        for snapshot in restic.snapshots("--host", site, "--tag", B2CT_TAG)
+        if backup_name_of(snapshot)
+    ]
 
 
-def whole_backups(restic: Restic, site: str) -> list[Saved]:
-    """Return the whole backups of a site, the oldest first."""
+def complete_backups(restic: Restic, site: str) -> list[StoredBackup]:
+    """Return the complete backups of a site, oldest first."""
     return backups_in(site_snapshots(restic, site))
 
 
-def backups_in(snapshots: list[Snapshot]) -> list[Saved]:
-    """Return the whole backups that some snapshots make up, the oldest first."""
-    runs: dict[str, dict[str, Snapshot]] = {}
+def backups_in(snapshots: list[Snapshot]) -> list[StoredBackup]:
+    """Group snapshots into complete backups, and return these oldest first."""
+    snapshots_by_backup: dict[str, dict[str, Snapshot]] = {}
     by_id = {}
-    # If restic could not delete a snapshot whose tags it changed, both are there.
-    for one in sorted(snapshots, key=lambda one: WHOLE in one["tags"]):
-        by_id[_lasting_id(one)] = one
-        runs.setdefault(run_of(one), {})[one["paths"][0]] = one
-    found = []
-    for name, files in runs.items():
-        if MARK in files:
-            found += _marked(name, files[MARK], by_id)
-        elif all(WHOLE in one["tags"] and PART not in one["tags"] for one in files.values()):
-            parts = {Path(file).stem: one["id"] for file, one in files.items()}
-            time = min(one["time"] for one in files.values())
-            found.append(Saved(name, time, parts, About(missing=(_EARLIER,))))
-    return sorted(found, key=lambda it: datetime.fromisoformat(it.time))
+    # If restic could not delete a snapshot after retagging it, both versions exist; the tagged one
+    # wins.
+    for snapshot in sorted(snapshots, key=lambda snapshot: WHOLE_TAG in snapshot["tags"]):
+        by_id[_original_id(snapshot)] = snapshot
+        snapshots_by_backup.setdefault(backup_name_of(snapshot), {})[snapshot["paths"][0]] = (
+            snapshot
+        )
+    backups = []
+    for name, snapshots_by_file in snapshots_by_backup.items():
+        if MARKER_FILE in snapshots_by_file:
+            backups += _backup_from_marker(name, snapshots_by_file[MARKER_FILE], by_id)
+        elif all(
+            WHOLE_TAG in snapshot["tags"] and PART_TAG not in snapshot["tags"]
+            for snapshot in snapshots_by_file.values()
+        ):
+            parts = {
+                Path(file).stem: snapshot["id"] for file, snapshot in snapshots_by_file.items()
+            }
+            time = min(snapshot["time"] for snapshot in snapshots_by_file.values())
+            backups.append(
+                StoredBackup(name, time, parts, BackupMetadata(missing=(_LEGACY_BACKUP_NOTE,)))
+            )
+    return sorted(backups, key=lambda backup: datetime.fromisoformat(backup.time))
 
 
-def _marked(name: str, mark: Snapshot, by_id: Mapping[str, Snapshot]) -> list[Saved]:
-    said = {}
-    for tag in sorted(mark["tags"]):
+def _backup_from_marker(
+    name: str, marker: Snapshot, by_id: Mapping[str, Snapshot]
+) -> list[StoredBackup]:
+    """Return a list with the backup that a marker describes; empty if its database is gone."""
+    tags = {}
+    for tag in sorted(marker["tags"]):
         key, _, value = tag.partition("=")
-        said[key] = unquote(value)
-    refuse_newer(said, f"the backup {name}", NewerBackupError, FORMAT)
-    missing = list(_section(said, "missing").values())
+        tags[key] = unquote(value)
+    refuse_newer(tags, f"the backup {name}", NewerBackupError, FORMAT)
+    missing = list(_tags_with_prefix(tags, "missing").values())
     parts = {}
-    lenders = []
-    older = _section(said, "older")
-    for key, lasting_id in said.items():
+    reused_from = []
+    older_times = _tags_with_prefix(tags, "older")
+    for key, original_id in tags.items():
         if not key.startswith("part."):
             continue
         part = key.removeprefix("part.")
-        if snapshot := by_id.get(lasting_id):
+        if snapshot := by_id.get(original_id):
             parts[part] = snapshot["id"]
-            if run_of(snapshot) != name:
-                lenders.append((part, run_of(snapshot)))
-                older.setdefault(part, snapshot["time"])
+            if backup_name_of(snapshot) != name:
+                reused_from.append((part, backup_name_of(snapshot)))
+                older_times.setdefault(part, snapshot["time"])
         elif part == DATABASE:
             return []
         else:
             missing.append(f"the part {part} was removed from the repository")
-    machines = int(said["machines"]) if "machines" in said else None
-    images = int(said["images"]) if "images" in said else None
-    about = About(said.get("cloud"), said.get("release"), machines, images, tuple(missing))
+    vm_count = int(tags["machines"]) if "machines" in tags else None
+    image_count = int(tags["images"]) if "images" in tags else None
+    metadata = BackupMetadata(
+        tags.get("cloud"), tags.get("release"), vm_count, image_count, tuple(missing)
+    )
     contents = {
-        part: Contents(int(files), int(said[f"size.{part}"]))
-        for part, files in _section(said, "files").items()
+        part: ArchiveStats(int(files), int(tags[f"size.{part}"]))
+        for part, files in _tags_with_prefix(tags, "files").items()
         if part in parts
     }
-    saved = Saved(name, mark["time"], parts, about, mark["id"], tuple(lenders), "anew" in said)
-    return [replace(saved, contents=contents, emptied=_section(said, "emptied"), older=older)]
+    backup = StoredBackup(
+        name, marker["time"], parts, metadata, marker["id"], tuple(reused_from), "anew" in tags
+    )
+    return [
+        replace(
+            backup, contents=contents, emptied=_tags_with_prefix(tags, "emptied"), older=older_times
+        )
+    ]
 
 
-def _section(tags: Mapping[str, str], name: str) -> dict[str, str]:
+def _tags_with_prefix(tags: Mapping[str, str], name: str) -> dict[str, str]:
     """Return the values of the tags ``name.KEY`` by their keys."""
     prefix = f"{name}."
     return {key.removeprefix(prefix): text for key, text in tags.items() if key.startswith(prefix)}

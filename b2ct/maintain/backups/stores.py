@@ -1,4 +1,4 @@
-"""What the roles of a site have that cannot be rebuilt, as their meta/b2ct.yml declare it."""
+"""The stores of a site: the data that each role declares for backup in its meta/b2ct.yml."""
 
 from __future__ import annotations
 
@@ -10,20 +10,20 @@ from typing import Final
 from b2ct.collection.roles import Store, arguments_by_role, role_declaration
 from b2ct.derived.datastore_folders import datastore_location
 from b2ct.errors import B2ctError
-from b2ct.maintain.site import RunningSite, step_of
+from b2ct.maintain.site import RunningSite, role_script_command
 from b2ct.model import SanDriver, Site
 from b2ct.model.paths import DATASTORES
 
-#: The parts whose contents oned names: files of the front-end, files on GFS2, and logical volumes.
+#: The parts whose paths come from oned: files on the front-end, files on GFS2, and logical volumes.
 IMAGES: Final = "images"
 SAN: Final = "san"
 VOLUMES: Final = "volumes"
-LISTED: Final = (IMAGES, SAN, VOLUMES)
+ONED_LISTED_PARTS: Final = (IMAGES, SAN, VOLUMES)
 
 
 @dataclass(frozen=True)
 class SiteStore:
-    """A store of a role, with the nodes that may have it."""
+    """A role's backup declaration (its store), with the nodes that may have the data."""
 
     name: str
     role: str
@@ -32,15 +32,17 @@ class SiteStore:
 
     @property
     def is_on_san(self) -> bool:
-        """Whether any member of the SAN can read and restore it."""
+        """Whether the data are on the SAN, so that any member can read and restore them."""
         return self.store.node == "member"
 
     def without(self, lost: Collection[str]) -> SiteStore:
-        """Return it without some nodes, unless it has no others."""
-        return replace(self, nodes=tuple(it for it in self.nodes if it not in lost) or self.nodes)
+        """Return a copy without the ``lost`` nodes, unless no node would remain."""
+        return replace(
+            self, nodes=tuple(name for name in self.nodes if name not in lost) or self.nodes
+        )
 
-    def nodes_now(self, running: RunningSite) -> list[str]:
-        """Return the node to save it from, and then the others that get it back, too."""
+    def current_nodes(self, running: RunningSite) -> list[str]:
+        """Return the node to back up from, followed by other nodes that a restore writes to."""
         if self.is_on_san:
             return [member_with_san(running, self.nodes)]
         if self.store.node == "first" or len(self.nodes) == 1:
@@ -50,26 +52,29 @@ class SiteStore:
         return ordered if self.store.node == "each" else ordered[:1]
 
     def sources(self, running: RunningSite) -> list[str]:
-        """Return the nodes that it can be saved from, the best first."""
+        """Return the nodes that the store can be backed up from, the preferred one first."""
         if self.is_on_san:
             return list(self.nodes)
         try:
-            best = self.nodes_now(running)[:1]
+            preferred = self.current_nodes(running)[:1]
         except B2ctError:  # no control node is active
-            best = []
-        alike = self.store.alike or self.store.node == "each"
-        return best + [name for name in self.nodes if alike and name not in best]
+            preferred = []
+        has_copies = self.store.alike or self.store.node == "each"
+        return preferred + [name for name in self.nodes if has_copies and name not in preferred]
 
-    def command(self, text: str, *words: str) -> str:
-        """Return the command for one of its keys: a line of shell, or a program of the role."""
-        program, *own = text.split()
+    def command(self, text: str, *args: str) -> str:
+        """Return the command for a store setting: a shell line, or a role's ``.sh`` script."""
+        program, *script_args = text.split()
         if program.endswith(".sh"):
-            return step_of(self.role, program, *own, *words)
-        return shlex.join(["sh", "-c", text, self.name, *words])
+            return role_script_command(self.role, program, *script_args, *args)
+        return shlex.join(["sh", "-c", text, self.name, *args])
 
 
 def member_with_san(running: RunningSite, members: Iterable[str]) -> str:
-    """Return the first member that answers and has the SAN. A bare mount point looks empty."""
+    """Return the first reachable member that has access to the SAN; raise if none has.
+
+    Without this check, an unmounted mount point would look like an empty store.
+    """
     san = running.site.san
     assert san is not None
     mount = shlex.quote(san.filesystem.mount)
@@ -78,15 +83,15 @@ def member_with_san(running: RunningSite, members: Iterable[str]) -> str:
         probe = shlex.join(["lvm", "vgs", "--readonly", san.volume_group])
     reasons = []
     for name in members:
-        answer = running.hosts.run(name, probe)
-        if answer.code == 0:
+        result = running.hosts.run(name, probe)
+        if result.code == 0:
             return name
-        reasons.append(f"{name} cannot reach the SAN: {' '.join(answer.reason.split())}")
+        reasons.append(f"{name} cannot reach the SAN: {' '.join(result.reason.split())}")
     raise B2ctError("; ".join(reasons), f"see: {running.command('status')}")
 
 
-def _moved(store: Store, site: Site) -> Store:
-    """Return a store with the site's folder of datastores in place of OpenNebula's default."""
+def _with_site_paths(store: Store, site: Site) -> Store:
+    """Return a store with the site's datastore folder in place of OpenNebula's default."""
     if store.room != DATASTORES:
         return store
     if store.node == "member" and site.san:
@@ -97,18 +102,20 @@ def _moved(store: Store, site: Site) -> Store:
 
 def site_stores(running: RunningSite) -> list[SiteStore]:
     """Return the stores that a site has, in the order in which they are restored."""
-    found = []
+    stores = []
     for role in sorted(arguments_by_role()):
         declared = role_declaration(role)
         if not declared:
             continue
         for name, store in declared.backup.items():
             nodes = []
-            for node in running.known(running.fleet.groups.get(store.group, ())):
+            for node in running.ordered_nodes(running.fleet.groups.get(store.group, ())):
                 variables = running.targets[node].variables
                 if all(variables.get(key) == value for key, value in store.when.items()):
                     nodes.append(node)
             if nodes:
-                found.append(SiteStore(name, role, _moved(store, running.site), tuple(nodes)))
+                stores.append(
+                    SiteStore(name, role, _with_site_paths(store, running.site), tuple(nodes))
+                )
     phases = ("first", "stopped", "last")
-    return sorted(found, key=lambda site_store: phases.index(site_store.store.restore))
+    return sorted(stores, key=lambda site_store: phases.index(site_store.store.restore))

@@ -1,4 +1,4 @@
-"""The part with logical volumes, which the nodes' program ``volumes`` copies."""
+"""Back up and restore logical volumes, using the node program ``volumes``."""
 
 from __future__ import annotations
 
@@ -13,20 +13,22 @@ from b2ct.maintain.site import RunningSite
 from b2ct.node import packing
 from b2ct.remote.connection import LineProgram, NodeBackend
 
-#: The drivers wait as long for each other.
+#: The lock timeout; the storage drivers wait for each other equally long.
 LOCK_S: Final = 120.0
 _ACTIVE_DEVICES: Final = "cat /sys/block/dm-*/dm/name 2>/dev/null; true"
 
 
-def volumes_command(running: RunningSite, verb: str, *words: str) -> str:
-    """Return the command that saves or restores volumes on a member."""
-    return shlex.join(["python3", "-Ic", packing.script("volumes"), verb, _group(running), *words])
+def volumes_command(running: RunningSite, verb: str, *args: str) -> str:
+    """Return the command that saves or restores logical volumes on a SAN member."""
+    return shlex.join(
+        ["python3", "-Ic", packing.script("volumes"), verb, _volume_group(running), *args]
+    )
 
 
 def active_pools(running: RunningSite, members: Iterable[str]) -> list[str]:
-    """Return the thin pools that are active on some members, all of which must answer."""
+    """Return the thin pools that are active on some SAN members; raise if one is down."""
     # The device mapper doubles each hyphen in a name.
-    group = re.escape(_group(running).replace("-", "--"))
+    group = re.escape(_volume_group(running).replace("-", "--"))
     pools = []
     for member in members:
         devices = running.run(member, "list the active thin pools", _ACTIVE_DEVICES)
@@ -36,24 +38,27 @@ def active_pools(running: RunningSite, members: Iterable[str]) -> list[str]:
 
 @contextlib.contextmanager
 def drivers_lock(running: RunningSite) -> Iterator[None]:
-    """Hold the lock on the front-end that is all that guards the volume group's metadata."""
+    """Hold the storage drivers' lock on the front-end for the duration of the block.
+
+    That lock is the only protection of the volume group's metadata.
+    """
     front_end = running.frontend().name
     backend = NodeBackend(running.hosts.connections[front_end], running.hosts.sockets, 0)
-    holder = LineProgram(backend, packing.script("volumes"), "lock", _group(running))
-    with contextlib.closing(holder):
+    lock_process = LineProgram(backend, packing.script("volumes"), "lock", _volume_group(running))
+    with contextlib.closing(lock_process):
         try:
-            is_locked = holder.read(LOCK_S)
-            reason = "" if is_locked else (holder.error or "the connection has ended")
+            is_locked = lock_process.read(LOCK_S)
+            reason = "" if is_locked else (lock_process.error or "the connection has ended")
         except TimeoutError:
             reason = "a storage driver of OpenNebula holds the lock"
         if reason:
             raise B2ctError(
-                f"{front_end}: cannot lock the volume group {_group(running)}: {reason}",
+                f"{front_end}: cannot lock the volume group {_volume_group(running)}: {reason}",
                 "run the command again when no driver's script is running",
             )
         yield
 
 
-def _group(running: RunningSite) -> str:
+def _volume_group(running: RunningSite) -> str:
     assert running.site.san is not None
     return running.site.san.volume_group

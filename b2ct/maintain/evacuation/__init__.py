@@ -1,1 +1,1 @@
-"""Take nodes out of service: one, a building, or for good."""
+"""Take nodes out of service: drain a host, evacuate a building, or remove a node."""

@@ -1,4 +1,4 @@
-"""Empty hypervisors, and put them back into service."""
+"""Drain hypervisors of their VMs, and put them back into service."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from functools import partial
 from b2ct.check.report import short_list
 from b2ct.derived.starts import opportunistic_workers
 from b2ct.errors import B2ctError
-from b2ct.maintain.site import RunningSite, until_none
+from b2ct.maintain.site import RunningSite, wait_until_ok
 from b2ct.maintain.work import Step, Work
 from b2ct.model import Role
 from b2ct.opennebula.vms.drain import Mover, away_from, back_to, monitor, put_back, take_out
@@ -21,53 +21,56 @@ from b2ct.remote import liveness
 from b2ct.remote.record import Job
 from b2ct.text.console import human_count
 
-#: Their entries in the record have the fact ``hosts``.
-_OF_HOSTS = ("node drain", "node resume", "evacuate")
+#: The record entries of these commands have the fact ``hosts``.
+_HOST_COMMANDS = ("node drain", "node resume", "evacuate")
 _WORKERS_IN_THE_WAY = "workers are in the way, which --remove-workers terminates"
 
 
 @dataclass(frozen=True)
-class Moving:
-    """How machines are moved: ``jobs`` at a time, waiting ``limit_s`` for one at most."""
+class MigrationOptions:
+    """How VMs are migrated: ``jobs`` at a time, waiting at most ``limit_s`` for each."""
 
     consents: Consents
     jobs: int
     limit_s: float
     may_stay: Callable[[Machine], bool] = lambda _: False
-    #: Not even an opportunistic worker is removed, as for the way back to a drained host.
+    #: Never remove a worker, not even an opportunistic one; used to move VMs back after a drain.
     keeps_workers: bool = False
 
-    def consents_at(self, running: RunningSite) -> Consents:
-        """Return the consents, with the one that site.yml gives for opportunistic workers."""
+    def site_consents(self, running: RunningSite) -> Consents:
+        """Return the consents, plus site.yml's permission to remove opportunistic workers."""
         if self.keeps_workers:
             return replace(self.consents, remove_workers=False)
         return replace(self.consents, opportunistic=opportunistic_workers(running.site))
 
     def _blocked_by_workers(self, cloud: Cloud, goal: Goal, consents: Consents) -> set[int]:
-        """Return the machines that stay only because workers may not be removed."""
+        """Return the IDs of the VMs that are stuck only because workers may not be removed."""
         if self.keeps_workers or not any(vm.is_worker for vm in cloud.machines.values()):
             return set()
-        ruthless = replace(consents, remove_workers=True, named=None)
+        with_removal = replace(consents, remove_workers=True, named=None)
         stuck_ids = plan(cloud, goal, consents).stuck.keys()
-        stuck_anyway = plan(cloud, goal, ruthless).stuck.keys()
+        stuck_anyway = plan(cloud, goal, with_removal).stuck.keys()
         return stuck_ids - stuck_anyway
 
     def move(
         self,
         running: RunningSite,
         goal: Callable[[Cloud], Goal],
-        shown: Iterable[Move | str] = (),
+        announced: Iterable[Move | str] = (),
     ) -> list[str]:
-        """Move the machines of a goal; return why some stay.
+        """Migrate VMs to reach a goal; return a reason for each VM that stays.
 
-        :param shown: what the plan has shown. Other workers are removed only if opportunistic.
+        ``announced`` are the details of the plan that the admin saw. A worker that they do not name
+        is removed only if it is opportunistic.
         """
-        moves = [detail for detail in shown if isinstance(detail, Move)]
-        named = {worker.number for move in moves for worker in move.removed}
-        consents = replace(self.consents_at(running), named=named)
+        moves = [detail for detail in announced if isinstance(detail, Move)]
+        announced_workers = {worker.number for move in moves for worker in move.removed}
+        consents = replace(self.site_consents(running), named=announced_workers)
         with running.oned() as oned:
-            witnesses = Witnesses(running.hosts, oned, consents.fenced)
-            mover = Mover(oned, goal, consents, self.jobs, self.limit_s, witnesses, self.may_stay)
+            duplicate_check = Witnesses(running.hosts, oned, consents.fenced)
+            mover = Mover(
+                oned, goal, consents, self.jobs, self.limit_s, duplicate_check, self.may_stay
+            )
             if stuck := mover.run():
                 cloud = read_cloud(oned)
                 if self._blocked_by_workers(cloud, goal(cloud), consents):
@@ -77,84 +80,94 @@ class Moving:
     def step(
         self, running: RunningSite, cloud: Cloud, goal: Callable[[Cloud], Goal]
     ) -> tuple[Step, list[str]]:
-        """Return the step that moves the machines of a goal, and why some would stay."""
-        wanted = goal(cloud)
+        """Return the step that migrates VMs to reach a goal, and why some VMs would stay."""
+        targets_by_vm = goal(cloud)
         with running.oned() as oned:
-            witnesses = Witnesses(running.hosts, oned, self.consents.fenced)
-            doubts = witnesses.doubts(cloud, wanted)
-        certain = {number: wanted[number] for number in wanted.keys() - doubts}
-        consents = self.consents_at(running)
-        planned = plan(cloud, certain, consents)
+            duplicate_check = Witnesses(running.hosts, oned, self.consents.fenced)
+            doubts = duplicate_check.doubts(cloud, targets_by_vm)
+        safe_targets = {vm_id: targets_by_vm[vm_id] for vm_id in targets_by_vm.keys() - doubts}
+        consents = self.site_consents(running)
+        planned = plan(cloud, safe_targets, consents)
         if planned.stuck:
-            for number in self._blocked_by_workers(cloud, certain, consents):
-                planned.stuck[number] += f"; {_WORKERS_IN_THE_WAY}"
-        waiting = [f"{one}: is busy, and moves when that has ended" for one in planned.busy]
+            for vm_id in self._blocked_by_workers(cloud, safe_targets, consents):
+                planned.stuck[vm_id] += f"; {_WORKERS_IN_THE_WAY}"
+        waiting = [f"{vm}: is busy, and moves when that has ended" for vm in planned.busy]
         title = f"Move {human_count(len(planned.moves) + len(waiting), 'VM')}"
         stuck = [
-            f"{cloud.machines[it]}: {why}"
-            for it, why in (doubts | planned.stuck).items()
-            if it in witnesses.found or not self.may_stay(cloud.machines[it])
+            f"{cloud.machines[vm_id]}: {reason}"
+            for vm_id, reason in (doubts | planned.stuck).items()
+            if vm_id in duplicate_check.found or not self.may_stay(cloud.machines[vm_id])
         ]
         move = partial(self.move, running, goal, planned.moves)
         return Step(title, move, [*planned.moves, *waiting]), stuck
 
 
-def look(running: RunningSite) -> Cloud:
-    """Return the hosts and machines as they are now."""
+def read_cloud_state(running: RunningSite) -> Cloud:
+    """Return the current hosts and VMs from oned."""
     with running.oned() as oned:
         return read_cloud(oned)
 
 
-def hypervisors(running: RunningSite, names: Sequence[str]) -> tuple[str, ...]:
-    """Return some nodes in the order of site.yml; refuse one that runs no machines."""
-    for name in running.known(names):
+def require_hypervisors(running: RunningSite, names: Sequence[str]) -> tuple[str, ...]:
+    """Return the named nodes in site.yml order; raise if one is not a hypervisor."""
+    for name in running.ordered_nodes(names):
         if name not in running.site.with_role(Role.HYPERVISOR):
             raise B2ctError(f"{name} is not a hypervisor", "only hypervisors have VMs")
-    return running.known(names)
+    return running.ordered_nodes(names)
 
 
-def as_job(running: RunningSite, job: Job, names: Sequence[str], work: Work) -> Work:
-    """Let some work on hosts be ``job``. It takes them over from earlier, unfinished work."""
+def attach_job(running: RunningSite, job: Job, names: Sequence[str], work: Work) -> Work:
+    """Attach a job to a work plan for some hosts, and return the plan.
+
+    The first step that changes something also removes the hosts from earlier, unfinished jobs.
+    """
     job = replace(job, known={"hosts": " ".join(names)})
-    first = next((one for one in work.steps if not one.looks), None)
-    if first is not None:
+    first_change = next((step for step in work.steps if not step.read_only), None)
+    if first_change is not None:
 
-        def begin() -> Iterable[str] | None:
-            release(running, names, but=job)
-            return first.do()
+        def release_then_run() -> Iterable[str] | None:
+            release_from_jobs(running, names, keep_job=job)
+            return first_change.do()
 
-        work.steps[work.steps.index(first)] = replace(first, do=begin)
+        work.steps[work.steps.index(first_change)] = replace(first_change, do=release_then_run)
     elif any(
-        set(names) & set(one.facts.get("hosts", "").split())
-        for one in running.record.entries.values()
+        set(names) & set(entry.facts.get("hosts", "").split())
+        for entry in running.record.entries.values()
     ):
         work.steps.append(
             Step(
-                "Note that earlier work on these hosts has ended", partial(release, running, names)
+                "Note that earlier work on these hosts has ended",
+                partial(release_from_jobs, running, names),
             )
         )
     work.job = job
     return work
 
 
-def release(running: RunningSite, names: Sequence[str], but: Job | None = None) -> None:
-    """Take hosts out of unfinished drains, resumes and evacuations."""
-    for one in list(running.record.entries.values()):
-        job = running.job(one.command, one.subject)
-        hosts = one.facts.get("hosts", "").split()
-        if one.command in _OF_HOSTS and job != but and (gone := set(hosts) & set(names)):
-            if gone == set(hosts):
+def release_from_jobs(
+    running: RunningSite, names: Sequence[str], keep_job: Job | None = None
+) -> None:
+    """Remove hosts from unfinished drains, resumes and evacuations, except ``keep_job``."""
+    for entry in list(running.record.entries.values()):
+        job = running.job(entry.command, entry.subject)
+        hosts = entry.facts.get("hosts", "").split()
+        if (
+            entry.command in _HOST_COMMANDS
+            and job != keep_job
+            and (released := set(hosts) & set(names))
+        ):
+            if released == set(hosts):
                 job.end()
             else:
-                one.words = [word for word in one.words if word not in gone]
-                job.note(hosts=" ".join(name for name in hosts if name not in gone))
+                entry.words = [word for word in entry.words if word not in released]
+                job.note(hosts=" ".join(name for name in hosts if name not in released))
 
 
 def disable(running: RunningSite, names: Sequence[str]) -> None:
-    """Take hosts out of service; all first, or machines would move to each other."""
+    """Disable hosts in OpenNebula, all before any migration, so no VM moves among them."""
     with running.oned() as oned:
         take_out(oned, names)
-    # The end of an update must not put a host back that the admin has taken out since.
+    # Keep an unfinished update from re-enabling a host that the admin has drained since.
     for name in names:
         update_job = running.job("update", name)
         if "resume" in update_job.facts:
@@ -168,24 +181,27 @@ def enable(running: RunningSite, names: Sequence[str]) -> None:
 
 
 def check_empty(running: RunningSite, names: Sequence[str]) -> list[str]:
-    """Ask libvirt, which also has the machines that OpenNebula has lost or never known."""
+    """Return a problem for each host that still runs a guest, or cannot be queried.
+
+    This asks libvirt, which also sees the VMs that OpenNebula has lost or never known.
+    """
     problems = []
-    for name, answer in ask_guests(running.hosts, names).items():
-        if answer.code != 0:
-            problems.append(liveness.not_asked(name, answer))
-        elif answer.text:
-            guests = short_list(answer.text.split())
+    for name, result in ask_guests(running.hosts, names).items():
+        if result.code != 0:
+            problems.append(liveness.not_asked(name, result))
+        elif result.text:
+            guests = short_list(result.text.split())
             problems.append(f"{name} still runs {guests}; see: onehost show {name}")
     return problems
 
 
-def await_measurement(running: RunningSite, names: Sequence[str], limit_s: float) -> list[str]:
-    """Wait until OpenNebula has measured some hosts anew; return those that it does not reach."""
+def wait_for_monitoring(running: RunningSite, names: Sequence[str], limit_s: float) -> list[str]:
+    """Wait until OpenNebula has monitored some hosts again; return a problem for the rest."""
     measurements = Measurements()
     with running.oned() as oned:
         monitor(oned, names)
 
-        def missing() -> list[str]:
+        def unmonitored_hosts() -> list[str]:
             hosts = [
                 host
                 for host in read_hosts(oned).values()
@@ -193,39 +209,47 @@ def await_measurement(running: RunningSite, names: Sequence[str], limit_s: float
             ]
             return list(measurements.missing(oned, hosts).values())
 
-        return until_none(missing, min(limit_s, MEASURED_S))
+        return wait_until_ok(unmonitored_hosts, min(limit_s, MEASURED_S))
 
 
-def _check_used(running: RunningSite, names: Sequence[str]) -> list[str]:
+def _hosts_in_error(running: RunningSite, names: Sequence[str]) -> list[str]:
+    """Return a problem for each of the named hosts that is in OpenNebula's error state."""
     with running.oned() as oned:
         failing = [host for host in read_hosts(oned).values() if host.state == "error"]
     return [f"OpenNebula cannot use {host.name}" for host in failing if host.name in names]
 
 
-def drain(running: RunningSite, names: Sequence[str], moving: Moving, *, partly: bool) -> Work:
-    """Plan to empty hypervisors. Unless ``partly``, a machine that would stay is an obstacle."""
-    cloud = look(running)
-    moves, stuck = moving.step(running, cloud, partial(away_from, names))
-    work = Work([Step(f"Disable {short_list(names)}", partial(disable, running, names)), moves])
+def drain(
+    running: RunningSite, names: Sequence[str], migration: MigrationOptions, *, partly: bool
+) -> Work:
+    """Plan to drain hypervisors. Unless ``partly``, a VM that cannot move is an obstacle."""
+    cloud = read_cloud_state(running)
+    move_step, stuck = migration.step(running, cloud, partial(away_from, names))
+    work = Work([Step(f"Disable {short_list(names)}", partial(disable, running, names)), move_step])
     work.steps.append(Step("Check that no VM is left", partial(check_empty, running, names)))
-    # Nothing would keep machines away from a host that OpenNebula knows by another name.
+    # A host that OpenNebula knows by another name would not be disabled, and would still get VMs.
     unknown = sorted(set(names) - {host.name for host in cloud.hosts.values()})
     work.obstacles = [f"OpenNebula has no host {name}" for name in unknown]
     if partly:
         work.notes = [f"it stays: {line}" for line in stuck]
     elif stuck:
         work.obstacles += stuck
-        is_full = any(line.endswith(_WORKERS_IN_THE_WAY) for line in stuck)
-        first = "add --remove-workers" if is_full else "remove the causes"
-        work.remedy = f"{first}; or add --partly, to move the other VMs now"
+        blocked_by_workers = any(line.endswith(_WORKERS_IN_THE_WAY) for line in stuck)
+        first_remedy = "add --remove-workers" if blocked_by_workers else "remove the causes"
+        work.remedy = f"{first_remedy}; or add --partly, to move the other VMs now"
     return work
 
 
 def resume(
-    running: RunningSite, names: Sequence[str], moving: Moving, *, bring_back: bool, checked: bool
+    running: RunningSite,
+    names: Sequence[str],
+    migration: MigrationOptions,
+    *,
+    bring_back: bool,
+    checked: bool,
 ) -> Work:
     """Plan to put drained hypervisors back into service."""
-    cloud = look(running)
+    cloud = read_cloud_state(running)
     work = Work()
     hosts = [host for host in cloud.hosts.values() if host.name in names]
     work.notes = [
@@ -244,32 +268,36 @@ def resume(
     if checked:
         # OpenNebula shows no error for a disabled host.
         check = partial(running.check, names)
-        work.steps.append(Step(f"Check {short_list(names)}", check, looks=True))
-    late = any(host.awaits_monitoring for host in hosts)
-    if awaited := [
+        work.steps.append(Step(f"Check {short_list(names)}", check, read_only=True))
+    awaits_monitoring = any(host.awaits_monitoring for host in hosts)
+    if awaited_hosts := [
         host.name for host in hosts if host.before == "enabled" or host.awaits_monitoring
     ]:
-        wait = partial(await_measurement, running, awaited, moving.limit_s)
-        work.steps.append(Step(f"Wait until OpenNebula has measured {short_list(awaited)}", wait))
+        wait = partial(wait_for_monitoring, running, awaited_hosts, migration.limit_s)
+        work.steps.append(
+            Step(f"Wait until OpenNebula has measured {short_list(awaited_hosts)}", wait)
+        )
     if bring_back:
-        # While the hosts are disabled, the scheduler does not give their room to others.
-        moving = replace(moving, keeps_workers=True)
-        moves, stuck = moving.step(running, cloud, partial(back_to, names))
-        if late:
-            moves = Step("Move the VMs back", moves.do)
+        # While the hosts are disabled, the scheduler cannot give their capacity to other VMs.
+        migration = replace(migration, keeps_workers=True)
+        move_step, stuck = migration.step(running, cloud, partial(back_to, names))
+        if awaits_monitoring:
+            move_step = Step("Move the VMs back", move_step.do)
             stuck = []
-        work.steps.append(Step(moves.title, partial(_as_notes, moves, work), moves.details))
+        work.steps.append(
+            Step(move_step.title, partial(_move_back_or_note, move_step, work), move_step.details)
+        )
         work.notes += [f"it stays away: {line}" for line in stuck]
     work.steps.append(Step(f"Enable {short_list(names)}", partial(enable, running, names)))
     work.steps.append(
-        Step("Check OpenNebula's view", partial(_check_used, running, names), looks=True)
+        Step("Check OpenNebula's view", partial(_hosts_in_error, running, names), read_only=True)
     )
     return work
 
 
-def _as_notes(moves: Step, work: Work) -> None:
-    """Move machines back, and only note those that cannot: the host is enabled anyway."""
-    lines = (f"it stays away: {line}" for line in moves.do() or ())
+def _move_back_or_note(move_step: Step, work: Work) -> None:
+    """Move VMs back; report failures only as notes, because the host is enabled anyway."""
+    lines = (f"it stays away: {line}" for line in move_step.do() or ())
     work.notes += [line for line in lines if line not in work.notes]
 
 

@@ -1,7 +1,7 @@
-"""Take a node out of a site for good.
+"""Remove a node from a site permanently.
 
-All that needs the node itself is done while site.yml still says how to reach it. From then until
-the end, the record of unfinished work has its names.
+All steps that need the node itself run while site.yml still says how to reach it. From then until
+the end, the record of unfinished operations keeps the node's names.
 """
 
 from __future__ import annotations
@@ -23,9 +23,9 @@ from b2ct.load import read_site
 from b2ct.load.without import NodeRemoval, without_node
 from b2ct.maintain.access import known_hosts
 from b2ct.maintain.evacuation import drain, evacuate
-from b2ct.maintain.final_check import final_check, only_the_check
-from b2ct.maintain.site import BOOT_ID, RunningSite, is_this_machine, open_site, step_of
-from b2ct.maintain.spare import can_spare
+from b2ct.maintain.final_check import final_check, pending_final_check
+from b2ct.maintain.site import BOOT_ID, RunningSite, is_workstation, open_site, role_script_command
+from b2ct.maintain.spare import reasons_node_is_needed
 from b2ct.maintain.work import Step, Work
 from b2ct.model import DatabaseMode, Role, Site
 from b2ct.opennebula.vms.drain import away_from
@@ -38,154 +38,173 @@ from b2ct.remote.record import Job
 from b2ct.text.suggest import did_you_mean
 
 #: Pacemaker stops the node's resources first, and MariaDB writes out its memory.
-_STOP_S: Final = 1800.0
+_STOP_TIMEOUT_S: Final = 1800.0
 #: The shell's exit code for a program that is not installed.
-_NOT_FOUND: Final = 127
-#: The variables of a node that has nothing of the site. Admins and packages are not mentioned.
-_NOTHING: Final = {"monitoring_enabled": False, "tls_certificates": (), "base_repositories": ()}
+_EXIT_NOT_FOUND: Final = 127
+#: The variables of a node that has no role in the site. Admins and packages are left out.
+_BARE_NODE_VARIABLES: Final = {
+    "monitoring_enabled": False,
+    "tls_certificates": (),
+    "base_repositories": (),
+}
 
 
-def remove(running: RunningSite, name: str, moving: drain.Moving, *, dead: bool) -> Work:
-    """Plan to remove a node, or the traces of one that has left site.yml.
+def remove(
+    running: RunningSite, name: str, migration: drain.MigrationOptions, *, dead: bool
+) -> Work:
+    """Plan to remove a node, or the leftovers of a node that is no longer in site.yml.
 
-    :param dead: the admin knows that it is off, and stays off.
+    :param dead: the admin knows that the node is off, and stays off.
     """
     if not re.fullmatch(r"[a-z0-9][a-z0-9-]*", name):
-        running.known([name])
+        running.ordered_nodes([name])
     job = running.job("node remove", name)
-    if name not in running.site.nodes and (rest := only_the_check(running, job)):
-        return rest
-    return _Removal(running, name, moving, dead, Work(job=job)).plan()
+    if name not in running.site.nodes and (check_only := pending_final_check(running, job)):
+        return check_only
+    return _NodeRemoval(running, name, migration, dead, Work(job=job)).plan()
 
 
 def give_up(running: RunningSite, job: Job) -> Work:
-    """Plan to keep a node, as long as site.yml has it."""
+    """Plan to abandon a removal, which is possible while site.yml still lists the node."""
     if job.subject not in running.site.nodes:
         return Work(obstacles=["it has left site.yml, and the site may still have its traces"])
-    again = f"{running.command('deploy')}, and then b2ct node resume"
-    return Work(notes=[f"to put {job.subject} back into service, run: {again}"])
+    commands = f"{running.command('deploy')}, and then b2ct node resume"
+    return Work(notes=[f"to put {job.subject} back into service, run: {commands}"])
 
 
 @dataclass
-class _Removal:
+class _NodeRemoval:
+    """Plans and performs the removal of the node ``name``."""
+
     running: RunningSite
     name: str
-    moving: drain.Moving
+    migration: drain.MigrationOptions
     dead: bool
     work: Work
-    #: The other nodes that answer.
-    others: list[str] = field(default_factory=list)
-    #: By which the node may be in a known_hosts file.
-    names: set[str] = field(default_factory=set)
-    #: A member of the cluster that the node is, or was, in.
-    member: str = ""
-    #: The node, if it may run guests.
-    with_guests: Sequence[str] = ()
+    #: The other nodes, as far as they are reachable.
+    reachable_nodes: list[str] = field(default_factory=list)
+    #: The names and addresses under which the node may appear in a known_hosts file.
+    aliases: set[str] = field(default_factory=set)
+    #: A remaining member of the Pacemaker cluster that the node is, or was, in.
+    cluster_member: str = ""
+    #: Holds the node's name if it may run guests; otherwise empty.
+    guest_hosts: Sequence[str] = ()
 
     @property
-    def _is_listed(self) -> bool:
+    def _is_in_site_yml(self) -> bool:
         return self.name in self.running.site.nodes
 
     @property
-    def _is_reached(self) -> bool:
-        return self._is_listed and not self.dead
+    def _is_reachable(self) -> bool:
+        return self._is_in_site_yml and not self.dead
 
     def plan(self) -> Work:
+        """Return the steps of the removal, or the obstacles to it."""
         running = self.running
         name = self.name
         work = self.work
-        edited = without_node(running.loaded.path, name) if self._is_listed else None
+        edited = without_node(running.loaded.path, name) if self._is_in_site_yml else None
         if edited:
-            work.obstacles += _duties(running.site, name)
-            work.obstacles += [f"without {name}: {one}" for one in edited.problems]
+            work.obstacles += _unique_duties(running.site, name)
+            work.obstacles += [f"without {name}: {problem}" for problem in edited.problems]
         if work.obstacles:
             return work
-        after = edited.site if edited else running.site
-        assert after is not None
-        self._ask_nodes()
+        remaining_site = edited.site if edited else running.site
+        assert remaining_site is not None
+        self._query_nodes()
         if work.obstacles:
             return work
-        self._cluster(after)
-        self._galera(after)
-        self._cloud()
-        if not (self.names or self.member or work.steps):
+        self._plan_pacemaker(remaining_site)
+        self._check_galera(remaining_site)
+        self._plan_opennebula()
+        if not (self.aliases or self.cluster_member or work.steps):
             hint = did_you_mean(name, running.site.nodes)
             work.notes = ["; ".join(filter(None, (f"nothing in the site knows {name}", hint)))]
             return work
-        if self._is_reached:
+        if self._is_reachable:
             title = f"Stop {name}'s services, and delete its keys"
-            work.steps.append(Step(title, self._clear, only_if=self._may_stop))
-        work.steps.append(Step(f"Note {name}'s names on the other nodes", self._note))
+            work.steps.append(Step(title, self._clean_up_node, precheck=self._reasons_not_to_stop))
+        work.steps.append(Step(f"Note {name}'s names on the other nodes", self._record_aliases))
         if edited:
-            work.steps.append(self._edit(edited))
+            work.steps.append(self._edit_site_step(edited))
         work.steps.append(Step("Deploy the site", running.deploy))
-        if self.member:
-            work.steps.append(self._in_cluster(f"Remove {name} from Pacemaker and SBD", "expel"))
-        work.steps.append(Step(f"Remove {name}'s host keys and leftovers", self._end))
+        if self.cluster_member:
+            work.steps.append(self._cluster_step(f"Remove {name} from Pacemaker and SBD", "expel"))
+        work.steps.append(Step(f"Remove {name}'s host keys and leftovers", self._remove_traces))
         job = running.job("node remove", name)
-        check = final_check(running, job, "Check the site", after.nodes, check=self._check)
+        check = final_check(
+            running, job, "Check the site", remaining_site.nodes, check=self._check_site
+        )
         work.steps.append(check)
         note = f"no disk is erased; {name} still has data"
-        if not self._is_reached:
+        if not self._is_reachable:
             note += ", and keys of the site: see b2ct rotate --help"
         work.notes.append(note)
         return work
 
-    def _ask_nodes(self) -> None:
+    def _query_nodes(self) -> None:
+        """Collect the node's aliases and the reachable nodes; add the obstacles found."""
         running = self.running
         name = self.name
         work = self.work
-        in_hosts = "{ for (at = 2; at <= NF; at++) if ($at == name) print }"
-        names = f"awk -v name={name} '{in_hosts}' /etc/hosts"
-        self.names.update(running.job("node remove", name).facts.get("names", "").split())
-        question = in_sections({"boot": f"cat {BOOT_ID}", "names": names})
-        answers = running.hosts.run_each(dict.fromkeys(running.site.nodes, question))
-        if own := answers.pop(name, None):
+        awk_program = "{ for (at = 2; at <= NF; at++) if ($at == name) print }"
+        aliases_command = f"awk -v name={name} '{awk_program}' /etc/hosts"
+        self.aliases.update(running.job("node remove", name).facts.get("names", "").split())
+        script = in_sections({"boot": f"cat {BOOT_ID}", "names": aliases_command})
+        results = running.hosts.run_each(dict.fromkeys(running.site.nodes, script))
+        if node_result := results.pop(name, None):
             connection = running.hosts.connections[name]
             node = running.site.resolved[name]
-            self.names |= {
+            self.aliases |= {
                 name,
                 node.fqdn,
                 connection.address,
                 known_hosts.host_key_lookup(connection).name,
             }
             if self.dead:
-                # It may still have power: it is fenced first.
-                alive = liveness.against_off(running.hosts, [name], power=False)
-                work.obstacles += [f"{why}, so it is not dead" for why in alive]
-            elif own.code:
-                work.obstacles.append(liveness.not_asked(name, own, "--is-off"))
-            elif is_this_machine(sections(own.text)["boot"]):
+                # The node may still have power, because the removal fences it first.
+                signs_of_activity = liveness.against_off(running.hosts, [name], power=False)
+                work.obstacles += [f"{reason}, so it is not dead" for reason in signs_of_activity]
+            elif node_result.code:
+                work.obstacles.append(liveness.not_asked(name, node_result, "--is-off"))
+            elif is_workstation(sections(node_result.text)["boot"]):
                 work.obstacles.append(f"{name} is this workstation")
-        for other, answer in answers.items():
-            if answer.code == 0:
-                self.others.append(other)
-                self.names.update(sections(answer.text)["names"].split())
+        for other, result in results.items():
+            if result.code == 0:
+                self.reachable_nodes.append(other)
+                self.aliases.update(sections(result.text)["names"].split())
             else:
-                # Or else each of two dead nodes would be in the way of the other.
-                found = work.obstacles if self._is_reached else work.notes
-                found.append(f"{other} does not answer, and would keep traces: {answer.reason}")
+                # For a dead node this is only a note; otherwise two dead nodes would block each
+                # other's removal.
+                messages = work.obstacles if self._is_reachable else work.notes
+                messages.append(f"{other} does not answer, and would keep traces: {result.reason}")
 
-    def _cluster(self, after: Site) -> None:
-        """Ask Pacemaker: the node may have left the list of members before it leaves the site."""
+    def _plan_pacemaker(self, remaining_site: Site) -> None:
+        """Find out if the node is in the Pacemaker cluster, and add obstacles or steps.
+
+        Pacemaker is asked because the node may have left the list of members before it leaves the
+        site.
+        """
         name = self.name
         work = self.work
-        members = after.cluster_nodes if after.cluster else ()
+        members = remaining_site.cluster_nodes if remaining_site.cluster else ()
         for member in members:
-            if member in self.others:
-                answer = self.running.hosts.run(member, CRM_MON)
-                if answer.code == 0:
+            if member in self.reachable_nodes:
+                result = self.running.hosts.run(member, CRM_MON)
+                if result.code == 0:
                     break
         else:
             if members:
                 work.obstacles.append("Pacemaker answers on no other member")
             return
-        state = read_cluster(answer.text)
-        may_be = name in self.running.site.cluster_nodes if self._is_listed else bool(self.names)
-        if name not in (*state.online, *state.offline) and not may_be:
+        state = read_cluster(result.text)
+        may_be_member = (
+            name in self.running.site.cluster_nodes if self._is_in_site_yml else bool(self.aliases)
+        )
+        if name not in (*state.online, *state.offline) and not may_be_member:
             return
-        self.member = member
-        if name in state.online and self._is_reached:
+        self.cluster_member = member
+        if name in state.online and self._is_reachable:
             work.obstacles += state.missing({}, members)
         elif name in state.online:
             work.obstacles.append(
@@ -194,57 +213,71 @@ class _Removal:
         elif name in state.offline:
             work.obstacles += state.missing({}, ())
             if self.dead:
-                work.steps.append(self._in_cluster(f"Tell Pacemaker that {name} is off", "is-off"))
+                work.steps.append(
+                    self._cluster_step(f"Tell Pacemaker that {name} is off", "is-off")
+                )
 
-    def _in_cluster(self, title: str, verb: str) -> Step:
-        def do() -> None:
-            script = step_of("cluster", "member.sh", verb, self.name)
-            self.running.run(self.member, "change the cluster", script)
+    def _cluster_step(self, title: str, verb: str) -> Step:
+        """Return a step that runs ``member.sh VERB NODE`` on a remaining cluster member."""
 
-        return Step(title, do)
+        def run_on_member() -> None:
+            script = role_script_command("cluster", "member.sh", verb, self.name)
+            self.running.run(self.cluster_member, "change the cluster", script)
 
-    def _galera(self, after: Site) -> None:
-        if after.mariadb.mode is DatabaseMode.GALERA and self._is_reached:
-            question = dict.fromkeys(after.database_nodes, step_of("mariadb", "member.sh", "state"))
+        return Step(title, run_on_member)
+
+    def _check_galera(self, remaining_site: Site) -> None:
+        """Add an obstacle for each remaining Galera server that is not synced."""
+        if remaining_site.mariadb.mode is DatabaseMode.GALERA and self._is_reachable:
+            scripts = dict.fromkeys(
+                remaining_site.database_nodes, role_script_command("mariadb", "member.sh", "state")
+            )
             self.work.obstacles += [
-                f"the database on {server} is not in step with Galera: {answer.reason}"
-                for server, answer in self.running.hosts.run_each(question).items()
-                if answer.text != "Synced"
+                f"the database on {server} is not in step with Galera: {result.reason}"
+                for server, result in self.running.hosts.run_each(scripts).items()
+                if result.text != "Synced"
             ]
 
-    def _cloud(self) -> None:
+    def _plan_opennebula(self) -> None:
+        """Add the steps that fence or drain the node, and delete its host in OpenNebula."""
         running = self.running
         names = [self.name]
         work = self.work
         if not running.site.with_role(Role.CONTROL):
             return
-        cloud = drain.look(running)
-        host = next((one for one in cloud.hosts.values() if one.name == self.name), None)
+        cloud = drain.read_cloud_state(running)
+        host = next(
+            (candidate for candidate in cloud.hosts.values() if candidate.name == self.name), None
+        )
         if host and self.dead:
             if host.state == "on":
                 work.obstacles.append(f"OpenNebula still uses {host.name}")
-            consents = replace(self.moving.consents, fenced={host.number})
-            self.moving = replace(self.moving, consents=consents)
+            consents = replace(self.migration.consents, fenced={host.number})
+            self.migration = replace(self.migration, consents=consents)
         if self.dead and (work.steps or (host and host.machines)):
-            # Before Pacemaker, too, which then gives the node's locks to the others.
+            # Fence even before telling Pacemaker, which then gives the node's locks to the others.
             fence = partial(evacuate.fence, running, names, is_off=True)
             work.steps.insert(0, Step(f"Fence {self.name}, if that is still possible", fence))
         if host:
-            moves, stuck = self.moving.step(running, cloud, partial(away_from, names))
+            move_step, stuck = self.migration.step(running, cloud, partial(away_from, names))
             work.obstacles += stuck
-            if stuck and not (self._is_listed or self.dead):
-                # A restored database has it again, and b2ct no longer knows how to ask it.
+            if stuck and not (self._is_in_site_yml or self.dead):
+                # A restored database lists the host again, but b2ct no longer knows how to reach
+                # it.
                 work.remedy = f"if {self.name} is off, and stays off, add --is-off"
             work.steps += [Step(f"Disable {host.name}", partial(drain.disable, running, names))]
-            work.steps.append(moves)
-        if self._is_reached and self.name in running.site.with_role(Role.HYPERVISOR):
-            # One that was never deployed has no libvirt to ask.
-            is_bare = not host and running.hosts.run(self.name, GUESTS).code == _NOT_FOUND
-            self.with_guests = [] if is_bare else names
-            check = partial(drain.check_empty, running, self.with_guests)
+            work.steps.append(move_step)
+        if self._is_reachable and self.name in running.site.with_role(Role.HYPERVISOR):
+            # A node that was never deployed has no libvirt to ask.
+            lacks_libvirt = (
+                not host and running.hosts.run(self.name, GUESTS).code == _EXIT_NOT_FOUND
+            )
+            self.guest_hosts = [] if lacks_libvirt else names
+            check = partial(drain.check_empty, running, self.guest_hosts)
             work.steps.append(Step("Check that no VM is left", check))
         if host:
-            # Before it loses oneadmin's key: a host in error is fenced.
+            # Delete the host before it loses oneadmin's key, because a host in the error state is
+            # fenced.
             work.steps.append(Step(f"Delete {host.name} in OpenNebula", self._delete_host))
 
     def _delete_host(self) -> None:
@@ -253,103 +286,137 @@ class _Removal:
                 if host.name == self.name:
                     oned.call("one.host.delete", host.number)
 
-    def _clear(self) -> None:
-        """Remove what would be leftovers if the node had no role; its data stay."""
+    def _clean_up_node(self) -> None:
+        """Take the node out of its clusters, and remove its services and keys; data stay."""
         running = self.running
         target = self.running.targets[self.name]
-        leave = partial(running.run, self.name, timeout_s=_STOP_S)
-        if self.member and leave("be asked", "ls /etc/corosync/corosync.conf 2>/dev/null || :"):
-            leave("leave the cluster", step_of("cluster", "member.sh", "leave"))
-        leave("leave Galera", step_of("mariadb", "member.sh", "leave"))
+        run_on_node = partial(running.run, self.name, timeout_s=_STOP_TIMEOUT_S)
+        if self.cluster_member and run_on_node(
+            "be asked", "ls /etc/corosync/corosync.conf 2>/dev/null || :"
+        ):
+            run_on_node("leave the cluster", role_script_command("cluster", "member.sh", "leave"))
+        run_on_node("leave Galera", role_script_command("mariadb", "member.sh", "leave"))
         if "san" in target.groups:
-            leave("delete its password for iSCSI", step_of("san", "leave.sh"))
-        python = {key: one for key, one in target.variables.items() if key.startswith("ansible_")}
-        bare = replace(target, groups=("all",), variables=python | _NOTHING)
-        alone = replace(running.fleet, targets=(bare,), groups={"all": ()})
-        stay = [f"{one.name}: {one.blocked or one.detail}" for one in _prune(running, alone)]
-        shared = leave("delete oneadmin's keys", step_of("opennebula_frontend", "leave.sh"))
-        self.work.notes += [f"it stays on {self.name}: {one}" for one in stay + shared.splitlines()]
+            run_on_node("delete its password for iSCSI", role_script_command("san", "leave.sh"))
+        ansible_variables = {
+            key: value for key, value in target.variables.items() if key.startswith("ansible_")
+        }
+        roleless_target = replace(
+            target, groups=("all",), variables=ansible_variables | _BARE_NODE_VARIABLES
+        )
+        single_node_fleet = replace(running.fleet, targets=(roleless_target,), groups={"all": ()})
+        remaining = [
+            f"{leftover.name}: {leftover.blocked or leftover.detail}"
+            for leftover in _prune_leftovers(running, single_node_fleet)
+        ]
+        kept_keys_output = run_on_node(
+            "delete oneadmin's keys", role_script_command("opennebula_frontend", "leave.sh")
+        )
+        self.work.notes += [
+            f"it stays on {self.name}: {line}" for line in remaining + kept_keys_output.splitlines()
+        ]
 
-    def _may_stop(self) -> list[str]:
-        guests = drain.check_empty(self.running, self.with_guests)
-        return guests or can_spare(self.running, self.name)
+    def _reasons_not_to_stop(self) -> list[str]:
+        """Return why the node must not stop now: it runs guests, or other nodes need it."""
+        guest_problems = drain.check_empty(self.running, self.guest_hosts)
+        return guest_problems or reasons_node_is_needed(self.running, self.name)
 
-    def _note(self) -> None:
+    def _record_aliases(self) -> None:
+        """End the node's other unfinished jobs, and save its aliases in the removal's job."""
         running = self.running
         record = self.running.record
-        drain.release(running, [self.name])
+        drain.release_from_jobs(running, [self.name])
         for command in ("update", "startup"):
             running.job(command, self.name).end()
-        # Its host key is about to be forgotten.
+        # Stop writing the record to the node: its host key is about to be removed.
         record.answering = [name for name in record.answering if name != self.name]
-        running.job("node remove", self.name).note(names=" ".join(sorted(self.names)))
+        running.job("node remove", self.name).note(names=" ".join(sorted(self.aliases)))
 
-    def _edit(self, edited: NodeRemoval) -> Step:
+    def _edit_site_step(self, edited: NodeRemoval) -> Step:
+        """Return the step that deletes the node from site.yml, or asks the admin to do it."""
         file = self.running.loaded.path
         lines = [f"the entry at {file}:{line}" for line in edited.lines]
         if edited.text is not None:
             write = partial(replace_site_file, file, edited.before, edited.text)
             return Step(f"Take {self.name} out of {file.name}", write, lines)
-        why = (
+        reason = (
             f"b2ct cannot take {self.name} out of {file.name}: anchors or aliases are involved,"
             " or a list is not written as [a, b] with the exact names"
         )
-        self.work.notes.append(f"{why}; the command stops there, for you to do it")
-        by_hand = [f"{why}; remove {', '.join(lines)}"]
-        return Step(f"You take {self.name} out of {file.name}", lambda: by_hand, lines)
+        self.work.notes.append(f"{reason}; the command stops there, for you to do it")
+        instructions = [f"{reason}; remove {', '.join(lines)}"]
+        return Step(f"You take {self.name} out of {file.name}", lambda: instructions, lines)
 
-    def _site_without_it(self) -> AbstractContextManager[RunningSite]:
-        before = self.running
-        return open_site(read_site(before.loaded.path), before.vault, before.login, before.ignored)
+    def _open_edited_site(self) -> AbstractContextManager[RunningSite]:
+        """Connect to the site as site.yml describes it after the node was deleted from it."""
+        original = self.running
+        return open_site(
+            read_site(original.loaded.path), original.vault, original.login, original.ignored
+        )
 
-    def _check(self) -> list[str]:
-        with self._site_without_it() as running:
+    def _check_site(self) -> list[str]:
+        """Run the checks on the remaining nodes, and return the failures."""
+        with self._open_edited_site() as running:
             running.not_ignored.update(self.running.not_ignored)
             return running.check(tuple(running.site.nodes))
 
-    def _end(self) -> list[str]:
-        with self._site_without_it() as running:
+    def _remove_traces(self) -> list[str]:
+        """Remove the node's known_hosts entries and leftovers; return what blocks any of them."""
+        with self._open_edited_site() as running:
             nodes = tuple(running.site.nodes)
             connections = running.hosts.connections.values()
-            lookups = [known_hosts.host_key_lookup(one) for one in connections]
-            # Its address may belong to another node by now.
-            used = {connection.address for connection in connections}
-            used |= {lookup.name for lookup in lookups} | {""}
-            names = "".join(f"{alias}\n" for alias in sorted({self.name, *self.names} - used))
-            files = {str(file) for one in lookups for file in one.files}
-            known_hosts.edit_known_hosts(running, nodes, files, "forget", names)
-            return [one.blocked for one in _prune(running, running.fleet, self.name)]
+            lookups = [known_hosts.host_key_lookup(connection) for connection in connections]
+            # The removed node's address may belong to another node by now.
+            aliases_in_use = {connection.address for connection in connections}
+            aliases_in_use |= {lookup.name for lookup in lookups} | {""}
+            alias_lines = "".join(
+                f"{alias}\n" for alias in sorted({self.name, *self.aliases} - aliases_in_use)
+            )
+            files = {str(file) for lookup in lookups for file in lookup.files}
+            known_hosts.edit_known_hosts(running, nodes, files, "forget", alias_lines)
+            return [
+                leftover.blocked for leftover in _prune_leftovers(running, running.fleet, self.name)
+            ]
 
 
-def _duties(site: Site, name: str) -> Iterator[str]:
-    """Iterate over what only this node does. Without it, another one would begin with no data."""
+def _unique_duties(site: Site, name: str) -> Iterator[str]:
+    """Yield an obstacle if a node has a duty whose replacement would start without data."""
     if name in site.ha_nodes:
         yield f"{name} is in the failover pair, which needs two nodes; replace it instead"
         return
-    alone = site.database_nodes if site.mariadb.mode is not DatabaseMode.GALERA else ()
-    duties: dict[str, Sequence[str | None]] = {
+    database_nodes = site.database_nodes if site.mariadb.mode is not DatabaseMode.GALERA else ()
+    nodes_by_duty: dict[str, Sequence[str | None]] = {
         "the first control node": site.with_role(Role.CONTROL)[:1],
-        "the only server of the database": alone,
+        "the only server of the database": database_nodes,
         "the controller of the batch queue": [batch_node(site)],
     }
-    if own := [duty for duty, nodes in duties.items() if name in nodes]:
-        yield f"{name} is {' and '.join(own)}; move that to another node first"
+    if node_duties := [duty for duty, nodes in nodes_by_duty.items() if name in nodes]:
+        yield f"{name} is {' and '.join(node_duties)}; move that to another node first"
 
 
-def _prune(running: RunningSite, fleet: Fleet, name: str = "") -> list[Leftover]:
-    """Remove the nodes' leftovers without data, or those of one name; return what stays."""
-    done: set[Leftover] = set()
+def _prune_leftovers(running: RunningSite, fleet: Fleet, name: str = "") -> list[Leftover]:
+    """Remove the nodes' leftovers that hold no data; return the remaining ones.
+
+    With ``name``, consider only the fence device and the renewal of that name.
+    """
+    removed: set[Leftover] = set()
     while True:
-        found = []
-        for one in node_leftovers.find(running.hosts, fleet):
-            if isinstance(one, Unknown):
-                raise B2ctError(f"{one.node} cannot be searched for leftovers: {one.reason}")
-            if not name or (one.name == name and one.kind in {"fence-device", "renewal"}):
-                found.append(one)
+        leftovers = []
+        for leftover in node_leftovers.find(running.hosts, fleet):
+            if isinstance(leftover, Unknown):
+                raise B2ctError(
+                    f"{leftover.node} cannot be searched for leftovers: {leftover.reason}"
+                )
+            if not name or (leftover.name == name and leftover.kind in {"fence-device", "renewal"}):
+                leftovers.append(leftover)
         # One removal may unblock another.
-        removable = [one for one in found if not (one.data or one.blocked or one in done)]
+        removable = [
+            leftover
+            for leftover in leftovers
+            if not (leftover.data or leftover.blocked or leftover in removed)
+        ]
         if not removable:
-            return found
-        for one in removable:
-            node_leftovers.remove(running.hosts, fleet, one)
-        done.update(removable)
+            return leftovers
+        for leftover in removable:
+            node_leftovers.remove(running.hosts, fleet, leftover)
+        removed.update(removable)

@@ -1,1 +1,1 @@
-"""Switch a whole site off and on."""
+"""Shut down and start up a whole site."""

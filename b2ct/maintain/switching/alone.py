@@ -7,46 +7,48 @@ from typing import Final
 
 from b2ct.derived.pair import resolve_ha_pair, vip_query_command
 from b2ct.errors import B2ctError
-from b2ct.maintain.site import RunningSite, step_of, until_none
+from b2ct.maintain.site import RunningSite, role_script_command, wait_until_ok
 from b2ct.maintain.work import Step
 from b2ct.model import HaEngine, Site
 
-#: What b2ct-ha-alone of each engine says about a copy that must not be used.
-_OUTDATED: Final = "has newer data"
+#: Part of the message with which b2ct-ha-alone, for either engine, refuses an outdated copy.
+_OUTDATED_MESSAGE: Final = "has newer data"
 
 
-def survivor(site: Site, off: Collection[str]) -> str | None:
+def surviving_ha_node(site: Site, off: Collection[str]) -> str | None:
     """Return the remaining node of the HA pair if exactly one is off."""
     remaining = [name for name in site.ha_nodes if name not in off]
     return remaining[0] if len(remaining) == 1 else None
 
 
-def start_alone(running: RunningSite, name: str, limit_s: float) -> Step:
+def start_alone_step(running: RunningSite, name: str, limit_s: float) -> Step:
     """Return the step that fences the other node, and waits until this one has the VIP."""
     ha_pair = resolve_ha_pair(running.site)
     assert ha_pair is not None
     peer = ha_pair.peer(running.site.resolved[name]).name
     is_pacemaker = ha_pair.engine is HaEngine.PACEMAKER
-    program = step_of("pair_pacemaker", "alone.sh") if is_pacemaker else "b2ct-ha-alone"
+    program = role_script_command("pair_pacemaker", "alone.sh") if is_pacemaker else "b2ct-ha-alone"
 
     def missing_vip() -> list[str]:
-        answer = running.hosts.run(name, vip_query_command(ha_pair.address.ip))
-        if answer.code == 0 and answer.text:
+        """Return a problem unless the node has the VIP."""
+        result = running.hosts.run(name, vip_query_command(ha_pair.address.ip))
+        if result.code == 0 and result.text:
             return []
         return [f"{name} has not taken over; see docs/guides/repair-the-ha-pair.md"]
 
     def take_over() -> list[str]:
+        """Try to start the services on the node; raise if its data are outdated."""
         if not missing_vip():
             return []
-        answer = running.hosts.run(name, f"PATH=$PATH:/usr/local/sbin {program}", timeout_s=limit_s)
-        if answer.code == 0:
+        result = running.hosts.run(name, f"PATH=$PATH:/usr/local/sbin {program}", timeout_s=limit_s)
+        if result.code == 0:
             return []
-        if _OUTDATED in answer.reason:
-            raise B2ctError(f"{name}: {answer.reason.splitlines()[-1]}")
-        return [f"{name}: {answer.reason}"]
+        if _OUTDATED_MESSAGE in result.reason:
+            raise B2ctError(f"{name}: {result.reason.splitlines()[-1]}")
+        return [f"{name}: {result.reason}"]
 
     return Step(
         f"Fence {peer}, and start the services of the HA pair on {name} alone",
-        lambda: until_none(take_over, limit_s) or until_none(missing_vip, limit_s),
+        lambda: wait_until_ok(take_over, limit_s) or wait_until_ok(missing_vip, limit_s),
         [f"anything that {peer} has written while {name} was off is lost"],
     )

@@ -1,7 +1,8 @@
-"""Shut all virtual machines down, and start the same ones again.
+"""Shut down all VMs, and later start the same VMs again.
 
-Each host notes in an attribute whether it is to be enabled again, and which machines ran on it. The
-hosts are only disabled: OpenNebula never puts such a host into ERROR, so its hook fences none.
+An attribute on each host records whether to enable the host again, and which VMs ran on it. The
+hosts are only disabled: OpenNebula never puts a disabled host into ERROR, so its hook fences none
+of them.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
 from b2ct.errors import B2ctError
-from b2ct.maintain.site import until_none
+from b2ct.maintain.site import wait_until_ok
 from b2ct.opennebula.accounts import keeps_memory_off_disks
 from b2ct.opennebula.oned import Oned, RefusedError
 from b2ct.opennebula.vms import locks
@@ -21,16 +22,16 @@ from b2ct.opennebula.vms.measured import MEASURED_S, Measurements
 from b2ct.opennebula.vms.state import AT_REST, Host, Machine, State, read_hosts, read_machines
 from b2ct.text.console import human_count, human_time, say
 
-NOTE: Final = "B2CT_SHUTDOWN"
+NOTE_ATTRIBUTE: Final = "B2CT_SHUTDOWN"
 _ENABLE = "enable"
 _KEEP = "keep"
 #: Arguments of one.host.status and one.host.update.
 _ENABLED = 0
 _DISABLED = 1
 _MERGE = 1
-#: b2ct makes no federations.
-_ZONE: Final = 0
-_AT_WORK: Final = (State.RUNNING, State.BUSY)
+#: The only zone: b2ct sets up no federations.
+_ZONE_ID: Final = 0
+_ACTIVE_STATES: Final = (State.RUNNING, State.BUSY)
 
 
 class ShutdownNote(NamedTuple):
@@ -42,44 +43,45 @@ class ShutdownNote(NamedTuple):
     vm_ids: set[int]
 
 
-def noted(host: Host) -> ShutdownNote:
-    """Return what is to be done with a host's status, and the machines that are to start."""
-    action, *id_texts = host.element.findtext(f"TEMPLATE/{NOTE}", "").split() or [""]
+def shutdown_note(host: Host) -> ShutdownNote:
+    """Return what a shutdown has recorded on a host: its next status, and the VMs to start."""
+    action, *id_texts = host.element.findtext(f"TEMPLATE/{NOTE_ATTRIBUTE}", "").split() or [""]
     return ShutdownNote(action, {int(text) for text in id_texts if text.isdecimal()})
 
 
 def is_shut_down(host: Host) -> bool:
-    """Whether a shutdown has disabled it, and nobody has enabled it since."""
-    return noted(host).action == _ENABLE and host.state == "disabled"
+    """Return whether a shutdown has disabled a host, and nobody has enabled it since."""
+    return shutdown_note(host).action == _ENABLE and host.state == "disabled"
 
 
-def _note(oned: Oned, host: Host, word: str, numbers: set[int]) -> None:
-    if (word, numbers) != noted(host):
-        text = " ".join([word, *map(str, sorted(numbers))])
-        oned.call("one.host.update", host.number, f'{NOTE}="{text}"', _MERGE)
+def _write_shutdown_note(oned: Oned, host: Host, action: str, vm_ids: set[int]) -> None:
+    """Store the startup action and the VMs to start in a host's template, if they changed."""
+    if (action, vm_ids) != shutdown_note(host):
+        text = " ".join([action, *map(str, sorted(vm_ids))])
+        oned.call("one.host.update", host.number, f'{NOTE_ATTRIBUTE}="{text}"', _MERGE)
 
 
-def is_closed(oned: Oned) -> bool:
-    """Whether oned refuses all changes, even those of oneadmin."""
-    return oned.info("one.zonepool.info").findtext(f"ZONE[ID='{_ZONE}']/STATE") == "1"
+def is_zone_disabled(oned: Oned) -> bool:
+    """Return whether the zone is disabled, so that oned refuses even oneadmin's changes."""
+    return oned.info("one.zonepool.info").findtext(f"ZONE[ID='{_ZONE_ID}']/STATE") == "1"
 
 
-def placed(oned: Oned) -> tuple[dict[int, Host], list[Machine]]:
-    """Return the hosts, and the machines that are on them."""
+def read_hosts_and_vms(oned: Oned) -> tuple[dict[int, Host], list[Machine]]:
+    """Return the hosts by ID, and the VMs that are on them."""
     hosts = read_hosts(oned)
-    numbers = {number for host in hosts.values() for number in host.machines}
-    return hosts, list(read_machines(oned, numbers))
+    vm_ids = {vm_id for host in hosts.values() for vm_id in host.machines}
+    return hosts, list(read_machines(oned, vm_ids))
 
 
-def is_removed(machine: Machine) -> bool:
-    """Whether it is a worker that would be terminated by the hook as soon as it is off."""
-    return machine.is_worker and not machine.locked
+def is_disposable_worker(vm: Machine) -> bool:
+    """Return whether a VM is an unlocked worker, which the hook terminates once it is off."""
+    return vm.is_worker and not vm.locked
 
 
-def about_locks(machines: Iterable[Machine]) -> list[str]:
-    """Return what a plan must say about the locked ones among the machines that are shut down."""
+def locked_vm_notes(vms: Iterable[Machine]) -> list[str]:
+    """Return a note for each locked VM that the shutdown will stop despite its lock."""
     notes = []
-    for vm in machines:
+    for vm in vms:
         if vm.locked and vm.state is State.RUNNING:
             if vm.own_lock:
                 outcome = "startup starts it, and locks it again as oneadmin"
@@ -90,187 +92,213 @@ def about_locks(machines: Iterable[Machine]) -> list[str]:
 
 
 @dataclass(frozen=True)
-class Patience:
-    """Guests get ``grace_s`` to shut down; then these ``actions`` of oned are tried in turn."""
+class ShutdownPolicy:
+    """Guests get ``grace_s`` to shut down; then oned's ``actions`` are tried in order."""
 
     grace_s: float
     actions: Sequence[str]
 
 
 @dataclass
-class Closer:
-    """Shuts the machines down and disables the zone, while users and the scheduler go on working.
+class VmShutdown:
+    """Shuts down the VMs and disables the zone, while users and the scheduler are active.
 
-    ``press`` presses the power buttons of guests, which it gets by host. Once a plan has been
-    shown, ``named`` are the only workers that are terminated; others are shut down.
+    ``press_buttons`` presses the power buttons of guests, which it takes by host. Once a plan has
+    been shown, only the workers in ``announced_workers`` are terminated; other workers are shut
+    down.
     """
 
     oned: Oned
-    press: Callable[[Mapping[str, Sequence[str]]], object]
-    patience: Patience
-    named: Collection[int] | None = None
-    _since: dict[int, float] = field(default_factory=dict)
-    _tried: dict[int, list[str]] = field(default_factory=lambda: defaultdict(list))
+    press_buttons: Callable[[Mapping[str, Sequence[str]]], object]
+    policy: ShutdownPolicy
+    announced_workers: Collection[int] | None = None
+    _first_asked_at: dict[int, float] = field(default_factory=dict)
+    _tried_actions: dict[int, list[str]] = field(default_factory=lambda: defaultdict(list))
 
     def run(self, limit_s: float) -> list[str]:
-        """Return what still runs when the time is over.
+        """Shut down all VMs; return messages about those that still run at the time limit.
 
-        :raises B2ctError: only machines are left with which nothing more may be done.
+        :raises B2ctError: all permitted actions have failed for the remaining VMs.
         """
-        return until_none(self._advance, self.patience.grace_s + limit_s)
+        return wait_until_ok(self._advance, self.policy.grace_s + limit_s)
 
-    def only(self, name: str, numbers: Collection[int]) -> list[str]:
-        """Shut down some machines of one host; return those that still run after their time."""
+    def stop_on_host(self, host_name: str, vm_ids: Collection[int]) -> list[str]:
+        """Shut down some VMs of one host; return a problem for each that outlasts its grace."""
 
         def advance() -> list[str]:
-            (host,) = (one for one in read_hosts(self.oned).values() if one.name == name)
-            machines = read_machines(self.oned, host.machines & set(numbers))
-            left = [one for one in machines if one.state in _AT_WORK]
-            buttons: list[str] = []
-            if running := [one for one in left if one.state is State.RUNNING]:
-                word, before = noted(host)
-                _note(self.oned, host, word or _KEEP, before | {one.number for one in running})
-            for one in running:
-                self._stop(one, buttons)
-            self.press({name: buttons} if buttons else {})
-            return [f"{one} is not off yet; you may shut it down yourself" for one in left]
+            """Record and stop the VMs that still run; return a line for each that is not off."""
+            (host,) = (
+                candidate
+                for candidate in read_hosts(self.oned).values()
+                if candidate.name == host_name
+            )
+            vms = read_machines(self.oned, host.machines & set(vm_ids))
+            active_vms = [vm for vm in vms if vm.state in _ACTIVE_STATES]
+            guests_to_press: list[str] = []
+            if running_vms := [vm for vm in active_vms if vm.state is State.RUNNING]:
+                action, noted_ids = shutdown_note(host)
+                _write_shutdown_note(
+                    self.oned, host, action or _KEEP, noted_ids | {vm.number for vm in running_vms}
+                )
+            for vm in running_vms:
+                self._stop_vm(vm, guests_to_press)
+            self.press_buttons({host_name: guests_to_press} if guests_to_press else {})
+            return [f"{vm} is not off yet; you may shut it down yourself" for vm in active_vms]
 
-        return until_none(advance, self.patience.grace_s)
+        return wait_until_ok(advance, self.policy.grace_s)
 
     def _advance(self) -> list[str]:
-        closed = is_closed(self.oned)
-        hosts, machines = placed(self.oned)
-        left = [one for one in machines if one.state in _AT_WORK]
-        enabled = [one for one in hosts.values() if one.state not in {"disabled", "offline"}]
-        if closed and not left and not enabled:
+        """Do one round of the shutdown; return what is still pending, or nothing when done."""
+        zone_disabled = is_zone_disabled(self.oned)
+        hosts, vms = read_hosts_and_vms(self.oned)
+        active_vms = [vm for vm in vms if vm.state in _ACTIVE_STATES]
+        enabled_hosts = [
+            host for host in hosts.values() if host.state not in {"disabled", "offline"}
+        ]
+        if zone_disabled and not active_vms and not enabled_hosts:
             return []
-        if closed:
-            self.oned.call("one.zone.enable", _ZONE, True)
+        if zone_disabled:
+            self.oned.call("one.zone.enable", _ZONE_ID, True)
         locks.set_again(self.oned, hosts.values())
-        running = [one for one in left if one.state is State.RUNNING]
-        self._record_and_disable_hosts(hosts.values(), enabled, running)
-        if not left:
-            self.oned.call("one.zone.enable", _ZONE, False)
+        running_vms = [vm for vm in active_vms if vm.state is State.RUNNING]
+        self._record_and_disable_hosts(hosts.values(), enabled_hosts, running_vms)
+        if not active_vms:
+            self.oned.call("one.zone.enable", _ZONE_ID, False)
             return ["making sure that no VM was started at the last moment"]
-        buttons: dict[str, list[str]] = defaultdict(list)
-        stubborn = []
-        for vm in running:
+        guests_by_host: dict[str, list[str]] = defaultdict(list)
+        unstoppable_vms = []
+        for vm in running_vms:
             host_name = hosts[vm.host].name
-            if not self._stop(vm, buttons[host_name]):
-                stubborn.append(vm)
-        self.press({name: guests for name, guests in buttons.items() if guests})
-        if len(stubborn) == len(left):
-            can_suspend = "suspend" in self.patience.actions
+            if not self._stop_vm(vm, guests_by_host[host_name]):
+                unstoppable_vms.append(vm)
+        self.press_buttons({name: guests for name, guests in guests_by_host.items() if guests})
+        if len(unstoppable_vms) == len(active_vms):
+            can_suspend = "suspend" in self.policy.actions
             options = "--force-off" if can_suspend else "--suspend or --force-off"
             raise B2ctError(
-                f"still running after {human_time(self.patience.grace_s)}: "
-                + ", ".join(map(str, stubborn)),
+                f"still running after {human_time(self.policy.grace_s)}: "
+                + ", ".join(map(str, unstoppable_vms)),
                 f"shut them down yourself, or add {options}",
             )
-        return [f"{human_count(len(left), 'VM')} not off yet", *map(str, left)]
+        return [f"{human_count(len(active_vms), 'VM')} not off yet", *map(str, active_vms)]
 
     def _record_and_disable_hosts(
         self, hosts: Iterable[Host], enabled_hosts: Sequence[Host], running_vms: Sequence[Machine]
     ) -> None:
         """Record on each host what the next startup must restore, then disable the host."""
         for host in hosts:
-            action, vm_ids = noted(host)
+            action, vm_ids = shutdown_note(host)
             vm_ids |= {
-                vm.number for vm in running_vms if vm.host == host.number and not is_removed(vm)
+                vm.number
+                for vm in running_vms
+                if vm.host == host.number and not is_disposable_worker(vm)
             }
             if host in enabled_hosts:
-                _note(self.oned, host, _ENABLE, vm_ids)
+                _write_shutdown_note(self.oned, host, _ENABLE, vm_ids)
                 self.oned.call("one.host.status", host.number, _DISABLED)
             else:
-                _note(self.oned, host, action or _KEEP, vm_ids)
+                _write_shutdown_note(self.oned, host, action or _KEEP, vm_ids)
 
-    def _stop(self, machine: Machine, buttons: list[str]) -> bool:
-        """Do the next thing that stops a machine; return False if there is none."""
-        number = machine.number
+    def _stop_vm(self, vm: Machine, guests_to_press: list[str]) -> bool:
+        """Take the next measure to stop a VM; return False if none is left.
+
+        A guest whose power button is to be pressed is appended to ``guests_to_press``.
+        """
+        vm_id = vm.number
         now = time.monotonic()
-        if is_removed(machine) and (self.named is None or number in self.named):
-            return self._try(machine, ["terminate-hard"])
-        if now - self._since.setdefault(number, now) > self.patience.grace_s:
-            return self._try(machine, self.patience.actions)
-        if machine.has_tpm:
+        if is_disposable_worker(vm) and (
+            self.announced_workers is None or vm_id in self.announced_workers
+        ):
+            return self._try(vm, ["terminate-hard"])
+        if now - self._first_asked_at.setdefault(vm_id, now) > self.policy.grace_s:
+            return self._try(vm, self.policy.actions)
+        if vm.has_tpm:
             # Only OpenNebula's own poweroff saves the state of a TPM.
-            self._try(machine, ["poweroff"])
+            self._try(vm, ["poweroff"])
         else:
-            # Again and again: a guest that is booting misses it.
-            buttons.append(f"one-{number}")
+            # Press the button in every round: a guest that is still booting misses it.
+            guests_to_press.append(f"one-{vm_id}")
         return True
 
-    def _try(self, machine: Machine, actions: Iterable[str]) -> bool:
-        tried = self._tried[machine.number]
+    def _try(self, vm: Machine, actions: Iterable[str]) -> bool:
+        """Apply the first of the oned actions not yet tried on a VM; return False if none."""
+        tried = self._tried_actions[vm.number]
         for action in actions:
             if action in tried:
                 continue
             tried.append(action)
-            if action == "suspend" and keeps_memory_off_disks(self.oned, machine.owner):
-                say(f"  {machine}: is not suspended, because it may have secrets in its memory")
+            if action == "suspend" and keeps_memory_off_disks(self.oned, vm.owner):
+                say(f"  {vm}: is not suspended, because it may have secrets in its memory")
                 continue
-            say(f"  {machine}: {action}")
+            say(f"  {vm}: {action}")
             try:
-                locks.act(self.oned, machine, action)
+                locks.act(self.oned, vm, action)
             except RefusedError as error:
-                say(f"  {machine}: {error.message}")
+                say(f"  {vm}: {error.message}")
             return True
         return False
 
 
-def open_zone(oned: Oned) -> None:
+def reenable_zone(oned: Oned) -> None:
     """Enable the zone, if a shutdown has disabled it."""
-    if any(noted(host).action for host in read_hosts(oned).values()) and is_closed(oned):
-        oned.call("one.zone.enable", _ZONE, True)
+    if any(shutdown_note(host).action for host in read_hosts(oned).values()) and is_zone_disabled(
+        oned
+    ):
+        oned.call("one.zone.enable", _ZONE_ID, True)
 
 
-def start_machines(
-    oned: Oned, without: Collection[str], limit_s: float, nodes: Collection[str]
+def start_noted_vms(
+    oned: Oned, skipped_hosts: Collection[str], limit_s: float, nodes: Collection[str]
 ) -> list[str]:
-    """Enable the hosts that were enabled, and start the noted machines, by priority.
+    """Re-enable the hosts, and start the VMs that a shutdown recorded, by priority.
 
-    Each host begins as soon as OpenNebula has measured it. Return the hosts and machines that do
-    not work; they stay noted.
+    Each host starts its VMs as soon as OpenNebula has monitored it. Return a problem for each host
+    or VM that fails; these stay recorded for the next run.
 
-    :param nodes: those of site.yml. Another host is not awaited, unless it has such machines.
+    ``nodes`` are the nodes of site.yml. Any other host is awaited only if it has recorded VMs.
     """
     locks.set_again(oned, read_hosts(oned).values())
-    starter = _Starter(oned, without, nodes, time.monotonic() + MEASURED_S)
-    waiting = until_none(starter.advance, limit_s)
+    startup = _VmStartup(oned, skipped_hosts, nodes, time.monotonic() + MEASURED_S)
+    waiting = wait_until_ok(startup.advance, limit_s)
     # The first line is only the progress summary.
-    return [*waiting[1:], *starter.failed]
+    return [*waiting[1:], *startup.failed]
 
 
 @dataclass
-class _Starter:
+class _VmStartup:
+    """Starts the VMs that a shutdown recorded, one polling round at a time."""
+
     oned: Oned
-    without: Collection[str]
+    skipped_hosts: Collection[str]
     nodes: Collection[str]
-    #: Until when hosts are awaited.
-    end: float
+    #: The monotonic time until which unmonitored hosts are awaited.
+    host_deadline: float
     failed: list[str] = field(default_factory=list)
     _measurements: Measurements = field(default_factory=Measurements)
-    #: The machines that were resumed, and why oned has refused that.
-    _begun: dict[int, str] = field(default_factory=dict)
+    #: For each VM that a resume was tried on: why oned refused it, or "".
+    _resume_errors: dict[int, str] = field(default_factory=dict)
 
     def advance(self) -> list[str]:
+        """Enable the ready hosts and start their VMs; return a summary and what is pending."""
         hosts = read_hosts(self.oned)
         noted_hosts = [
-            host for host in hosts.values() if host.name not in self.without and noted(host).action
+            host
+            for host in hosts.values()
+            if host.name not in self.skipped_hosts and shutdown_note(host).action
         ]
         ready_hosts, waiting = self._check_hosts(noted_hosts)
-        noted_ids = {vm_id for host in ready_hosts for vm_id in noted(host).vm_ids}
+        noted_ids = {vm_id for host in ready_hosts for vm_id in shutdown_note(host).vm_ids}
         vms = read_machines(self.oned, noted_ids)
         pending_vms = [vm for vm in vms if vm.state not in {State.RUNNING, State.GONE}]
         for host in ready_hosts:
             if is_shut_down(host):
                 self.oned.call("one.host.status", host.number, _ENABLED)
             # Drop started VMs at once: a later run must not start one that its owner has stopped.
-            pending_ids = noted(host).vm_ids & {vm.number for vm in pending_vms}
-            _note(self.oned, host, _KEEP if pending_ids else "", pending_ids)
+            pending_ids = shutdown_note(host).vm_ids & {vm.number for vm in pending_vms}
+            _write_shutdown_note(self.oned, host, _KEEP if pending_ids else "", pending_ids)
         starting = []
         for vm in sorted(pending_vms, key=lambda vm: -vm.priority):
-            if self._start(vm, hosts[vm.host]):
+            if self._start_vm(vm, hosts[vm.host]):
                 starting.append(f"{vm} is still starting")
         if not waiting and not starting:
             return []
@@ -285,40 +313,48 @@ class _Starter:
         needed_hosts = [
             host
             for host in hosts
-            if noted(host).vm_ids or (host.name in self.nodes and noted(host).action == _ENABLE)
+            if shutdown_note(host).vm_ids
+            or (host.name in self.nodes and shutdown_note(host).action == _ENABLE)
         ]
         unmonitored = self._measurements.missing(self.oned, needed_hosts)
         offline = {host.name for host in needed_hosts if host.state == "offline"}
         self.failed = [
             f"{host.name} is offline, so its VMs stay off; see: onehost enable {host.name}"
             for host in needed_hosts
-            if host.name in offline and noted(host).vm_ids
+            if host.name in offline and shutdown_note(host).vm_ids
         ]
         waiting = [line for name, line in unmonitored.items() if name not in offline]
-        if time.monotonic() > self.end:
+        if time.monotonic() > self.host_deadline:
             self.failed = [*self.failed, *waiting]
             waiting = []
         # An offline host without VMs counts as ready, so that its note is cleared.
         ready_hosts = [
             host
             for host in hosts
-            if host.name not in unmonitored or (host.name in offline and not noted(host).vm_ids)
+            if host.name not in unmonitored
+            or (host.name in offline and not shutdown_note(host).vm_ids)
         ]
         return ready_hosts, waiting
 
-    def _start(self, one: Machine, host: Host) -> bool:
-        """Start a machine, unless that was tried; return whether it is on its way."""
-        is_off = one.state in AT_REST
-        if is_off and one.number not in self._begun and host.name not in self.without:
-            self._begun[one.number] = ""
+    def _start_vm(self, vm: Machine, host: Host) -> bool:
+        """Resume a VM, unless that was tried before; return whether it is still starting."""
+        is_off = vm.state in AT_REST
+        if is_off and vm.number not in self._resume_errors and host.name not in self.skipped_hosts:
+            self._resume_errors[vm.number] = ""
             try:
-                locks.act(self.oned, one, "resume")
+                locks.act(self.oned, vm, "resume")
             except RefusedError as error:
-                is_held = one.locked and not one.own_lock
-                held = f"a restore has locked it; see its report, then: onevm unlock {one.number}"
-                self._begun[one.number] = held if is_held else error.message
-        elif one.state is not State.BUSY:
-            why = self._begun.get(one.number) or one.error or f"see: onevm show {one.number}"
-            self.failed.append(f"{one} has not started: {why}")
+                locked_by_restore = vm.locked and not vm.own_lock
+                lock_message = (
+                    f"a restore has locked it; see its report, then: onevm unlock {vm.number}"
+                )
+                self._resume_errors[vm.number] = (
+                    lock_message if locked_by_restore else error.message
+                )
+        elif vm.state is not State.BUSY:
+            reason = (
+                self._resume_errors.get(vm.number) or vm.error or f"see: onevm show {vm.number}"
+            )
+            self.failed.append(f"{vm} has not started: {reason}")
             return False
         return True

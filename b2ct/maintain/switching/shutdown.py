@@ -1,4 +1,4 @@
-"""Stop a whole site, and switch its nodes off."""
+"""Shut down a whole site, and power off its nodes."""
 
 from __future__ import annotations
 
@@ -8,16 +8,16 @@ from functools import partial
 from b2ct.check.report import short_list
 from b2ct.errors import B2ctError
 from b2ct.maintain.evacuation import drain
-from b2ct.maintain.site import BOOT_ID, RunningSite, is_this_machine, until_none
-from b2ct.maintain.switching.power import ABOVE_MACHINES, BELOW_MACHINES, Power, script
+from b2ct.maintain.site import BOOT_ID, RunningSite, is_workstation, wait_until_ok
+from b2ct.maintain.switching.power import AFTER_VMS, BEFORE_VMS, PowerControl, power_command
 from b2ct.maintain.switching.power_vms import (
-    Closer,
-    Patience,
-    about_locks,
-    is_closed,
-    is_removed,
-    noted,
-    placed,
+    ShutdownPolicy,
+    VmShutdown,
+    is_disposable_worker,
+    is_zone_disabled,
+    locked_vm_notes,
+    read_hosts_and_vms,
+    shutdown_note,
 )
 from b2ct.maintain.work import Step, Work
 from b2ct.model import Role
@@ -29,128 +29,154 @@ from b2ct.text.console import human_count
 
 
 def shutdown(
-    running: RunningSite, without: Collection[str], patience: Patience, limit_s: float
+    running: RunningSite, off_nodes: Collection[str], policy: ShutdownPolicy, limit_s: float
 ) -> Work:
-    """Plan to switch off all nodes but those ``without``, which count as off."""
+    """Plan to shut down the site and power off its nodes; ``off_nodes`` are already off."""
     site = running.site
     job = running.job("shutdown")
-    work = Work(job=job, lasts=True, obstacles=against_off(running.hosts, without))
-    answers = _ask(running, [name for name in site.nodes if name not in without], work)
-    if not answers:
-        if running.shut_down_note.exists():
+    work = Work(job=job, keeps_job_open=True, obstacles=against_off(running.hosts, off_nodes))
+    node_reports = _query_nodes(
+        running, [name for name in site.nodes if name not in off_nodes], work
+    )
+    if not node_reports:
+        if running.shutdown_flag_file.exists():
             work.notes.append("no node answers, and this workstation has shut the site down")
         elif not work.obstacles:
             work.problems.append("no node answers: it is unknown whether the site is off")
         return work
-    power = Power(running, tuple(answers), limit_s)
-    hosts = [name for name in site.with_role(Role.HYPERVISOR) if name in answers]
-    work.steps += power.stopping(ABOVE_MACHINES)
+    power = PowerControl(running, tuple(node_reports), limit_s)
+    hypervisors = [name for name in site.with_role(Role.HYPERVISOR) if name in node_reports]
+    work.steps += power.stop_steps(AFTER_VMS)
     if site.with_role(Role.HYPERVISOR):
-        guests = {name: answers[name]["guests"].split() for name in hosts}
-        _plan_machines(power, guests, patience, work)
-        check = partial(drain.check_empty, running, hosts)
+        guests = {name: node_reports[name]["guests"].split() for name in hypervisors}
+        _plan_vm_shutdown(power, guests, policy, work)
+        check = partial(drain.check_empty, running, hypervisors)
         work.steps.append(Step("Check that no VM runs", check))
-    wait = partial(running.wait_for_transfers, tuple(answers), limit_s)
+    wait = partial(running.wait_for_transfers, tuple(node_reports), limit_s)
     work.steps.append(Step("Wait until no VM or image is being copied", wait))
-    work.steps += power.stopping(BELOW_MACHINES)
-    stopped = partial(job.note, stopped="yes")
-    work.steps.append(Step("Note on the nodes that the services have stopped", stopped))
-    here = [name for name, said in answers.items() if is_this_machine(said["boot"])]
+    work.steps += power.stop_steps(BEFORE_VMS)
+    record_stopped = partial(job.note, stopped="yes")
+    work.steps.append(Step("Note on the nodes that the services have stopped", record_stopped))
+    local_nodes = [name for name, report in node_reports.items() if is_workstation(report["boot"])]
     # Control nodes last: the others may be reached through them.
-    control = [name for name in site.with_role(Role.CONTROL) if name in answers]
-    # One that is out of reach must not keep the others on.
-    missed: list[str] = []
-    other_nodes = [name for name in answers if name not in control]
-    for group in (other_nodes, control):
-        if remote_nodes := [name for name in group if name not in here]:
-            power_off = partial(_off, power, remote_nodes, missed)
+    control_nodes = [name for name in site.with_role(Role.CONTROL) if name in node_reports]
+    # Collect these problems: an unreachable node must not keep the others powered on.
+    power_off_problems: list[str] = []
+    other_nodes = [name for name in node_reports if name not in control_nodes]
+    for group in (other_nodes, control_nodes):
+        if remote_nodes := [name for name in group if name not in local_nodes]:
+            power_off = partial(_power_off, power, remote_nodes, power_off_problems)
             work.steps.append(Step(f"Switch off {short_list(remote_nodes)}", power_off))
-    if here:
-        soon = partial(power.run, "base", dict.fromkeys(here, ("off-soon",)))
-        work.steps.append(Step(f"Switch off {here[0]}, this workstation, in a minute", soon))
-    is_off = running.shut_down_note.touch
-    work.steps.append(Step("Note here that the site is off", is_off, only_if=lambda: missed))
+    if local_nodes:
+        delayed_power_off = partial(power.run, "base", dict.fromkeys(local_nodes, ("off-soon",)))
+        work.steps.append(
+            Step(f"Switch off {local_nodes[0]}, this workstation, in a minute", delayed_power_off)
+        )
+    mark_site_off = running.shutdown_flag_file.touch
+    work.steps.append(
+        Step("Note here that the site is off", mark_site_off, precheck=lambda: power_off_problems)
+    )
     work.notes.append("wait until the nodes' lights are off; then switch off storage and network")
     return work
 
 
-def _ask(running: RunningSite, names: Sequence[str], work: Work) -> dict[str, dict[str, str]]:
-    """Return what the nodes say that answer. Others count as off if a run has told them to."""
-    questions = {
+def _query_nodes(
+    running: RunningSite, names: Sequence[str], work: Work
+) -> dict[str, dict[str, str]]:
+    """Return the boot ID and the guests of each reachable node.
+
+    An unreachable node is an obstacle, unless an earlier run has told it to power off.
+    """
+    queries = {
         "boot": f"cat {BOOT_ID}",
         "guests": f"{GUESTS} 2>/dev/null",
     }
-    every = running.hosts.run_each(dict.fromkeys(names, in_sections(questions)))
-    answers = {name: sections(one.text) for name, one in every.items() if one.code == 0}
-    going_off = running.job("shutdown").facts.get("off", "").split() if answers else names
-    for name, result in every.items():
-        if name in answers:
+    results = running.hosts.run_each(dict.fromkeys(names, in_sections(queries)))
+    node_reports = {
+        name: sections(result.text) for name, result in results.items() if result.code == 0
+    }
+    expected_off = running.job("shutdown").facts.get("off", "").split() if node_reports else names
+    for name, result in results.items():
+        if name in node_reports:
             continue
-        if name not in going_off or life_of(result) is Life.ALIVE or "resolve" in result.error:
+        if name not in expected_off or life_of(result) is Life.ALIVE or "resolve" in result.error:
             work.obstacles.append(not_asked(name, result, f"--is-off {name}"))
-    return answers
+    return node_reports
 
 
-def _plan_machines(
-    power: Power, guests: Mapping[str, Sequence[str]], patience: Patience, work: Work
+def _plan_vm_shutdown(
+    power: PowerControl,
+    guests_by_host: Mapping[str, Sequence[str]],
+    policy: ShutdownPolicy,
+    work: Work,
 ) -> None:
-    """Add the step for the machines; ``guests`` are those of each hypervisor that answers."""
+    """Add the step that shuts down the VMs, with its obstacles and notes.
+
+    ``guests_by_host`` holds the libvirt guests of each reachable hypervisor.
+    """
     try:
         with power.running.oned() as oned:
-            closed = is_closed(oned)
-            hosts, machines = placed(oned)
+            zone_disabled = is_zone_disabled(oned)
+            hosts, vms = read_hosts_and_vms(oned)
     except B2ctError as error:
-        # An earlier run may have stopped it.
-        if any(guests.values()):
+        # An earlier run may have stopped oned.
+        if any(guests_by_host.values()):
             work.obstacles.append(f"VMs run, and OpenNebula cannot be asked: {error.message}")
         return
-    if closed and not any(noted(host).action for host in hosts.values()):
+    if zone_disabled and not any(shutdown_note(host).action for host in hosts.values()):
         upgrade = power.running.job("upgrade").entry
-        how = f"{upgrade}" if upgrade else "enable it: onezone enable 0"
-        work.obstacles.append(f"OpenNebula's zone is disabled; {how}")
-    known = {f"one-{one.number}" for one in machines if one.state in {State.RUNNING, State.BUSY}}
+        explanation = f"{upgrade}" if upgrade else "enable it: onezone enable 0"
+        work.obstacles.append(f"OpenNebula's zone is disabled; {explanation}")
+    expected_guests = {f"one-{vm.number}" for vm in vms if vm.state in {State.RUNNING, State.BUSY}}
     work.obstacles += [
         f"{name} runs {guest}, which does not run for OpenNebula; shut it down yourself"
-        for name, own in guests.items()
-        for guest in own
-        if guest not in known
+        for name, guests in guests_by_host.items()
+        for guest in guests
+        if guest not in expected_guests
     ]
-    running = [one for one in machines if one.state is State.RUNNING]
+    running_vms = [vm for vm in vms if vm.state is State.RUNNING]
     work.obstacles += [
-        f"{one} runs on {hosts[one.host].name}, which cannot be asked"
-        for one in running
-        if hosts[one.host].name not in guests
+        f"{vm} runs on {hosts[vm.host].name}, which cannot be asked"
+        for vm in running_vms
+        if hosts[vm.host].name not in guests_by_host
     ]
     work.notes += [
-        f"{one} is left as it is ({one.state}), and will not be started"
-        for one in machines
-        if one.state in {State.UNKNOWN, State.FAILED}
+        f"{vm} is left as it is ({vm.state}), and will not be started"
+        for vm in vms
+        if vm.state in {State.UNKNOWN, State.FAILED}
     ]
     work.notes += [
-        f"{one} has a TPM, so OpenNebula shuts it down, and destroys it if that takes 3 minutes"
-        for one in running
-        if one.has_tpm
+        f"{vm} has a TPM, so OpenNebula shuts it down, and destroys it if that takes 3 minutes"
+        for vm in running_vms
+        if vm.has_tpm
     ]
-    work.notes += about_locks(machines)
-    workers = [one for one in running if is_removed(one)]
-    title = f"Shut down {human_count(len(running), 'VM')}, and disable hosts and zone"
-    close = partial(_close, power, patience, {one.number for one in workers})
+    work.notes += locked_vm_notes(vms)
+    workers = [vm for vm in running_vms if is_disposable_worker(vm)]
+    title = f"Shut down {human_count(len(running_vms), 'VM')}, and disable hosts and zone"
+    shut_down = partial(_shut_down_vms, power, policy, {vm.number for vm in workers})
     work.steps.append(
-        Step(title, close, [f"{one}: is terminated, with its jobs" for one in workers])
+        Step(title, shut_down, [f"{vm}: is terminated, with its jobs" for vm in workers])
     )
 
 
-def _close(power: Power, patience: Patience, workers: Collection[int]) -> list[str]:
+def _shut_down_vms(
+    power: PowerControl, policy: ShutdownPolicy, workers: Collection[int]
+) -> list[str]:
+    """Shut down all VMs, terminating the ``workers``; return what still runs at the end."""
     with power.running.oned() as oned:
-        return Closer(oned, power.press, patience, workers).run(power.limit_s)
+        return VmShutdown(oned, power.press_power_buttons, policy, workers).run(power.limit_s)
 
 
-def _off(power: Power, names: Sequence[str], missed: list[str]) -> list[str]:
+def _power_off(power: PowerControl, names: Sequence[str], unreachable: list[str]) -> list[str]:
+    """Power off some nodes, and wait until they stop answering; return the problems.
+
+    Nodes that cannot be reached are reported in ``unreachable`` instead.
+    """
     hosts = power.running.hosts
     job = power.running.job("shutdown")
     pings = hosts.run_each(dict.fromkeys(names, "true"))
     errors = {name: ping.error for name, ping in pings.items()}
-    missed += [
+    unreachable += [
         f"{name} may still be on, although its services have stopped: {error}"
         for name, error in errors.items()
         if error
@@ -158,13 +184,17 @@ def _off(power: Power, names: Sequence[str], missed: list[str]) -> list[str]:
     if reached := [name for name in names if not errors[name]]:
         already_off = job.facts.get("off", "").split()
         job.note(off=" ".join(sorted({*reached, *already_off})))
-    done = hosts.run_each(dict.fromkeys(names, script("base", "off")))
+    results = hosts.run_each(dict.fromkeys(names, power_command("base", "off")))
     # The connection may end before the command does.
-    if refused := [f"{name}: {it.text}" for name, it in done.items() if it.code and not it.error]:
+    if refused := [
+        f"{name}: {result.text}"
+        for name, result in results.items()
+        if result.code and not result.error
+    ]:
         return refused
 
-    def answering() -> list[str]:
-        answers = hosts.run_each(dict.fromkeys(names, "true"))
-        return [f"{name} still answers" for name in names if life_of(answers[name]) is Life.ALIVE]
+    def still_answering() -> list[str]:
+        probes = hosts.run_each(dict.fromkeys(names, "true"))
+        return [f"{name} still answers" for name in names if life_of(probes[name]) is Life.ALIVE]
 
-    return until_none(answering, power.limit_s)
+    return wait_until_ok(still_answering, power.limit_s)

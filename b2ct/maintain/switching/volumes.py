@@ -10,17 +10,20 @@ from b2ct.derived.host_failure import lvm_hosts
 from b2ct.maintain.site import RunningSite
 
 _PROGRAM: Final = "/usr/local/sbin/b2ct-host-recovery"
-_LIMIT_S: Final = 1800.0
+_TIMEOUT_S: Final = 1800.0
 
 
 def activate_volumes(running: RunningSite, names: Collection[str]) -> list[str]:
-    """Do now what the front-end's timer would do within a minute, and return the problems."""
+    """Activate the VMs' logical volumes on some hosts, and return the problems.
+
+    The front-end's timer would do the same, but only within a minute.
+    """
     hosts = [name for name in lvm_hosts(running.site) if name in names]
     if not hosts:
         return []
-    # A site that an earlier release deployed has no such program, and holds no volumes back.
+    # A site deployed by an earlier release lacks this program, and does not keep volumes inactive.
     command = f"test ! -e {_PROGRAM} || {_PROGRAM} --volumes {shlex.join(hosts)}"
-    front = running.frontend().name
-    if running.hosts.run(front, command, timeout_s=_LIMIT_S).code == 0:
+    frontend = running.frontend().name
+    if running.hosts.run(frontend, command, timeout_s=_TIMEOUT_S).code == 0:
         return []
-    return [f"some volumes of VMs are inactive; on {front}, see journalctl -t b2ct-host-failure"]
+    return [f"some volumes of VMs are inactive; on {frontend}, see journalctl -t b2ct-host-failure"]

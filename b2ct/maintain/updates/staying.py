@@ -1,6 +1,6 @@
-"""Machines that no other host can take stay on a hypervisor while it restarts.
+"""Handle the VMs that must stay on a hypervisor while it restarts, as no host can take them.
 
-Those that run are noted on the host as in a shutdown, so a startup starts them, too.
+The running ones are recorded on the host as in a site shutdown, so a startup also starts them.
 """
 
 from __future__ import annotations
@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import dataclass
 
-from b2ct.maintain.switching.power import Power
-from b2ct.maintain.switching.power_vms import Closer, Patience, start_machines
+from b2ct.maintain.switching.power import PowerControl
+from b2ct.maintain.switching.power_vms import ShutdownPolicy, VmShutdown, start_noted_vms
 from b2ct.maintain.switching.volumes import activate_volumes
 from b2ct.opennebula.vms.drain import away_from
 from b2ct.opennebula.vms.placement import Consents, plan
@@ -17,15 +17,18 @@ from b2ct.opennebula.vms.state import AT_REST, Cloud, Machine, State, read_hosts
 
 
 @dataclass(frozen=True)
-class Staying:
-    """The ``machines`` that the plan leaves on a host."""
+class StayingVms:
+    """The VMs that the plan leaves on the host ``name``."""
 
     name: str
-    machines: Collection[Machine] = ()
+    vms: Collection[Machine] = ()
 
     @classmethod
-    def on(cls, name: str, cloud: Cloud, consents: Consents) -> Staying:
-        """Find them. A worker would be terminated when it is off, which needs another consent."""
+    def on_host(cls, name: str, cloud: Cloud, consents: Consents) -> StayingVms:
+        """Find the VMs that cannot leave a host, and are off or may be restarted.
+
+        Running workers are excluded: they are terminated once off, which needs a separate consent.
+        """
         stuck_ids = plan(cloud, away_from([name], cloud), consents).stuck
         stuck_vms = [cloud.machines[vm_id] for vm_id in stuck_ids]
         staying_vms = [
@@ -37,36 +40,40 @@ class Staying:
 
     @property
     def running(self) -> set[int]:
-        """Those that are to be shut down."""
-        return {one.number for one in self.machines if one.state is State.RUNNING}
+        """The IDs of the running VMs, which must be shut down."""
+        return {vm.number for vm in self.vms if vm.state is State.RUNNING}
 
     @property
-    def lines(self) -> list[str]:
-        """What the plan says about them."""
+    def plan_lines(self) -> list[str]:
+        """A line for each VM, for the plan that the admin sees."""
         return [
-            f"{one}: has no other host, and "
-            + ("is shut down and started again" if one.number in self.running else "stays off")
-            for one in self.machines
+            f"{vm}: has no other host, and "
+            + ("is shut down and started again" if vm.number in self.running else "stays off")
+            for vm in self.vms
         ]
 
-    def allows(self, machine: Machine) -> bool:
-        """Whether a machine may stay."""
-        return machine.state in AT_REST or machine.number in self.running
+    def allows(self, vm: Machine) -> bool:
+        """Return whether a VM may stay on the host."""
+        return vm.state in AT_REST or vm.number in self.running
 
-    def shut_down(self, power: Power) -> list[str]:
-        """Press the power buttons. No guest is forced."""
+    def shut_down(self, power: PowerControl) -> list[str]:
+        """Shut the VMs down by power button, never by force; return those still running."""
         with power.running.oned() as oned:
-            closer = Closer(oned, power.press, Patience(power.limit_s, ()))
-            return closer.only(self.name, self.running)
+            vm_shutdown = VmShutdown(
+                oned, power.press_power_buttons, ShutdownPolicy(power.limit_s, ())
+            )
+            return vm_shutdown.stop_on_host(self.name, self.running)
 
-    def start(self, power: Power) -> list[str]:
-        """Start what any run has shut down."""
-        inactive = activate_volumes(power.running, [self.name])
+    def start(self, power: PowerControl) -> list[str]:
+        """Start the host's VMs that this or an earlier run shut down; return the problems."""
+        volume_problems = activate_volumes(power.running, [self.name])
         with power.running.oned() as oned:
-            others = [one.name for one in read_hosts(oned).values() if one.name != self.name]
-            return inactive + start_machines(oned, others, power.limit_s, [self.name])
+            other_hosts = [
+                host.name for host in read_hosts(oned).values() if host.name != self.name
+            ]
+            return volume_problems + start_noted_vms(oned, other_hosts, power.limit_s, [self.name])
 
 
-def can_restart(machine: Machine) -> bool:
-    """Whether a consent to interrupt machines reaches this one."""
-    return machine.state is State.RUNNING and not (machine.locked or machine.is_worker)
+def can_restart(vm: Machine) -> bool:
+    """Return whether --interrupt may restart a VM: it runs, is unlocked, and is no worker."""
+    return vm.state is State.RUNNING and not (vm.locked or vm.is_worker)

@@ -1,4 +1,4 @@
-"""Update and restart the nodes, one after the other, while the others do their work."""
+"""Update and restart the nodes one at a time, while the others keep serving."""
 
 from __future__ import annotations
 
@@ -12,11 +12,17 @@ from b2ct.clusters import pair
 from b2ct.clusters.pair_nodes import PairNodes
 from b2ct.errors import B2ctError
 from b2ct.maintain.evacuation import drain
-from b2ct.maintain.evacuation.evacuate import leave_pair
-from b2ct.maintain.site import BOOT_ID, RunningSite, is_this_machine, step_of, until_none
-from b2ct.maintain.spare import can_spare
-from b2ct.maintain.switching.power import BELOW_MACHINES, HELD, Power
-from b2ct.maintain.updates.staying import Staying, can_restart
+from b2ct.maintain.evacuation.evacuate import fail_over_from
+from b2ct.maintain.site import (
+    BOOT_ID,
+    RunningSite,
+    is_workstation,
+    role_script_command,
+    wait_until_ok,
+)
+from b2ct.maintain.spare import reasons_node_is_needed
+from b2ct.maintain.switching.power import BEFORE_VMS, HELD_QUERY, PowerControl
+from b2ct.maintain.updates.staying import StayingVms, can_restart
 from b2ct.maintain.work import Step, Work
 from b2ct.model import Role
 from b2ct.opennebula.vms.drain import away_from, back_to, take_out
@@ -26,99 +32,119 @@ from b2ct.remote.liveness import not_asked
 from b2ct.remote.record import Job
 from b2ct.text.console import human_count, say
 
-_PACKAGES_S: Final = 3600.0
+_PACKAGES_TIMEOUT_S: Final = 3600.0
 
 
 @dataclass(frozen=True)
-class _Node:
-    """What a node needs. It is ``held`` while it stays out of its clusters.
+class _NodeUpdateState:
+    """A node's pending updates. ``held`` means that it is kept out of its clusters.
 
-    The facts of its job are ``boot``, the start of the system that it had; ``resume``, if it gets
-    its machines back; and ``installing``, from the first package on.
+    Its job has these facts: ``boot``, the boot ID before the restart; ``resume``, set if the node
+    gets its VMs back; and ``installing``, set once the package installation starts.
     """
 
     name: str
     packages: Sequence[str]
-    restart: bool
+    needs_restart: bool
     held: bool
     boot: str
     job: Job
 
     @property
     def has_restarted(self) -> bool:
+        """Whether the node has rebooted since its update started to install packages."""
         return (self.job.facts.get("boot") or self.boot) != self.boot
 
 
-def update(running: RunningSite, names: Sequence[str], moving: drain.Moving) -> Work:
-    """Plan to update some nodes. This refreshes their lists of packages."""
+def update(running: RunningSite, names: Sequence[str], migration: drain.MigrationOptions) -> Work:
+    """Plan a rolling update of some nodes. Planning refreshes their package lists."""
     site = running.site
     work = Work()
-    nodes = _ask(running, tuple(site.nodes), names, work)
+    nodes = _query_nodes(running, tuple(site.nodes), names, work)
     unfinished = [node.name for node in nodes if node.job.is_begun]
-    due = [node for node in nodes if node.name in names and (node.packages or node.restart)]
-    due += [node for node in nodes if node.name in unfinished and node not in due]
-    if not due:
+    due_nodes = [
+        node for node in nodes if node.name in names and (node.packages or node.needs_restart)
+    ]
+    due_nodes += [node for node in nodes if node.name in unfinished and node not in due_nodes]
+    if not due_nodes:
         return work
     active = pair.query_pair_status(running.seen_as(PairNodes)).active if site.ha else None
-    last = {active.name} if active else set(site.with_role(Role.CONTROL))
+    frontends = {active.name} if active else set(site.with_role(Role.CONTROL))
     # Unfinished updates come first, and the front-end last; otherwise HA nodes go ahead.
-    due.sort(key=lambda it: (not it.job.is_begun, it.name in last, it.name not in site.ha_nodes))
+    due_nodes.sort(
+        key=lambda node: (
+            not node.job.is_begun,
+            node.name in frontends,
+            node.name not in site.ha_nodes,
+        )
+    )
     work.obstacles += [
-        f"{one.name} is this workstation" for one in due if is_this_machine(one.boot)
+        f"{node.name} is this workstation" for node in due_nodes if is_workstation(node.boot)
     ]
-    hypervisors = [node.name for node in due if node.name in site.with_role(Role.HYPERVISOR)]
+    hypervisors = [node.name for node in due_nodes if node.name in site.with_role(Role.HYPERVISOR)]
     removals: list[Move] = []
-    checks: set[tuple[str, ...]] = set()
-    staying = _plan_machines(running, hypervisors, moving, work, removals)
-    # Redundancy must be whole before a node is taken out. One that is out would fail the checks.
-    for node in due:
+    planned_checks: set[tuple[str, ...]] = set()
+    staying_by_node = _plan_vm_moves(running, hypervisors, migration, work, removals)
+    # Full redundancy is needed before a node is taken out. A node that is already out would fail
+    # the checks.
+    for node in due_nodes:
         if not node.job.is_begun:
-            checked = tuple(site.nodes)
+            nodes_to_check = tuple(site.nodes)
         elif node.held or node.has_restarted:
-            checked = ()
+            nodes_to_check = ()
         else:
-            checked = tuple(name for name in site.nodes if name != node.name)
-        if checked and checked not in checks:
-            checks.add(checked)
-            check = partial(_check_site, running, node, checked)
-            work.steps.append(Step("Check the site", check, looks=True))
-        stays = staying.get(node.name, Staying(node.name))
-        work.steps += _Update(running, node, moving, work, removals, stays).steps()
-    if not site.ha and (alone := last & {node.name for node in due}):
-        work.notes.append(f"while {min(alone)} restarts, nobody can start or stop VMs")
+            nodes_to_check = tuple(name for name in site.nodes if name != node.name)
+        if nodes_to_check and nodes_to_check not in planned_checks:
+            planned_checks.add(nodes_to_check)
+            check = partial(_check_site, running, node, nodes_to_check)
+            work.steps.append(Step("Check the site", check, read_only=True))
+        staying_vms = staying_by_node.get(node.name, StayingVms(node.name))
+        work.steps += _NodeUpdate(running, node, migration, work, removals, staying_vms).steps()
+    if not site.ha and (due_frontends := frontends & {node.name for node in due_nodes}):
+        work.notes.append(f"while {min(due_frontends)} restarts, nobody can start or stop VMs")
     return work
 
 
-def _check_site(running: RunningSite, node: _Node, names: Sequence[str]) -> list[str]:
-    """A half-installed package may have stopped a service, which then the others miss."""
+def _check_site(running: RunningSite, node: _NodeUpdateState, names: Sequence[str]) -> list[str]:
+    """Check some nodes and return the failures, unless ``node`` is broken in mid-install.
+
+    A half-installed package may have stopped a service there, which would fail the others' checks.
+    """
     if "installing" in node.job.facts and running.check([node.name]):
         return []
     return running.check(names)
 
 
-def _plan_machines(
+def _plan_vm_moves(
     running: RunningSite,
     names: Sequence[str],
-    moving: drain.Moving,
+    migration: drain.MigrationOptions,
     work: Work,
     removals: list[Move],
-) -> dict[str, Staying]:
-    """Add obstacles and removals for some hypervisors, and return what stays on each."""
-    fresh = [name for name in names if not running.job("update", name).is_begun]
-    consents = moving.consents_at(running)
+) -> dict[str, StayingVms]:
+    """Plan the drain of some hypervisors, and return the VMs that stay on each.
+
+    Obstacles are added to ``work``, and moves that remove workers to ``removals``.
+    """
+    not_started = [name for name in names if not running.job("update", name).is_begun]
+    consents = migration.site_consents(running)
     staying = {}
-    planned = names if consents.remove_workers or consents.interrupt else fresh
-    if planned:
-        cloud = drain.look(running)
-        for name in planned:
-            staying[name] = Staying.on(name, cloud, consents)
-            own = replace(moving, may_stay=staying[name].allows)
-            moves, stuck = own.step(running, cloud, partial(away_from, [name]))
-            removals += [one for one in moves.details if isinstance(one, Move) and one.removed]
-            if name in fresh:
+    hosts_to_plan = names if consents.remove_workers or consents.interrupt else not_started
+    if hosts_to_plan:
+        cloud = drain.read_cloud_state(running)
+        for name in hosts_to_plan:
+            staying[name] = StayingVms.on_host(name, cloud, consents)
+            host_migration = replace(migration, may_stay=staying[name].allows)
+            move_step, stuck = host_migration.step(running, cloud, partial(away_from, [name]))
+            removals += [
+                detail
+                for detail in move_step.details
+                if isinstance(detail, Move) and detail.removed
+            ]
+            if name in not_started:
                 work.obstacles += stuck
-            left = (cloud.machines[number] for number in away_from([name], cloud))
-            if stuck and not consents.interrupt and any(map(can_restart, left)):
+            host_vms = (cloud.machines[vm_id] for vm_id in away_from([name], cloud))
+            if stuck and not consents.interrupt and any(map(can_restart, host_vms)):
                 work.remedy = "remove the causes; or add --interrupt, to restart what cannot move"
     return staying
 
@@ -129,178 +155,219 @@ def give_up(running: RunningSite, job: Job) -> Work:
     name = job.subject
     if name not in running.record.answering:
         return Work(notes=[f"{name} does not answer; it stays out of service"])
-    for node in _ask(running, [name], (), work):
+    for node in _query_nodes(running, [name], (), work):
         if "installing" in job.facts and not node.has_restarted:
             work.obstacles.append(f"the packages of {name} may be half installed")
-        options = drain.Moving(Consents(), jobs=2, limit_s=_PACKAGES_S)
-        one = _Update(running, node, options, work, removals=(), staying=Staying(name))
-        work.steps += one.coming_back(checked=False)
+        options = drain.MigrationOptions(Consents(), jobs=2, limit_s=_PACKAGES_TIMEOUT_S)
+        node_update = _NodeUpdate(
+            running, node, options, work, removals=(), staying=StayingVms(name)
+        )
+        work.steps += node_update.return_steps(checked=False)
     return work
 
 
-def _ask(
-    running: RunningSite, asked: Sequence[str], names: Sequence[str], work: Work
-) -> list[_Node]:
-    """Ask some nodes, none of which may be down; those with ``names`` also for updates."""
+def _query_nodes(
+    running: RunningSite, node_names: Sequence[str], nodes_to_update: Sequence[str], work: Work
+) -> list[_NodeUpdateState]:
+    """Query the state of ``node_names``; only ``nodes_to_update`` also list their updates.
+
+    Each unreachable node becomes an obstacle of ``work``.
+    """
     say("Looking for updates.")
-    updates = partial(step_of, "base", "updates.sh")
-    questions = {
-        "held": HELD,
+    updates_command = partial(role_script_command, "base", "updates.sh")
+    queries = {
+        "held": HELD_QUERY,
         "boot": f"cat {BOOT_ID}",
     }
-    of_packages = {
-        "packages": f"{updates('refresh')} >&2 && {updates('list')} || exit",
-        "restart": updates("restart-needed"),
+    package_queries = {
+        "packages": f"{updates_command('refresh')} >&2 && {updates_command('list')} || exit",
+        "restart": updates_command("restart-needed"),
     }
     scripts = {
-        name: in_sections(questions | (of_packages if name in names else {})) for name in asked
+        name: in_sections(queries | (package_queries if name in nodes_to_update else {}))
+        for name in node_names
     }
     nodes = []
-    for name, answer in running.hosts.run_each(scripts, _PACKAGES_S).items():
-        if answer.code != 0:
-            work.obstacles.append(not_asked(name, answer))
+    for name, result in running.hosts.run_each(scripts, _PACKAGES_TIMEOUT_S).items():
+        if result.code != 0:
+            work.obstacles.append(not_asked(name, result))
             continue
-        said = {"packages": "", "restart": ""} | sections(answer.text)
-        packages = said["packages"].split()
-        restart = bool(said["restart"])
+        outputs = {"packages": "", "restart": ""} | sections(result.text)
+        packages = outputs["packages"].split()
+        needs_restart = bool(outputs["restart"])
         job = running.job("update", name)
-        nodes.append(_Node(name, packages, restart, bool(said["held"]), said["boot"], job))
+        nodes.append(
+            _NodeUpdateState(
+                name, packages, needs_restart, bool(outputs["held"]), outputs["boot"], job
+            )
+        )
     return nodes
 
 
 @dataclass(frozen=True)
-class _Update:
+class _NodeUpdate:
+    """The steps that update and restart one node."""
+
     running: RunningSite
-    node: _Node
-    moving: drain.Moving
+    node: _NodeUpdateState
+    migration: drain.MigrationOptions
     work: Work
-    #: The moves of the whole plan that remove workers.
+    #: All moves of the plan, for any node, that remove workers.
     removals: Sequence[Move]
-    staying: Staying
+    staying: StayingVms
 
     @property
     def _is_hypervisor(self) -> bool:
         return self.node.name in self.running.site.with_role(Role.HYPERVISOR)
 
     @property
-    def _power(self) -> Power:
-        return Power(self.running, [self.node.name], self.moving.limit_s, alone=True)
+    def _power(self) -> PowerControl:
+        return PowerControl(self.running, [self.node.name], self.migration.limit_s, alone=True)
 
     def steps(self) -> Iterator[Step]:
-        # After its restart, a node may lack what the steps before that need.
-        leaving = () if self.node.has_restarted else self._leaving()
-        if self.node.has_restarted and (self.node.packages or self.node.restart):
-            further = f"{self.node.name} has further updates; run the command again for them"
-            self.work.notes.append(further)
-        return (replace(one, job=self.node.job) for one in (*leaving, *self.coming_back()))
+        """Return the node's remaining update steps, each attached to its job."""
+        # Skip the steps up to the restart once it has happened: the node may now lack what they
+        # need.
+        update_steps = () if self.node.has_restarted else self._update_steps()
+        if self.node.has_restarted and (self.node.packages or self.node.needs_restart):
+            note = f"{self.node.name} has further updates; run the command again for them"
+            self.work.notes.append(note)
+        return (replace(step, job=self.node.job) for step in (*update_steps, *self.return_steps()))
 
-    def _leaving(self) -> Iterator[Step]:
+    def _update_steps(self) -> Iterator[Step]:
+        """Yield the steps that take the node out of service, update it, and restart it."""
         name = self.node.name
-        may_stop = self._may_stop
+        precheck = self._reasons_not_to_stop
         if name in self.running.site.ha_nodes:
             yield Step(f"{name}: stand by", self._stand_by)
         if self._is_hypervisor:
-            own = [one for one in self.removals if one.source.name == name]
-            yield Step(f"{name}: move its VMs away", self._drain, [*own, *self.staying.lines])
+            own_removals = [move for move in self.removals if move.source.name == name]
+            yield Step(
+                f"{name}: move its VMs away", self._drain, [*own_removals, *self.staying.plan_lines]
+            )
             if self.staying.running:
                 count = human_count(len(self.staying.running), "VM")
                 shut_down = partial(self.staying.shut_down, self._power)
                 yield Step(
                     f"{name}: shut down {count}",
                     shut_down,
-                    only_if=partial(can_spare, self.running, name),
+                    precheck=partial(reasons_node_is_needed, self.running, name),
                 )
-        # Before the packages, whose scripts restart the cluster's daemons.
-        yield from (replace(it, only_if=may_stop) for it in self._power.stopping(BELOW_MACHINES))
+        # Stop the services before the update, because package scripts restart the cluster daemons.
+        yield from (replace(step, precheck=precheck) for step in self._power.stop_steps(BEFORE_VMS))
         count = human_count(len(self.node.packages), "package")
-        listed = [short_list(self.node.packages)] if self.node.packages else []
-        yield Step(f"{name}: update {count}", self._install, listed, only_if=may_stop)
-        yield Step(f"{name}: restart", self._restart, only_if=may_stop)
+        details = [short_list(self.node.packages)] if self.node.packages else []
+        yield Step(f"{name}: update {count}", self._install, details, precheck=precheck)
+        yield Step(f"{name}: restart", self._restart, precheck=precheck)
 
-    def coming_back(self, *, checked: bool = True) -> Iterator[Step]:
-        yield from self._power.starting(BELOW_MACHINES)
+    def return_steps(self, *, checked: bool = True) -> Iterator[Step]:
+        """Yield the steps that start the node's services, and put it back into service."""
+        yield from self._power.start_steps(BEFORE_VMS)
         if checked:
-            yield Step(f"{self.node.name}: wait until its checks pass", self._verify, looks=True)
-        resume = partial(self._resume, insist=checked)
+            yield Step(
+                f"{self.node.name}: wait until its checks pass",
+                self._wait_for_checks,
+                read_only=True,
+            )
+        resume = partial(self._resume, strict=checked)
         yield Step(f"{self.node.name}: back into service", resume)
 
     def _stand_by(self) -> None:
+        """Make the node the standby of the HA pair, failing over if it is active."""
         running = self.running
         name = self.node.name
         if self.node.held and not pair.query_pair_status(running.seen_as(PairNodes)).active:
             # After a restart, the other node does not start the services without this one.
-            why = f"no node has the services of the HA pair, and {name} is held out of it"
-            raise B2ctError(why, f"first run: {running.command('startup')}")
-        running.wait_for_transfers([name], self.moving.limit_s)
-        leave_pair(running, [name])
+            message = f"no node has the services of the HA pair, and {name} is held out of it"
+            raise B2ctError(message, f"first run: {running.command('startup')}")
+        running.wait_for_transfers([name], self.migration.limit_s)
+        fail_over_from(running, [name])
 
     def _drain(self) -> list[str]:
+        """Disable the host and migrate its VMs away; return why some VMs stay."""
         name = self.node.name
         job = self.node.job
         if not drain.is_drained(self.running, name):
             job.note(resume="yes")
         with self.running.oned() as oned:
             take_out(oned, [name])
-        moving = replace(self.moving, may_stay=self.staying.allows)
-        return moving.move(self.running, partial(away_from, [name]), self.removals)
+        migration = replace(self.migration, may_stay=self.staying.allows)
+        return migration.move(self.running, partial(away_from, [name]), self.removals)
 
-    def _may_stop(self) -> list[str]:
+    def _reasons_not_to_stop(self) -> list[str]:
+        """Wait for running transfers; then return why the node must not stop now."""
         name = self.node.name
         site = self.running.site
-        serves_oned = name in site.database_nodes and name not in site.ha_nodes
-        affected = site.with_role(Role.CONTROL) if serves_oned else [name]
-        self.running.wait_for_transfers(affected, self.moving.limit_s)
-        guests = drain.check_empty(self.running, [name] if self._is_hypervisor else [])
-        return guests or can_spare(self.running, name)
+        hosts_oned_database = name in site.database_nodes and name not in site.ha_nodes
+        affected = site.with_role(Role.CONTROL) if hosts_oned_database else [name]
+        self.running.wait_for_transfers(affected, self.migration.limit_s)
+        guest_problems = drain.check_empty(self.running, [name] if self._is_hypervisor else [])
+        return guest_problems or reasons_node_is_needed(self.running, name)
 
     def _install(self) -> None:
+        """Install the package updates, and note if the node will boot an older kernel."""
         self.node.job.note(installing="yes", boot=self.node.boot)
-        # As a unit it goes on if the connection breaks, and a second run waits for it.
-        unit = "systemd-run --quiet --wait --collect --property=SyslogIdentifier=b2ct-updates"
-        install = step_of("base", "updates.sh", "install").replace("$", "$$")
-        said = "journalctl --identifier=b2ct-updates --lines=200 --since=@$begun --output=cat"
-        failed = f"{{ {said}; exit 1; }}"
-        script = f"begun=$(date +%s); {unit} flock /run/b2ct-updates {install} || {failed}"
-        self.running.run(self.node.name, "install the updates", script, _PACKAGES_S)
-        question = step_of("base", "updates.sh", "skipped-kernel")
-        if skipped := self.running.run(self.node.name, "be asked", question):
+        # A systemd unit keeps running if the connection breaks, and a second run waits for its
+        # lock.
+        run_as_unit = (
+            "systemd-run --quiet --wait --collect --property=SyslogIdentifier=b2ct-updates"
+        )
+        install = role_script_command("base", "updates.sh", "install").replace("$", "$$")
+        show_log = "journalctl --identifier=b2ct-updates --lines=200 --since=@$begun --output=cat"
+        on_failure = f"{{ {show_log}; exit 1; }}"
+        script = (
+            f"begun=$(date +%s); {run_as_unit} flock /run/b2ct-updates {install} || {on_failure}"
+        )
+        self.running.run(self.node.name, "install the updates", script, _PACKAGES_TIMEOUT_S)
+        kernel_query = role_script_command("base", "updates.sh", "skipped-kernel")
+        if skip_reasons := self.running.run(self.node.name, "be asked", kernel_query):
             self.work.notes.append(
-                f"{self.node.name} boots an older kernel, because {', '.join(skipped.splitlines())}"
+                f"{self.node.name} boots an older kernel, because"
+                f" {', '.join(skip_reasons.splitlines())}"
             )
 
     def _restart(self) -> list[str]:
+        """Reboot the node and wait for a new boot ID; return a problem if it does not return."""
         name = self.node.name
-        # It may have restarted by itself since the plan was made.
-        boot = self.running.run(name, "be asked", f"cat {BOOT_ID}")
-        done = self.running.hosts.run(name, "systemctl reboot")
-        if done.code != 0 and not done.error:
-            raise B2ctError(f"{name}: cannot restart: {done.reason}")
+        # Read the boot ID again: the node may have restarted since the plan was made.
+        old_boot_id = self.running.run(name, "be asked", f"cat {BOOT_ID}")
+        result = self.running.hosts.run(name, "systemctl reboot")
+        if result.code != 0 and not result.error:
+            raise B2ctError(f"{name}: cannot restart: {result.reason}")
 
         def not_back() -> list[str]:
-            answer = self.running.hosts.run(name, f"cat {BOOT_ID}")
-            is_back = answer.code == 0 and answer.text != boot
-            return [] if is_back else [f"{name} is not back: {answer.error or 'it still runs'}"]
+            probe = self.running.hosts.run(name, f"cat {BOOT_ID}")
+            is_back = probe.code == 0 and probe.text != old_boot_id
+            return [] if is_back else [f"{name} is not back: {probe.error or 'it still runs'}"]
 
-        return until_none(not_back, self.moving.limit_s)
+        return wait_until_ok(not_back, self.migration.limit_s)
 
-    def _verify(self) -> list[str]:
-        return until_none(partial(self.running.check, [self.node.name]), self.moving.limit_s)
+    def _wait_for_checks(self) -> list[str]:
+        """Repeat the node's checks until they pass or time out; return the failures."""
+        return wait_until_ok(partial(self.running.check, [self.node.name]), self.migration.limit_s)
 
-    def _resume(self, *, insist: bool) -> list[str]:
+    def _resume(self, *, strict: bool) -> list[str]:
+        """Start a hypervisor's stopped VMs, move the others back, and enable the host.
+
+        VMs that fail to start are returned as problems if ``strict``, and otherwise become notes.
+        """
         names = [self.node.name]
-        resumes = "resume" in self.node.job.facts
+        was_drained_by_us = "resume" in self.node.job.facts
         if not self._is_hypervisor:
             return []
-        if resumes and (late := drain.await_measurement(self.running, names, self.moving.limit_s)):
-            return late
-        # Before others take their room. One that fails does not keep the host out of service.
-        failed = self.staying.start(self._power)
-        if resumes:
-            return_options = replace(self.moving, keeps_workers=True)
-            away = return_options.move(self.running, partial(back_to, names))
-            self.work.notes += [f"it stays away: {line}" for line in away]
+        if was_drained_by_us and (
+            unmonitored := drain.wait_for_monitoring(self.running, names, self.migration.limit_s)
+        ):
+            return unmonitored
+        # Start these VMs before others take their capacity. A VM that fails does not keep the host
+        # out of service.
+        start_failures = self.staying.start(self._power)
+        if was_drained_by_us:
+            return_options = replace(self.migration, keeps_workers=True)
+            not_returned = return_options.move(self.running, partial(back_to, names))
+            self.work.notes += [f"it stays away: {line}" for line in not_returned]
             drain.enable(self.running, names)
-        if insist:
-            return failed
-        self.work.notes += failed
+        if strict:
+            return start_failures
+        self.work.notes += start_failures
         return []

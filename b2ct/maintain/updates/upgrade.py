@@ -1,4 +1,4 @@
-"""Plan an upgrade of OpenNebula: what the nodes have, what is in the way, and what is left."""
+"""Plan an OpenNebula upgrade: the installed releases, the obstacles, and the remaining steps."""
 
 from __future__ import annotations
 
@@ -9,13 +9,19 @@ from b2ct.check.report import short_list
 from b2ct.clusters import pair
 from b2ct.clusters.pair_nodes import PairNodes
 from b2ct.deploy.installed import version_command
-from b2ct.maintain.backups.restore_choice import set_line
-from b2ct.maintain.site import RunningSite, step_of
-from b2ct.maintain.updates.upgrade_space import lacks_room
-from b2ct.maintain.updates.upgrade_steps import ASK_MIGRATION, LONG_S, Fact, Plan, Upgrade
+from b2ct.maintain.backups.restore_choice import set_version_hint
+from b2ct.maintain.site import RunningSite, role_script_command
+from b2ct.maintain.updates.upgrade_space import upgrade_space_problems
+from b2ct.maintain.updates.upgrade_steps import (
+    MIGRATION_QUERY,
+    STEP_TIMEOUT_S,
+    Fact,
+    Upgrade,
+    UpgradePlan,
+)
 from b2ct.maintain.work import Step, Work
 from b2ct.model import Role
-from b2ct.model.opennebula.lines import numbers
+from b2ct.model.opennebula.lines import major_minor
 from b2ct.opennebula.vms.state import read_hosts
 from b2ct.remote.hosts import in_sections, sections
 from b2ct.remote.record import Job
@@ -23,59 +29,72 @@ from b2ct.text.console import say
 
 
 def upgrade(running: RunningSite, limit_s: float, *, back: bool = False) -> Work:
-    """Plan an upgrade, or the rest of one. This may refresh the nodes' lists of packages."""
+    """Plan an upgrade, or the rest of one; with ``back``, plan its rollback.
+
+    Planning may refresh the nodes' package lists.
+    """
     site = running.site
     job = running.job("upgrade")
     work = Work(job=job)
     facts = job.facts
-    control = site.with_role(Role.CONTROL)
-    versions, silent, begun_on = _query_installations(running)
-    work.obstacles = [silent[name] for name in control if name in silent]
+    control_nodes = site.with_role(Role.CONTROL)
+    versions, unreachable, started_on = _query_installations(running)
+    work.obstacles = [unreachable[name] for name in control_nodes if name in unreachable]
     if work.obstacles:
         return work
-    # What is left after SERVING is also the end of the next upgrade.
-    fit = all(numbers(one) == numbers(site.opennebula.version) for one in versions.values())
-    front = Plan.of(facts[Fact.PLAN]).front if Fact.PLAN in facts else ""
-    goes_on = front in begun_on
-    is_lost = front and not goes_on and Fact.SERVING not in facts
-    if is_lost:
+    # The steps that remain after SERVING also end the next upgrade, so a new one may start.
+    all_on_target_line = all(
+        major_minor(version) == major_minor(site.opennebula.version)
+        for version in versions.values()
+    )
+    frontend = UpgradePlan.from_json(facts[Fact.PLAN]).front if Fact.PLAN in facts else ""
+    is_resumable = frontend in started_on
+    frontend_is_lost = frontend and not is_resumable and Fact.SERVING not in facts
+    if frontend_is_lost:
         work.notes.append(
-            f"{front} was installed again, so the upgrade can neither go on nor back;"
+            f"{frontend} was installed again, so the upgrade can neither go on nor back;"
             " give it up, and restore a backup from before it:"
             f" {running.command('restore')} --consent"
         )
-    if goes_on and (fit or back or Fact.SERVING not in facts):
-        plan = Plan.of(facts[Fact.PLAN])
+    if is_resumable and (all_on_target_line or back or Fact.SERVING not in facts):
+        plan = UpgradePlan.from_json(facts[Fact.PLAN])
     elif back:
         return work
     else:
-        found = _begin(running, versions, silent, work)
-        if found is None:
-            if is_lost:
+        new_plan = _plan_new_upgrade(running, versions, unreachable, work)
+        if new_plan is None:
+            if frontend_is_lost:
                 # The unfinished upgrade of a lost front-end blocks every other remedy.
                 work.remedy = f"run: {running.command('give-up')} upgrade"
             return work
-        plan = found
+        plan = new_plan
         facts = {}
-    work.notes += [f"{why}; run the command again when it is back" for why in silent.values()]
-    one = Upgrade(running, plan, facts, frozenset(versions), frozenset(silent), limit_s, work.notes)
-    wants_back = back or plan.line != site.opennebula.version
-    if wants_back and Fact.OPENED not in facts and one.was_opened():
+    work.notes += [
+        f"{reason}; run the command again when it is back" for reason in unreachable.values()
+    ]
+    upgrader = Upgrade(
+        running, plan, facts, frozenset(versions), frozenset(unreachable), limit_s, work.notes
+    )
+    wants_rollback = back or plan.line != site.opennebula.version
+    if wants_rollback and Fact.OPENED not in facts and upgrader.was_opened():
         facts[Fact.OPENED] = "yes"
-    if Fact.BACK in facts or (wants_back and Fact.OPENED not in facts):
-        work.steps = [*_to_its_node(one), Step(f"Go back to OpenNebula {plan.old}", one.go_back)]
-    elif wants_back:
+    if Fact.BACK in facts or (wants_rollback and Fact.OPENED not in facts):
+        work.steps = [
+            *_failback_steps(upgrader),
+            Step(f"Go back to OpenNebula {plan.old}", upgrader.go_back),
+        ]
+    elif wants_rollback:
         work.obstacles.append(f"the upgrade to {plan.line} is not finished, and cannot be undone")
         work.remedy = f'set opennebula.version to "{plan.line}", and run the command again'
     else:
         work.obstacles += running.compare_settings()
-        work.steps = [*_to_its_node(one), *_steps(one)]
+        work.steps = [*_failback_steps(upgrader), *_remaining_steps(upgrader)]
     return work
 
 
 def give_up(running: RunningSite, _job: Job) -> Work:
     """Plan to go back to the old release, unless users may have worked with the new one."""
-    work = upgrade(running, LONG_S, back=True)
+    work = upgrade(running, STEP_TIMEOUT_S, back=True)
     work.notes.append("set opennebula.version in site.yml to the release line that is installed")
     return work
 
@@ -86,7 +105,7 @@ def _query_installations(live_site: RunningSite) -> tuple[dict[str, str], dict[s
     Return the installed versions by node, a message for each unreachable node, and the nodes that
     have the state folder of an upgrade.
     """
-    query = in_sections({"version": version_command(), "migration": ASK_MIGRATION})
+    query = in_sections({"version": version_command(), "migration": MIGRATION_QUERY})
     nodes = live_site.site.with_role(Role.CONTROL, Role.HYPERVISOR)
     versions = {}
     unreachable = {}
@@ -103,101 +122,121 @@ def _query_installations(live_site: RunningSite) -> tuple[dict[str, str], dict[s
     return versions, unreachable, started_on
 
 
-def _begin(
-    running: RunningSite, versions: dict[str, str], silent: dict[str, str], work: Work
-) -> Plan | None:
-    """Return the plan of a new upgrade; None if nothing is to do, or something is in the way."""
+def _plan_new_upgrade(
+    running: RunningSite, versions: dict[str, str], unreachable: dict[str, str], work: Work
+) -> UpgradePlan | None:
+    """Return the plan of a new upgrade; None if nothing is due, or there is an obstacle."""
     site = running.site
     line = running.site.opennebula.version
-    if later := [name for name, one in versions.items() if numbers(one) > numbers(line)]:
-        newest = max(versions.values(), key=numbers)
-        work.obstacles.append(f"OpenNebula {newest} on {short_list(later)} is newer than {line}")
-        work.remedy = f"OpenNebula has no downgrade; {set_line(newest)}"
+    if newer_nodes := [
+        name for name, installed in versions.items() if major_minor(installed) > major_minor(line)
+    ]:
+        newest = max(versions.values(), key=major_minor)
+        work.obstacles.append(
+            f"OpenNebula {newest} on {short_list(newer_nodes)} is newer than {line}"
+        )
+        work.remedy = f"OpenNebula has no downgrade; {set_version_hint(newest)}"
         return None
-    front = running.frontend().name
-    if front not in versions:
-        work.obstacles.append(f"OpenNebula is not installed on {front}")
+    frontend = running.frontend().name
+    if frontend not in versions:
+        work.obstacles.append(f"OpenNebula is not installed on {frontend}")
         work.remedy = f"install it with: {running.command('deploy')}"
         return None
-    due = [name for name, one in versions.items() if numbers(one) < numbers(line)]
-    say("Looking for a newer release.")
-    newer = step_of("opennebula_repository", "packages.sh", "newer")
-    asked = {name: newer for name in versions if name not in due}
-    for name, answer in running.hosts.run_each(asked, LONG_S).items():
-        if answer.code != 0:
-            work.obstacles.append(f"{name} cannot read its repositories: {answer.reason}")
-        elif answer.text:
-            due.append(name)
-    version = running.hosts.run(front, step_of("opennebula_frontend", "upgrade.sh", "version"))
-    if version.code != 0:
-        work.obstacles.append(f"{front}: {version.reason}")
-    if work.obstacles or not due:
-        work.notes += silent.values()
-        return None
-    whole = not set(due).isdisjoint(site.with_role(Role.CONTROL))
-    with running.oned() as oned:
-        used = {one.name for one in read_hosts(oned).values() if one.state in {"on", "error"}}
-        zone = oned.info("one.zonepool.info").findtext("ZONE/STATE")
-    work.obstacles += [
-        f"{why}; to go on without it: onehost offline {name}"
-        for name, why in silent.items()
-        if name in used
+    due_nodes = [
+        name for name, installed in versions.items() if major_minor(installed) < major_minor(line)
     ]
-    if zone != "0":
+    say("Looking for a newer release.")
+    newer_command = role_script_command("opennebula_repository", "packages.sh", "newer")
+    scripts = {name: newer_command for name in versions if name not in due_nodes}
+    for name, result in running.hosts.run_each(scripts, STEP_TIMEOUT_S).items():
+        if result.code != 0:
+            work.obstacles.append(f"{name} cannot read its repositories: {result.reason}")
+        elif result.text:
+            due_nodes.append(name)
+    version_result = running.hosts.run(
+        frontend, role_script_command("opennebula_frontend", "upgrade.sh", "version")
+    )
+    if version_result.code != 0:
+        work.obstacles.append(f"{frontend}: {version_result.reason}")
+    if work.obstacles or not due_nodes:
+        work.notes += unreachable.values()
+        return None
+    includes_control = not set(due_nodes).isdisjoint(site.with_role(Role.CONTROL))
+    with running.oned() as oned:
+        hosts_in_use = {
+            host.name for host in read_hosts(oned).values() if host.state in {"on", "error"}
+        }
+        zone_state = oned.info("one.zonepool.info").findtext("ZONE/STATE")
+    work.obstacles += [
+        f"{reason}; to go on without it: onehost offline {name}"
+        for name, reason in unreachable.items()
+        if name in hosts_in_use
+    ]
+    if zone_state != "0":
         work.obstacles.append("OpenNebula's zone is disabled; enable it: onezone enable 0")
-    if whole and site.ha:
+    if includes_control and site.ha:
         work.obstacles += pair.query_pair_status(running.seen_as(PairNodes)).problems
-    nodes = [name for name in versions if whole or name in due]
-    work.obstacles += lacks_room(running, nodes, front)
-    old_version = versions[front if whole else due[0]]
-    return Plan(old=old_version, line=line, front=front, nodes=nodes)
+    nodes = [name for name in versions if includes_control or name in due_nodes]
+    work.obstacles += upgrade_space_problems(running, nodes, frontend)
+    old_version = versions[frontend if includes_control else due_nodes[0]]
+    return UpgradePlan(old=old_version, line=line, front=frontend, nodes=nodes)
 
 
-def _to_its_node(one: Upgrade) -> Iterator[Step]:
-    """The dump is on the node that was active, and a restart of both may have changed that."""
-    if one.facts and Fact.OPENED not in one.facts and not one.is_on_its_node():
-        yield Step(f"Move the services of the HA pair back to {one.plan.front}", one.move_back)
+def _failback_steps(upgrader: Upgrade) -> Iterator[Step]:
+    """Yield a step that makes the upgrade's original front-end active again, if needed.
+
+    The dump is on the node that was active, and a restart of both nodes may have swapped their
+    roles.
+    """
+    if upgrader.facts and Fact.OPENED not in upgrader.facts and not upgrader.is_frontend_active():
+        yield Step(
+            f"Move the services of the HA pair back to {upgrader.plan.front}", upgrader.fail_back
+        )
 
 
-def _steps(one: Upgrade) -> Iterator[Step]:
-    plan = one.plan
-    facts = one.facts
+def _remaining_steps(upgrader: Upgrade) -> Iterator[Step]:
+    """Yield the steps of an upgrade that its recorded facts do not show as done."""
+    plan = upgrader.plan
+    facts = upgrader.facts
     if Fact.PLAN not in facts:
-        if one.control:
-            yield Step("Check the database", one.check_database, looks=True)
+        if upgrader.control:
+            yield Step("Check the database", upgrader.check_database, read_only=True)
         yield Step(
             f"Keep the packages and the configuration of {plan.old}",
-            one.keep,
-            only_if=partial(lacks_room, one.running, one.nodes, plan.front),
+            upgrader.keep,
+            precheck=partial(upgrade_space_problems, upgrader.running, upgrader.nodes, plan.front),
         )
     if Fact.OPENED not in facts:
-        for step in _undoable(one):
-            yield Step(step.title, partial(one.or_go_back, step.do), step.details)
+        for step in _undoable_steps(upgrader):
+            yield Step(step.title, partial(upgrader.run_or_roll_back, step.do), step.details)
     if Fact.SERVING not in facts:
-        yield Step("Accept changes again", one.open)
-        if one.hypervisors:
-            listed = [short_list(one.hypervisors)]
-            yield Step("Upgrade the hypervisors", one.upgrade_hypervisors, listed)
-        yield Step("Copy the drivers to the hosts", one.copy_drivers)
-        yield Step("Enable the hosts that were enabled before", one.serve)
-    yield Step("Deploy OpenNebula's part of site.yml", one.deploy)
-    yield Step("Check the nodes", one.check, looks=True)
+        yield Step("Accept changes again", upgrader.open)
+        if upgrader.hypervisors:
+            details = [short_list(upgrader.hypervisors)]
+            yield Step("Upgrade the hypervisors", upgrader.upgrade_hypervisors, details)
+        yield Step("Copy the drivers to the hosts", upgrader.copy_drivers)
+        yield Step("Enable the hosts that were enabled before", upgrader.return_to_service)
+    yield Step("Deploy OpenNebula's part of site.yml", upgrader.deploy)
+    yield Step("Check the nodes", upgrader.check, read_only=True)
 
 
-def _undoable(one: Upgrade) -> Iterator[Step]:
-    facts = one.facts
+def _undoable_steps(upgrader: Upgrade) -> Iterator[Step]:
+    """Yield the remaining steps whose failure rolls the upgrade back."""
+    facts = upgrader.facts
     if Fact.STOPPED not in facts:
-        listed = [short_list(one.nodes)]
-        yield Step(f"Download the newest packages of {one.plan.line}", one.fetch, listed)
-        if not one.control:
+        details = [short_list(upgrader.nodes)]
+        yield Step(f"Download the newest packages of {upgrader.plan.line}", upgrader.fetch, details)
+        if not upgrader.control:
             return
-        yield Step("Disable the hosts, refuse changes, and wait for busy VMs", one.close)
+        yield Step(
+            "Disable the hosts, refuse changes, and wait for busy VMs", upgrader.freeze_cloud
+        )
     if Fact.READY not in facts:
-        yield Step("Stop OpenNebula; virtual machines keep running", one.stop)
-        if not one.has_migrated():
-            yield Step("Dump the database", one.dump)
-            yield Step("Install the packages", one.install, [short_list(one.control)])
-            yield Step("Migrate the configuration", one.configure)
-        yield Step("Migrate the database", one.migrate)
-        yield Step("Apply the settings of site.yml", one.apply_settings)
-    yield Step("Start OpenNebula", one.start)
+        yield Step("Stop OpenNebula; virtual machines keep running", upgrader.stop)
+        if not upgrader.has_migrated():
+            yield Step("Dump the database", upgrader.dump)
+            yield Step("Install the packages", upgrader.install, [short_list(upgrader.control)])
+            yield Step("Migrate the configuration", upgrader.configure)
+        yield Step("Migrate the database", upgrader.migrate)
+        yield Step("Apply the settings of site.yml", upgrader.apply_settings)
+    yield Step("Start OpenNebula", upgrader.start)

@@ -1,4 +1,4 @@
-"""Whether the nodes have room for an upgrade of OpenNebula, and for the way back."""
+"""Check that the nodes have the disk space for an OpenNebula upgrade and its rollback."""
 
 from __future__ import annotations
 
@@ -13,10 +13,10 @@ from b2ct.model import HaService, Role
 from b2ct.remote.liveness import not_asked
 from b2ct.text.console import human_size
 
-#: For logs, marks and the packages' own database, on each file system.
-_RESERVE: Final = 100 * 2**20
-#: ``need FOLDER KIB`` prints device, free blocks, their size, KiB and folder.
-_NEED: Final = Path(__file__).with_name("upgrade_space.sh").read_text("utf-8")
+#: Kept free on each file system, for logs, state files and the package database.
+_RESERVE_BYTES: Final = 100 * 2**20
+#: Defines ``need FOLDER KIB``, which prints device, free blocks, block size, KiB and folder.
+_SPACE_SCRIPT: Final = Path(__file__).with_name("upgrade_space.sh").read_text("utf-8")
 _OLD_PACKAGES: Final = "need /var/backups/b2ct $((size / 2))"
 #: A migration copies tables. A roll-back keeps the database that it replaces.
 _SQLITE: Final = (
@@ -28,31 +28,36 @@ _MARIADB: Final = (
 )
 
 
-def lacks_room(running: RunningSite, names: Sequence[str], front: str) -> Iterator[str]:
-    """Say where room is missing. New packages are taken to be as large as the installed ones."""
+def upgrade_space_problems(
+    running: RunningSite, names: Sequence[str], frontend: str
+) -> Iterator[str]:
+    """Yield a problem for each file system that is too full for the upgrade.
+
+    The new packages are assumed to be as large as the installed ones.
+    """
     site = running.site
-    scripts = {name: [_NEED] for name in names}
+    scripts = {name: [_SPACE_SCRIPT] for name in names}
     for name in set(names) & set(site.with_role(Role.CONTROL)):
         scripts[name].append(_OLD_PACKAGES)
-    variables = running.targets[front].variables
-    if front in names and variables["opennebula_frontend_db_backend"] == "sqlite":
-        scripts[front].append(_SQLITE)
-    elif front in names:
+    variables = running.targets[frontend].variables
+    if frontend in names and variables["opennebula_frontend_db_backend"] == "sqlite":
+        scripts[frontend].append(_SQLITE)
+    elif frontend in names:
         database = shlex.quote(variables["opennebula_frontend_db_name"])
-        # A pair that moves the database runs it on its active node only.
-        is_moved = site.ha and HaService.MARIADB in site.ha.services
-        for name in [front] if is_moved else site.database_nodes:
-            dumps = running.targets[name].variables.get(
+        # If the database fails over with the HA pair, it runs only on the active node.
+        database_fails_over = site.ha and HaService.MARIADB in site.ha.services
+        for name in [frontend] if database_fails_over else site.database_nodes:
+            dump_folder = running.targets[name].variables.get(
                 "mariadb_backup_folder", "/var/backups/b2ct"
             )
-            asked = _MARIADB.format(name=database, dumps=shlex.quote(dumps))
-            scripts.setdefault(name, [_NEED]).append(asked)
+            mariadb_script = _MARIADB.format(name=database, dumps=shlex.quote(dump_folder))
+            scripts.setdefault(name, [_SPACE_SCRIPT]).append(mariadb_script)
     joined = {name: "\n".join(parts) for name, parts in scripts.items()}
-    for name, answer in running.hosts.run_each(joined).items():
-        if answer.code != 0:
-            yield not_asked(name, answer)
+    for name, result in running.hosts.run_each(joined).items():
+        if result.code != 0:
+            yield not_asked(name, result)
         else:
-            yield from _space_shortages(name, answer.text)
+            yield from _space_shortages(name, result.text)
 
 
 def _space_shortages(node: str, output: str) -> Iterator[str]:
@@ -66,7 +71,7 @@ def _space_shortages(node: str, output: str) -> Iterator[str]:
     for needs in needs_by_device.values():
         # The message names the folder that needs the most space.
         _, free_bytes, folder = max(needs)
-        total_bytes = _RESERVE + sum(size for size, _, _ in needs)
+        total_bytes = _RESERVE_BYTES + sum(size for size, _, _ in needs)
         if total_bytes > free_bytes:
             yield (
                 f"{node} has {human_size(free_bytes)} free for {folder}; the upgrade and its"

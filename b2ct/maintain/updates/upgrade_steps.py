@@ -1,7 +1,7 @@
-"""The steps of an upgrade of OpenNebula, and the way back.
+"""The steps of an OpenNebula upgrade, and its rollback.
 
-How far it has got is in the facts of its job. From before the dump until the new oned runs, the
-zone refuses changes: so a roll-back loses nobody's work.
+The job's facts record the progress. From before the dump until the new oned runs, the zone refuses
+changes, so a rollback loses nobody's work.
 """
 
 from __future__ import annotations
@@ -20,8 +20,8 @@ from b2ct.clusters.pair_nodes import PairNodes
 from b2ct.derived.pair import vip_query_command
 from b2ct.errors import B2ctError
 from b2ct.maintain.services import start_opennebula, stop_opennebula
-from b2ct.maintain.site import RunningSite, cause, step_of, until_none
-from b2ct.maintain.switching.power_vms import is_closed
+from b2ct.maintain.site import RunningSite, failure_summary, role_script_command, wait_until_ok
+from b2ct.maintain.switching.power_vms import is_zone_disabled
 from b2ct.model import Role
 from b2ct.model.opennebula.lines import line_of
 from b2ct.opennebula.vms.state import read_hosts
@@ -31,35 +31,38 @@ from b2ct.remote.record import Job
 from b2ct.text.console import human_count, say
 
 #: The time limit of a step. The migration of a large database takes hours.
-LONG_S: Final = 6 * 3600.0
+STEP_TIMEOUT_S: Final = 6 * 3600.0
 #: A migration outlives the connection, so the role's upgrade.sh notes its state here: the file
 #: `migrating`, and then `migrated` with the number of errors that fsck finds.
-_MIGRATION: Final = "/var/lib/b2ct/upgrade"
-#: Prints nothing on a node that was installed again since the upgrade began.
-ASK_MIGRATION: Final = f"ls -a {_MIGRATION} 2>/dev/null; true"
+_MIGRATION_FOLDER: Final = "/var/lib/b2ct/upgrade"
+#: Prints nothing on a node that was reinstalled since the upgrade began.
+MIGRATION_QUERY: Final = f"ls -a {_MIGRATION_FOLDER} 2>/dev/null; true"
 _LOG: Final = "/var/log/b2ct-upgrade.log"
 #: The exit code of a migration that finds the remains of a killed one.
-_KILLED: Final = 75
+_EXIT_KILLED: Final = 75
 #: Arguments of one.host.status.
 _ENABLED = 0
 _DISABLED = 1
 
 
 class Fact(StrEnum):
-    """The facts in their order. installed.sh of the role opennebula_repository reads two."""
+    """The job facts that record an upgrade's progress, in order.
+
+    installed.sh of the role opennebula_repository reads two of them.
+    """
 
     PLAN = "plan"
-    HOSTS = "hosts"  #: the IDs of those that were enabled
+    HOSTS = "hosts"  #: the IDs of the hosts that were enabled
     STOPPED = "stopped"
-    DUMP = "dump"  #: its file
+    DUMP = "dump"  #: the path of the database dump
     READY = "ready"  #: packages, configuration and database fit together
-    OPENED = "opened"  #: users may have changed something, so there is no way back
+    OPENED = "opened"  #: users may have made changes, so no rollback is possible
     SERVING = HARMLESS  #: other commands may work on the site again
-    BACK = "back"  #: it is being undone
+    BACK = "back"  #: a rollback is in progress
 
 
 @dataclass(frozen=True)
-class Plan:
+class UpgradePlan:
     """An upgrade of ``nodes`` from the version ``old``; ``front`` was the active control node."""
 
     old: str
@@ -68,41 +71,44 @@ class Plan:
     nodes: list[str]
 
     @classmethod
-    def of(cls, text: str) -> Plan:
-        """Read it from its fact."""
+    def from_json(cls, text: str) -> UpgradePlan:
+        """Parse a plan from the JSON text in the job fact ``plan``."""
         return cls(**json.loads(text))
 
 
-class _LostError(B2ctError):
-    """The connection has broken, and the step may go on without it."""
+class _ConnectionLostError(B2ctError):
+    """The SSH connection broke; the step may still be running on the node."""
 
 
 @dataclass(frozen=True)
 class Upgrade:
-    """Each step can be repeated. Nodes are ``present`` with OpenNebula, ``silent``, or new."""
+    """The steps of an upgrade, each of which is safe to repeat.
+
+    ``installed_nodes`` have OpenNebula and ``unreachable`` did not answer; any other node is new.
+    """
 
     running: RunningSite
-    plan: Plan
+    plan: UpgradePlan
     facts: dict[str, str]
-    present: frozenset[str]
-    silent: frozenset[str]
+    installed_nodes: frozenset[str]
+    unreachable: frozenset[str]
     limit_s: float
     notes: list[str]
 
     @property
     def nodes(self) -> list[str]:
         """The nodes that get new packages."""
-        known = self.running.site.nodes.keys() - self.silent
-        return [name for name in self.plan.nodes if name in known]
+        reachable = self.running.site.nodes.keys() - self.unreachable
+        return [name for name in self.plan.nodes if name in reachable]
 
     @property
     def control(self) -> list[str]:
-        """The control nodes among them."""
+        """The control nodes that get new packages."""
         return [name for name in self.nodes if name in self.running.site.with_role(Role.CONTROL)]
 
     @property
     def hypervisors(self) -> list[str]:
-        """The hypervisors among them."""
+        """The hypervisors that get new packages."""
         return [name for name in self.nodes if name in self.running.site.with_role(Role.HYPERVISOR)]
 
     @property
@@ -110,46 +116,62 @@ class Upgrade:
         return replace(self.running.job("upgrade"), node=self.plan.front)
 
     def check_database(self) -> list[str]:
-        """Only the old fsck can read the old database."""
-        name, script = self._database("tables")
+        """Check the database before the upgrade, since only the old fsck can read it.
+
+        Return a problem if a killed migration has left tables behind.
+        """
+        name, script = self._database_command("tables")
         tables = self.running.run(name, "check the database", script).split()
-        if left := [table for table in tables if table.startswith("old_")]:
-            return [f"a killed migration has left {short_list(left)}; restore a dump from before"]
-        script = _frontend("check")
-        self._note_errors(self.running.run(self.plan.front, "check the database", script, LONG_S))
+        if leftover_tables := [table for table in tables if table.startswith("old_")]:
+            return [
+                f"a killed migration has left {short_list(leftover_tables)}; restore a dump"
+                " from before"
+            ]
+        script = _frontend_command("check")
+        self._note_fsck_errors(
+            self.running.run(self.plan.front, "check the database", script, STEP_TIMEOUT_S)
+        )
         return []
 
     def keep(self) -> None:
-        """Get all that a roll-back needs, except for the dump."""
-        whole = f"{_packages('keep', 'files')} && {_frontend('keep')}"
-        scripts = dict.fromkeys(self.nodes, _packages("keep")) | dict.fromkeys(self.control, whole)
-        self._as_units("keep the old release", scripts)
-        # The entry may be that of an earlier upgrade, of which only the deployment was left.
+        """Save the old packages and configuration for a rollback, and record the plan."""
+        control_script = f"{_packages_command('keep', 'files')} && {_frontend_command('keep')}"
+        scripts = dict.fromkeys(self.nodes, _packages_command("keep")) | dict.fromkeys(
+            self.control, control_script
+        )
+        self._run_as_units("keep the old release", scripts)
+        # Clear the facts: the entry may be from an earlier upgrade that lacked only its deployment.
         self._job.note(**dict.fromkeys(Fact))
-        self._on_front(f"rm -rf {_MIGRATION} && mkdir -p {_MIGRATION} && sync -f {_MIGRATION}")
+        self._run_on_frontend(
+            f"rm -rf {_MIGRATION_FOLDER} && mkdir -p {_MIGRATION_FOLDER} && sync -f"
+            f" {_MIGRATION_FOLDER}"
+        )
         self._note(Fact.PLAN, json.dumps(asdict(self.plan)))
 
     def fetch(self) -> list[str]:
-        """Change the repository, and download."""
-        if missed := sorted(self.silent.intersection(self.plan.nodes)):
+        """Switch to the new repository and download the packages; return the failures."""
+        if missed := sorted(self.unreachable.intersection(self.plan.nodes)):
             self._job.note(missed=" ".join(missed))
         return self._fetch(self.nodes)
 
     def _fetch(self, names: list[str]) -> list[str]:
+        """Switch some nodes to the new repository, and download; return the failures."""
         if failed := self.play("upgrade_repository", names):
             return failed
-        self._as_units("download the packages", self._new_packages("fetch", names))
+        self._run_as_units("download the packages", self._package_commands("fetch", names))
         return []
 
-    def close(self) -> None:
-        """Let nothing new begin, and wait for what has begun."""
+    def freeze_cloud(self) -> None:
+        """Disable the hosts and the zone, and wait for running transfers to finish."""
         with self.running.oned() as oned:
             hosts = read_hosts(oned).values()
-            used = [one.number for one in hosts if one.state not in {"disabled", "offline"}]
+            enabled_ids = [
+                host.number for host in hosts if host.state not in {"disabled", "offline"}
+            ]
             if Fact.HOSTS not in self.facts:
-                self._note(Fact.HOSTS, " ".join(map(str, used)))
-            for number in used:
-                oned.call("one.host.status", number, _DISABLED)
+                self._note(Fact.HOSTS, " ".join(map(str, enabled_ids)))
+            for host_id in enabled_ids:
+                oned.call("one.host.status", host_id, _DISABLED)
             oned.call("one.zone.enable", 0, False)
         self.running.wait_for_transfers(self.control, self.limit_s)
 
@@ -160,35 +182,41 @@ class Upgrade:
 
     def dump(self) -> None:
         """Dump the database, which no migration has touched yet."""
-        name, script = self._database("dump")
-        self._note(Fact.DUMP, self.running.run(name, "dump the database", script, LONG_S))
+        name, script = self._database_command("dump")
+        self._note(Fact.DUMP, self.running.run(name, "dump the database", script, STEP_TIMEOUT_S))
         say(f"  {name}: {self.facts[Fact.DUMP]}")
 
     def install(self) -> None:
         """Install the packages on all control nodes."""
-        self._as_units("install the packages", self._new_packages("install", self.control))
+        self._run_as_units("install the packages", self._package_commands("install", self.control))
 
     def configure(self) -> None:
-        """Run onecfg, if the line has its migrators."""
+        """Migrate the configuration with onecfg, if the release line has migration packages."""
         if line_of(self.plan.line).migration_packages:
-            scripts = dict.fromkeys(self.control, _frontend("configure"))
-            self._as_units("migrate the configuration", scripts)
+            scripts = dict.fromkeys(self.control, _frontend_command("configure"))
+            self._run_as_units("migrate the configuration", scripts)
 
     def migrate(self) -> None:
-        """Migrate once, for all control nodes; after a killed migration, from the dump."""
-        front = self.plan.front
-        answer = self.running.hosts.run(front, _as_unit(_frontend("migrate")), timeout_s=LONG_S)
-        if answer.code == _KILLED:
+        """Migrate the database once, on the front-end; after a killed run, reload the dump."""
+        frontend = self.plan.front
+        result = self.running.hosts.run(
+            frontend, _as_systemd_unit(_frontend_command("migrate")), timeout_s=STEP_TIMEOUT_S
+        )
+        if result.code == _EXIT_KILLED:
             say("  The migration before was killed. Loading the dump, to begin again.")
             self._load_dump()
-            answer = self.running.hosts.run(front, _as_unit(_frontend("migrate")), timeout_s=LONG_S)
-        _raise_failures("migrate the database", {front: answer})
-        self._note_errors(self.running.run(front, "be asked", f"cat {_MIGRATION}/migrated"))
+            result = self.running.hosts.run(
+                frontend, _as_systemd_unit(_frontend_command("migrate")), timeout_s=STEP_TIMEOUT_S
+            )
+        _raise_failures("migrate the database", {frontend: result})
+        self._note_fsck_errors(
+            self.running.run(frontend, "be asked", f"cat {_MIGRATION_FOLDER}/migrated")
+        )
 
     def apply_settings(self) -> list[str]:
-        """Close what onecfg has opened, before anything listens."""
+        """Reapply site.yml's settings, closing what onecfg opened before any service listens."""
         if not (failed := self.play("upgrade_settings", self.control)):
-            self._refuse_moved_services()
+            self._require_no_failover()
             self._note(Fact.READY)
         return failed
 
@@ -197,64 +225,68 @@ class Upgrade:
         start_opennebula(self.running)
 
     def open(self) -> None:
-        """Let users change things."""
+        """Enable the zone, so that users can make changes; this rules out a rollback."""
         self._note(Fact.OPENED)
         self._enable_zone()
 
     def upgrade_hypervisors(self) -> list[str]:
-        """Install the packages, on all at the same time."""
+        """Install the new packages on all hypervisors in parallel; return the failures."""
         # These were unreachable during the download, and may still have the old repository.
         missed = self._job.facts.get("missed", "").split()
-        late = [name for name in self.hypervisors if name in missed]
-        if late and (failed := self._fetch(late)):
+        missed_hypervisors = [name for name in self.hypervisors if name in missed]
+        if missed_hypervisors and (failed := self._fetch(missed_hypervisors)):
             return failed
-        restart = step_of("opennebula_node", "upgrade.sh")
-        scripts = self._new_packages("install", self.hypervisors)
-        self._as_units("upgrade", {name: f"{one} && {restart}" for name, one in scripts.items()})
+        restart = role_script_command("opennebula_node", "upgrade.sh")
+        scripts = self._package_commands("install", self.hypervisors)
+        self._run_as_units(
+            "upgrade", {name: f"{install} && {restart}" for name, install in scripts.items()}
+        )
         return []
 
     def copy_drivers(self) -> None:
-        """Copy the drivers; OpenNebula skips offline hosts without a word."""
+        """Copy the drivers to the hosts; note the offline ones, which OpenNebula just skips."""
         with self.running.oned() as oned:
-            hosts = [one for one in read_hosts(oned).values() if one.name not in self.silent]
-        hosts = [one for one in hosts if one.element.findtext("VM_MAD") != "dummy"]
+            hosts = [
+                host for host in read_hosts(oned).values() if host.name not in self.unreachable
+            ]
+        hosts = [host for host in hosts if host.element.findtext("VM_MAD") != "dummy"]
         self.notes.extend(
-            f"{one.name} is offline; when you enable it, run: onehost sync {one.name} --force"
-            for one in hosts
-            if one.state == "offline"
+            f"{host.name} is offline; when you enable it, run: onehost sync {host.name} --force"
+            for host in hosts
+            if host.state == "offline"
         )
-        if numbers := sorted(one.number for one in hosts if one.state != "offline"):
-            script = _frontend("drivers", ",".join(map(str, numbers)))
-            self.running.run(oned.name, "copy the drivers", script, LONG_S)
+        if host_ids := sorted(host.number for host in hosts if host.state != "offline"):
+            script = _frontend_command("drivers", ",".join(map(str, host_ids)))
+            self.running.run(oned.name, "copy the drivers", script, STEP_TIMEOUT_S)
 
-    def serve(self) -> None:
+    def return_to_service(self) -> None:
         """Enable the hosts, except for those that have missed the upgrade."""
-        self._enable_hosts(self.silent)
+        self._enable_hosts(self.unreachable)
         self._note(Fact.SERVING)
 
     def deploy(self) -> list[str]:
-        """Run the roles. They also copy new accounts to the standby node."""
+        """Deploy OpenNebula's roles, which also copy new accounts to the standby node."""
         site = self.running.site
-        other_units = site.ha and line_of(self.plan.old).units != site.opennebula.line.units
-        stages = ["ha", "opennebula"] if other_units else ["opennebula"]
-        every = self.running.known({*self.present, *site.ha_nodes})
-        return self.running.deploy(stages, every, full=True)
+        units_changed = site.ha and line_of(self.plan.old).units != site.opennebula.line.units
+        stages = ["ha", "opennebula"] if units_changed else ["opennebula"]
+        nodes = self.running.ordered_nodes({*self.installed_nodes, *site.ha_nodes})
+        return self.running.deploy(stages, nodes, full=True)
 
     def check(self) -> list[str]:
-        """Check the nodes; OpenNebula needs some time to monitor its hosts."""
-        names = self.running.known({*self.nodes, self.plan.front})
-        return until_none(lambda: self.running.check(names), self.limit_s)
+        """Repeat the checks until they pass: OpenNebula needs time to monitor its hosts."""
+        names = self.running.ordered_nodes({*self.nodes, self.plan.front})
+        return wait_until_ok(lambda: self.running.check(names), self.limit_s)
 
-    def or_go_back(self, do: Callable[[], Iterable[str] | None]) -> list[str]:
-        """Do a step; if it fails, undo the upgrade, and return the problems."""
+    def run_or_roll_back(self, action: Callable[[], Iterable[str] | None]) -> list[str]:
+        """Run a step; if it fails, roll the upgrade back. Return the problems."""
         try:
-            problems = list(do() or ())
-        except _LostError:
+            problems = list(action() or ())
+        except _ConnectionLostError:
             raise
         except B2ctError as error:
             problems = ["; ".join(filter(None, (error.message, error.hint)))]
-        # After a failover, a step has missed the replicated volumes, and so would a roll-back.
-        self._refuse_moved_services()
+        # After a failover, the step ran without the replicated volumes, and so would a rollback.
+        self._require_no_failover()
         if not problems:
             return []
         say(f"  {problems[0]}\n  Going back to OpenNebula {self.plan.old}.")
@@ -266,7 +298,7 @@ class Upgrade:
         return [*problems, rollback_note]
 
     def go_back(self) -> None:
-        """Put back repositories, packages, configuration, database and hosts."""
+        """Roll back the repositories, packages, configuration, database and host states."""
         if self.was_opened():
             self._note(Fact.OPENED)
             raise B2ctError("somebody has enabled the zone, so users' work would be lost")
@@ -274,13 +306,20 @@ class Upgrade:
             self._job.note(**{Fact.READY: None, Fact.BACK: "yes"})
             self.facts.pop(Fact.READY, None)
             self.facts[Fact.BACK] = "yes"
-        self._as_units("restore", dict.fromkeys(self.nodes, _packages("old-repository")))
+        self._run_as_units(
+            "restore", dict.fromkeys(self.nodes, _packages_command("old-repository"))
+        )
         if Fact.STOPPED in self.facts:
             if Fact.READY not in self.facts:
                 stop_opennebula(self.running)
-                old = f"{_packages('old-packages')} && {_frontend('old-configuration')}"
-                self._as_units("restore the old release", dict.fromkeys(self.control, old))
-                self._refuse_moved_services()
+                restore_script = (
+                    f"{_packages_command('old-packages')} &&"
+                    f" {_frontend_command('old-configuration')}"
+                )
+                self._run_as_units(
+                    "restore the old release", dict.fromkeys(self.control, restore_script)
+                )
+                self._require_no_failover()
                 if self.has_migrated():
                     self._load_dump()
                 self._note(Fact.READY)
@@ -291,133 +330,161 @@ class Upgrade:
         self.notes.append(f"the upgrade is undone: OpenNebula {self.plan.old} runs as before")
 
     def has_migrated(self) -> bool:
-        """Whether this upgrade has begun to migrate the database."""
-        return Fact.DUMP in self.facts and "migrating" in self._on_front(ASK_MIGRATION).split()
+        """Return whether this upgrade has started to migrate the database."""
+        return (
+            Fact.DUMP in self.facts
+            and "migrating" in self._run_on_frontend(MIGRATION_QUERY).split()
+        )
 
     def was_opened(self) -> bool:
-        """Whether the new oned runs, and somebody has let it accept changes."""
+        """Return whether the new oned runs and somebody has enabled its zone."""
         if Fact.READY in self.facts and Fact.BACK not in self.facts:
             with contextlib.suppress(B2ctError), self.running.oned() as oned:
-                return not is_closed(oned)
+                return not is_zone_disabled(oned)
         return False
 
-    def is_on_its_node(self) -> bool:
-        """Whether the control node is active on which the upgrade began."""
+    def is_frontend_active(self) -> bool:
+        """Return whether the control node on which the upgrade began is the active one."""
         return self.running.frontend().name == self.plan.front
 
-    def _refuse_moved_services(self) -> None:
-        front = self.plan.front
-        vip = self.running.targets[front].variables["opennebula_frontend_failover_address"]
-        if vip and not self.running.run(front, "be asked", vip_query_command(vip)):
+    def _require_no_failover(self) -> None:
+        """Raise if the HA pair's VIP has left the node on which the upgrade began."""
+        frontend = self.plan.front
+        vip = self.running.targets[frontend].variables["opennebula_frontend_failover_address"]
+        if vip and not self.running.run(frontend, "be asked", vip_query_command(vip)):
             raise B2ctError(
-                f"the services of the HA pair have left {front}",
+                f"the services of the HA pair have left {frontend}",
                 "when b2ct ha status shows an active node, run the command again",
             )
 
-    def move_back(self) -> list[str]:
-        """Make that node the active one."""
-        nodes = self.running.seen_as(PairNodes)
-        front = self.plan.front
+    def fail_back(self) -> list[str]:
+        """Move the HA services back to the node where the upgrade began; return problems."""
+        pair_nodes = self.running.seen_as(PairNodes)
+        frontend = self.plan.front
         active = self.running.frontend().name
         self.running.wait_for_transfers([active], self.limit_s)
-        switch.hand_over(nodes, active, front)
+        switch.hand_over(pair_nodes, active, frontend)
 
-        def away() -> list[str]:
+        def failback_problems() -> list[str]:
+            """Return a problem until that node is active and the database can be read."""
             with contextlib.suppress(B2ctError):
-                if self.is_on_its_node():
-                    name, script = self._database("tables")
+                if self.is_frontend_active():
+                    name, script = self._database_command("tables")
                     self.running.run(name, "read the database", script)
                     return []
-            return [f"address and database are not on {front}"]
+            return [f"address and database are not on {frontend}"]
 
-        return until_none(away, switch.SWITCH_TIMEOUT_S)
+        return wait_until_ok(failback_problems, switch.SWITCH_TIMEOUT_S)
 
     def play(self, tag: str, names: list[str]) -> list[str]:
         """Run a part of the playbook ``upgrade``, and return the failures."""
         return self.running.play("upgrade", names, "--tags", tag)
 
-    def _note_errors(self, count: str) -> None:
-        if count != "0":
-            where = f"/var/log/one/onedb-fsck.log on {self.plan.front}"
-            note = f"onedb fsck finds {human_count(int(count), 'error')}; see {where}"
+    def _note_fsck_errors(self, error_count: str) -> None:
+        """Add a note, only once, if ``onedb fsck`` has found errors."""
+        if error_count != "0":
+            log_location = f"/var/log/one/onedb-fsck.log on {self.plan.front}"
+            note = f"onedb fsck finds {human_count(int(error_count), 'error')}; see {log_location}"
             if note not in self.notes:
                 self.notes.append(note)
 
-    def _new_packages(self, verb: str, names: list[str]) -> dict[str, str]:
+    def _package_commands(self, verb: str, names: list[str]) -> dict[str, str]:
+        """Return for each node the command that fetches or installs its new packages."""
         line = line_of(self.plan.line)
         scripts = {}
         for name in names:
-            front = (*line.frontend_packages, *line.migration_packages)
-            needed = front if name in self.control else line.node_packages
-            scripts[name] = _packages(verb, self.plan.line, *needed)
+            frontend_packages = (*line.frontend_packages, *line.migration_packages)
+            packages = frontend_packages if name in self.control else line.node_packages
+            scripts[name] = _packages_command(verb, self.plan.line, *packages)
         return scripts
 
-    def _database(self, verb: str, *words: str) -> tuple[str, str]:
-        """Return the node that has the database, and the command for a step there."""
-        front = self.plan.front
+    def _database_command(self, verb: str, *args: str) -> tuple[str, str]:
+        """Return the node that has the database, and the command that runs ``verb`` there."""
+        frontend = self.plan.front
         servers = self.running.site.database_nodes
-        variables = self.running.targets[front].variables
+        variables = self.running.targets[frontend].variables
         if variables["opennebula_frontend_db_backend"] == "sqlite":
-            return front, step_of("opennebula_frontend", "upgrade-sqlite.sh", verb, *words)
-        words = words or (variables["opennebula_frontend_db_name"],)
-        name = front if front in servers else servers[0]
-        return name, step_of("mariadb", "upgrade.sh", verb, *words)
+            return frontend, role_script_command(
+                "opennebula_frontend", "upgrade-sqlite.sh", verb, *args
+            )
+        args = args or (variables["opennebula_frontend_db_name"],)
+        name = frontend if frontend in servers else servers[0]
+        return name, role_script_command("mariadb", "upgrade.sh", verb, *args)
 
     def _load_dump(self) -> None:
-        self._on_front(f"rm -f {_MIGRATION}/migrated && sync {_MIGRATION}")
-        name, script = self._database("load", self.facts[Fact.DUMP])
-        self._as_units("load the dump", {name: script})
-        self._on_front(f"rm -f {_MIGRATION}/migrating && sync {_MIGRATION}")
+        """Load the pre-upgrade dump, and remove the migration's state files."""
+        self._run_on_frontend(f"rm -f {_MIGRATION_FOLDER}/migrated && sync {_MIGRATION_FOLDER}")
+        name, script = self._database_command("load", self.facts[Fact.DUMP])
+        self._run_as_units("load the dump", {name: script})
+        self._run_on_frontend(f"rm -f {_MIGRATION_FOLDER}/migrating && sync {_MIGRATION_FOLDER}")
         self.notes.append(f"the replaced database stays on {name}, with before-restore in its name")
 
     def _enable_zone(self) -> None:
+        """Enable the zone, if this upgrade has disabled it."""
         if Fact.HOSTS in self.facts:
             with self.running.oned() as oned:
                 oned.call("one.zone.enable", 0, True)
 
-    def _enable_hosts(self, without: frozenset[str]) -> None:
-        before = self.facts.get(Fact.HOSTS, "").split()
+    def _enable_hosts(self, skipped_hosts: frozenset[str]) -> None:
+        """Enable the hosts that the upgrade disabled, except drained and skipped ones."""
+        enabled_before = self.facts.get(Fact.HOSTS, "").split()
         with self.running.oned() as oned:
-            for one in read_hosts(oned).values():
-                if str(one.number) not in before or one.state != "disabled" or one.drained:
+            for host in read_hosts(oned).values():
+                if (
+                    str(host.number) not in enabled_before
+                    or host.state != "disabled"
+                    or host.drained
+                ):
                     continue
-                if one.name in without:
-                    self.notes.append(f"{one.name} stays disabled; enable it after its upgrade")
+                if host.name in skipped_hosts:
+                    self.notes.append(f"{host.name} stays disabled; enable it after its upgrade")
                 else:
-                    oned.call("one.host.status", one.number, _ENABLED)
+                    oned.call("one.host.status", host.number, _ENABLED)
 
-    def _as_units(self, what: str, scripts: Mapping[str, str]) -> None:
-        units = {name: _as_unit(script) for name, script in scripts.items()}
-        _raise_failures(what, self.running.hosts.run_each(units, LONG_S))
+    def _run_as_units(self, action: str, scripts: Mapping[str, str]) -> None:
+        """Run a script on each node as a systemd unit; raise if any fails."""
+        units = {name: _as_systemd_unit(script) for name, script in scripts.items()}
+        _raise_failures(action, self.running.hosts.run_each(units, STEP_TIMEOUT_S))
 
-    def _on_front(self, script: str) -> str:
+    def _run_on_frontend(self, script: str) -> str:
+        """Run a script for the migration's state files on the front-end; return its output."""
         return self.running.run(self.plan.front, "keep the state of the migration", script)
 
     def _note(self, fact: Fact, text: str = "yes") -> None:
+        """Record a fact of the upgrade, both in the job and in ``self.facts``."""
         self._job.note(**{fact: text})
         self.facts[fact] = text
 
 
-def _packages(*words: str) -> str:
-    return step_of("opennebula_repository", "packages.sh", *words)
+def _packages_command(*args: str) -> str:
+    """Return the command that runs packages.sh of the role opennebula_repository."""
+    return role_script_command("opennebula_repository", "packages.sh", *args)
 
 
-def _frontend(*words: str) -> str:
-    return step_of("opennebula_frontend", "upgrade.sh", *words)
+def _frontend_command(*args: str) -> str:
+    """Return the command that runs upgrade.sh of the role opennebula_frontend."""
+    return role_script_command("opennebula_frontend", "upgrade.sh", *args)
 
 
-def _as_unit(script: str) -> str:
-    """As a unit a script goes on if the connection breaks, and the next one waits for it."""
-    logged = f"(umask 077 && date +=%c >>{_LOG}) && exec >>{_LOG} 2>&1 && {script}"
-    unit = shlex.join(["flock", "/run/b2ct-upgrade", "sh", "-c", logged]).replace("$", "$$")
-    failed = f"{{ code=$?; tail -n 200 {_LOG} | tac | sed '/^=/,$d' | tac; exit $code; }}"
-    return f"systemd-run --quiet --wait --collect {unit} || {failed}"
+def _as_systemd_unit(script: str) -> str:
+    """Return a command that runs a script as a systemd unit, with a log and a lock.
+
+    The script keeps running if the connection breaks, and the next script waits for it.
+    """
+    logged_script = f"(umask 077 && date +=%c >>{_LOG}) && exec >>{_LOG} 2>&1 && {script}"
+    unit = shlex.join(["flock", "/run/b2ct-upgrade", "sh", "-c", logged_script]).replace("$", "$$")
+    on_failure = f"{{ code=$?; tail -n 200 {_LOG} | tac | sed '/^=/,$d' | tac; exit $code; }}"
+    return f"systemd-run --quiet --wait --collect {unit} || {on_failure}"
 
 
-def _raise_failures(what: str, answers: Mapping[str, CommandResult]) -> None:
-    failed = {name: one for name, one in answers.items() if one.code != 0}
-    said = [f"{name}: cannot {what}: {cause(one.reason)}" for name, one in failed.items()]
-    if any(one.error for one in failed.values()):
-        raise _LostError("; ".join(said), "the step may still run there")
+def _raise_failures(action: str, results: Mapping[str, CommandResult]) -> None:
+    """Raise if a node's command failed; a broken connection raises _ConnectionLostError."""
+    failed = {name: result for name, result in results.items() if result.code != 0}
+    messages = [
+        f"{name}: cannot {action}: {failure_summary(result.reason)}"
+        for name, result in failed.items()
+    ]
+    if any(result.error for result in failed.values()):
+        raise _ConnectionLostError("; ".join(messages), "the step may still run there")
     if failed:
-        raise B2ctError("; ".join(said), f"see {_LOG} there")
+        raise B2ctError("; ".join(messages), f"see {_LOG} there")

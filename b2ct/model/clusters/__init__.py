@@ -1,1 +1,1 @@
-"""Sections about what several nodes share: storage, the failover pair and the database."""
+"""Sections for what several nodes share: storage, the HA pair and the database."""

@@ -9,11 +9,12 @@ from pydantic import Field
 
 from b2ct.model.types import Model, matching
 
-#: Not ceph.conf: a node may have that of another cluster, or of Ceph's own tools.
+#: Not ceph.conf: on a node, that file may belong to another cluster, or to Ceph's own tools.
 CONFIGURATION: Final = "/etc/ceph/b2ct.conf"
-#: A datastore with one of these attributes says by itself how it reaches its cluster.
-OWN_ACCESS: Final = ("CEPH_HOST", "CEPH_USER", "CEPH_SECRET", "CEPH_CONF", "CEPH_KEY")
-# oned takes what follows the first colon for the port (do_network_hosts in LibVirtDriverKVM.cc).
+#: A datastore with any of these attributes defines its own access to its Ceph cluster.
+ACCESS_ATTRIBUTES: Final = ("CEPH_HOST", "CEPH_USER", "CEPH_SECRET", "CEPH_CONF", "CEPH_KEY")
+# No IPv6 addresses: oned reads everything after the first colon as the port (do_network_hosts in
+# LibVirtDriverKVM.cc).
 _Monitor = Annotated[
     str,
     matching(
@@ -21,7 +22,7 @@ _Monitor = Annotated[
         "a name or IPv4 address, such as mon1.example.org or 10.40.0.1:3300 (for IPv6, a name)",
     ),
 ]
-_Name = r"^[A-Za-z0-9_][A-Za-z0-9_.-]{0,63}$"
+_NAME_PATTERN = r"^[A-Za-z0-9_][A-Za-z0-9_.-]{0,63}$"
 
 
 class Ceph(Model):
@@ -32,14 +33,14 @@ class Ceph(Model):
         str,
         matching(r"^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$", "what 'ceph fsid' prints"),
     ] = Field(description="Cluster ID, from 'ceph fsid'")
-    user: Annotated[str, matching(_Name, "a name of letters, digits, _, . and -")] = Field(
+    user: Annotated[str, matching(_NAME_PATTERN, "a name of letters, digits, _, . and -")] = Field(
         "libvirt", description="Ceph user, without 'client.'"
     )
-    pool: Annotated[str, matching(_Name, "a name of letters, digits, _, . and -")] = Field(
+    pool: Annotated[str, matching(_NAME_PATTERN, "a name of letters, digits, _, . and -")] = Field(
         "one", description="Pool for datastores without a POOL_NAME attribute"
     )
 
     @property
     def secret(self) -> str:
-        """The UUID under which libvirt has the user's key; it is the same on all hypervisors."""
+        """The UUID of the libvirt secret with the Ceph user's key; equal on all hypervisors."""
         return str(uuid5(UUID(self.fsid), self.user))

@@ -1,4 +1,4 @@
-"""Section ``cluster``: the hypervisors as a cluster that can fence, for storage that they share."""
+"""Section ``cluster``: the hypervisors as a Pacemaker cluster with fencing, for shared storage."""
 
 from __future__ import annotations
 
@@ -11,22 +11,24 @@ from b2ct.model.clusters.san import Consents, Lun
 from b2ct.model.marks import MILLISECONDS, SECONDS
 from b2ct.model.types import NOT_A_BOOLEAN, HostName, Model, SectionName, matching
 
-#: The lock table of GFS2 is ``<cluster>:<file system>``; older tools cut it at 16 with the NUL.
+#: GFS2's lock table is ``<cluster>:<file system>``; older tools cut the name at 16 bytes, including
+#: the NUL.
 CLUSTER_NAME_MAX: Final = 15
 #: Maximum number of links in knet.
 LINKS_MAX: Final = 8
-#: The fence agent that writes poison pills on the disks of SBD.
+#: The fence agent that writes poison pills to the SBD disks.
 SBD_AGENT: Final = "fence_sbd"
-#: Watchdog timeout in seconds with one path, and with several: a failed path must be noticed
-#: earlier. iSCSI checks every 5 s, waits 5 s for the answer, and 15 s for a new session.
+#: The default watchdog timeout in seconds for a single path, and for multipath, where a failed path
+#: must be noticed before the watchdog fires. iSCSI checks every 5 s, waits 5 s for the answer, and
+#: 15 s for a new session.
 _WATCHDOG_S: Final = 15
 WATCHDOG_PATHS_S: Final = 30
 #: Seconds for which Corosync waits for an arbitrator's vote: sync_timeout in corosync-qdevice(8).
 #: SBD distrusts the quorum if its watchdog timeout is shorter.
 QDEVICE_SYNC_S: Final = 30
-#: With the margin that crmsh leaves.
+#: The default watchdog timeout with an arbitrator, including the margin that crmsh uses.
 _WATCHDOG_QDEVICE_S: Final = QDEVICE_SYNC_S + 5
-#: Seconds that Pacemaker gives a fencing device, at least.
+#: The minimum default for Pacemaker's fencing timeout, in seconds.
 FENCE_TIMEOUT_S: Final = 120
 
 _Seconds = Annotated[int, Field(ge=5, le=600), NOT_A_BOOLEAN, SECONDS]
@@ -75,16 +77,16 @@ class Sbd(Model):
 
 
 @dataclass(frozen=True)
-class SbdTimes:
-    """The times of SBD in seconds, those that were left out filled in."""
+class SbdTimeouts:
+    """SBD's timeouts in seconds, with defaults filled in."""
 
     watchdog: int
     msgwait: int
     fence: int
 
 
-def sbd_times(sbd: Sbd, *, paths: bool, arbitrator: bool = False) -> SbdTimes:
-    """Return the times of SBD with defaults filled in.
+def sbd_times(sbd: Sbd, *, paths: bool, arbitrator: bool = False) -> SbdTimeouts:
+    """Return SBD's timeouts, with defaults for those that site.yml leaves out.
 
     :param paths: whether a path can fail while the disk is still reachable.
     """
@@ -92,7 +94,7 @@ def sbd_times(sbd: Sbd, *, paths: bool, arbitrator: bool = False) -> SbdTimes:
     watchdog = sbd.watchdog_timeout or (_WATCHDOG_QDEVICE_S if arbitrator else default)
     msgwait = sbd.msgwait or 2 * watchdog
     fence = sbd.fence_timeout or max(FENCE_TIMEOUT_S, msgwait * 3 // 2)
-    return SbdTimes(watchdog, msgwait, fence)
+    return SbdTimeouts(watchdog, msgwait, fence)
 
 
 class Cluster(Model):

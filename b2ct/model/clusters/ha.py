@@ -1,4 +1,4 @@
-"""Section ``ha``: the control node's services as a failover pair."""
+"""Section ``ha``: the control nodes as an active/passive HA pair."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ UnitName = Annotated[
 ]
 Seconds = Annotated[int, Field(ge=1, le=600), NOT_A_BOOLEAN, SECONDS]
 _SocketBuffer = Annotated[int, size_between(32 << 10, 10 << 20)]
-#: The settings of ``Ha`` that go to DRBD under their own names. None of them affects safety.
+#: The settings of ``Ha`` that are passed to DRBD under the same names. None affects data safety.
 DRBD_TUNING: Final = frozenset(
     {
         *("c_min_rate", "c_fill_target", "c_plan_ahead", "al_extents"),

@@ -1,4 +1,4 @@
-"""Section ``san``: disks that all hypervisors reach, and what lies on them."""
+"""Section ``san``: the LUNs that all hypervisors share, and the GFS2 or LVM storage on them."""
 
 from __future__ import annotations
 
@@ -18,12 +18,13 @@ from b2ct.model.types import (
     SectionName,
     Size,
     SizeText,
-    for_editors,
     matching,
+    schema_pattern,
     section,
 )
 
-#: NAA names of SCSI (multipath's form: type 3 and the number), of NVMe, and serials of virtio.
+#: The forms of a WWID: SCSI NAA names as multipath writes them (type 3, then the number), NVMe
+#: names, and virtio serials.
 _WWID = re.compile(
     r"3[0-9a-f]{16}(?:[0-9a-f]{16})?"
     r"|2[0-9a-f]{16}"
@@ -31,29 +32,31 @@ _WWID = re.compile(
     r"|uuid\.[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}"
     r"|virtio-[A-Za-z0-9_.-]{1,20}"
 )
-_PASTED: Final = re.compile(r"(?:wwn-|scsi-)?(?:0x|naa\.)([0-9a-fA-F]{16}(?:[0-9a-fA-F]{16})?)")
-_HOW: Final = "as 'multipath -ll' or /usr/lib/udev/scsi_id -g -u DEVICE prints it"
+_PASTED_WWN: Final = re.compile(r"(?:wwn-|scsi-)?(?:0x|naa\.)([0-9a-fA-F]{16}(?:[0-9a-fA-F]{16})?)")
+_WWID_HINT: Final = "as 'multipath -ll' or /usr/lib/udev/scsi_id -g -u DEVICE prints it"
 
 
-def _wwid(value: str) -> str:
+def _validate_wwid(value: str) -> str:
+    """Validate a LUN's WWID; for common mistakes, the error says what to write instead."""
     if _WWID.fullmatch(value):
         return value
-    pasted = _PASTED.fullmatch(value)
+    pasted = _PASTED_WWN.fullmatch(value)
     if pasted:
         raise ValueError(f"{value!r} is not a WWID; write '3{pasted[1].lower()}'")
     if value != value.lower() and _WWID.fullmatch(value.lower()):
         raise ValueError(f"{value!r} has capital letters; write {value.lower()!r}")
     if value.startswith("/dev/") or re.fullmatch(r"(sd|vd|nvme|dm-|mpath)\w*", value):
-        raise ValueError(f"{value!r} changes between boots; write the WWID, {_HOW}")
+        raise ValueError(f"{value!r} changes between boots; write the WWID, {_WWID_HINT}")
     raise ValueError(
-        f"{value!r} is not a WWID; write it {_HOW}: 17 or 33 digits, or eui.…, uuid.… or virtio-…"
+        f"{value!r} is not a WWID; write it {_WWID_HINT}: 17 or 33 digits, or eui.…, uuid.…"
+        " or virtio-…"
     )
 
 
 Wwid = Annotated[
     str,
-    AfterValidator(_wwid),
-    for_editors(r"^[A-Za-z0-9._-]{8,60}$", "a WWID"),
+    AfterValidator(_validate_wwid),
+    schema_pattern(r"^[A-Za-z0-9._-]{8,60}$", "a WWID"),
 ]
 _IqnText = matching(
     r"^(iqn\.[0-9]{4}-[0-9]{2}\.[a-z0-9.:{}_-]+|eui\.[0-9A-Fa-f]{16}|naa\.[0-9A-Fa-f]{16,32})$",
@@ -69,7 +72,8 @@ _Portal = Annotated[
 ]
 
 
-def _consents(value: Any) -> Any:  # noqa: ANN401 - raw YAML
+def _validate_erase_consents(value: Any) -> Any:  # noqa: ANN401 - raw YAML
+    """Refuse an ``erase`` setting that only lists disks; accept an empty list."""
     if value in ([], ()):
         return {}
     if isinstance(value, list | tuple | str):
@@ -80,7 +84,7 @@ def _consents(value: Any) -> Any:  # noqa: ANN401 - raw YAML
     return value
 
 
-#: What an admin consents to lose, by the name of the disk.
+#: By disk name, a description of the content that the admin consents to erase.
 Consents = Annotated[
     dict[
         SectionName,
@@ -88,7 +92,7 @@ Consents = Annotated[
             str, matching(r"^[A-Za-z0-9_.: +-]{1,400}$", "what the refusal says, such as 'ext4 …'")
         ],
     ],
-    BeforeValidator(_consents),
+    BeforeValidator(_validate_erase_consents),
 ]
 
 
@@ -137,14 +141,14 @@ _Positive = Annotated[int, Field(ge=1, le=1_000_000), NOT_A_BOOLEAN]
 _Seconds = Annotated[int, Field(ge=1, le=2**31 - 1), NOT_A_BOOLEAN, SECONDS]
 
 
-def _number_or(*words: str) -> BeforeValidator:
-    """Return a validator whose error names the words that a setting takes besides numbers."""
+def _number_or(*keywords: str) -> BeforeValidator:
+    """Return a validator that accepts a number or one of some keywords."""
 
     def validate(value: Any) -> Any:  # noqa: ANN401 - raw YAML
-        if value is False and "off" in words:  # as YAML reads the word
+        if value is False and "off" in keywords:  # YAML reads the word off as False
             return "off"
-        if isinstance(value, bool | str) and value not in words and not str(value).isdigit():
-            raise ValueError(f"{value!r} is not valid; write a number, or {' or '.join(words)}")
+        if isinstance(value, bool | str) and value not in keywords and not str(value).isdigit():
+            raise ValueError(f"{value!r} is not valid; write a number, or {' or '.join(keywords)}")
         return value
 
     return BeforeValidator(validate)

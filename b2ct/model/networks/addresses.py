@@ -1,7 +1,7 @@
-"""Addresses and subnets of the site file, each with the error text its admin will read.
+"""The address and subnet types of site.yml, with error messages written for admins.
 
-pydantic's own types take numbers for addresses (``10`` becomes 0.0.0.10) and tell nothing
-but "not a valid address"; these take text only and say what is wrong.
+pydantic's own types accept numbers as addresses (``10`` becomes 0.0.0.10), and report only "not a
+valid address". These types accept only text, and say what is wrong.
 """
 
 from __future__ import annotations
@@ -17,12 +17,13 @@ from pydantic import BeforeValidator
 from b2ct.model.marks import NO_PREFIX_LENGTH
 from b2ct.model.types import matching
 
-_EXAMPLES: Final = {4: "10.20.0.11", 6: "2001:db8::11"}
-_RANGES: Final = {4: "10.20.0.200-10.20.0.249", 6: "2001:db8::100-2001:db8::1ff"}
-_SUBNETS: Final = {4: "10.20.0.0/24", 6: "2001:db8:20::/64"}
+_EXAMPLE_ADDRESSES: Final = {4: "10.20.0.11", 6: "2001:db8::11"}
+_EXAMPLE_RANGES: Final = {4: "10.20.0.200-10.20.0.249", 6: "2001:db8::100-2001:db8::1ff"}
+_EXAMPLE_SUBNETS: Final = {4: "10.20.0.0/24", 6: "2001:db8:20::/64"}
 
 
 def _as_text(value: Any, example: str) -> str:  # noqa: ANN401 - raw YAML value
+    """Return a YAML scalar as text; refuse a list, a mapping or an empty value."""
     if isinstance(value, str):
         return value.strip()
     if isinstance(value, dict | list):
@@ -32,10 +33,11 @@ def _as_text(value: Any, example: str) -> str:  # noqa: ANN401 - raw YAML value
     return str(value)
 
 
-def _address(value: Any, version: int | None = None) -> IPv4Address | IPv6Address:  # noqa: ANN401
+def _parse_address(value: Any, version: int | None = None) -> IPv4Address | IPv6Address:  # noqa: ANN401
+    """Parse an IP address, of the given IP version if there is one."""
     if isinstance(value, IPv4Address | IPv6Address):
         return value
-    example = _EXAMPLES[version or 4]
+    example = _EXAMPLE_ADDRESSES[version or 4]
     text = _as_text(value, example)
     if "/" in text:
         raise ValueError(
@@ -53,43 +55,49 @@ def _address(value: Any, version: int | None = None) -> IPv4Address | IPv6Addres
     return address
 
 
-def bare_address(value: Any) -> IPv4Address | IPv6Address:  # noqa: ANN401 - raw YAML value
-    """Read a node's address on a network, given without ``ipv4:`` or ``ipv6:`` before it."""
+def parse_bare_address(value: Any) -> IPv4Address | IPv6Address:  # noqa: ANN401 - raw YAML value
+    """Parse a node's address on a network, written without ``ipv4:`` or ``ipv6:``."""
     if isinstance(value, str) and value.strip().isalpha():
         raise ValueError(
-            f"{value.strip()!r} is not an address; write one like {_EXAMPLES[4]}, or dhcp"
+            f"{value.strip()!r} is not an address; write one like {_EXAMPLE_ADDRESSES[4]}, or dhcp"
         )
-    return _address(value)
+    return _parse_address(value)
 
 
-def range_ends(value: Any, version: int) -> Any:  # noqa: ANN401 - raw YAML value
-    """Return the long form of ``first-last``; of an IPv4 address, the last number is enough."""
+def expand_range(value: Any, version: int) -> Any:  # noqa: ANN401 - raw YAML value
+    """Expand ``first-last`` to a mapping; for IPv4, ``last`` may be only the last octet."""
     if not isinstance(value, str):
         return value
     ends = re.split(r"\s*[-\u2013\u2014]\s*", value.strip())
     if len(ends) != 2:
-        raise ValueError(f"{value!r} is not a range; write it like {_RANGES[version]}")
+        raise ValueError(f"{value!r} is not a range; write it like {_EXAMPLE_RANGES[version]}")
     first, last = ends
     if version == 4 and last.isdecimal():
         last = f"{first.rpartition('.')[0]}.{last}"
-    return {"first": str(_address(first, version)), "last": str(_address(last, version))}
+    return {
+        "first": str(_parse_address(first, version)),
+        "last": str(_parse_address(last, version)),
+    }
 
 
-def _word_or_address(value: Any, version: int, word: str) -> Any:  # noqa: ANN401 - validator
-    if value == word:
-        return word
+def _keyword_or_address(value: Any, version: int, keyword: str) -> Any:  # noqa: ANN401 - validator
+    """Parse an IP address, or pass a keyword such as ``dhcp`` through."""
+    if value == keyword:
+        return keyword
     if isinstance(value, str) and value.strip().isalpha():
         raise ValueError(
-            f"{value.strip()!r} is not an address; write one like {_EXAMPLES[version]}, or {word}"
+            f"{value.strip()!r} is not an address; write one like {_EXAMPLE_ADDRESSES[version]},"
+            f" or {keyword}"
         )
-    return _address(value, version)
+    return _parse_address(value, version)
 
 
-def _subnet(value: Any, version: int) -> Any:  # noqa: ANN401 - validator
+def _parse_subnet(value: Any, version: int) -> Any:  # noqa: ANN401 - validator
+    """Parse a subnet of one IP version; it needs a prefix length, and no host bits."""
     if isinstance(value, IPv4Network | IPv6Network):
         return value
-    text = _as_text(value, _SUBNETS[version])
-    example = _SUBNETS[version]
+    text = _as_text(value, _EXAMPLE_SUBNETS[version])
+    example = _EXAMPLE_SUBNETS[version]
     if "/" not in text:
         raise ValueError(f"{text!r} has no prefix length; write a subnet like {example}")
     try:
@@ -103,32 +111,32 @@ def _subnet(value: Any, version: int) -> Any:  # noqa: ANN401 - validator
     return network
 
 
-def _any_subnet(value: Any) -> Any:  # noqa: ANN401 - validator
-    """Take a bare address for the subnet of this one address."""
+def _parse_subnet_or_address(value: Any) -> Any:  # noqa: ANN401 - validator
+    """Parse a subnet of either IP version; a bare address becomes a one-address subnet."""
     if isinstance(value, IPv4Network | IPv6Network):
         return value
-    text = _as_text(value, _SUBNETS[4])
+    text = _as_text(value, _EXAMPLE_SUBNETS[4])
     version = 6 if ":" in text else 4
     if "/" not in text:
-        return ipaddress.ip_network(_address(text))
-    return _subnet(text, version)
+        return ipaddress.ip_network(_parse_address(text))
+    return _parse_subnet(text, version)
 
 
-Address4 = Annotated[IPv4Address, BeforeValidator(partial(_address, version=4))]
-Address6 = Annotated[IPv6Address, BeforeValidator(partial(_address, version=6))]
-AnyAddress = Annotated[IPv4Address | IPv6Address, BeforeValidator(_address)]
+Address4 = Annotated[IPv4Address, BeforeValidator(partial(_parse_address, version=4))]
+Address6 = Annotated[IPv6Address, BeforeValidator(partial(_parse_address, version=6))]
+AnyAddress = Annotated[IPv4Address | IPv6Address, BeforeValidator(_parse_address)]
 Address4OrDhcp = Annotated[
     IPv4Address | Literal["dhcp"],
-    BeforeValidator(partial(_word_or_address, version=4, word="dhcp")),
+    BeforeValidator(partial(_keyword_or_address, version=4, keyword="dhcp")),
 ]
 Address6OrAuto = Annotated[
     IPv6Address | Literal["auto"],
-    BeforeValidator(partial(_word_or_address, version=6, word="auto")),
+    BeforeValidator(partial(_keyword_or_address, version=6, keyword="auto")),
 ]
 Subnet4 = Annotated[
     IPv4Network,
     BeforeValidator(
-        partial(_subnet, version=4),
+        partial(_parse_subnet, version=4),
         json_schema_input_type=Annotated[
             str, matching(r"^\d+(\.\d+){3}/\d{1,2}$", "a subnet such as 10.20.0.0/24")
         ],
@@ -137,7 +145,7 @@ Subnet4 = Annotated[
 Subnet6 = Annotated[
     IPv6Network,
     BeforeValidator(
-        partial(_subnet, version=6),
+        partial(_parse_subnet, version=6),
         json_schema_input_type=Annotated[
             str, matching(r"^[0-9A-Fa-f:.]+/\d{1,3}$", "a subnet such as 2001:db8:20::/64")
         ],
@@ -146,7 +154,7 @@ Subnet6 = Annotated[
 AnySubnet = Annotated[
     IPv4Network | IPv6Network,
     BeforeValidator(
-        _any_subnet,
+        _parse_subnet_or_address,
         json_schema_input_type=Annotated[
             str,
             matching(

@@ -1,7 +1,7 @@
 """Modes and options of the kernel's bonding driver.
 
-Names, values and limits are the kernel's (``drivers/net/bonding/bond_options.c``). Of its options,
-these are those that both NetworkManager and systemd-networkd 252 can set.
+Names, values and limits are the kernel's (``drivers/net/bonding/bond_options.c``). Only the options
+that both NetworkManager and systemd-networkd 252 can set are included.
 """
 
 from __future__ import annotations
@@ -25,10 +25,11 @@ class BondMode(StrEnum):
 
 
 @dataclass(frozen=True)
-class Option:
-    """An option. ``networkd`` is its line in systemd.netdev(5), with ``{}`` for the value.
+class BondOption:
+    """A bonding option. ``networkd`` is its systemd.netdev(5) line; ``{}`` is the value.
 
-    ``values`` is None for a card or addresses. ``needs`` is an option that must not be 0.
+    ``values`` is None if the value is a NIC or a list of addresses. ``needs`` names another option
+    that must not be 0.
     """
 
     networkd: str
@@ -38,43 +39,47 @@ class Option:
 
 
 _ANY_NUMBER: Final = range(1 << 31)
-_BACKUP: Final = (BondMode.ACTIVE_BACKUP,)
-_LACP: Final = (BondMode.LACP,)
-_ONE_ACTIVE: Final = (BondMode.ACTIVE_BACKUP, BondMode.BALANCE_ALB)
-_ARP: Final = (BondMode.ACTIVE_BACKUP, BondMode.BALANCE_XOR)
-_HASHED: Final = (BondMode.LACP, BondMode.BALANCE_XOR)
-_HASHES: Final = ("layer2", "layer2+3", "layer3+4", "encap2+3", "encap3+4")
-#: ``BOND_MAX_ARP_TARGETS``.
-_MOST_TARGETS: Final = 16
+_BACKUP_MODES: Final = (BondMode.ACTIVE_BACKUP,)
+_LACP_MODES: Final = (BondMode.LACP,)
+_ONE_ACTIVE_MODES: Final = (BondMode.ACTIVE_BACKUP, BondMode.BALANCE_ALB)
+_ARP_MODES: Final = (BondMode.ACTIVE_BACKUP, BondMode.BALANCE_XOR)
+_HASHING_MODES: Final = (BondMode.LACP, BondMode.BALANCE_XOR)
+_HASH_POLICIES: Final = ("layer2", "layer2+3", "layer3+4", "encap2+3", "encap3+4")
+#: The kernel's ``BOND_MAX_ARP_TARGETS``.
+_MAX_ARP_TARGETS: Final = 16
 
-#: In an order in which the kernel takes them one by one.
+#: The options, in an order in which the kernel accepts them when they are set one by one.
 OPTIONS: Final = {
-    "miimon": Option("MIIMonitorSec={}ms", _ANY_NUMBER),
-    "updelay": Option("UpDelaySec={}ms", _ANY_NUMBER, needs="miimon"),
-    "downdelay": Option("DownDelaySec={}ms", _ANY_NUMBER, needs="miimon"),
-    "arp_interval": Option("ARPIntervalSec={}ms", _ANY_NUMBER, _ARP),
-    "arp_ip_target": Option("ARPIPTargets={}", None, _ARP, "arp_interval"),
-    "arp_validate": Option(
-        "ARPValidate={}", ("none", "active", "backup", "all"), _BACKUP, "arp_interval"
+    "miimon": BondOption("MIIMonitorSec={}ms", _ANY_NUMBER),
+    "updelay": BondOption("UpDelaySec={}ms", _ANY_NUMBER, needs="miimon"),
+    "downdelay": BondOption("DownDelaySec={}ms", _ANY_NUMBER, needs="miimon"),
+    "arp_interval": BondOption("ARPIntervalSec={}ms", _ANY_NUMBER, _ARP_MODES),
+    "arp_ip_target": BondOption("ARPIPTargets={}", None, _ARP_MODES, "arp_interval"),
+    "arp_validate": BondOption(
+        "ARPValidate={}", ("none", "active", "backup", "all"), _BACKUP_MODES, "arp_interval"
     ),
-    "arp_all_targets": Option("ARPAllTargets={}", ("any", "all"), _BACKUP, "arp_interval"),
-    "xmit_hash_policy": Option("TransmitHashPolicy={}", _HASHES, _HASHED),
-    "lacp_rate": Option("LACPTransmitRate={}", ("slow", "fast"), _LACP),
-    "ad_select": Option("AdSelect={}", ("stable", "bandwidth", "count"), _LACP),
-    "ad_actor_sys_prio": Option("AdActorSystemPriority={}", range(1, 65536), _LACP),
-    "ad_user_port_key": Option("AdUserPortKey={}", range(1024), _LACP),
-    "min_links": Option("MinLinks={}", _ANY_NUMBER, _LACP),
-    # networkd has it in the card's file.
-    "primary": Option("", None, _ONE_ACTIVE),
-    "primary_reselect": Option(
-        "PrimaryReselectPolicy={}", ("always", "better", "failure"), _ONE_ACTIVE
+    "arp_all_targets": BondOption(
+        "ARPAllTargets={}", ("any", "all"), _BACKUP_MODES, "arp_interval"
     ),
-    "fail_over_mac": Option("FailOverMACPolicy={}", ("none", "active", "follow"), _BACKUP),
-    "num_grat_arp": Option("GratuitousARP={}", range(256), _BACKUP),
-    "resend_igmp": Option("ResendIGMP={}", range(256), _ONE_ACTIVE),
-    "all_slaves_active": Option("AllSlavesActive={}", range(2)),
+    "xmit_hash_policy": BondOption("TransmitHashPolicy={}", _HASH_POLICIES, _HASHING_MODES),
+    "lacp_rate": BondOption("LACPTransmitRate={}", ("slow", "fast"), _LACP_MODES),
+    "ad_select": BondOption("AdSelect={}", ("stable", "bandwidth", "count"), _LACP_MODES),
+    "ad_actor_sys_prio": BondOption("AdActorSystemPriority={}", range(1, 65536), _LACP_MODES),
+    "ad_user_port_key": BondOption("AdUserPortKey={}", range(1024), _LACP_MODES),
+    "min_links": BondOption("MinLinks={}", _ANY_NUMBER, _LACP_MODES),
+    # systemd-networkd sets this in the NIC's file, not in the bond's.
+    "primary": BondOption("", None, _ONE_ACTIVE_MODES),
+    "primary_reselect": BondOption(
+        "PrimaryReselectPolicy={}", ("always", "better", "failure"), _ONE_ACTIVE_MODES
+    ),
+    "fail_over_mac": BondOption(
+        "FailOverMACPolicy={}", ("none", "active", "follow"), _BACKUP_MODES
+    ),
+    "num_grat_arp": BondOption("GratuitousARP={}", range(256), _BACKUP_MODES),
+    "resend_igmp": BondOption("ResendIGMP={}", range(256), _ONE_ACTIVE_MODES),
+    "all_slaves_active": BondOption("AllSlavesActive={}", range(2)),
 }
-_DEFAULTS: Final = {
+_DEFAULT_OPTIONS: Final = {
     BondMode.ACTIVE_BACKUP: {"miimon": "100"},
     BondMode.LACP: {"lacp_rate": "fast", "miimon": "100", "xmit_hash_policy": "layer3+4"},
     BondMode.BALANCE_ALB: {"miimon": "100"},
@@ -88,10 +93,10 @@ def in_order(options: Mapping[str, str]) -> dict[str, str]:
 
 
 def with_defaults(mode: BondMode, options: Mapping[str, str]) -> dict[str, str]:
-    """Return b2ct's options for a mode, with a bond's own on top."""
-    # The kernel watches the cards either by their link or by ARP.
-    by_arp = {"miimon": "0"} if options.get("arp_interval", "0") != "0" else {}
-    return _DEFAULTS[mode] | by_arp | in_order(options)
+    """Return b2ct's default options for a mode, overridden by a bond's own options."""
+    # The kernel monitors the NICs either by link state (miimon) or by ARP, never both.
+    miimon_override = {"miimon": "0"} if options.get("arp_interval", "0") != "0" else {}
+    return _DEFAULT_OPTIONS[mode] | miimon_override | in_order(options)
 
 
 def option_problems(
@@ -100,17 +105,18 @@ def option_problems(
     """Yield name, message and hint of each option that the kernel would refuse or not use."""
     invalid_options = []
     for name, value in options.items():
-        if problem := _problem(name, value, mode, members):
+        if problem := _option_problem(name, value, mode, members):
             invalid_options.append((name, *problem))
     if invalid_options:
         yield from invalid_options
     else:
-        yield from _conflicts(options, with_defaults(mode, options))
+        yield from _option_conflicts(options, with_defaults(mode, options))
 
 
-def _problem(
+def _option_problem(
     name: str, value: str, mode: BondMode, members: Collection[str]
 ) -> tuple[str, str] | None:
+    """Return the message and hint if a bonding option is unknown, useless or invalid."""
     option = OPTIONS.get(name)
     if option is None:
         hint = "write it beside members:" if name == "mode" else did_you_mean(name, OPTIONS)
@@ -118,43 +124,53 @@ def _problem(
     if mode not in option.modes:
         hint = f"remove it, or write mode: {' or '.join(option.modes)}"
         return f"has no effect in mode {mode}", hint
-    allowed = _instead(name, value, option, members)
-    return (f"{value!r} is not possible", f"write {allowed}") if allowed else None
+    expected = _expected_values(name, value, option, members)
+    return (f"{value!r} is not possible", f"write {expected}") if expected else None
 
 
-def _instead(name: str, value: str, option: Option, members: Collection[str]) -> str:
-    """Return what an option can be; an empty text if it can be ``value``."""
+def _expected_values(name: str, value: str, option: BondOption, members: Collection[str]) -> str:
+    """Describe the values that an option accepts; return "" if ``value`` is one of them."""
     values = members if name == "primary" else option.values
     if values is None:
-        fits = _are_targets(value.split(","))
-        return "" if fits else f"a list of 1 to {_MOST_TARGETS} different IPv4 addresses"
+        is_valid = _are_arp_targets(value.split(","))
+        return "" if is_valid else f"a list of 1 to {_MAX_ARP_TARGETS} different IPv4 addresses"
     if isinstance(values, range):
-        fits = value.isdecimal() and value == str(int(value)) and int(value) in values
-        return "" if fits else f"a number from {values[0]} to {values[-1]}"
+        is_valid = value.isdecimal() and value == str(int(value)) and int(value) in values
+        return "" if is_valid else f"a number from {values[0]} to {values[-1]}"
     return "" if value in values else f"one of {', '.join(values)}"
 
 
-def _are_targets(words: list[str]) -> bool:
+def _are_arp_targets(targets: list[str]) -> bool:
+    """Return whether texts are distinct unicast IPv4 addresses, few enough for ARP targets."""
     try:
-        addresses = {IPv4Address(word) for word in words}
+        addresses = {IPv4Address(target) for target in targets}
     except ValueError:
         return False
-    special = any(one.is_unspecified or one.is_multicast or one.is_reserved for one in addresses)
-    return len(addresses) == len(words) <= _MOST_TARGETS and not special
+    has_special = any(
+        address.is_unspecified or address.is_multicast or address.is_reserved
+        for address in addresses
+    )
+    return len(addresses) == len(targets) <= _MAX_ARP_TARGETS and not has_special
 
 
-def _conflicts(own: Mapping[str, str], every: Mapping[str, str]) -> Iterator[tuple[str, str, str]]:
-    link = int(every["miimon"])
-    arp = int(every.get("arp_interval", 0))
-    if link and arp:
+def _option_conflicts(
+    configured: Mapping[str, str], effective: Mapping[str, str]
+) -> Iterator[tuple[str, str, str]]:
+    """Yield name, message and hint for each option that conflicts with the others.
+
+    ``configured`` are the options in site.yml; ``effective`` also has the defaults.
+    """
+    miimon_ms = int(effective["miimon"])
+    arp_interval_ms = int(effective.get("arp_interval", 0))
+    if miimon_ms and arp_interval_ms:
         yield "miimon", "the kernel uses either miimon or arp_interval", "remove one of them"
-    elif not link and not arp:
+    elif not miimon_ms and not arp_interval_ms:
         yield "miimon", "the bond would not notice a dead NIC", "remove it, or add arp_interval"
-    elif arp and "arp_ip_target" not in own:
+    elif arp_interval_ms and "arp_ip_target" not in configured:
         yield "arp_interval", "has no address to ask", "add arp_ip_target, such as the gateway"
-    for name, value in own.items():
-        needs = OPTIONS[name].needs
-        if needs and every.get(needs, "0") == "0":
-            yield name, f"has no effect without {needs}", "remove it"
-        elif needs == "miimon" and int(value) % link:
-            yield name, "the kernel would round it down", f"write a multiple of miimon, {link}"
+    for name, value in configured.items():
+        prerequisite = OPTIONS[name].needs
+        if prerequisite and effective.get(prerequisite, "0") == "0":
+            yield name, f"has no effect without {prerequisite}", "remove it"
+        elif prerequisite == "miimon" and int(value) % miimon_ms:
+            yield name, "the kernel would round it down", f"write a multiple of miimon, {miimon_ms}"

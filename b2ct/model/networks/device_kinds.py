@@ -16,7 +16,7 @@ class VirtualDevice(StrEnum):
     LOOPBACK = "loopback device"
 
 
-_NAMES: Final = {
+_NAME_PATTERNS: Final = {
     VirtualDevice.BOND: r"(?:nm-)?(?:bond|team)(?:[\d_-].*)?",
     VirtualDevice.VLAN: r"vlan\d+",
     VirtualDevice.BRIDGE: r"(?:nm-|vm|vir|one|ovs|xen|cloud)?(?:br|bridge)(?:[\d_-].*)?|docker\d+",
@@ -25,5 +25,8 @@ _NAMES: Final = {
 
 
 def virtual_device(name: str) -> VirtualDevice | None:
-    """Return the kind of device that usually has this name; None for the name of a NIC."""
-    return next((kind for kind, names in _NAMES.items() if re.fullmatch(names, name.lower())), None)
+    """Return the kind of virtual device that usually has this name; None for a NIC's name."""
+    return next(
+        (kind for kind, pattern in _NAME_PATTERNS.items() if re.fullmatch(pattern, name.lower())),
+        None,
+    )

@@ -1,4 +1,4 @@
-"""Section ``lvs``: load balancing of service addresses over several nodes."""
+"""Section ``lvs``: load balancing of virtual IPs over several nodes."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ class LvsKind(StrEnum):
     SQUID = "squid"  #: the cache nodes
     FIREEDGE = "fireedge"  #: OpenNebula's web interface
     ROCCI = "rocci"  #: rOCCI-server's TLS port
-    TCP = "tcp"  #: anything of your own that accepts connections
+    TCP = "tcp"  #: any custom service that accepts TCP connections
     HTTP = "http"
     HTTPS = "https"
 
@@ -26,15 +26,15 @@ class LvsKind(StrEnum):
 class LvsScheduler(StrEnum):
     """Which server gets the next connection, as ipvsadm names it."""
 
-    WLC = "wlc"  #: the one with the fewest connections for its weight
+    WLC = "wlc"  #: the server with the fewest connections for its weight
     LC = "lc"
     WRR = "wrr"
     RR = "rr"
-    SH = "sh"  #: a client always gets the same one
+    SH = "sh"  #: a client always gets the same server
 
 
 Seconds = Annotated[int, Field(ge=1, le=600), NOT_A_BOOLEAN, SECONDS]
-#: A kernel's weight is larger; nobody needs more, and keepalived takes no more.
+#: The limit is keepalived's; the kernel would accept larger weights, but nobody needs them.
 Weight = Annotated[int, Field(ge=0, le=65535), NOT_A_BOOLEAN]
 UrlPath = Annotated[
     str, matching(r"^/[A-Za-z0-9/._~?=&%+-]*$", "a path such as /status: absolute, no blanks", 255)

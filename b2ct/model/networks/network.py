@@ -18,7 +18,7 @@ from b2ct.model.networks.addresses import (
     AnySubnet,
     Subnet4,
     Subnet6,
-    range_ends,
+    expand_range,
 )
 from b2ct.model.types import NOT_A_BOOLEAN, Model, SectionName, matching
 
@@ -45,12 +45,16 @@ class Range6(Model):
     last: Address6 = Field(description="Last address")
 
 
-_Dashed = Annotated[str, matching("^[0-9A-Fa-f:. ]+[-\u2013\u2014][0-9A-Fa-f:. ]+$", "first-last")]
+_RangeText = Annotated[
+    str, matching("^[0-9A-Fa-f:. ]+[-\u2013\u2014][0-9A-Fa-f:. ]+$", "first-last")
+]
 _Range4 = Annotated[
-    Range4, BeforeValidator(partial(range_ends, version=4), json_schema_input_type=Range4 | _Dashed)
+    Range4,
+    BeforeValidator(partial(expand_range, version=4), json_schema_input_type=Range4 | _RangeText),
 ]
 _Range6 = Annotated[
-    Range6, BeforeValidator(partial(range_ends, version=6), json_schema_input_type=Range6 | _Dashed)
+    Range6,
+    BeforeValidator(partial(expand_range, version=6), json_schema_input_type=Range6 | _RangeText),
 ]
 
 
@@ -61,15 +65,15 @@ class Route(Model):
     via: AnyAddress = Field(description="The router's address on this network")
 
     def leads_to(self, subnet: IPv4Network | IPv6Network) -> bool:
-        """Whether its destination includes all of a subnet."""
+        """Return whether the route's destination includes the whole subnet."""
         return subnet[0] in self.to and subnet[-1] in self.to
 
     def is_inside(self, subnet: IPv4Network | IPv6Network) -> bool:
-        """Whether a subnet includes all of its destination."""
+        """Return whether the route's destination lies entirely inside the subnet."""
         return self.to[0] in subnet and self.to[-1] in subnet
 
 
-_ROUTES = "The nodes' static routes, for destinations that the gateway cannot reach"
+_ROUTES_DESCRIPTION = "The nodes' static routes, for destinations that the gateway cannot reach"
 
 
 class IPv4(Model):
@@ -77,7 +81,7 @@ class IPv4(Model):
 
     subnet: Subnet4 = Field(description="Such as 10.20.0.0/24, without host bits")
     gateway: Address4 | None = Field(None, description="The network's router, if any")
-    routes: tuple[Route, ...] = Field((), description=_ROUTES)
+    routes: tuple[Route, ...] = Field((), description=_ROUTES_DESCRIPTION)
     vm_ranges: tuple[_Range4, ...] = Field((), description="Address ranges for VMs")
 
 
@@ -88,18 +92,19 @@ class IPv6(Model):
     gateway: Address6 | None = Field(
         None, description="The router; without one, router advertisements are accepted"
     )
-    routes: tuple[Route, ...] = Field((), description=_ROUTES)
+    routes: tuple[Route, ...] = Field((), description=_ROUTES_DESCRIPTION)
     vm_ranges: tuple[_Range6, ...] = Field((), description="Address ranges for VMs")
 
 
-def _ports(value: Any) -> str:  # noqa: ANN401 - raw YAML value
-    found = re.fullmatch(r"([1-9][0-9]{0,4})(?:-([1-9][0-9]{0,4}))?", str(value))
-    if found is None or not int(found[1]) <= int(found[2] or found[1]) <= 65535:
+def _validate_ports(value: Any) -> str:  # noqa: ANN401 - raw YAML value
+    """Validate a port or a port range such as ``8000-8080``, and return it as text."""
+    match = re.fullmatch(r"([1-9][0-9]{0,4})(?:-([1-9][0-9]{0,4}))?", str(value))
+    if match is None or not int(match[1]) <= int(match[2] or match[1]) <= 65535:
         raise ValueError(f"{value!r} is not a port; write one like 443, or a range like 8000-8080")
-    return found[0]
+    return match[0]
 
 
-_Ports = Annotated[str, BeforeValidator(_ports, json_schema_input_type=int | str)]
+_Ports = Annotated[str, BeforeValidator(_validate_ports, json_schema_input_type=int | str)]
 
 
 class Allowed(Model):
@@ -167,13 +172,16 @@ class Network(Model):
 
     @model_validator(mode="before")
     @classmethod
-    def _usual_mtu(cls, value: Any) -> Any:  # noqa: ANN401 - raw YAML value
+    def _default_infiniband_mtu(cls, value: Any) -> Any:  # noqa: ANN401 - raw YAML value
+        """Default the MTU of an InfiniBand network to 2044."""
         if isinstance(value, dict) and value.get("infiniband") is not None:
             return {"mtu": 2044, **value}
         return value
 
     @property
-    def sides(self) -> dict[int, IPv4 | IPv6]:
-        """The sides that it has, by IP version."""
-        both: dict[int, IPv4 | IPv6 | None] = {4: self.ipv4, 6: self.ipv6}
-        return {version: side for version, side in both.items() if side is not None}
+    def ip_settings(self) -> dict[int, IPv4 | IPv6]:
+        """The network's ``ipv4`` and ``ipv6`` settings by IP version, where they exist."""
+        by_version: dict[int, IPv4 | IPv6 | None] = {4: self.ipv4, 6: self.ipv6}
+        return {
+            version: settings for version, settings in by_version.items() if settings is not None
+        }

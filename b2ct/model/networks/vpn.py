@@ -1,4 +1,4 @@
-"""Section ``vpn``: tunnels of WireGuard to other sites, and to workers in other clouds."""
+"""Section ``vpn``: WireGuard VPNs to other sites, and to workers in remote clouds."""
 
 from __future__ import annotations
 
@@ -13,8 +13,8 @@ from b2ct.model.networks.network import Allowed
 from b2ct.model.ports import SITES_TUNNEL_PORT, WORKERS_TUNNEL_PORT
 from b2ct.model.types import NOT_A_BOOLEAN, HostOrAddress, Model, SectionName, matching, section
 
-#: 32 bytes in base64.
-KEY = r"[A-Za-z0-9+/]{42}[AEIMQUYcgkosw048]="
+#: A WireGuard key: 32 bytes in base64.
+WIREGUARD_KEY_PATTERN = r"[A-Za-z0-9+/]{42}[AEIMQUYcgkosw048]="
 _Port = Annotated[int, Field(ge=1, le=65535), NOT_A_BOOLEAN]
 
 
@@ -24,7 +24,10 @@ class OtherSite(Model):
     endpoint: HostOrAddress = Field(description="Name or address of its gateway")
     port: _Port = Field(SITES_TUNNEL_PORT, description="UDP port of its gateway")
     public_key: Annotated[
-        str, matching(f"^{KEY}$", "a WireGuard public key: 44 characters that end with =")
+        str,
+        matching(
+            f"^{WIREGUARD_KEY_PATTERN}$", "a WireGuard public key: 44 characters that end with ="
+        ),
     ] = Field(description="Public key of its gateway")
     subnets: tuple[Subnet4, ...] = Field(min_length=1, description="Its VM subnets")
     gateway: Address4 | None = Field(

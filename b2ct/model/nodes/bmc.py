@@ -1,4 +1,4 @@
-"""Key ``board`` of a node or its hardware: its management board, which speaks Redfish."""
+"""Setting ``board`` of a node or hardware profile: the server's BMC, reached over Redfish."""
 
 from __future__ import annotations
 
@@ -10,15 +10,16 @@ from urllib.parse import urlsplit
 
 from pydantic import AfterValidator, Field
 
-from b2ct.model.nodes.fencing import BOARD_AGENTS, NODE_PLACEHOLDER, ResolvedDevice
-from b2ct.model.types import Model, for_editors, matching
+from b2ct.model.nodes.fencing import BMC_AGENTS, NODE_PLACEHOLDER, ResolvedFenceDevice
+from b2ct.model.types import Model, matching, schema_pattern
 
-_URL: Final = re.compile(
+_URL_PATTERN: Final = re.compile(
     r"https://(?:(?:[A-Za-z0-9.-]|\{node\})+|\[[0-9A-Fa-f:.]+\])(?::[1-9][0-9]{0,4})?"
 )
 
 
-def _url(value: str) -> str:
+def _validate_url(value: str) -> str:
+    """Validate a BMC's ``https://HOST[:PORT]``, and return it without a trailing slash."""
     value = value.removesuffix("/")
     if "@" in value:
         raise ValueError(
@@ -27,14 +28,15 @@ def _url(value: str) -> str:
     if value.startswith("http://"):
         raise ValueError(f"{value!r} is not encrypted; write https://")
     try:
-        if _URL.fullmatch(value) and urlsplit(value).port != 0:
+        if _URL_PATTERN.fullmatch(value) and urlsplit(value).port != 0:
             return value
     except ValueError:
         pass
     raise ValueError(f"{value!r} is not the address of a BMC; write https://HOST, without a path")
 
 
-def _fingerprint(value: str) -> str:
+def _validate_fingerprint(value: str) -> str:
+    """Validate a SHA256 fingerprint, and return it in lower case without colons."""
     digits = value.replace(":", "").lower()
     if not re.fullmatch(r"[0-9a-f]{64}", digits):
         raise ValueError(
@@ -44,21 +46,22 @@ def _fingerprint(value: str) -> str:
     return digits
 
 
-class Board(Model):
+class Bmc(Model):
     """A server's BMC, for `b2ct install`. Its password is in the vault."""
 
-    url: Annotated[str, AfterValidator(_url), for_editors("^https://", "a web address")] | None = (
-        Field(
-            None,
-            description="https://HOST[:PORT], where {node} is the node's name;"
-            " default: the BMC among"
-            " its fence devices",
-        )
+    url: (
+        Annotated[str, AfterValidator(_validate_url), schema_pattern("^https://", "a web address")]
+        | None
+    ) = Field(
+        None,
+        description="https://HOST[:PORT], where {node} is the node's name;"
+        " default: the BMC among"
+        " its fence devices",
     )
     user: Annotated[str, matching(r"^[!-9;-~]+$", "a user name without blank or colon")] | None = (
         Field(None, description="BMC user; default: the fence device's user")
     )
-    fingerprint: Annotated[str, AfterValidator(_fingerprint)] | None = Field(
+    fingerprint: Annotated[str, AfterValidator(_validate_fingerprint)] | None = Field(
         None, description="SHA256 of the BMC's certificate, which may be self-signed"
     )
     authority: Annotated[str, matching(r"^[^\x00-\x1f]+$", "the name of a file")] | None = Field(
@@ -69,10 +72,11 @@ class Board(Model):
 
 
 @dataclass(frozen=True)
-class ResolvedBoard:
-    """A node's board with everything filled in; ``url`` and ``user`` are empty if nothing has them.
+class ResolvedBmc:
+    """A node's BMC with defaults filled in; ``url`` and ``user`` are empty if unknown.
 
-    ``fences``: a fence device logs in to the same board as the same user, with the node's password.
+    ``fences`` means that a fence device logs in to the same BMC as the same user, with the node's
+    password.
     """
 
     url: str
@@ -82,54 +86,64 @@ class ResolvedBoard:
     fences: bool
 
 
-def merged_board(base: Board | None, own: Board | None) -> Board | None:
-    """Return the hardware's board with the node's keys; its way to verify replaces the other."""
-    if base is None or own is None:
-        return own or base
-    keys = set(own.model_fields_set)
-    if keys & {"fingerprint", "authority"}:
-        keys |= {"fingerprint", "authority"}
-    return base.model_copy(update={key: getattr(own, key) for key in keys})
+def merged_bmc(profile_bmc: Bmc | None, node_bmc: Bmc | None) -> Bmc | None:
+    """Return a hardware profile's BMC settings, overridden by those of the node.
+
+    If the node sets ``fingerprint`` or ``authority``, that replaces both of the profile's.
+    """
+    if profile_bmc is None or node_bmc is None:
+        return node_bmc or profile_bmc
+    overridden = set(node_bmc.model_fields_set)
+    if overridden & {"fingerprint", "authority"}:
+        overridden |= {"fingerprint", "authority"}
+    return profile_bmc.model_copy(update={key: getattr(node_bmc, key) for key in overridden})
 
 
-def resolved_board(
-    node: str, board: Board | None, fence: Sequence[ResolvedDevice]
-) -> ResolvedBoard | None:
-    """Fill in a node's board from its fence devices, where they leave no doubt."""
-    devices = [one for one in fence if one.agent in BOARD_AGENTS and one.options.get("ip")]
-    if board is None and not devices:
+def resolved_bmc(
+    node: str, bmc: Bmc | None, fence: Sequence[ResolvedFenceDevice]
+) -> ResolvedBmc | None:
+    """Return a node's BMC; missing values come from its fence devices, if unambiguous."""
+    bmc_devices = [
+        device for device in fence if device.agent in BMC_AGENTS and device.options.get("ip")
+    ]
+    if bmc is None and not bmc_devices:
         return None
-    board = board or Board.model_validate({})
-    url = (board.url or "").replace(NODE_PLACEHOLDER, node)
+    bmc = bmc or Bmc.model_validate({})
+    url = (bmc.url or "").replace(NODE_PLACEHOLDER, node)
     if not url:
-        url = _only({_address(device) for device in devices})
-    same = [one for one in devices if _is_at(one, url)]
-    user = board.user or _only({one.options.get("username", "") for one in same})
-    fences = any(
-        one.options.get("username") == user
-        and not {"identity_file", "password_script"} & set(one.options)
-        for one in same
+        url = _single_value({_redfish_url(device) for device in bmc_devices})
+    devices_at_url = [device for device in bmc_devices if _is_bmc_at(device, url)]
+    user = bmc.user or _single_value(
+        {device.options.get("username", "") for device in devices_at_url}
     )
-    return ResolvedBoard(url, user, board.fingerprint, board.authority, fences)
+    fences = any(
+        device.options.get("username") == user
+        and not {"identity_file", "password_script"} & set(device.options)
+        for device in devices_at_url
+    )
+    return ResolvedBmc(url, user, bmc.fingerprint, bmc.authority, fences)
 
 
-def _only(values: set[str]) -> str:
+def _single_value(values: set[str]) -> str:
+    """Return the only value of a set, or "" if it has none or several."""
     return values.pop() if len(values) == 1 else ""
 
 
-def _address(device: ResolvedDevice) -> str:
-    """Return the address of Redfish on a device's board; empty if it is none."""
+def _redfish_url(device: ResolvedFenceDevice) -> str:
+    """Return the Redfish URL of a fence device's BMC; empty if it has no valid one."""
     host = device.options["ip"].strip("[]")
     port = device.options.get("ipport")
     url = f"https://[{host}]" if ":" in host else f"https://{host}"
     if port and device.agent == "fence_redfish":
         url = f"{url}:{port}"
     try:
-        return _url(url).lower()
+        return _validate_url(url).lower()
     except ValueError:
         return ""
 
 
-def _is_at(device: ResolvedDevice, url: str) -> bool:
-    """Whether a device is the board at an address. Boards behind one host differ by their ports."""
-    return bool(url) and _address(device).removesuffix(":443") == url.lower().removesuffix(":443")
+def _is_bmc_at(device: ResolvedFenceDevice, url: str) -> bool:
+    """Return whether a fence device is the BMC at a URL; the port must match, too."""
+    return bool(url) and _redfish_url(device).removesuffix(":443") == url.lower().removesuffix(
+        ":443"
+    )

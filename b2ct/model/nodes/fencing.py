@@ -1,4 +1,4 @@
-"""Key ``fence`` of a node or its hardware: how the machine is switched off by others."""
+"""Setting ``fence`` of a node or hardware profile: how other nodes power the server off."""
 
 from __future__ import annotations
 
@@ -21,20 +21,21 @@ _Option = Annotated[
     str, matching(r"^[a-z][a-z0-9_]{0,40}$", "an option as the agent's manual page names it")
 ]
 _Value = bool | int | float | str
-#: Stands for the node's name in the value of an option, so that machines can share the options.
+#: Stands for the node's name in an option's value, so that servers can share their options.
 NODE_PLACEHOLDER: Final = "{node}"
-#: Options that name the outlet, machine or socket; the node's name where none is given.
+#: The options that name the outlet, VM or socket to switch; the default is the node's name.
 PLUG_OPTIONS: Final = ("plug", "port")
 
-#: Agents that speak to the very machine that they switch: its management board.
-BOARD_AGENTS: Final = frozenset(
+#: The agents that talk to the BMC of the server that they switch.
+BMC_AGENTS: Final = frozenset(
     """
     fence_drac5 fence_idrac fence_ilo fence_ilo2 fence_ilo3 fence_ilo4 fence_ilo5 fence_imm
     fence_ipmilan fence_redfish
     """.split()  # noqa: SIM905 - a list of ten lines is not read
 )
-#: Agents whose "off" leaves the machine running, with what they do instead: all of fence-agents
-#: 4.17 that offer no "reboot" in their metadata, or that say there that they are no power fencing.
+#: The agents whose "off" leaves the server running, each with what it does instead. These are all
+#: agents of fence-agents 4.17 whose metadata offer no "reboot", or say that they do no power
+#: fencing.
 AGENTS_WITHOUT_POWER_OFF: Final[Mapping[str, str]] = MappingProxyType(
     dict.fromkeys(("fence_mpath", "fence_scsi"), "takes its right to write to shared disks")
     | dict.fromkeys(
@@ -51,7 +52,7 @@ AGENTS_WITHOUT_POWER_OFF: Final[Mapping[str, str]] = MappingProxyType(
 )
 #: Agents in common use, to find misspelt names; other agents are allowed, too.
 FENCE_AGENTS: Final = (
-    BOARD_AGENTS
+    BMC_AGENTS
     | AGENTS_WITHOUT_POWER_OFF.keys()
     | frozenset(
         """
@@ -79,11 +80,11 @@ class FenceDevice(Model):
 
 
 @dataclass(frozen=True)
-class ResolvedDevice:
-    """One device of a node with everything filled in.
+class ResolvedFenceDevice:
+    """A node's fence device, with its name, level and options filled in.
 
-    ``level`` counts from 1; a lower one is tried first, all devices of one level act together.
-    ``plug`` is what the device knows the node as, where that is not its name.
+    ``level`` counts from 1; lower levels are tried first, and all devices of one level act
+    together. ``plug`` is the device's name for the node, if that differs from the node's name.
     """
 
     name: str
@@ -93,20 +94,22 @@ class ResolvedDevice:
     plug: str | None
 
 
-def resolved_devices(node: str, devices: tuple[FenceDevice, ...]) -> tuple[ResolvedDevice, ...]:
-    """Fill in the devices of a node."""
-    found: list[ResolvedDevice] = []
+def resolved_fence_devices(
+    node: str, devices: tuple[FenceDevice, ...]
+) -> tuple[ResolvedFenceDevice, ...]:
+    """Return a node's fence devices with names, levels, and ``{node}`` expanded."""
+    resolved: list[ResolvedFenceDevice] = []
     for position, device in enumerate(devices):
-        level = found[-1].level if found else 0
-        if not device.with_previous or not found:
+        level = resolved[-1].level if resolved else 0
+        if not device.with_previous or not resolved:
             level += 1
         options = {
-            name: _text(value).replace(NODE_PLACEHOLDER, node)
+            name: _option_text(value).replace(NODE_PLACEHOLDER, node)
             for name, value in device.options.items()
         }
         plugs = [options.pop(name) for name in PLUG_OPTIONS if name in options]
-        found.append(
-            ResolvedDevice(
+        resolved.append(
+            ResolvedFenceDevice(
                 name=f"fence-{node}-{position + 1}",
                 agent=device.agent,
                 level=level,
@@ -114,9 +117,9 @@ def resolved_devices(node: str, devices: tuple[FenceDevice, ...]) -> tuple[Resol
                 plug=plugs[0] if plugs else None,
             )
         )
-    return tuple(found)
+    return tuple(resolved)
 
 
-def _text(value: bool | int | float | str) -> str:
-    """Write a value as fence agents read it."""
+def _option_text(value: bool | int | float | str) -> str:
+    """Format an option's value for a fence agent; booleans become 1 and 0."""
     return str(int(value)) if isinstance(value, bool) else str(value)

@@ -1,4 +1,4 @@
-"""Section ``site``: settings for every machine of the site."""
+"""Section ``site``: settings for every node of the site."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from pydantic import Field
 
 from b2ct.model.networks.addresses import AnyAddress
 from b2ct.model.nodes.own_steps import Playbooks
-from b2ct.model.nodes.proxy import AnyProxy, Authorities
+from b2ct.model.nodes.proxy import AnyProxy, CaCertificates
 from b2ct.model.nodes.public_keys import SshKey
 from b2ct.model.types import (
     NOT_IN_INSTALL_FILES,
@@ -79,11 +79,11 @@ class General(Model):
     proxy: AnyProxy | None = Field(
         None, description="HTTP proxy for all external downloads: a section, or just its URL"
     )
-    trust: tuple[Authorities, ...] = Field(
+    trust: tuple[CaCertificates, ...] = Field(
         (), description="Additional CAs: PEM files next to site.yml, or PEM text"
     )
 
     @property
     def search_domains(self) -> tuple[str, ...]:
-        """The search domains of every machine."""
+        """The DNS search domains of all nodes; by default the site's domain."""
         return self.dns.search or (self.domain,)

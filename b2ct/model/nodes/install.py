@@ -1,4 +1,4 @@
-"""Section ``install``: what the media put on a machine."""
+"""Section ``install``: what the install media put on a node."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from pydantic import BeforeValidator, Field
 
 from b2ct.model.marks import SECONDS
 from b2ct.model.nodes.kernel import SerialConsole
-from b2ct.model.nodes.own_steps import OwnFile
+from b2ct.model.nodes.own_steps import SiteFile
 from b2ct.model.nodes.releases import Family, Release, ReleaseId
 from b2ct.model.types import (
     NOT_A_BOOLEAN,
@@ -25,7 +25,7 @@ from b2ct.model.types import (
 
 
 class Question(StrEnum):
-    """What the text dialog asks on a machine that the site file does not know."""
+    """The prompts of the installer on a server that is not in site.yml."""
 
     ROLE = "role"
     HOSTNAME = "hostname"
@@ -57,7 +57,7 @@ class UrlType(StrEnum):
 
     @classmethod
     def of(cls, url: str) -> UrlType:
-        """Return what an address is by its words, as the distributions' lists are named."""
+        """Guess a URL's type from the words ``metalink`` and ``mirrorlist`` in it."""
         without_query = url.partition("?")[0]
         without_scheme = without_query.partition("//")[2]
         host, _, path = without_scheme.partition("/")
@@ -96,7 +96,7 @@ class Repository(Model):
 
     @property
     def dnf_option(self) -> UrlType:
-        """The option of dnf that takes ``url``."""
+        """The dnf option that takes ``url``: baseurl, metalink or mirrorlist."""
         return self.url_type or UrlType.of(self.url)
 
 
@@ -120,11 +120,12 @@ class Package(Model):
 
     @property
     def is_group(self) -> bool:
-        """Whether it is a package group, which only Enterprise Linux has."""
+        """Whether the entry is a package group, which only Enterprise Linux has."""
         return self.name.startswith("@")
 
 
-def _package(value: Any) -> Any:  # noqa: ANN401 - raw YAML
+def _expand_package_name(value: Any) -> Any:  # noqa: ANN401 - raw YAML
+    """Expand a plain package name to its long form, ``{name: NAME}``."""
     return {"name": value} if isinstance(value, str) else value
 
 
@@ -152,7 +153,8 @@ class Install(Model):
     repositories: tuple[Repository, ...] = Field((), description="Additional package repositories")
     packages: tuple[
         Annotated[
-            Package, BeforeValidator(_package, json_schema_input_type=_PackageName | Package)
+            Package,
+            BeforeValidator(_expand_package_name, json_schema_input_type=_PackageName | Package),
         ],
         ...,
     ] = Field((), description="Additional packages and package groups")
@@ -178,11 +180,11 @@ class Install(Model):
         description="EL only: SELinux's mode, which deployments also set; default: enforcing,"
         " set only by the installer",
     )
-    script: OwnFile | None = Field(
+    script: SiteFile | None = Field(
         None, description="Script file to run in each new system during installation"
     )
 
     def address(self, release: Release) -> str:
-        """Return the base address of a release: its mirror's, else its vendor's."""
+        """Return a release's base URL: the site's mirror, or else the distribution's server."""
         mirror = self.mirrors.get(release.id)
         return mirror.url if mirror else release.url

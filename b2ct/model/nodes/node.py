@@ -1,4 +1,4 @@
-"""Sections ``hardware`` and ``nodes``: the machines, and what identical machines share."""
+"""Sections ``hardware`` and ``nodes``: the servers, and the profiles of identical servers."""
 
 from __future__ import annotations
 
@@ -7,18 +7,23 @@ from typing import Annotated, Any, Literal
 
 from pydantic import BeforeValidator, Field
 
-from b2ct.model.networks.addresses import Address4OrDhcp, Address6OrAuto, AnyAddress, bare_address
+from b2ct.model.networks.addresses import (
+    Address4OrDhcp,
+    Address6OrAuto,
+    AnyAddress,
+    parse_bare_address,
+)
 from b2ct.model.networks.bonding import BondMode
-from b2ct.model.nodes.bmc import Board
+from b2ct.model.nodes.bmc import Bmc
 from b2ct.model.nodes.fencing import FenceDevice
-from b2ct.model.nodes.kernel import KernelKeys
+from b2ct.model.nodes.kernel import KernelSettings
 from b2ct.model.nodes.releases import ReleaseId
 from b2ct.model.nodes.storage import Disk, DiskName, Volume, VolumeGroup, volume_groups
 from b2ct.model.types import DeviceName, Mac, Model, Role, SectionName, VolumeName, matching
 
 
 def _option_text(value: Any) -> Any:  # noqa: ANN401 - raw YAML value
-    """Return the value of a bond's option as the kernel takes it."""
+    """Convert a bonding option's YAML value to the text that the kernel expects."""
     if isinstance(value, list):
         return ",".join(map(str, value))
     return str(int(value)) if isinstance(value, int) else value
@@ -65,39 +70,40 @@ class Addresses(Model):
 
     @property
     def fixed(self) -> dict[int, IPv4Address | IPv6Address]:
-        """The addresses by IP version, without ``dhcp`` and ``auto``."""
-        both = {4: self.ipv4, 6: self.ipv6}
+        """The static addresses by IP version, without ``dhcp`` and ``auto``."""
+        by_version = {4: self.ipv4, 6: self.ipv6}
         return {
             version: address
-            for version, address in both.items()
+            for version, address in by_version.items()
             if isinstance(address, IPv4Address | IPv6Address)
         }
 
 
-def _spelt_out(value: Any) -> Any:  # noqa: ANN401 - raw YAML value
-    """Return the long form of a bare address or ``dhcp``."""
+def _expand_address(value: Any) -> Any:  # noqa: ANN401 - raw YAML value
+    """Expand a bare address or ``dhcp`` to the long form, ``{ipv4: …}`` or ``{ipv6: …}``."""
     if isinstance(value, dict | Addresses):
         return value
     if value == "dhcp":
         return {"ipv4": "dhcp"}
-    address = bare_address(value)
+    address = parse_bare_address(value)
     return {"ipv6" if isinstance(address, IPv6Address) else "ipv4": address}
 
 
-def _left_out(value: Any) -> Any:  # noqa: ANN401 - raw YAML value
-    """Return None for ``none``; an empty value is no decision, but a line that lost its end."""
+def _parse_none(value: Any) -> Any:  # noqa: ANN401 - raw YAML value
+    """Turn ``none`` into None; refuse an empty value, which is likely a truncated line."""
     if value is None:
         raise ValueError("is empty; give it a size, or write none to leave out the hardware's")
     return None if value == "none" else value
 
 
-def _disk_left_out(value: Any) -> Any:  # noqa: ANN401 - raw YAML value
+def _parse_disk_none(value: Any) -> Any:  # noqa: ANN401 - raw YAML value
+    """Turn a node's disk entry ``none`` into None; refuse an empty value."""
     if value is None:
         raise ValueError("is empty; select a disk, or write none to leave out the hardware's")
-    return _left_out(value)
+    return _parse_none(value)
 
 
-class _Machine(KernelKeys):
+class _ServerSettings(KernelSettings):
     """What ``hardware`` and ``nodes`` have in common."""
 
     nics: tuple[DeviceName, ...] = Field((), description="NICs whose MAC address is unknown")
@@ -111,10 +117,10 @@ class _Machine(KernelKeys):
     fence: tuple[FenceDevice, ...] = Field(
         (), description="Fence devices, as levels that are tried in order"
     )
-    board: Board | None = Field(None, description="The server's BMC, for b2ct install")
+    board: Bmc | None = Field(None, description="The server's BMC, for b2ct install")
 
 
-class Hardware(_Machine):
+class Hardware(_ServerSettings):
     """A hardware profile for identical servers. Nodes can override any setting."""
 
     disks: dict[DiskName, Disk] = Field(
@@ -127,7 +133,7 @@ class Hardware(_Machine):
 
     @property
     def groups(self) -> tuple[VolumeGroup, ...]:
-        """The volume groups, the system's first."""
+        """The LVM volume groups, that of the system disk first."""
         return volume_groups(self.disk, self.disks, self.volumes)
 
 
@@ -140,14 +146,14 @@ class NodeDefaults(Model):
     )
 
 
-class Node(_Machine):
+class Node(_ServerSettings):
     """One server."""
 
     disks: dict[
         DiskName,
         Annotated[
             Disk | None,
-            BeforeValidator(_disk_left_out, json_schema_input_type=Disk | Literal["none"]),
+            BeforeValidator(_parse_disk_none, json_schema_input_type=Disk | Literal["none"]),
         ],
     ] = Field(
         default_factory=dict,
@@ -158,7 +164,7 @@ class Node(_Machine):
         VolumeName,
         Annotated[
             Volume | None,
-            BeforeValidator(_left_out, json_schema_input_type=Volume | Literal["none"]),
+            BeforeValidator(_parse_none, json_schema_input_type=Volume | Literal["none"]),
         ],
     ] = Field(
         default_factory=dict,
@@ -192,7 +198,7 @@ class Node(_Machine):
         Annotated[
             Addresses,
             BeforeValidator(
-                _spelt_out, json_schema_input_type=Addresses | AnyAddress | Literal["dhcp"]
+                _expand_address, json_schema_input_type=Addresses | AnyAddress | Literal["dhcp"]
             ),
         ],
     ] = Field(

@@ -1,4 +1,4 @@
-"""A site's own steps: the files of ``install.script`` and ``site.playbooks``."""
+"""A site's custom steps: the files named by ``install.script`` and ``site.playbooks``."""
 
 from __future__ import annotations
 
@@ -11,45 +11,46 @@ from pydantic import AfterValidator, Field, ValidationInfo
 from b2ct.errors import B2ctError
 from b2ct.model.types import Model, matching
 
-_LARGEST_SCRIPT: Final = 256 << 10
-#: What shows that a script has a secret, or expects b2ct to fill one in.
-_SECRET: Final = re.compile(
+_MAX_SCRIPT_BYTES: Final = 256 << 10
+#: Matches signs that a script contains a secret, or expects b2ct to fill one in.
+_SECRET_PATTERN: Final = re.compile(
     rb"\{\{[^}\n]*\bvault_|\$ANSIBLE_VAULT;|-BEGIN [A-Z ]*PRIVATE KEY-|://[^/\s:]+:[^/\s$]+@"
 )
-NO_SECRETS: Final = (
+NO_SECRETS_HINT: Final = (
     "anyone with the USB key or ISO can read the script:"
     " move this step into a playbook of site.playbooks"
 )
 
 
-def _beside(name: str, info: ValidationInfo) -> str:
+def _in_site_folder(name: str, info: ValidationInfo) -> str:
+    """Return a path relative to the site's folder, which the validation context names."""
     return str(Path((info.context or {}).get("folder", ""), name))
 
 
-#: Written from the site's folder; the loader gives that as ``folder`` of the context.
-OwnFile = Annotated[
+#: A path relative to the site's folder; the loader passes that as ``folder`` in the context.
+SiteFile = Annotated[
     str,
     matching(r"^[\w.][\w.+/ -]*$", "the path of a file relative to site.yml, not its text"),
-    AfterValidator(_beside),
+    AfterValidator(_in_site_folder),
 ]
 
 
 class Playbooks(Model):
     """Custom playbooks, which `b2ct deploy` runs as the stages before and after."""
 
-    before: tuple[OwnFile, ...] = Field(
+    before: tuple[SiteFile, ...] = Field(
         (), description="Playbooks to run after the precheck, before all other stages"
     )
-    after: tuple[OwnFile, ...] = Field((), description="Playbooks to run after all other stages")
+    after: tuple[SiteFile, ...] = Field((), description="Playbooks to run after all other stages")
 
     @property
     def stages(self) -> dict[str, tuple[Path, ...]]:
-        """The files of each stage that has some."""
+        """The playbook files by stage, for the stages that have any."""
         return {stage: tuple(map(Path, files)) for stage, files in self if files}
 
 
-def read_own_file(file: Path, limit: int) -> bytes:
-    """Return the content of a file that site.yml names."""
+def read_site_file(file: Path, limit: int) -> bytes:
+    """Return the content of a file that site.yml names; raise if over ``limit`` bytes."""
     try:
         if file.exists() and not file.is_file():
             raise B2ctError(f"{file} is not a regular file", "name a file")
@@ -64,8 +65,8 @@ def read_own_file(file: Path, limit: int) -> bytes:
 
 
 def read_script(file: Path) -> bytes:
-    """Return a script as Linux runs it, also if an editor on Windows has saved it."""
-    raw = read_own_file(file, _LARGEST_SCRIPT)
+    """Read and validate the install script, converting Windows encodings and line ends."""
+    raw = read_site_file(file, _MAX_SCRIPT_BYTES)
     if raw.startswith((b"\xff\xfe", b"\xfe\xff")):
         try:
             raw = raw.decode("utf-16").encode()
@@ -77,7 +78,7 @@ def read_script(file: Path) -> bytes:
     if not re.match(rb"#! ?/", script):
         hint = "begin it with #!/bin/sh -e, which also ends it at the first failure"
         raise B2ctError(f"{file} does not name its interpreter", hint)
-    if found := _SECRET.search(script):
-        line = script.count(b"\n", 0, found.start()) + 1
-        raise B2ctError(f"line {line} of {file} has or asks for a secret", NO_SECRETS)
+    if secret_match := _SECRET_PATTERN.search(script):
+        line_number = script.count(b"\n", 0, secret_match.start()) + 1
+        raise B2ctError(f"line {line_number} of {file} has or asks for a secret", NO_SECRETS_HINT)
     return script

@@ -1,4 +1,4 @@
-"""The keys ``site.proxy`` and ``site.trust``: how the site reaches servers outside."""
+"""Settings ``site.proxy`` and ``site.trust``: how the site reaches external servers."""
 
 from __future__ import annotations
 
@@ -13,36 +13,40 @@ from pydantic import AfterValidator, BeforeValidator, Field
 
 from b2ct.model.types import Model
 
-#: The line that begins a certificate, by which its text is told from the name of a file.
+#: The start of a PEM certificate; it distinguishes PEM text from a file name.
 PEM_BEGIN: Final = "-----BEGIN "
-_EXAMPLE: Final = "http://squid.example.org:3128"
-_NO_LOGIN: Final = (
+_EXAMPLE_URL: Final = "http://squid.example.org:3128"
+_NO_CREDENTIALS_MESSAGE: Final = (
     "a proxy with credentials is not supported: install media would carry the password, and"
     " OpenNebula's marketplaces send none; have the proxy admit the addresses of the nodes"
 )
-_NAME: Final = r"[a-z0-9](?:[a-z0-9-]*[a-z0-9])?(?:\.[a-z0-9](?:[a-z0-9-]*[a-z0-9])?)*"
+_HOST_PATTERN: Final = r"[a-z0-9](?:[a-z0-9-]*[a-z0-9])?(?:\.[a-z0-9](?:[a-z0-9-]*[a-z0-9])?)*"
 
 
-def _proxy_url(value: str) -> str:
+def _validate_proxy_url(value: str) -> str:
+    """Validate ``http://HOST:PORT`` without credentials, and return it normalized."""
     if "@" in value:
-        raise ValueError(_NO_LOGIN)
+        raise ValueError(_NO_CREDENTIALS_MESSAGE)
     url = value.lower().rstrip("/")
-    found = re.fullmatch(rf"http://(?:{_NAME}|\[([0-9a-f:]+)\])(?::(\d{{1,5}}))?", url)
-    if found is None:
-        raise ValueError(f"{value!r} is not the address of an HTTP proxy; write it like {_EXAMPLE}")
-    ipv6_host, port = found.groups()
+    match = re.fullmatch(rf"http://(?:{_HOST_PATTERN}|\[([0-9a-f:]+)\])(?::(\d{{1,5}}))?", url)
+    if match is None:
+        raise ValueError(
+            f"{value!r} is not the address of an HTTP proxy; write it like {_EXAMPLE_URL}"
+        )
+    ipv6_host, port = match.groups()
     if ipv6_host:
         ip_address(ipv6_host)  # raises ValueError if it is malformed
     # The port is required: without one, apt uses port 80, and dnf 1080.
     if not 0 < int(port or 0) < 1 << 16:
-        raise ValueError(f"{value!r} has no valid port; write it like {_EXAMPLE}")
+        raise ValueError(f"{value!r} has no valid port; write it like {_EXAMPLE_URL}")
     return url
 
 
-def _destination(value: str) -> str:
+def _validate_destination(value: str) -> str:
+    """Validate and normalize a domain, host, address or subnet that bypasses the proxy."""
     with suppress(ValueError):
         return str(ip_network(value) if "/" in value else ip_address(value))
-    if not re.fullmatch(rf"\.?{_NAME}", value.lower()) or re.fullmatch(r"[\d.]+", value):
+    if not re.fullmatch(rf"\.?{_HOST_PATTERN}", value.lower()) or re.fullmatch(r"[\d.]+", value):
         raise ValueError(
             f"{value!r} is not a domain, host or subnet;"
             " write it like .example.org, mirror.example.org or 10.0.0.0/8"
@@ -53,28 +57,29 @@ def _destination(value: str) -> str:
 class Proxy(Model):
     """The HTTP proxy for reaching external servers."""
 
-    url: Annotated[str, AfterValidator(_proxy_url)] = Field(
-        description=f"Proxy URL without credentials, such as {_EXAMPLE}"
+    url: Annotated[str, AfterValidator(_validate_proxy_url)] = Field(
+        description=f"Proxy URL without credentials, such as {_EXAMPLE_URL}"
     )
-    direct: tuple[Annotated[str, AfterValidator(_destination)], ...] = Field(
+    direct: tuple[Annotated[str, AfterValidator(_validate_destination)], ...] = Field(
         (),
         description="Domains, hosts and subnets that bypass the proxy, besides the site's own",
     )
 
 
-def _proxy(value: Any) -> Any:  # noqa: ANN401 - raw YAML
+def _expand_proxy(value: Any) -> Any:  # noqa: ANN401 - raw YAML
+    """Expand a plain proxy URL to ``{url: URL}``; refuse settings with credentials."""
     if isinstance(value, dict) and {"login", "user", "username", "password"} & value.keys():
-        raise ValueError(_NO_LOGIN)
+        raise ValueError(_NO_CREDENTIALS_MESSAGE)
     return {"url": value} if isinstance(value, str) else value
 
 
-#: A proxy, or only its address.
-AnyProxy = Annotated[Proxy, BeforeValidator(_proxy, json_schema_input_type=str | Proxy)]
+#: A proxy section, or only its URL.
+AnyProxy = Annotated[Proxy, BeforeValidator(_expand_proxy, json_schema_input_type=str | Proxy)]
 
 
-def _authorities(text: str) -> str:
-    """Return the certificates of a text in PEM form, without what stands between them."""
-    # Few sites need this library, which is slow to load.
+def _validate_ca_pem(text: str) -> str:
+    """Validate PEM text, and return only its certificates, without the text between them."""
+    # Imported late: this library is slow to load, and few sites need it.
     from cryptography import x509
     from cryptography.hazmat.primitives.serialization import Encoding
 
@@ -87,24 +92,26 @@ def _authorities(text: str) -> str:
             "this is not a certificate in PEM form;"
             " convert a binary one with: openssl x509 -inform der -in FILE -out ca.pem"
         ) from None
-    return "".join(one.public_bytes(Encoding.PEM).decode() for one in certificates)
+    return "".join(certificate.public_bytes(Encoding.PEM).decode() for certificate in certificates)
 
 
-#: Certificates in PEM form. The loader puts the text of a file in place of its name.
-Authorities = Annotated[str, AfterValidator(_authorities)]
+#: CA certificates in PEM form. The loader replaces a file's name with the file's text.
+CaCertificates = Annotated[str, AfterValidator(_validate_ca_pem)]
 
 
-def is_among(url: str, destinations: Iterable[str]) -> bool:
-    """Return whether the server of an address is among some domains, hosts and subnets.
+def matches_destination(url: str, destinations: Iterable[str]) -> bool:
+    """Return whether a URL's host matches one of some domains, hosts and subnets.
 
-    Nothing is looked up: a name never matches a subnet. ``is_direct`` of
-    ``plugins/module_utils/package_access.py`` decides the same on the nodes.
+    There are no DNS lookups, so a name never matches a subnet. ``is_direct`` in
+    ``plugins/module_utils/package_access.py`` makes the same decision on the nodes.
     """
     host = (urlsplit(url).hostname or "").rstrip(".")
     try:
         address = ip_address(host)
     except ValueError:
-        below = (f".{host}".endswith(f".{one.lstrip('.')}") for one in destinations)
-        return "." not in host or any(below)
-    subnets = (one for one in destinations if re.fullmatch(r"[\d./]+|.*:.*", one))
-    return any(address in ip_network(one) for one in subnets)
+        domain_matches = (f".{host}".endswith(f".{domain.lstrip('.')}") for domain in destinations)
+        return "." not in host or any(domain_matches)
+    subnets = (
+        destination for destination in destinations if re.fullmatch(r"[\d./]+|.*:.*", destination)
+    )
+    return any(address in ip_network(subnet) for subnet in subnets)

@@ -1,4 +1,4 @@
-"""ssh public keys in the forms in which people have them, as lines of ``authorized_keys``."""
+"""Parse SSH public keys in their common formats into lines of ``authorized_keys``."""
 
 from __future__ import annotations
 
@@ -8,9 +8,9 @@ from typing import Annotated, Final, NamedTuple
 
 from pydantic import AfterValidator
 
-from b2ct.model.types import NOT_IN_INSTALL_FILES, for_editors
+from b2ct.model.types import NOT_IN_INSTALL_FILES, schema_pattern
 
-_TYPES: Final = frozenset(
+_KEY_TYPES: Final = frozenset(
     {
         "ssh-ed25519",
         "ssh-rsa",
@@ -22,7 +22,7 @@ _TYPES: Final = frozenset(
     }
 )
 #: sshd(8), "AUTHORIZED_KEYS FILE FORMAT". sshd ignores a key that has any other option.
-_OPTION: Final = re.compile(
+_OPTION_PATTERN: Final = re.compile(
     r"(?:(?:no-)?(?:(?:agent|port|x11)-forwarding|pty|user-rc|touch-required|verify-required)"
     r"|cert-authority|restrict"
     r"|(?:command|environment|expiry-time|from|permitlisten|permitopen|principals|tunnel)"
@@ -30,17 +30,17 @@ _OPTION: Final = re.compile(
     re.IGNORECASE,
 )
 _QUOTED: Final = r'"(?:\\"|[^"])*+"'
-_LINE: Final = re.compile(
+_LINE_PATTERN: Final = re.compile(
     rf'(?:(?P<options>(?:{_QUOTED}|[^\s"])++)\s+)??'
     r"(?P<type>(?:ssh|ecdsa|sk)-\S+)\s+(?P<body>\S+)(?P<comment>.*)"
 )
-#: RFC 4716, which PuTTYgen saves. YAML may have folded its lines into one.
-_BLOCK: Final = re.compile(
+#: The RFC 4716 format, which PuTTYgen saves. YAML may have folded its lines into one.
+_RFC4716_PATTERN: Final = re.compile(
     r"-+ BEGIN SSH2 PUBLIC KEY -+(?P<headers>.*?)\s(?P<body>AAAA[A-Za-z0-9+/=\s]+)"
     r"-+ END SSH2 PUBLIC KEY -+",
     re.DOTALL,
 )
-_CUT: Final = "this ssh public key is cut or altered; copy the .pub file's line"
+_DAMAGED_KEY_MESSAGE: Final = "this ssh public key is cut or altered; copy the .pub file's line"
 
 
 class PublicKey(NamedTuple):
@@ -53,25 +53,25 @@ class PublicKey(NamedTuple):
 
     @property
     def strings(self) -> list[bytes]:
-        """What the body consists of (RFC 4253, 6.6): the type, then the key's numbers."""
+        """The decoded fields of the body (RFC 4253, 6.6): the type, then the key's numbers."""
         try:
             blob = base64.b64decode(self.body, validate=True)
         except ValueError:
-            raise ValueError(_CUT) from None
+            raise ValueError(_DAMAGED_KEY_MESSAGE) from None
         parts = []
         while blob:
             length = int.from_bytes(blob[:4], "big")
             if len(blob) < 4 + length:
-                raise ValueError(_CUT)
+                raise ValueError(_DAMAGED_KEY_MESSAGE)
             parts.append(blob[4 : 4 + length])
             blob = blob[4 + length :]
         if len(parts) < 2:
-            raise ValueError(_CUT)
+            raise ValueError(_DAMAGED_KEY_MESSAGE)
         return parts
 
 
-def public_key(text: str) -> PublicKey:
-    """Take a key apart; raise ValueError with what is wrong and what to do."""
+def parse_public_key(text: str) -> PublicKey:
+    """Parse an SSH public key; raise ValueError with the problem and its remedy."""
     text = text.lstrip("\ufeff").strip()
     if "PRIVATE KEY" in text:
         raise ValueError("this is a private ssh key; give the public one (the .pub file)")
@@ -80,14 +80,14 @@ def public_key(text: str) -> PublicKey:
             "this is a PuTTY private key; load it in PuTTYgen, and give what"
             " 'Save public key' writes"
         )
-    key = _of_block(text) if "BEGIN SSH2 PUBLIC KEY" in text else _of_line(text)
-    if key.type not in _TYPES:
+    key = _parse_rfc4716(text) if "BEGIN SSH2 PUBLIC KEY" in text else _parse_key_line(text)
+    if key.type not in _KEY_TYPES:
         raise ValueError(
             f"keys of the type {key.type[:60]!r} are not supported;"
             " create one with: ssh-keygen -t ed25519"
         )
     if key.strings[0] != key.type.encode():
-        raise ValueError(_CUT)
+        raise ValueError(_DAMAGED_KEY_MESSAGE)
     if re.search(f"[{NOT_IN_INSTALL_FILES}]", key.comment):
         raise ValueError(
             f"the comment of this ssh key, {key.comment!r}, holds braces or control characters;"
@@ -96,33 +96,35 @@ def public_key(text: str) -> PublicKey:
     return key
 
 
-def _of_block(text: str) -> PublicKey:
-    found = _BLOCK.fullmatch(text)
-    if found is None:
-        raise ValueError(_CUT)
-    headers = re.sub(r"\\\r?\n", "", found["headers"])
+def _parse_rfc4716(text: str) -> PublicKey:
+    """Parse a public key in the RFC 4716 format (``BEGIN SSH2 PUBLIC KEY``)."""
+    match = _RFC4716_PATTERN.fullmatch(text)
+    if match is None:
+        raise ValueError(_DAMAGED_KEY_MESSAGE)
+    headers = re.sub(r"\\\r?\n", "", match["headers"])
     comment = re.search(r"Comment: *(.*)", headers, re.IGNORECASE)
-    words = comment[1].strip().strip('"').split() if comment else ()
-    key = PublicKey("", "", "".join(found["body"].split()), " ".join(words))
+    comment_words = comment[1].strip().strip('"').split() if comment else ()
+    key = PublicKey("", "", "".join(match["body"].split()), " ".join(comment_words))
     return key._replace(type=key.strings[0].decode("ascii", "replace"))
 
 
-def _of_line(text: str) -> PublicKey:
+def _parse_key_line(text: str) -> PublicKey:
+    """Parse a line of ``authorized_keys``, and validate the options before the key."""
     if "\n" in text:
         raise ValueError(
             "this entry has several lines; write one ssh key on one line in each entry"
         )
-    found = _LINE.fullmatch(text)
-    if found is None:
-        if _OPTION.match(text) or re.match(r'[\w-]+="', text):
+    match = _LINE_PATTERN.fullmatch(text)
+    if match is None:
+        if _OPTION_PATTERN.match(text) or re.match(r'[\w-]+="', text):
             raise ValueError(
                 "these are options without an ssh key; write them without spaces before the key,"
                 " and between [ and ] put the whole entry in single quotes"
             )
         raise ValueError("this is not an ssh public key; paste the line of an id_*.pub file")
-    options = found["options"] or ""
+    options = match["options"] or ""
     for option in re.findall(rf'(?:{_QUOTED}|[^,"])++', options):
-        if not _OPTION.fullmatch(option):
+        if not _OPTION_PATTERN.fullmatch(option):
             raise ValueError(
                 f"{option[:60]!r} before this ssh key is not an option that sshd knows;"
                 ' remove it, or write it like from="10.0.0.0/8"'
@@ -131,15 +133,16 @@ def _of_line(text: str) -> PublicKey:
         raise ValueError(
             "the options of this ssh key hold braces or control characters; write them without"
         )
-    return PublicKey(options, found["type"], found["body"], " ".join(found["comment"].split()))
+    return PublicKey(options, match["type"], match["body"], " ".join(match["comment"].split()))
 
 
-def _line(text: str) -> str:
-    return " ".join(part for part in public_key(text) if part)
+def _normalized_line(text: str) -> str:
+    """Validate an SSH public key, and return it as one line of ``authorized_keys``."""
+    return " ".join(part for part in parse_public_key(text) if part)
 
 
 SshKey = Annotated[
     str,
-    AfterValidator(_line),
-    for_editors(r"(ssh|ecdsa|sk)-\S+\s+[A-Za-z0-9+/]+=*|SSH2 PUBLIC KEY", "an SSH public key"),
+    AfterValidator(_normalized_line),
+    schema_pattern(r"(ssh|ecdsa|sk)-\S+\s+[A-Za-z0-9+/]+=*|SSH2 PUBLIC KEY", "an SSH public key"),
 ]

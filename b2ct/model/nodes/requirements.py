@@ -1,4 +1,4 @@
-"""What the roles of a node require of its hardware. The installers and the precheck test it."""
+"""The hardware that a node's roles require. The installers and the precheck test it."""
 
 from __future__ import annotations
 
@@ -13,15 +13,15 @@ _MEMORY_MB: Final = {Role.CONTROL: 3500, Role.HYPERVISOR: 3500, Role.CACHE: 900}
 
 @dataclass(frozen=True)
 class Requirements:
-    """The least memory in MiB, and whether the CPU must have VT-x or AMD-V."""
+    """The minimum memory in MiB, and whether the CPU must have VT-x or AMD-V."""
 
     memory_mb: int
     virtualization: bool
 
 
 @dataclass(frozen=True)
-class Override:
-    """What the variables of a group or node put in place of the requirements of ``nodes``.
+class RequirementOverride:
+    """Ansible variables of a group or node that override the requirements of ``nodes``.
 
     None stands for a variable that is not set.
     """
@@ -32,7 +32,7 @@ class Override:
     virtualization: bool | None = None
 
     def applied_to(self, required: Requirements) -> Requirements:
-        """Return the requirements with the values that are set here."""
+        """Return the requirements, with each value that this override sets replaced."""
         return Requirements(
             required.memory_mb if self.memory_mb is None else self.memory_mb,
             required.virtualization if self.virtualization is None else self.virtualization,
@@ -40,5 +40,5 @@ class Override:
 
 
 def requirements(roles: Collection[Role]) -> Requirements:
-    """Return what a node with these roles requires, unless a variable overrides it."""
+    """Return the default hardware requirements of a node with these roles."""
     return Requirements(max(_MEMORY_MB[role] for role in roles), Role.HYPERVISOR in roles)

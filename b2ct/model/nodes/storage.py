@@ -1,4 +1,4 @@
-"""The disks of a machine, alone or as RAID, and the logical volumes on them."""
+"""The disks of a server, single or as RAID, and the logical volumes on them."""
 
 from __future__ import annotations
 
@@ -13,12 +13,12 @@ from b2ct.model.marks import BARE_LETTER
 from b2ct.model.paths import VOLUME_GROUP
 from b2ct.model.types import NOT_A_BOOLEAN, Model, MountPoint, Size, SizeText, matching, parse_size
 
-#: The keys that select one disk.
+#: The settings that each select one disk.
 SELECTORS: Final = ("by_id", "by_path", "serial", "rule", "device")
 DRIVE_SERIAL: Final = r"^[A-Za-z0-9_.:+@=-]+$"
-#: The levels of software RAID, each with the fewest disks that the installers accept for it.
-LEAST_MEMBERS: Final = {0: 2, 1: 2, 5: 3, 6: 4, 10: 4}
-#: Short enough for the 32 bytes that an array has for its name.
+#: The software RAID levels, each with the minimum number of disks that the installers accept.
+MIN_RAID_MEMBERS: Final = {0: 2, 1: 2, 5: 3, 6: 4, 10: 4}
+#: Short enough for the 32 bytes of an md array's name.
 DiskName = Annotated[
     str,
     matching(
@@ -32,7 +32,8 @@ _UDEV_NAME = matching(
 )
 
 
-def _one_disk(value: Any) -> Any:  # noqa: ANN401 - raw YAML value
+def _refuse_disk_list(value: Any) -> Any:  # noqa: ANN401 - raw YAML value
+    """Refuse a list where a setting selects a single disk."""
     if isinstance(value, list):
         raise ValueError(
             "this setting names one disk, not a list; for a mirror write raid: 1 and "
@@ -42,17 +43,18 @@ def _one_disk(value: Any) -> Any:  # noqa: ANN401 - raw YAML value
     return value
 
 
-def _level(value: Any) -> Any:  # noqa: ANN401 - raw YAML value
+def _parse_raid_level(value: Any) -> Any:  # noqa: ANN401 - raw YAML value
+    """Parse a RAID level; ``none`` becomes None."""
     if value == "none":
         return None
-    if str(value) not in map(str, LEAST_MEMBERS):
+    if str(value) not in map(str, MIN_RAID_MEMBERS):
         raise ValueError(
             f"{value!r} is not a level of RAID; write 1 for a mirror, or 0, 5, 6, 10 or none"
         )
     return int(value)
 
 
-_ONE_DISK = BeforeValidator(_one_disk)
+_ONE_DISK = BeforeValidator(_refuse_disk_list)
 _DriveSize = Annotated[Size, BARE_LETTER]
 
 
@@ -60,8 +62,8 @@ class Erase(StrEnum):
     """What may be erased on a disk without asking."""
 
     BLANK = "blank"  #: nothing: the disk must carry no partition table and no signature
-    OWN = "b2ct"  #: an installation that b2ct made for this very site
-    ANYTHING = "anything"  #: whatever is found; a named consent to lose it
+    OWN = "b2ct"  #: an installation that b2ct made for this same site
+    ANYTHING = "anything"  #: any content; an explicit consent to lose it
 
 
 class DiskType(StrEnum):
@@ -118,7 +120,9 @@ class Disk(Drive):
 
     raid: Annotated[
         Literal[0, 1, 5, 6, 10] | None,
-        BeforeValidator(_level, json_schema_input_type=Literal[0, 1, 5, 6, 10] | Literal["none"]),
+        BeforeValidator(
+            _parse_raid_level, json_schema_input_type=Literal[0, 1, 5, 6, 10] | Literal["none"]
+        ),
     ] = Field(
         None,
         description="Software RAID level; only 1 for the system disk. On a node, none removes the"
@@ -143,15 +147,15 @@ class Disk(Drive):
 
     @property
     def drives(self) -> tuple[Drive, ...]:
-        """A selector for each disk; a rule is there as often as it must match."""
+        """A selector for each physical disk; a rule is repeated ``count`` times."""
         return self.members or (self,) * (self.count or 1)
 
-    def usable(self, each: int) -> int:
-        """Return the space for data if each disk has ``each``."""
-        number = len(self.drives)
+    def usable(self, disk_size: int) -> int:
+        """Return the usable capacity at this RAID level if each disk has ``disk_size``."""
+        count = len(self.drives)
         # The capacity by RAID level, in half disks: RAID 10 can have an odd number of members.
-        halves = {None: 2, 0: 2 * number, 1: 2, 5: 2 * number - 2, 6: 2 * number - 4, 10: number}
-        return each * halves[self.raid] // 2
+        halves = {None: 2, 0: 2 * count, 1: 2, 5: 2 * count - 2, 6: 2 * count - 4, 10: count}
+        return disk_size * halves[self.raid] // 2
 
 
 class VolumePurpose(StrEnum):
@@ -172,11 +176,12 @@ class FileSystem(StrEnum):
 
 
 def size_or_rest(value: Any) -> Any:  # noqa: ANN401 - raw YAML scalar
-    """Take ``rest`` as it is, and anything else as a size."""
+    """Parse a size in bytes, or pass the keyword ``rest`` through."""
     return value if value == "rest" else parse_size(value)
 
 
-def _disk_name(value: Any) -> Any:  # noqa: ANN401 - raw YAML value
+def _refuse_disk_selector(value: Any) -> Any:  # noqa: ANN401 - raw YAML value
+    """Refuse a disk selector where a volume must name an entry of ``disks``."""
     if isinstance(value, dict | list):
         raise ValueError(
             "a volume names its disk, and does not select it; move the selector beside volumes:,"
@@ -211,7 +216,7 @@ class Volume(Model):
     options: tuple[_MountOption, ...] = Field(
         (), description="Mount options, such as noatime or nodev"
     )
-    disk: Annotated[DiskName, BeforeValidator(_disk_name)] | None = Field(
+    disk: Annotated[DiskName, BeforeValidator(_refuse_disk_selector)] | None = Field(
         None, description="Entry of disks that holds it; default: the system disk"
     )
     keep: bool = Field(
@@ -223,9 +228,10 @@ class Volume(Model):
 
 @dataclass(frozen=True)
 class VolumeGroup:
-    """A disk or RAID with its volumes. ``key`` is its entry of ``disks``, None for the system's.
+    """A disk or RAID with its logical volumes.
 
-    ``disk`` is None where the site file names none: on an unknown machine.
+    ``key`` is its name in ``disks``, or None for the system disk. ``disk`` is None if site.yml
+    selects no disk, as for an unknown server.
     """
 
     key: str | None
@@ -235,28 +241,28 @@ class VolumeGroup:
     @property
     def name(self) -> str:
         """The name of the volume group in LVM."""
-        return group_name(self.key)
+        return volume_group_name(self.key)
 
     @property
     def raid(self) -> int | None:
-        """The level of its RAID; None on a single disk."""
+        """The RAID level, or None for a single disk."""
         return self.disk.raid if self.disk else None
 
     @property
     def kept(self) -> tuple[str, ...]:
-        """The names of the volumes that keep their data when the node is installed again."""
+        """The names of the volumes that keep their data when the node is reinstalled."""
         return tuple(name for name, volume in self.volumes.items() if volume.keep)
 
 
-def group_name(key: str | None) -> str:
-    """Return the name of the volume group on an entry of ``disks``, or on the system's disk."""
+def volume_group_name(key: str | None) -> str:
+    """Return the LVM name of the group on an entry of ``disks``; None is the system disk."""
     return f"{VOLUME_GROUP}_{key}" if key else VOLUME_GROUP
 
 
 def volume_groups(
     disk: Disk | None, disks: Mapping[str, Disk], volumes: Mapping[str, Volume]
 ) -> tuple[VolumeGroup, ...]:
-    """Return the volume groups of a machine, the system's first."""
+    """Return the volume groups of a server, that of the system disk first."""
     groups = []
     for key, group_disk in ((None, disk), *disks.items()):
         group_volumes = {name: volume for name, volume in volumes.items() if volume.disk == key}

@@ -22,21 +22,21 @@ from b2ct.node.subjects import read_subject
 
 #: The ``cloud_image`` that `b2ct image build SITE --worker` makes.
 WORKER_IMAGE: Final = "worker"
-#: OpenNebula makes them at its first start, the users with their passwords.
-OWN_GROUPS: Final = ("oneadmin", "users")
-OWN_USERS: Final = ("oneadmin", "serveradmin")
-#: OpenNebula's network drivers that make a device on PHYDEV.
+#: OpenNebula creates these groups and users at its first start, the users with their passwords.
+BUILTIN_GROUPS: Final = ("oneadmin", "users")
+BUILTIN_USERS: Final = ("oneadmin", "serveradmin")
+#: OpenNebula's network drivers that create a device on top of PHYDEV.
 VLAN: Final = "802.1Q"
 VXLAN: Final = "vxlan"
 #: The drivers that apply security groups; the others accept them, and filter nothing.
-FILTERING: Final = ("fw", VLAN, VXLAN, "elastic", "nodeport", "ebtables")
+FILTERING_DRIVERS: Final = ("fw", VLAN, VXLAN, "elastic", "nodeport", "ebtables")
 #: Authentication drivers that set the groups of their users (DRIVER_MANAGED_GROUPS in oned.conf).
 DIRECTORY_DRIVERS: Final = ("ldap", "saml")
 #: The driver of the role identity, for users with a ``subject``.
 CERTIFICATE_DRIVER: Final = "b2ct_x509"
 #: The names under which `b2ct image publish` publishes images.
-_PUBLISHED: Final = re.compile(r"[a-z0-9-]+-\d{8}-[0-9a-f]{12}")
-#: What oned takes for a name (its PoolObjectSQL, releases 6.10 and 7.4).
+_PUBLISHED_NAME: Final = re.compile(r"[a-z0-9-]+-\d{8}-[0-9a-f]{12}")
+#: The object names that oned accepts (its PoolObjectSQL, releases 6.10 and 7.4).
 CloudName = Annotated[
     str,
     matching(
@@ -58,15 +58,18 @@ _Key = Annotated[
 _Value = str | int | float | bool
 Attributes = dict[_Key, _Value | dict[_Key, _Value] | list[_Value | dict[_Key, _Value]]]
 _Limit = Annotated[float, Field(ge=0), NOT_A_BOOLEAN] | Literal["unlimited", "default"]
-#: Message and hint for CLUSTER_IDS among the limits.
+#: The message and hint for CLUSTER_IDS among a quota's limits.
 NO_CLUSTER_IDS: Final = (
     "CLUSTER_IDS is not a limit",
     "write the limits of each cluster below its name: quota: {clusters: {NAME: {VMS: 2}}}",
 )
 
 
-def _without_list_of_clusters(limits: object) -> object:
-    """Refuse several IDs, which would look like a fraction. A rule reports a single one."""
+def _refuse_cluster_id_list(limits: object) -> object:
+    """Refuse a list of IDs in a quota's CLUSTER_IDS, which would look like a fraction.
+
+    A single ID passes here, and is reported by a rule of `b2ct check`.
+    """
     if isinstance(limits, dict):
         cluster_ids = str(limits.get("CLUSTER_IDS", 0))
         if not cluster_ids.replace(".", "").isdigit():
@@ -74,12 +77,12 @@ def _without_list_of_clusters(limits: object) -> object:
     return limits
 
 
-_Limits = Annotated[dict[_Key, _Limit], BeforeValidator(_without_list_of_clusters)]
+_Limits = Annotated[dict[_Key, _Limit], BeforeValidator(_refuse_cluster_id_list)]
 
 
 def is_published(cloud_image: str) -> bool:
-    """Whether a ``cloud_image`` is one that somebody has published with b2ct."""
-    return _PUBLISHED.fullmatch(cloud_image) is not None
+    """Return whether a ``cloud_image`` name is one that `b2ct image publish` creates."""
+    return _PUBLISHED_NAME.fullmatch(cloud_image) is not None
 
 
 class _Object(Model):
@@ -191,16 +194,16 @@ class CloudNetwork(_Owned):
     )
 
     def text(self, key: str) -> str | None:
-        """Return an attribute as a text; None if it is absent or empty."""
+        """Return the value of an OpenNebula attribute as text; None if absent or empty."""
         return str(self.attributes.get(key, "")).strip() or None
 
     def number(self, key: str) -> int | None:
-        """Return an attribute as a whole number; None if it is absent or something else."""
+        """Return the value of an attribute as an integer; None if absent or not a number."""
         text = self.text(key) or ""
         return int(text) if text.isdecimal() else None
 
-    def says_yes(self, key: str) -> bool:
-        """Whether an attribute is switched on."""
+    def is_enabled(self, key: str) -> bool:
+        """Return whether an OpenNebula attribute is set to true or YES."""
         return self.attributes.get(key) is True or (self.text(key) or "").upper() == "YES"
 
 
@@ -240,7 +243,7 @@ class CloudImage(_Owned):
 
     @property
     def has_known_datastore(self) -> bool:
-        """Whether ``datastore`` holds: its default says nothing about an image made by hand."""
+        """Whether ``datastore`` is reliable: for a manually made image, only if it is set."""
         return not self.existing or "datastore" in self.model_fields_set
 
 
@@ -274,7 +277,8 @@ class CloudGroup(_Object):
     quota: Quota | None = Field(None, description="Combined limits for all its users")
 
 
-def _subject(text: str) -> str:
+def _validate_subject_dn(text: str) -> str:
+    """Validate a certificate's subject DN, and return it unchanged."""
     try:
         read_subject(text)
     except ValueError:
@@ -291,7 +295,7 @@ class CloudAccount(_Object):
         ("users",), min_length=1, description="All groups, the primary one first"
     )
     auth_driver: str = Field("core", description="Authentication driver")
-    subject: Annotated[str, AfterValidator(_subject)] | None = Field(
+    subject: Annotated[str, AfterValidator(_validate_subject_dn)] | None = Field(
         None,
         description="Subject DN of the certificate that replaces the password, as OpenSSL prints"
         " it; see identity.x509",
@@ -330,22 +334,29 @@ class CloudAcl(Model):
 
     @property
     def scope(self) -> tuple[object, ...]:
-        """Whom and what it concerns. A deployment keeps one rule for each scope."""
+        """The rule's normalized users, resources and selector; one rule is kept per scope."""
         # In a rule about users, '#name' selects a user.
-        which = _by_id(self.which, "#") if self.resources == ("USER",) else self.which
-        return _by_id(self.users, "@#"), frozenset(self.resources), _by_id(which, "@%")
+        which = _selector_by_id(self.which, "#") if self.resources == ("USER",) else self.which
+        return (
+            _selector_by_id(self.users, "@#"),
+            frozenset(self.resources),
+            _selector_by_id(which, "@%"),
+        )
 
 
-def _by_id(selector: str, signs: str) -> str:
-    """Return a selector with the ID in place of a name, if each OpenNebula has that object."""
-    sign = selector[:1]
+def _selector_by_id(selector: str, prefixes: str) -> str:
+    """Normalize an ACL selector: replace the name of a built-in object with its ID.
+
+    Names are replaced only after one of the ``prefixes``. A numeric ID loses its leading zeros.
+    """
+    prefix = selector[:1]
     name = selector[1:]
-    builtins_by_prefix = {"@": OWN_GROUPS, "#": OWN_USERS, "%": ("default",)}
-    known = builtins_by_prefix[sign] if sign in signs else ()
-    if name in known:
-        return f"{sign}{known.index(name)}"
+    builtins_by_prefix = {"@": BUILTIN_GROUPS, "#": BUILTIN_USERS, "%": ("default",)}
+    builtin_names = builtins_by_prefix[prefix] if prefix in prefixes else ()
+    if name in builtin_names:
+        return f"{prefix}{builtin_names.index(name)}"
     if name.isdigit():
-        return sign + (name.lstrip("0") or "0")
+        return prefix + (name.lstrip("0") or "0")
     return selector
 
 
@@ -370,7 +381,7 @@ class SecurityRule(Model):
     )
 
     def opens(self, direction: str, port: int) -> bool:
-        """Whether it lets TCP connections to a port pass, for some addresses at least."""
+        """Return whether the rule allows TCP to a port, for at least some addresses."""
         if self.direction != direction or self.protocol not in ("tcp", "all"):
             return False
         ranges = (part.partition(":") for part in (self.ports or "0:65535").split(","))

@@ -1,4 +1,4 @@
-"""OpenNebula's release lines, from the collection's table, which also names its sources.
+"""OpenNebula's release lines, read from the collection's table, which cites its sources.
 
 Roles read the same table with the filter ``b2ct.cloud.opennebula_line``.
 """
@@ -20,9 +20,9 @@ TABLE: Final = collection_folder("meta") / "opennebula_lines.json"
 
 @dataclass(frozen=True)
 class WebService:
-    """A service of the front-end, and where its file in /etc/one has its address.
+    """A web service of the front-end, and where its file in /etc/one sets its address.
 
-    ``section`` is the top-level key that contains ``key``; empty if that is at the top itself.
+    ``section`` is the top-level key that contains ``key``; empty if ``key`` is at the top level.
     """
 
     unit: str
@@ -33,7 +33,7 @@ class WebService:
 
 
 @dataclass(frozen=True)
-class Line:
+class ReleaseLine:
     """Facts about one release line. ``systems`` are named like ``Release.group``."""
 
     name: str
@@ -56,51 +56,56 @@ class Line:
 
     @property
     def units(self) -> tuple[str, ...]:
-        """The units of oned, the scheduler and the web services, in the order of starting."""
+        """The systemd units of oned, the scheduler and the web services, in start order."""
         return (*self.core_units, *(service.unit for service in self.services))
 
 
-def _line(name: str, facts: dict[str, Any]) -> Line:
+def _parse_line(name: str, facts: dict[str, Any]) -> ReleaseLine:
+    """Build a release line from its entry in the JSON table, turning lists into tuples."""
     facts = {**facts, "services": [WebService(**service) for service in facts["services"]]}
-    frozen: dict[str, Any] = {k: tuple(v) if isinstance(v, list) else v for k, v in facts.items()}
-    return Line(name, **frozen)
+    fields: dict[str, Any] = {
+        key: tuple(value) if isinstance(value, list) else value for key, value in facts.items()
+    }
+    return ReleaseLine(name, **fields)
 
 
-_CONTENT: Final = json.loads(TABLE.read_text(encoding="utf-8"))
+_TABLE_DATA: Final = json.loads(TABLE.read_text(encoding="utf-8"))
 #: Every line by its name, from the oldest to the newest.
-LINES: Final = {name: _line(name, facts) for name, facts in _CONTENT["lines"].items()}
+LINES: Final = {name: _parse_line(name, facts) for name, facts in _TABLE_DATA["lines"].items()}
 NEWEST: Final = list(LINES.values())[-1]
 #: The releases with which a whole site has been tested.
-TESTED_RELEASES: Final[tuple[str, ...]] = tuple(_CONTENT["tested"])
+TESTED_RELEASES: Final[tuple[str, ...]] = tuple(_TABLE_DATA["tested"])
 
 
-def numbers(version: str) -> list[int]:
-    """Return the two numbers of a version that name its line."""
+def major_minor(version: str) -> list[int]:
+    """Return the major and minor number of a version, which identify its release line."""
     return [int(number) for number in re.findall(r"\d+", version)[:2]]
 
 
 def line_name(version: str) -> str:
-    """Return the name of a version's line, as site.yml has it, even if b2ct does not know it."""
-    return ".".join(map(str, numbers(version)))
+    """Return a version's release line as site.yml names it, even if b2ct does not know it."""
+    return ".".join(map(str, major_minor(version)))
 
 
 @cache
-def line_of(version: str) -> Line:
-    """Return the line of a version: its own, else the next newer one, else the newest."""
-    return next((LINES[name] for name in LINES if numbers(name) >= numbers(version)), NEWEST)
+def line_of(version: str) -> ReleaseLine:
+    """Return a version's release line; if unknown, the next newer one, or else the newest."""
+    return next(
+        (LINES[name] for name in LINES if major_minor(name) >= major_minor(version)), NEWEST
+    )
 
 
 def is_newer_than_table(version: str) -> bool:
-    """Return whether a version came after all lines that b2ct knows."""
-    return numbers(version) > numbers(NEWEST.name)
+    """Return whether a version is newer than all release lines that b2ct knows."""
+    return major_minor(version) > major_minor(NEWEST.name)
 
 
-def published_for(release: Release) -> tuple[str, ...]:
-    """Return the lines with public packages for a release, from the oldest to the newest."""
+def lines_published_for(release: Release) -> tuple[str, ...]:
+    """Return the lines that have public packages for an OS release, oldest first."""
     return tuple(name for name, line in LINES.items() if release.group in line.systems)
 
 
 def repository_address(base: str, version: str, release: Release) -> str:
-    """Return the address that apt or dnf needs, in a repository laid out like the vendor's."""
-    folder: str = _CONTENT["folders"][release.family.value]
+    """Return the URL for apt or dnf, in a repository with OpenNebula's upstream layout."""
+    folder: str = _TABLE_DATA["folders"][release.family.value]
     return f"{base.rstrip('/')}/{version}/{folder.format(major=release.major)}"

@@ -1,4 +1,4 @@
-"""Section ``opennebula``: the cloud's own software."""
+"""Section ``opennebula``: the OpenNebula installation."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from pydantic import Field
 
 from b2ct.model.marks import PERCENT
 from b2ct.model.opennebula.cloud import CloudObjects, CloudUser
-from b2ct.model.opennebula.lines import Line, line_of
+from b2ct.model.opennebula.lines import ReleaseLine, line_of
 from b2ct.model.types import (
     NOT_A_BOOLEAN,
     DomainName,
@@ -30,8 +30,8 @@ class OpenNebulaDatabase(StrEnum):
 
 
 _Value = str | int | float
-#: What the site's own parts decide; a setting must not undo it.
-OWN_SETTINGS: Final = ("DB", "FEDERATION", "GRPC_LISTEN_ADDRESS", "LISTEN_ADDRESS", "PORT")
+#: The oned.conf settings that b2ct derives from site.yml; ``settings`` must not override them.
+RESERVED_SETTINGS: Final = ("DB", "FEDERATION", "GRPC_LISTEN_ADDRESS", "LISTEN_ADDRESS", "PORT")
 _Attribute = Annotated[
     str, matching(r"^[A-Z][A-Z0-9_]*$", "a name in capital letters, as oned.conf has it")
 ]
@@ -94,11 +94,11 @@ class OpenNebula(CloudObjects):
     )
 
     @property
-    def line(self) -> Line:
-        """The facts about the release line."""
+    def line(self) -> ReleaseLine:
+        """The facts about the release line that ``version`` selects."""
         return line_of(self.version)
 
     @property
     def has_own_repository(self) -> bool:
-        """Whether the packages come from another repository than the vendor's public one."""
+        """Whether the packages come from a repository other than OpenNebula's public one."""
         return self.repository != _PUBLIC_REPOSITORY

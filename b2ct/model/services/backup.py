@@ -1,4 +1,4 @@
-"""Section ``backup``: where `b2ct backup` saves what cannot be rebuilt."""
+"""Section ``backup``: the restic repository and retention policy of `b2ct backup`."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from pydantic import Field
 from b2ct.model.marks import DAYS, HOURS, MONTHS, WEEKS
 from b2ct.model.types import NOT_A_BOOLEAN, Model, matching, section
 
-#: The control nodes have this file; its time is that of the oldest part of the last backup.
+#: A file on the control nodes whose mtime is the time of the last backup's oldest part.
 BACKUP_NOTE: Final = "/var/lib/b2ct/backup"
 _Count = Annotated[int, Field(ge=0, le=10000), NOT_A_BOOLEAN]
 
@@ -51,29 +51,30 @@ class Backup(Model):
     )
 
 
-def note_command(backup: Backup, ages_s: Mapping[str, float | None]) -> str:
-    """Return the command that writes the note, with the node's own clock.
+def backup_note_command(backup: Backup, ages_s: Mapping[str, float | None]) -> str:
+    """Return the command that writes :data:`BACKUP_NOTE`, dated by the node's own clock.
 
-    :param ages_s: of the parts that are not up to date. None, for a part without any copy, makes
-        the backup overdue at once.
+    ``ages_s`` has the age of each part that is not up to date. None stands for a part without any
+    copy, and makes the backup overdue at once.
     """
     overdue_s = backup.hours * 3600
-    known = {part: overdue_s if age is None else age for part, age in ages_s.items()}
-    oldest_s = int(max([0, *known.values()]))
-    oldest = max(known, key=known.__getitem__, default=None)
+    effective_ages = {part: overdue_s if age is None else age for part, age in ages_s.items()}
+    oldest_s = int(max([0, *effective_ages.values()]))
+    oldest_part = max(effective_ages, key=effective_ages.__getitem__, default=None)
     unsaved = [part for part, age in ages_s.items() if age is None]
-    text = json.dumps({"format": 1, "oldest": oldest, "unsaved": unsaved})
-    new = f"{BACKUP_NOTE}.part"
+    text = json.dumps({"format": 1, "oldest": oldest_part, "unsaved": unsaved})
+    temp_file = f"{BACKUP_NOTE}.part"
     return (
-        f"mkdir -p {PurePosixPath(BACKUP_NOTE).parent} && echo {shlex.quote(text)} >{new}"
-        f" && touch -d '{oldest_s} seconds ago' {new} && mv {new} {BACKUP_NOTE}"
+        f"mkdir -p {PurePosixPath(BACKUP_NOTE).parent} && echo {shlex.quote(text)} >{temp_file}"
+        f" && touch -d '{oldest_s} seconds ago' {temp_file} && mv {temp_file} {BACKUP_NOTE}"
     )
 
 
-def overdue(backup: Backup | None, hours: int | None, note: str = "") -> str:
-    """Say what is wrong with a last backup of this age; None means that there is none.
+def backup_problem(backup: Backup | None, hours: int | None, note: str = "") -> str:
+    """Return the problem with a last backup that is ``hours`` old, or "" if there is none.
 
-    :param note: the text of :data:`BACKUP_NOTE`. Earlier releases wrote a date there.
+    ``hours`` is None if no backup was made. ``note`` is the text of :data:`BACKUP_NOTE`; earlier
+    releases wrote a date there.
     """
     if backup is None:
         return "the site has no backup: see docs/core/operate-the-site.md, Take a first backup"
@@ -87,7 +88,7 @@ def overdue(backup: Backup | None, hours: int | None, note: str = "") -> str:
         return f"{BACKUP_NOTE} was written by a newer b2ct: update b2ct"
     if unsaved := facts.get("unsaved"):
         return f"the last backup lacks the part {', '.join(unsaved)}: run b2ct backup"
-    what = f"backup of the part {facts['oldest']}" if facts.get("oldest") else "backup"
+    subject = f"backup of the part {facts['oldest']}" if facts.get("oldest") else "backup"
     if hours >= backup.hours:
-        return f"the last {what} is {hours} hours old: run b2ct backup"
+        return f"the last {subject} is {hours} hours old: run b2ct backup"
     return ""

@@ -1,4 +1,4 @@
-"""Section ``ban_list``: bans from a list that somebody else keeps."""
+"""Section ``ban_list``: ban users from an externally maintained list."""
 
 from __future__ import annotations
 

@@ -10,7 +10,7 @@ from b2ct.model.marks import MINUTES
 from b2ct.model.nodes.general import Admin
 from b2ct.model.types import NOT_A_BOOLEAN, HostName, Model, SectionName
 
-#: Homes of the users of the queue; the controller and its workers share this folder.
+#: The home directories of the queue's users; the controller and its workers share this folder.
 BATCH_HOMES: Final = "/srv/batch"
 
 

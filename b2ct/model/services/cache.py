@@ -1,4 +1,4 @@
-"""Sections ``squid``, ``cvmfs`` and ``belle2``: the cache, and what is fetched through it."""
+"""Sections ``squid``, ``cvmfs`` and ``belle2``: the Squid cache, and what it serves."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from b2ct.model.types import (
     matching,
 )
 
-#: A DNS name with a dot in it, or every name below one when it begins with a dot.
+#: A DNS name with at least one dot; with a leading dot, it matches every name in that domain.
 Destination = Annotated[
     str,
     matching(
@@ -28,7 +28,7 @@ Destination = Annotated[
         max_length=253,
     ),
 ]
-#: A repository, which CVMFS names by its full name.
+#: The fully qualified name of a CVMFS repository.
 CvmfsRepository = Annotated[
     str,
     matching(
@@ -37,7 +37,7 @@ CvmfsRepository = Annotated[
         max_length=253,
     ),
 ]
-#: A stratum-1 server, as CVMFS wants it.
+#: The URL of a stratum-1 server, in the form that CVMFS expects.
 CvmfsServer = Annotated[
     str,
     matching(
@@ -47,7 +47,7 @@ CvmfsServer = Annotated[
 ]
 
 
-#: Repositories that a Belle II site mounts: the experiment's, DIRAC's and what both build on.
+#: The repositories that a Belle II site mounts: the experiment's, DIRAC's, and their dependencies.
 BELLE_REPOSITORIES: Final = (
     "belle.cern.ch",
     "belle.kek.jp",

@@ -1,4 +1,4 @@
-"""Section ``clouds``: where the batch queue starts workers when its own are busy."""
+"""Section ``clouds``: remote clouds for bursting, used when the local workers are busy."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _Count = Annotated[int, Field(ge=1), NOT_A_BOOLEAN]
 _Value = str | int | bool
 _Structure = dict[str, _Value | list[_Value] | dict[str, _Value]]
 #: The host names of EC2 in botocore's endpoint rules.
-_AMAZON = re.compile(
+_AMAZON_ENDPOINT = re.compile(
     r"https://ec2(?:-fips)?\.(?:(?P<region>[a-z0-9-]+)\.)?(?:amazonaws\.com(?:\.cn)?|api\.aws)(?:[:/]|$)"
 )
 
@@ -83,8 +83,8 @@ class OtherCloud(Model):
     @property
     def amazon_region(self) -> str | None:
         """The region of an endpoint at Amazon; None for other endpoints."""
-        found = _AMAZON.match(self.endpoint.lower())
-        return (found["region"] or "us-east-1") if found else None
+        match = _AMAZON_ENDPOINT.match(self.endpoint.lower())
+        return (match["region"] or "us-east-1") if match else None
 
     @property
     def signing_region(self) -> str:

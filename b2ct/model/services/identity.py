@@ -1,4 +1,4 @@
-"""Section ``identity``: logins to OpenNebula with a directory, or with certificates."""
+"""Section ``identity``: LDAP and X.509 certificate authentication for OpenNebula."""
 
 from __future__ import annotations
 
@@ -13,27 +13,31 @@ from b2ct.model.opennebula.cloud import CERTIFICATE_DRIVER, CloudName
 from b2ct.model.services.tls import Pem
 from b2ct.model.types import NOT_A_BOOLEAN, Model, SectionName, Url, matching
 
-#: AUTHN in the oned.conf of the packages. oned looks for a driver only when somebody uses it.
-_DRIVERS: Final = "ssh,x509,ldap,server_cipher,server_x509,saml"
-#: Gets the logins of people who have no account yet.
+#: The value of AUTHN in the packaged oned.conf. oned looks for a driver only when somebody uses it.
+_DEFAULT_AUTH_DRIVERS: Final = "ssh,x509,ldap,server_cipher,server_x509,saml"
+#: The driver that handles logins of people who have no OpenNebula account yet.
 FIRST_LOGIN_DRIVER: Final = "b2ct_ldap"
-#: Default port, and net-ldap's name for the encryption.
+#: By URL scheme: the default port, and net-ldap's name for the encryption method.
 _SCHEMES: Final = {"ldaps": (636, "simple_tls"), "ldap": (389, "start_tls")}
 
 
-def compact(dn: str) -> str:
-    """Return a name without blanks around its commas, as servers do: the driver compares texts."""
+def compact_dn(dn: str) -> str:
+    """Return a DN without spaces around its commas, as LDAP servers write it.
+
+    The authentication driver compares DNs as plain text.
+    """
     return re.sub(r"(\\.)| *(,) *", r"\1\2", dn)
 
 
 def ldap_server(url: str) -> dict[str, Any]:
-    """Return the host, port and encryption of an address, as net-ldap names them."""
+    """Return the host, port and encryption method of an LDAP URL, in net-ldap's terms."""
     parts = urlsplit(url)
     port, method = _SCHEMES[parts.scheme]
     return {"host": parts.hostname, "port": parts.port or port, "method": method}
 
 
-def _usable(url: str) -> str:
+def _validate_server_url(url: str) -> str:
+    """Refuse an LDAP URL whose host or port cannot be parsed."""
     try:
         ldap_server(url)
     except ValueError:
@@ -49,7 +53,7 @@ _Server = Annotated[
         r"^ldaps?://([A-Za-z0-9.-]+|\[[0-9A-Fa-f:]+\])(:[1-9][0-9]*)?/?$",
         "a server such as ldaps://ldap.example.org, or ldap://ldap.example.org for StartTLS",
     ),
-    AfterValidator(_usable),
+    AfterValidator(_validate_server_url),
 ]
 _Dn = Annotated[
     str,
@@ -108,20 +112,29 @@ class Identity(Model):
         default_factory=dict, description="CAs for users with a subject, by name"
     )
 
-    def oned_settings(self, own: dict[str, Any]) -> dict[str, Any]:
-        """Return the site's own settings of oned.conf, with those that the logins need."""
-        settings = dict(own)
+    def oned_settings(self, site_settings: dict[str, Any]) -> dict[str, Any]:
+        """Return the site's oned.conf settings, plus those that LDAP and X.509 logins need."""
+        settings = dict(site_settings)
         if self.ldap:
-            manager = own.get("AUTH_MAD", {})
-            names = f"{manager.get('AUTHN', _DRIVERS)},{FIRST_LOGIN_DRIVER}"
-            settings |= {"AUTH_MAD": manager | {"AUTHN": names}, "DEFAULT_AUTH": FIRST_LOGIN_DRIVER}
+            auth_mad = site_settings.get("AUTH_MAD", {})
+            driver_names = f"{auth_mad.get('AUTHN', _DEFAULT_AUTH_DRIVERS)},{FIRST_LOGIN_DRIVER}"
+            settings |= {
+                "AUTH_MAD": auth_mad | {"AUTHN": driver_names},
+                "DEFAULT_AUTH": FIRST_LOGIN_DRIVER,
+            }
         if self.x509:
-            manager = settings.get("AUTH_MAD", {})
-            drivers = own.get("AUTH_MAD_CONF", ())
-            drivers = [drivers] if isinstance(drivers, dict) else list(drivers)
-            if all(one["NAME"] != CERTIFICATE_DRIVER for one in drivers):
-                # A day, as the package has it for ldap. By default, tokens may last for ever.
-                drivers.append({"NAME": CERTIFICATE_DRIVER, "MAX_TOKEN_TIME": 86400})
-            names = f"{manager.get('AUTHN', _DRIVERS)},{CERTIFICATE_DRIVER}"
-            settings |= {"AUTH_MAD": manager | {"AUTHN": names}, "AUTH_MAD_CONF": drivers}
+            auth_mad = settings.get("AUTH_MAD", {})
+            driver_configs = site_settings.get("AUTH_MAD_CONF", ())
+            driver_configs = (
+                [driver_configs] if isinstance(driver_configs, dict) else list(driver_configs)
+            )
+            if all(driver["NAME"] != CERTIFICATE_DRIVER for driver in driver_configs):
+                # Limit tokens to a day, as the package does for ldap. By default they may last
+                # forever.
+                driver_configs.append({"NAME": CERTIFICATE_DRIVER, "MAX_TOKEN_TIME": 86400})
+            driver_names = f"{auth_mad.get('AUTHN', _DEFAULT_AUTH_DRIVERS)},{CERTIFICATE_DRIVER}"
+            settings |= {
+                "AUTH_MAD": auth_mad | {"AUTHN": driver_names},
+                "AUTH_MAD_CONF": driver_configs,
+            }
         return settings

@@ -1,4 +1,4 @@
-"""Section ``idle``: virtual machines that do nothing, and those that were off for long."""
+"""Section ``idle``: handling of idle VMs, and of VMs that have been off for a long time."""
 
 from __future__ import annotations
 
@@ -11,11 +11,11 @@ from b2ct.model.marks import BITS, DAYS, MINUTES, PER_HOUR, PERCENT
 from b2ct.model.services.monitoring import MailServer
 from b2ct.model.types import NOT_A_BOOLEAN, DomainName, Model, Size, matching
 
-_TIME: Final = "([01]?[0-9]|2[0-3]):[0-5][0-9]"
+_TIME_PATTERN: Final = "([01]?[0-9]|2[0-3]):[0-5][0-9]"
 
 
 class IdleAction(StrEnum):
-    """What happens to an idle machine."""
+    """What happens to an idle VM."""
 
     REPORT = "report"
     TELL = "tell"
@@ -31,9 +31,9 @@ class OwnerMail(MailServer):
 class Wake(Model):
     """Wake VMs that have long been off, so that they can update themselves."""
 
-    window: Annotated[str, matching(rf"^{_TIME} ?- ?{_TIME}$", "two times such as 22:00-05:00")] = (
-        Field(description="Daily window for waking, in the site's time zone")
-    )
+    window: Annotated[
+        str, matching(rf"^{_TIME_PATTERN} ?- ?{_TIME_PATTERN}$", "two times such as 22:00-05:00")
+    ] = Field(description="Daily window for waking, in the site's time zone")
     after_days: Annotated[int, Field(ge=1, le=3650), NOT_A_BOOLEAN, DAYS] = Field(
         30, description="Days that a VM must have been off"
     )
@@ -46,7 +46,7 @@ class Wake(Model):
 
     @property
     def span(self) -> tuple[int, int]:
-        """The window's first minute of the day, and its length in minutes."""
+        """The start of the window in minutes after midnight, and its length in minutes."""
         times = (clock_time.split(":") for clock_time in self.window.split("-"))
         start, end = (int(hour) * 60 + int(minute) for hour, minute in times)
         return start, (end - start) % (24 * 60)
@@ -60,7 +60,7 @@ class Idle(Model):
         description="report: b2ct idle lists them; tell: also mail their owners; undeploy: also"
         " undeploy them after grace_days",
     )
-    # Together they stay below the 100 days for which the measurements are kept.
+    # ``days`` plus ``grace_days`` stay below the 100 days for which the measurements are kept.
     days: Annotated[int, Field(ge=1, le=60), NOT_A_BOOLEAN, DAYS] = Field(
         14, description="Days without a busy hour before a VM counts as idle"
     )

@@ -1,4 +1,4 @@
-"""Section ``jail``: new virtual machines have almost no network until they pass a check."""
+"""Section ``jail``: quarantine. New VMs have almost no network until they pass a check."""
 
 from __future__ import annotations
 

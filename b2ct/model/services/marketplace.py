@@ -24,7 +24,7 @@ class Marketplace(Model):
     )
 
     def acls(self) -> tuple[CloudAcl, ...]:
-        """Return the rules that let the groups publish."""
+        """Return the ACL rules that let the groups publish appliances."""
         return tuple(
             CloudAcl(users=f"@{group}", resources=("MARKETPLACEAPP",), rights=(Right.CREATE,))
             for group in dict.fromkeys(self.groups)

@@ -30,7 +30,7 @@ class MailServer(Model):
 
     @property
     def encrypted(self) -> bool:
-        """Whether nothing is sent in the clear."""
+        """Whether mail is always sent over TLS."""
         return self.tls or self.server.endswith(":465")
 
 

@@ -1,4 +1,4 @@
-"""Section ``rocci``: OCCI for clients that speak nothing else."""
+"""Section ``rocci``: rOCCI-server, for clients that support only the OCCI API."""
 
 from __future__ import annotations
 

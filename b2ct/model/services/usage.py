@@ -1,4 +1,4 @@
-"""Section ``usage``: what the virtual machines have used, and who is told."""
+"""Section ``usage``: accounting of the VMs' resource use, its prices, and APEL reporting."""
 
 from __future__ import annotations
 
@@ -11,9 +11,9 @@ from pydantic import BeforeValidator, Field
 from b2ct.model.marks import DAYS
 from b2ct.model.opennebula.cloud import CloudName
 from b2ct.model.paths import ONEADMIN_HOME
-from b2ct.model.types import NOT_A_BOOLEAN, DomainName, Model, decimal_comma, matching
+from b2ct.model.types import NOT_A_BOOLEAN, DomainName, Model, decimal_comma_problem, matching
 
-#: The folder of the store, on the active front-end.
+#: The folder of the accounting data, on the active front-end.
 STORE_FOLDER: Final = f"{ONEADMIN_HOME}/b2ct"
 MONTH: Final = r"^2[0-9]{3}-(0[1-9]|1[0-2])$"
 _Name = Annotated[
@@ -21,18 +21,18 @@ _Name = Annotated[
 ]
 _File = Annotated[str, matching(r"^(/[A-Za-z0-9_.+-]+)+$", "a path from /, without blanks")]
 _Month = Annotated[str, matching(MONTH, "a month such as 2027-01")]
-_PRICE: Final = r"^([0-9]{1,9}(\.[0-9]{1,20})?|\.[0-9]{1,20})$"
-_PriceText = Annotated[str, matching(_PRICE, "a decimal number such as 0.025")]
+_PRICE_PATTERN: Final = r"^([0-9]{1,9}(\.[0-9]{1,20})?|\.[0-9]{1,20})$"
+_PriceText = Annotated[str, matching(_PRICE_PATTERN, "a decimal number such as 0.025")]
 
 
-def _price(value: object) -> Decimal | None:
-    """Read a price. The loader passes the text of the file, not YAML's float."""
+def _parse_price(value: object) -> Decimal | None:
+    """Parse a price exactly. The loader passes the text of the file, not YAML's float."""
     if value is None:
-        return None  # reported as empty
+        return None  # the loader reports this as an empty value
     text = str(value).strip()
-    if comma := decimal_comma(text):
-        raise ValueError("; ".join(comma))
-    if not re.fullmatch(_PRICE, text):
+    if comma_problem := decimal_comma_problem(text):
+        raise ValueError("; ".join(comma_problem))
+    if not re.fullmatch(_PRICE_PATTERN, text):
         raise ValueError(
             f"{text[:40]!r} is not a price; write it like 0.025, without sign, exponent or"
             " currency, and with at most 9 digits before the point and 20 after it"
@@ -40,7 +40,7 @@ def _price(value: object) -> Decimal | None:
     return Decimal(text)
 
 
-_Price = Annotated[Decimal, BeforeValidator(_price, json_schema_input_type=_PriceText)]
+_Price = Annotated[Decimal, BeforeValidator(_parse_price, json_schema_input_type=_PriceText)]
 
 
 class Apel(Model):
@@ -87,8 +87,8 @@ class Prices(Model):
 
     def rates_in(self, month: str) -> Rates | None:
         """Return the prices of a month; None before the first entry."""
-        begun = [first for first in self.since if first <= month]
-        return self.since[max(begun)] if begun else None
+        start_months = [start_month for start_month in self.since if start_month <= month]
+        return self.since[max(start_months)] if start_months else None
 
 
 class Usage(Model):

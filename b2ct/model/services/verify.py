@@ -1,4 +1,4 @@
-"""Section ``verify``: failures of checks that the site has decided to live with."""
+"""Section ``verify``: the check failures that the site accepts."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ class Verify(Model):
     accept: tuple[AcceptedCheck, ...] = Field((), description="Checks that may fail")
 
     def reason_to_accept(self, check: str, node: str) -> str:
-        """Return why a check, named as ``AREA.NAME``, may fail on a node; empty if it may not."""
+        """Return why site.yml lets the check ``AREA.NAME`` fail on a node; "" if it does not."""
         names = (check, check.partition("[")[0])
         for entry in self.accept:
             if entry.check.replace(".service]", "]") in names and node in entry.nodes:

@@ -1,4 +1,4 @@
-"""Section ``workers``: virtual machines that an organisation starts and fills with its jobs."""
+"""Section ``workers``: the VMs that an organisation starts to run its jobs."""
 
 from __future__ import annotations
 
@@ -66,7 +66,7 @@ class Workers(Model):
 
     @property
     def needed_repositories(self) -> tuple[str, ...]:
-        """The CVMFS repositories of its jobs."""
+        """The CVMFS repositories for the jobs: those set here, or else the organisation's."""
         if self.repositories is not None:
             return self.repositories
         return ORGANISATIONS.get(self.organisation, ())

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import Any, Final
 
 from b2ct.image.desktop.ovf import Hardware
-from b2ct.model.opennebula.lines import numbers
+from b2ct.model.opennebula.lines import major_minor
 
 #: The attribute by which `b2ct verify` finds these templates.
 IMPORTED: Final = "B2CT_IMPORTED"
@@ -38,7 +38,7 @@ def template(
     # Without SD_DISK_BUS, disks "sd" that are added later are behind a virtio-scsi controller.
     system: dict[str, Any] = {"MACHINE": "q35", "SD_DISK_BUS": "sata", "BOOT": "disk0"}
     if hardware.uefi:
-        system |= {"FIRMWARE": "UEFI"} if numbers(version) >= [7, 0] else _UEFI_OF_6
+        system |= {"FIRMWARE": "UEFI"} if major_minor(version) >= [7, 0] else _UEFI_OF_6
     card = {"MODEL": "virtio" if virtio else "e1000e"}
     return {
         IMPORTED: True,

@@ -17,7 +17,7 @@ from xml.etree import ElementTree
 
 from b2ct.errors import B2ctError
 from b2ct.model import Role
-from b2ct.model.opennebula.cloud import FILTERING
+from b2ct.model.opennebula.cloud import FILTERING_DRIVERS
 from b2ct.node import packing
 from b2ct.node.programs.trial_frontend import address_of
 from b2ct.node.programs.trial_hypervisor import SCRIPT_S
@@ -172,7 +172,7 @@ def try_machine(
         lifetime = 0 if keep else int(limit_s + _GRACE_S)
         begun = time.monotonic()
         here = frontend.name in hosts.site.with_role(Role.HYPERVISOR)
-        probe = {"port": port, "drivers": FILTERING, "here": here}
+        probe = {"port": port, "drivers": FILTERING_DRIVERS, "here": here}
         made = cloud("start", template, owner, key.public.strip(), lifetime, probe)
         trial = _Trial(
             hosts, frontend, cloud, made, begun=begun, limit_s=limit_s, progress=progress
@@ -263,7 +263,7 @@ class _Trial:
     def _judge_ports(self) -> str:
         """Note what the security groups were seen to do; return a problem, or an empty text."""
         port = self._ports["closed"]
-        if self._driver not in FILTERING:
+        if self._driver not in FILTERING_DRIVERS:
             driver = f"the driver {self._driver}" if self._driver else "an unknown driver"
             self.filtering = f"not tested, because its network has {driver}"
         elif not port:

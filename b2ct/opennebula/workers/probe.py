@@ -14,7 +14,7 @@ from typing import Any, Final
 from xml.etree import ElementTree
 
 from b2ct.errors import B2ctError
-from b2ct.model.opennebula.cloud import OWN_USERS
+from b2ct.model.opennebula.cloud import BUILTIN_USERS
 from b2ct.model.services.workers import StartedBy, Workers
 from b2ct.node import client
 from b2ct.node.ownership import find_own
@@ -101,12 +101,12 @@ def probe(access: Access, name: str, workers: Workers, hosts: Sequence[HostSize]
     templates = read_objects("template")
     all_vms = read_objects("vm")
     machines = [vm for vm in all_vms if text_of(vm, "NAME").startswith(PREFIX)]
-    own = find_own(templates, name, OWN_USERS[0])
+    own = find_own(templates, name, BUILTIN_USERS[0])
     image_owner = "" if own is None else text_of(own, "TEMPLATE/DISK/IMAGE_UNAME")
     problems = [
         *large,
-        *_named("image", images, workers.image, image_owner or OWN_USERS[0]),
-        *_named("template", templates, name, OWN_USERS[0]),
+        *_named("image", images, workers.image, image_owner or BUILTIN_USERS[0]),
+        *_named("template", templates, name, BUILTIN_USERS[0]),
         *_templates(templates),
         *_machines(machines, workers),
     ]

@@ -18,7 +18,7 @@ from dataclasses import dataclass
 
 from b2ct.errors import B2ctError
 from b2ct.model import Family, ResolvedNode, Volume, VolumePurpose
-from b2ct.model.nodes.storage import group_name
+from b2ct.model.nodes.storage import volume_group_name
 from b2ct.model.paths import VOLUME_GROUP
 from b2ct.render.debian.facts import BOOT_MIB, EFI_MIB, FILE_SYSTEM
 from b2ct.render.parts import LEAST_REST, MIB, OVERHEAD, size_mib, whole_extents
@@ -74,7 +74,7 @@ def least_mib(volume: Volume) -> int:
 def raw_volumes(volumes: Mapping[str, Volume]) -> tuple[str, ...]:
     """Return a line for each volume without a file system: its name, and a further disk's group."""
     return tuple(
-        f"{name} {group_name(volume.disk)}" if volume.disk else name
+        f"{name} {volume_group_name(volume.disk)}" if volume.disk else name
         for name, volume in volumes.items()
         if volume.purpose is VolumePurpose.DRBD
     )

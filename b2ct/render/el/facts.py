@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import StrEnum
 
-from b2ct.model.nodes.releases import trees
+from b2ct.model.nodes.releases import el_repositories
 
 
 class TimeStyle(StrEnum):
@@ -119,7 +119,7 @@ def _modern(major: int, python: str, *, boot_mib: int, time_style: TimeStyle) ->
         keyboard="--vckeymap=",
         time_style=time_style,
         network_files=NetworkFiles.KEYFILE,
-        trees=trees(major),
+        trees=el_repositories(major),
         control=Packages("minimal-environment", (), _packages(*own)),
         hypervisor=Packages("virtualization-host-environment", (), _packages(*own, *_LIBVIRT)),
         services=_SERVICES,
@@ -148,7 +148,7 @@ FACTS: dict[int, Facts] = {
         keyboard="--vckeymap=",
         time_style=TimeStyle.TIMEZONE,
         network_files=NetworkFiles.IFCFG,
-        trees=trees(7),
+        trees=el_repositories(7),
         control=Packages("minimal", (), _packages(*_EL7)),
         hypervisor=Packages(
             "virtualization-host-environment", (), _packages(*_EL7, "libvirt-client", "qemu-kvm")
@@ -169,7 +169,7 @@ FACTS: dict[int, Facts] = {
         keyboard="",
         time_style=TimeStyle.SCRIPT,
         network_files=NetworkFiles.IFCFG,
-        trees=trees(6),
+        trees=el_repositories(6),
         control=Packages("", ("core", "base"), _packages(*_EL6)),
         hypervisor=Packages(
             "",

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from testinfra.host import Host
 
-from b2ct.model.nodes.storage import group_name
+from b2ct.model.nodes.storage import volume_group_name
 from b2ct.model.paths import VOLUME_GROUP
 
 GROUPS = ("all",)
@@ -82,9 +82,9 @@ def test_volumes_are_as_described(host: Host, variables: Variables, warn: Warn) 
     further = {name: one["disk"] for name, one in volumes.items() if one.get("disk")}
     present = _listed(host, "lvs", "vg_name,lv_name") if further else []
     for name, key in further.items():
-        if [group_name(key), name] not in present:
+        if [volume_group_name(key), name] not in present:
             warn(
-                f"there is no volume {name} in the volume group {group_name(key)}; only an"
+                f"there is no volume {name} in the volume group {volume_group_name(key)}; only an"
                 " installation creates it,"
                 " see docs/optional/customise-the-installation.md, Add data disks"
             )

@@ -57,7 +57,7 @@ OTHER_UNITS = re.compile(r"b2ct-.*|mariadb|squid|rocci|prometheus.*|slurm.*|mung
 #: Their TCP ports, besides those in variables. Each has its own credentials or access list.
 OTHER_PORTS = {
     *(ports.FILTER_PORT, ports.GUARD_PORT, ports.EC2_PORT, ports.MARIADB_PORT, *ports.GALERA_PORTS),
-    *(ports.SLURMCTLD_PORT, ports.SIGN_OF_LIFE_PORT, ports.TUNNEL_ECHO_PORT),
+    *(ports.SLURMCTLD_PORT, ports.KEEPALIVE_PORT, ports.TUNNEL_ECHO_PORT),
     *range(ports.FIRST_CACHE_RELAY_PORT, ports.FIRST_CACHE_RELAY_PORT + 10),
     *(6819, 9090, 9093),  # slurmdbd, Prometheus and Alertmanager
 }

@@ -8,7 +8,7 @@ import pytest
 from testinfra.host import Host
 
 from b2ct.derived.cloud_resolved import virtual_networks
-from b2ct.model.opennebula.cloud import FILTERING
+from b2ct.model.opennebula.cloud import FILTERING_DRIVERS
 from b2ct.verify.job import Job
 from b2ct.verify.plain import has_site
 
@@ -23,7 +23,7 @@ RULES = Path(__file__).with_name("security_group_rules.sh").read_text("utf-8")
 def _is_needed(job: Job) -> None:
     if not has_site(job.site):
         return
-    if not any(one.vn_mad in FILTERING for one in virtual_networks(job.site).values()):
+    if not any(one.vn_mad in FILTERING_DRIVERS for one in virtual_networks(job.site).values()):
         pytest.skip("no virtual network of site.yml has a driver that filters")
 
 

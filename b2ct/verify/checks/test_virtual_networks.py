@@ -13,7 +13,7 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.network_chan
 )
 from testinfra.host import Host
 
-from b2ct.model.opennebula.cloud import FILTERING
+from b2ct.model.opennebula.cloud import FILTERING_DRIVERS
 from b2ct.node.network_drivers import BRIDGING
 from b2ct.node.packing import script
 from b2ct.opennebula.frontend import Frontend, is_active
@@ -33,7 +33,9 @@ Record = Mapping[str, Any]
 def wanted(variables: Record) -> list[Record]:
     """Return the virtual networks of the site that use Linux bridges."""
     every = variables.get("opennebula_objects_networks") or ()
-    bridged = [network for network in every if network.get("vn_mad") in (*FILTERING, *BRIDGING)]
+    bridged = [
+        network for network in every if network.get("vn_mad") in (*FILTERING_DRIVERS, *BRIDGING)
+    ]
     if not bridged:
         pytest.skip("no virtual network of site.yml uses a Linux bridge")
     return bridged
@@ -42,7 +44,7 @@ def wanted(variables: Record) -> list[Record]:
 @pytest.fixture(scope="module")
 def filtered(wanted: list[Record]) -> list[Record]:
     """Return those that have a driver that filters."""
-    found = [network for network in wanted if network.get("vn_mad") in FILTERING]
+    found = [network for network in wanted if network.get("vn_mad") in FILTERING_DRIVERS]
     if not found:
         pytest.skip("no virtual network of site.yml has a driver that filters")
     return found
@@ -89,12 +91,14 @@ def test_networks_filter(cloud: Record, filtered: list[Record]) -> None:
 def test_machines_are_filtered(cloud: Record) -> None:
     """No VM has a NIC from the time when its network did not filter"""
     filtering = {
-        one["ID"] for one in cloud["networks"].values() if one and one["VN_MAD"] in FILTERING
+        one["ID"]
+        for one in cloud["networks"].values()
+        if one and one["VN_MAD"] in FILTERING_DRIVERS
     }
     machines = dict.fromkeys(
         machine
         for machine, network, driver, _ in cloud["cards"]
-        if network in filtering and driver not in FILTERING
+        if network in filtering and driver not in FILTERING_DRIVERS
     )
     assert not machines, (
         f"security groups do not apply to the VMs {', '.join(machines)}: a NIC keeps the"

@@ -21,7 +21,7 @@ from click.testing import CliRunner, Result
 
 from b2ct.cli import main
 from b2ct.load import VaultOptions, read_site
-from b2ct.maintain.evacuation.drain import Moving
+from b2ct.maintain.evacuation.drain import MigrationOptions
 from b2ct.maintain.site import RunningSite, open_site
 from b2ct.maintain.work import Work
 from b2ct.opennebula.oned import Oned as Relay
@@ -33,7 +33,7 @@ from tests.support.doubles.oned.stage import Stage
 from tests.support.sites.site_texts import BASE
 
 HYPERVISORS = ("node1", "node2", "node3")
-MOVING = Moving(Consents(), 2, 60)
+MOVING = MigrationOptions(Consents(), 2, 60)
 SSH = r"""#!/bin/sh
 for word; do host=$command; command=$word; done
 export NODE=$NODES/$host

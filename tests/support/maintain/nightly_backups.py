@@ -42,7 +42,7 @@ class Nights:
         return self.bench.b2ct("backup", *words, code=code).output
 
     def listed(self):
-        return backup.whole_backups(self.restic, self.bench.data["site"]["name"])
+        return backup.complete_backups(self.restic, self.bench.data["site"]["name"])
 
     def files(self, part, saved=None):
         snapshot = (saved or self.listed()[-1]).snapshots[part]

@@ -13,7 +13,7 @@ SYSTEMCTL = '#!/bin/sh\ncase $1 in is-*) exit 1 ;; esac; echo "$(cat $NODE/name)
 
 @pytest.fixture
 def site(bench, failing_checks, monkeypatch):
-    bench.known = with_own_folders(bench)
+    bench.ordered_nodes = with_own_folders(bench)
     bench.program(bench.nodes / "bin/systemctl", SYSTEMCTL)
     bench.deployed = []
 

@@ -43,8 +43,10 @@ class Shelf:
     """One backup in memory, since each call of restic takes most of a second."""
 
     def __init__(self, running):
-        saving = backup.Saving(running, self, silent)
-        self.parts = {one.name: b"".join(saving._archive(one)) for one in backup.parts(running, [])}
+        saving = backup.BackupRun(running, self, silent)
+        self.parts = {
+            one.name: b"".join(saving._stream_archive(one)) for one in backup.parts(running, [])
+        }
         self.cut = ""
         self.sizes = {}
         self.name = "1"

@@ -16,7 +16,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from b2ct.maintain.switching.power_vms import NOTE
+from b2ct.maintain.switching.power_vms import NOTE_ATTRIBUTE
 from b2ct.node.ownership import NOTES_KEY
 from b2ct.node.programs import idle
 from b2ct.opennebula.vms.state import DRAINED
@@ -188,7 +188,7 @@ HOLDS = {
     "banned": ("one.user.enable", 2, False),
     "locked": ("one.vm.lock", 0, 1),
     "drained": ("one.host.update", 0, f'{DRAINED}="enabled 0"', 1),
-    "shut_down": ("one.host.update", 0, f'{NOTE}="keep 0"', 1),
+    "shut_down": ("one.host.update", 0, f'{NOTE_ATTRIBUTE}="keep 0"', 1),
     "host_disabled": ("one.host.status", 0, 1),
     "zone_disabled": ("one.zone.enable", 0, False),
 }

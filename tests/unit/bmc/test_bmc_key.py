@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from b2ct.load import check_text
-from b2ct.model.nodes.bmc import ResolvedBoard
+from b2ct.model.nodes.bmc import ResolvedBmc
 from tests.support.sites.site_texts import BASE, altered, told
 
 PRINT = "ab" * 32
@@ -24,26 +24,26 @@ def site(hardware: str, node: str = "") -> tuple[str, int]:
     ("hardware", "node", "expected"),
     [
         ("", "", None),
-        (f"fence: [{IPMI}]", "", ResolvedBoard(URL, "fence", None, None, fences=True)),
-        (f"fence: [{IPMI}]", "board: {user: b}", ResolvedBoard(URL, "b", None, None, fences=False)),
+        (f"fence: [{IPMI}]", "", ResolvedBmc(URL, "fence", None, None, fences=True)),
+        (f"fence: [{IPMI}]", "board: {user: b}", ResolvedBmc(URL, "b", None, None, fences=False)),
         (
             f"fence: [{IPMI}]",
             'board: {url: "https://other", user: fence}',
-            ResolvedBoard("https://other", "fence", None, None, fences=False),
+            ResolvedBmc("https://other", "fence", None, None, fences=False),
         ),
         (
             f"fence: [{IPMI}, {IPMI.replace('bmc', 'ilo')}]",
             "",
-            ResolvedBoard("", "", None, None, fences=False),
+            ResolvedBmc("", "", None, None, fences=False),
         ),
         (
             'board: {url: "https://bmc-{node}.example.org/", user: b, authority: ca.pem}',
             f'board: {{fingerprint: "{":".join(["AB"] * 32)}"}}',
-            ResolvedBoard(URL, "b", PRINT, None, fences=False),
+            ResolvedBmc(URL, "b", PRINT, None, fences=False),
         ),
     ],
 )
-def test_what_is_filled_in(hardware: str, node: str, expected: ResolvedBoard | None) -> None:
+def test_what_is_filled_in(hardware: str, node: str, expected: ResolvedBmc | None) -> None:
     assert check_text(site(hardware, node)[0], Path("site.yml")).resolved["node1"].board == expected
 
 

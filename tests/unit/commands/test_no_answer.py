@@ -12,7 +12,7 @@ import pytest
 from click.testing import CliRunner, Result
 
 from b2ct.cli import main
-from b2ct.maintain.backups.saved import Saved
+from b2ct.maintain.backups.saved import StoredBackup
 from tests.support.deploy.fixtures import EXAMPLE, PASSWORD, ROOT
 from tests.support.project.command_line import SHOWN
 from tests.support.sites.site_texts import BASE
@@ -88,7 +88,7 @@ def repository(monkeypatch: pytest.MonkeyPatch) -> None:
     restic = type("Restic", (), {"repository": "sftp:b:/c"})
     monkeypatch.setattr("b2ct.maintain.backups.restic.open_restic", lambda *_: restic)
     for module in ("backup", "restore"):
-        saved = [Saved("a", "2026-12-01", {})]
+        saved = [StoredBackup("a", "2026-12-01", {})]
         monkeypatch.setattr(
             f"b2ct.maintain.backups.{module}.whole_backups", lambda *_, it=saved: it
         )

@@ -13,7 +13,7 @@ import pytest
 
 from b2ct.maintain.backups import backup
 from b2ct.maintain.backups.restic import Restic
-from b2ct.maintain.site import step_of
+from b2ct.maintain.site import role_script_command
 from iso_builder.progress import silent
 from tests.lab.runs import with_vault
 from tests.support.doubles.oned import images
@@ -66,14 +66,14 @@ def test_a_backup_that_was_cut_off_never_replaces_a_whole_one(bench, restic, mon
         monkeypatch.setattr(backup, "parts", lambda *_: [part("a"), part("database")])
 
         def part(name):
-            return backup.Part(name, "control1", name, f"echo /srv/{name}")
+            return backup.BackupPart(name, "control1", name, f"echo /srv/{name}")
 
         def run(text, kill_after=0):
             done = []
 
-            def counted(self, *words, **options):
-                answer = real(self, *words, **options)
-                done.extend(words[:1] * (words[0] == "backup"))
+            def counted(self, *args, **options):
+                answer = real(self, *args, **options)
+                done.extend(args[:1] * (args[0] == "backup"))
                 if done and len(done) == kill_after:
                     raise Killed
                 return answer
@@ -91,7 +91,7 @@ def test_a_backup_that_was_cut_off_never_replaces_a_whole_one(bench, restic, mon
         note.unlink()
         run("killed", kill_after=2)
         assert opened(restic, "a") == {"srv/a": "first"} and not note.exists()
-        assert len(backup.whole_backups(restic, running.site.site.name)) == 1
+        assert len(backup.complete_backups(restic, running.site.site.name)) == 1
         assert run("second").good
     assert opened(restic, "a") == {"srv/a": "second"}
     assert ["whole" in one["tags"] for one in restic.snapshots()] == [True] * 6
@@ -100,7 +100,7 @@ def test_a_backup_that_was_cut_off_never_replaces_a_whole_one(bench, restic, mon
 @pytest.mark.slow
 def test_a_damaged_repository_fails_the_backup(bench, restic, tmp_path, monkeypatch):
     """restic does not save again what the repository has: only reading shows the damage."""
-    only = backup.Part("a", "control1", "a", "echo /etc/one")
+    only = backup.BackupPart("a", "control1", "a", "echo /etc/one")
     monkeypatch.setattr(backup, "parts", lambda *_: [only])
     with bench.running() as running:
         finish(backup.backup(running, restic, silent, create=True))
@@ -117,7 +117,7 @@ def test_sqlite_is_dumped_while_oned_writes(bench):
     with contextlib.closing(sqlite3.connect(file)) as database:
         database.executescript("CREATE TABLE vm_pool (body); INSERT INTO vm_pool VALUES ('ü');")
         database.execute("INSERT INTO vm_pool VALUES ('not committed')")
-        script = step_of("opennebula_frontend", "sqlite.sh", "dump")
+        script = role_script_command("opennebula_frontend", "sqlite.sh", "dump")
         name = subprocess.check_output(["ssh", "control1", script], text=True).strip()
     dump = (bench.nodes / f"control1{name}").read_text()
     with contextlib.closing(sqlite3.connect(":memory:")) as restored:

@@ -343,6 +343,6 @@ def test_snapshots_are_named():
     snapshots = "<SNAPSHOTS><DISK_ID>1</DISK_ID><SNAPSHOT/></SNAPSHOTS>"
     disks = "".join(f"<DISK><DISK_ID>{n}</DISK_ID><TM_MAD>lvm</TM_MAD></DISK>" for n in (0, 1))
     vm = Machine(fromstring(f"<VM><ID>4</ID><TEMPLATE>{disks}</TEMPLATE>{snapshots}</VM>"))
-    listed = backup_listing.Listing()
+    listed = backup_listing.PartListing()
     backup_listing._add_volumes(listed, GROUP, vm)
     assert listed.left_out() == ["the snapshots of disk 1 of machine 4 are not saved"]

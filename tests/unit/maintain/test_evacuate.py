@@ -10,7 +10,7 @@ import pytest
 
 from b2ct.check.nodes.buildings import services_lost_with
 from b2ct.maintain.evacuation import drain, evacuate
-from b2ct.maintain.site import step_of
+from b2ct.maintain.site import role_script_command
 from b2ct.model import DatabaseMode, SanDriver
 from b2ct.opennebula.vms.placement import Consents
 from b2ct.remote.hosts import CommandResult, RemoteHosts
@@ -91,7 +91,7 @@ def lost(halls, monkeypatch):
     with halls.running() as running:
 
         def plan(is_off=False):
-            return evacuate.after_loss(running, "hall-a", MOVING, is_off=is_off)
+            return evacuate.recover_building(running, "hall-a", MOVING, is_off=is_off)
 
         plan.fenced = fenced
         yield plan
@@ -136,9 +136,9 @@ def test_the_pair_switches_only_if_it_is_in_the_building(monkeypatch):
     state = SimpleNamespace(active=SimpleNamespace(name="control1"))
     monkeypatch.setattr(evacuate.pair, "query_pair_status", lambda _: state)
     monkeypatch.setattr(evacuate.switch, "switch_over", lambda *_: switched.append(True))
-    evacuate.leave_pair(running, ["control2"])
+    evacuate.fail_over_from(running, ["control2"])
     assert not switched
-    evacuate.leave_pair(running, ["control1"])
+    evacuate.fail_over_from(running, ["control1"])
     assert switched == ["control1", True]
 
 
@@ -204,12 +204,14 @@ def test_pacemaker_is_told_which_members_are_off(monkeypatch, driver, quorum, fr
         run=lambda member, _what, script: told.append((member, script)),
     )
     monkeypatch.setattr(evacuate.liveness, "against_off", lambda *_, **__: ["node1 answers"])
-    assert evacuate.confirm(running, ["node1"], [*answers]) == ["node1 answers"]
+    assert evacuate.confirm_fencing(running, ["node1"], [*answers]) == ["node1 answers"]
     monkeypatch.setattr(evacuate.liveness, "against_off", lambda *_, **__: [])
-    assert "answers on none of node3" in evacuate.confirm(running, ["node1"], ["node3"])[0]
+    assert "answers on none of node3" in evacuate.confirm_fencing(running, ["node1"], ["node3"])[0]
     assert not told
-    problems = evacuate.confirm(running, ["node1", "node2"], [*answers])
-    scripts = [step_of("cluster", "member.sh", "is-off", name) for name in ("node1", "node2")]
+    problems = evacuate.confirm_fencing(running, ["node1", "node2"], [*answers])
+    scripts = [
+        role_script_command("cluster", "member.sh", "is-off", name) for name in ("node1", "node2")
+    ]
     assert told == [("node4", script) for script in scripts]
     assert ["corosync-quorumtool -e 2" in problem for problem in problems] == [True] * frozen
 
@@ -222,5 +224,5 @@ def test_pacemaker_is_told_after_the_fencing_and_before_any_vm_starts(halls):
     halls.save()
     lose(halls)
     with halls.running() as running:
-        steps = evacuate.after_loss(running, "hall-a", MOVING, is_off=True).steps
+        steps = evacuate.recover_building(running, "hall-a", MOVING, is_off=True).steps
     assert [step.title.split()[0] for step in steps] == ["Fence", "Confirm", "Disable", "Move"]

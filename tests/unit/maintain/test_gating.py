@@ -9,7 +9,7 @@ from unittest.mock import Mock
 import pytest
 
 from b2ct.maintain.access import rotate
-from b2ct.maintain.final_check import final_check, only_the_check
+from b2ct.maintain.final_check import final_check, pending_final_check
 from b2ct.remote.record import FILE, Job, Record
 from b2ct.verify import engine
 from b2ct.verify.areas import BUILTIN_CHECKS
@@ -147,7 +147,7 @@ def test_only_a_prompt_rerun_succeeds_without_the_work(name, hours, is_rerun):
     (entry,) = record.entries.values()
     entry.since = hours_ago(hours)
 
-    work = only_the_check(running, job)
+    work = pending_final_check(running, job)
     assert work.good == is_rerun
     if is_rerun:
         assert entry.ending("site").startswith(f"b2ct {job.command} site")

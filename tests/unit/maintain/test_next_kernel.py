@@ -16,7 +16,7 @@ import yaml
 from b2ct import verify
 from b2ct.inventory import inventory
 from b2ct.load import load_site
-from b2ct.maintain.site import step_of
+from b2ct.maintain.site import role_script_command
 from b2ct.maintain.updates.update import update
 from b2ct.verify.checks import test_base
 from b2ct.verify.model import Check, Outcome
@@ -82,7 +82,7 @@ class Node:
         return subprocess.check_output(argv, cwd=self.folder, text=True).strip()
 
     def updates(self, action):
-        return self.check_output(step_of("base", "updates.sh", action))
+        return self.check_output(role_script_command("base", "updates.sh", action))
 
     def boots(self):
         return (self.folder / "boot/default").read_text().strip().removeprefix("/boot/vmlinuz-")

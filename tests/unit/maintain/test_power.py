@@ -12,10 +12,10 @@ from ansible.parsing.vault import VaultLib, VaultSecret
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions
 from b2ct.maintain.site import BOOT_ID
-from b2ct.maintain.spare import can_spare
+from b2ct.maintain.spare import reasons_node_is_needed
 from b2ct.maintain.switching import power_vms as machines
-from b2ct.maintain.switching.power import BELOW_MACHINES, Power
-from b2ct.maintain.switching.power_vms import Closer, Patience
+from b2ct.maintain.switching.power import BEFORE_VMS, PowerControl
+from b2ct.maintain.switching.power_vms import ShutdownPolicy, VmShutdown
 from b2ct.maintain.switching.shutdown import shutdown
 from b2ct.maintain.switching.startup import startup
 from b2ct.maintain.updates.update import update
@@ -30,7 +30,7 @@ from tests.support.maintain.power import press
 
 pytestmark = pytest.mark.integration
 
-PATIENT = Patience(60, ())
+PATIENT = ShutdownPolicy(60, ())
 UNITS = ("corosync", "pacemaker", "heartbeat", "mariadb", "garb", "opennebula")
 #: A service runs while its node has the file on.UNIT. Lines of the log with ! are accidents.
 PROGRAMS = {
@@ -81,12 +81,12 @@ def close(bench, cloud, patience=PATIENT):
     def buttons(guests):
         press(bench, [guest for own in guests.values() for guest in own])
 
-    return Closer(cloud, buttons, patience).run(60)
+    return VmShutdown(cloud, buttons, patience).run(60)
 
 
 def reopen(cloud, without=()):
-    machines.open_zone(cloud)
-    return machines.start_machines(cloud, without, 60, HYPERVISORS)
+    machines.reenable_zone(cloud)
+    return machines.start_noted_vms(cloud, without, 60, HYPERVISORS)
 
 
 def states(bench):
@@ -94,7 +94,10 @@ def states(bench):
 
 
 def notes(cloud):
-    found = {one.name: machines.noted(one) for one in machines.placed(cloud)[0].values()}
+    found = {
+        one.name: machines.shutdown_note(one)
+        for one in machines.read_hosts_and_vms(cloud)[0].values()
+    }
     return {name: note for name, note in found.items() if note[0]}
 
 
@@ -118,7 +121,7 @@ def test_the_same_machines_run_afterwards_wherever_it_is_killed(bench, cloud):
 
     def is_up():
         assert (bench.stage.places(), bench.stage.statuses()) == (before, {"node2": 1})
-        assert not notes(cloud) and not machines.is_closed(cloud)
+        assert not notes(cloud) and not machines.is_zone_disabled(cloud)
 
     for _ in with_kills(once(lambda: close(bench, cloud)), lambda: reopen(cloud)):
         is_down()
@@ -139,7 +142,7 @@ def test_a_machine_that_is_started_at_the_last_moment_is_shut_down_too(bench, cl
 
     monkeypatch.setattr(Oned, "call", call)
     assert not close(bench, cloud) and states(bench) == {late: "POWEROFF"}
-    assert machines.is_closed(cloud) and notes(cloud)["node1"] == ("enable", {late})
+    assert machines.is_zone_disabled(cloud) and notes(cloud)["node1"] == ("enable", {late})
 
 
 def test_workers_are_terminated_unless_they_are_locked(bench, cloud):
@@ -153,7 +156,7 @@ def test_workers_are_terminated_unless_they_are_locked(bench, cloud):
 def test_a_machine_with_a_tpm_is_shut_down_by_opennebula(bench, cloud):
     bench.stage.machine("node1", 1, 'TPM=[MODEL="tpm-crb"]')
     pressed = []
-    assert not Closer(cloud, lambda guests: pressed.extend(guests.values()), PATIENT).run(60)
+    assert not VmShutdown(cloud, lambda guests: pressed.extend(guests.values()), PATIENT).run(60)
     assert states(bench) == {0: "POWEROFF"} and not any(pressed)
 
 
@@ -162,10 +165,10 @@ def test_a_guest_that_ignores_its_button_needs_a_consent(bench, cloud):
     bench.stage.machine("node1", shutdown=None)
     bench.stage.machine("node2", shutdown=None, fails="save")
     with pytest.raises(B2ctError, match=r"still running after .*VM 2 .*VM 1"):
-        close(bench, cloud, Patience(0.1, ()))
+        close(bench, cloud, ShutdownPolicy(0.1, ()))
     # OpenNebula's poweroff would have destroyed them.
     assert "one.vm.action" not in bench.oned.changes()
-    assert not close(bench, cloud, Patience(0.01, ("suspend", "poweroff-hard")))
+    assert not close(bench, cloud, ShutdownPolicy(0.01, ("suspend", "poweroff-hard")))
     assert states(bench) == {0: "POWEROFF", 1: "SUSPENDED", 2: "POWEROFF"}
     assert not reopen(cloud) and set(states(bench).values()) == {"RUNNING"}
 
@@ -174,9 +177,9 @@ def test_a_machine_that_may_have_secrets_is_never_suspended(bench, cloud):
     cloud.call("one.user.update", 0, 'VM_ADMIN_OPERATIONS="suspend,stop"', 1)
     bench.stage.machine("node1", shutdown=None)
     with pytest.raises(B2ctError, match="still running") as caught:
-        close(bench, cloud, Patience(0.01, ("suspend",)))
+        close(bench, cloud, ShutdownPolicy(0.01, ("suspend",)))
     assert caught.value.hint.endswith("add --force-off") and states(bench) == {0: "RUNNING"}
-    assert not close(bench, cloud, Patience(0.01, ("suspend", "poweroff-hard")))
+    assert not close(bench, cloud, ShutdownPolicy(0.01, ("suspend", "poweroff-hard")))
     assert states(bench) == {0: "POWEROFF"}
 
 
@@ -197,7 +200,7 @@ def test_what_cannot_start_stays_noted_and_its_host_disabled(bench, cloud):
 def test_an_owners_lock_is_lifted_for_the_start_and_that_of_a_restore_is_not(bench, cloud):
     own, held = (bench.oned.world.get("vm", bench.stage.machine("node1")) for _ in range(2))
     own["lock"] = 2
-    assert "is locked" in machines.about_locks(machines.placed(cloud)[1])[0]
+    assert "is locked" in machines.locked_vm_notes(machines.read_hosts_and_vms(cloud)[1])[0]
     for _ in with_kills(once(lambda: reopen(cloud)), lambda: close(bench, cloud)):
         assert (states(bench)[0], own["lock"]) == ("RUNNING", 2)
     held.update(lock=1, locker=[0, -1])
@@ -213,8 +216,8 @@ def test_one_host_does_not_keep_the_machines_of_the_others_off(bench, cloud):
     close(bench, cloud)
     bench.stage.host("node2")["lost"] = True
     bench.stage.host("node3")["status"] = 2
-    machines.open_zone(cloud)
-    failed = " ".join(machines.start_machines(cloud, (), 1, HYPERVISORS))
+    machines.reenable_zone(cloud)
+    failed = " ".join(machines.start_noted_vms(cloud, (), 1, HYPERVISORS))
     assert states(bench) == {0: "RUNNING", 1: "POWEROFF", 2: "POWEROFF"}
     assert "has not measured node2" in failed and "node3 is offline" in failed
     assert "broken" not in failed and bench.stage.statuses() == {"node2": 1, "node3": 2}
@@ -420,8 +423,8 @@ def test_one_of_two_members_does_not_wait_for_one_that_is_off(site, members, off
     site.save()
     site.program(site.nodes / "bin/corosync-cmapctl", '#!/bin/sh\necho "$*" >>$NODES/log\n')
     with site.running() as running:
-        power = Power(running, [name for name in HYPERVISORS if name not in off], 60)
-        for step in power.starting([part for part in BELOW_MACHINES if part.group == "cluster"]):
+        power = PowerControl(running, [name for name in HYPERVISORS if name not in off], 60)
+        for step in power.start_steps([part for part in BEFORE_VMS if part.group == "cluster"]):
             assert not step.do()
     assert lines(site, "quorum") == ["-s quorum.cancel_wait_for_all u8 1"] * goes_on_alone
 
@@ -467,7 +470,7 @@ def test_a_second_run_takes_silence_for_off_only_where_the_first_has_switched_of
 
 def test_no_second_database_cluster_is_made(site):
     with site.running() as running:
-        bootstrap = next(Power(running, ["control1", "control2"], 9).starting(BELOW_MACHINES))
+        bootstrap = next(PowerControl(running, ["control1", "control2"], 9).start_steps(BEFORE_VMS))
         site.put("control1", "var/lib/mysql/grastate.dat", "safe_to_bootstrap: 1\n")
         (site.nodes / "control1/on.mariadb").unlink()
         assert not bootstrap.do() and not site.log()
@@ -502,7 +505,9 @@ def test_a_member_that_only_site_yml_has_lost_still_counts(site):
     program = site.nodes / "bin/crm_mon"
     program.write_text(program.read_text().replace("node3;", "node3 node4;"))
     with site.running() as running:
-        assert can_spare(running, "node1") == ["node1 is needed: node4 is not in the cluster"]
+        assert reasons_node_is_needed(running, "node1") == [
+            "node1 is needed: node4 is not in the cluster"
+        ]
 
 
 def test_the_arbitrator_stays_while_a_database_server_is_not_in_step(site):
@@ -516,7 +521,7 @@ def test_the_arbitrator_stays_while_a_database_server_is_not_in_step(site):
 def test_a_shutdown_that_stops_half_way_is_known_to_all(site):
     site.stage.machine("node1", shutdown=None)
     with site.running() as running:
-        work = shutdown(running, (), Patience(0.01, ()), 60)
+        work = shutdown(running, (), ShutdownPolicy(0.01, ()), 60)
         work.perform()
     assert "still running" in work.problems[0]
     assert "shutdown is not finished" in site.b2ct("status", code=1).stdout
@@ -541,7 +546,9 @@ def test_a_node_that_answers_is_not_left_out(site, words):
 
 def test_a_worker_that_the_plan_has_not_named_is_only_shut_down(bench, cloud):
     bench.stage.machine("node1", more='B2CT_EPHEMERAL="YES"')
-    closer = Closer(cloud, lambda it: press(bench, it.get("node1", ())), PATIENT, named=())
+    closer = VmShutdown(
+        cloud, lambda it: press(bench, it.get("node1", ())), PATIENT, announced_workers=()
+    )
     assert not closer.run(60) and states(bench) == {0: "POWEROFF"}
 
 
@@ -587,7 +594,7 @@ def test_the_batch_queue_gets_its_jobs_back_once(site):
     site.put("node1", "on.slurmctld")
     with site.running() as running:
         for verb in ("stop", "start", "start"):
-            assert not Power(running, (), 60).run("batch", {"node1": [verb]})
+            assert not PowerControl(running, (), 60).run("batch", {"node1": [verb]})
     assert lines(site, "slurmctld", "nodename") == [
         "node1 stops slurmctld",
         "node1 starts slurmctld",
@@ -602,7 +609,7 @@ def test_boards_switch_on_the_nodes_that_have_one(
     def thrice(problems, _limit_s):
         return [problems() for _ in range(3)][-1]
 
-    monkeypatch.setattr("b2ct.maintain.switching.startup.until_none", thrice)
+    monkeypatch.setattr("b2ct.maintain.switching.startup.wait_until_ok", thrice)
     nodes = bench.data["nodes"]
     macs = {name: nodes[name]["macs"]["eno1"] for name in ("node1", "node2")}
     passwords = {"vault_board_passwords": {"node1": PASSWORD, "node2": "wrong-password"}}

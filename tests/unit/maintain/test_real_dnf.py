@@ -21,14 +21,14 @@ from ansible_collections.b2ct.cloud.plugins.modules import package_source
 
 from b2ct.check.el import EL_MAJORS, package_repository
 from b2ct.data import role_program
-from b2ct.maintain.site import step_of
+from b2ct.maintain.site import role_script_command
 from tests.support.debs import unpack_with_needs
 
 pytestmark = pytest.mark.lab
 
-packages = partial(step_of, "opennebula_repository", "packages.sh")
-installed = partial(step_of, "opennebula_repository", "installed.sh")
-updates = partial(step_of, "base", "updates.sh")
+packages = partial(role_script_command, "opennebula_repository", "packages.sh")
+installed = partial(role_script_command, "opennebula_repository", "installed.sh")
+updates = partial(role_script_command, "base", "updates.sh")
 INSTALL = packages("install", "7.4", "opennebula-migration")
 BACK = f"{packages('old-repository')} && {packages('old-packages')}"
 KEY = "/etc/pki/rpm-gpg/RPM-GPG-KEY-opennebula"

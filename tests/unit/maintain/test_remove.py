@@ -51,7 +51,7 @@ def test_a_kill_after_each_step_leaves_no_trace_in_the_end(site):
     board = site.put("control1", "etc/b2ct/fence/node3.json")
     other = site.put("control1", "etc/b2ct/fence/earlier.json")
     stay = f"10.20.0.22 {key}\n*.example.org {key}\n@cert-authority node3 {key}\n"
-    lists = [site.known, site.put("control1", "var/root/.ssh/known_hosts")]
+    lists = [site.ordered_nodes, site.put("control1", "var/root/.ssh/known_hosts")]
     for file in lists:
         file.write_text(f"10.20.0.23 {key}\n")
         subprocess.run(["ssh-keygen", "-Hf", file], check=True, capture_output=True)
@@ -73,7 +73,7 @@ def test_a_kill_after_each_step_leaves_no_trace_in_the_end(site):
                 break
             new = next(one for one in work.steps if one.title.split()[0] not in seen)
             seen.add(new.title.split()[0])
-            work.steps.insert(work.steps.index(new) + 1, Step("", killed, looks=True))
+            work.steps.insert(work.steps.index(new) + 1, Step("", killed, read_only=True))
             with pytest.raises(Killed):
                 work.perform()
     assert len(seen) == 9

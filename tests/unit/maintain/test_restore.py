@@ -10,7 +10,7 @@ import pytest
 
 from b2ct.errors import B2ctError
 from b2ct.maintain.backups import restore
-from b2ct.maintain.backups.restore_choice import Choice
+from b2ct.maintain.backups.restore_choice import RestoreOptions
 from b2ct.maintain.work import Step
 from iso_builder.progress import silent
 from tests.support.doubles.oned import database
@@ -144,7 +144,9 @@ def test_what_lives_or_cannot_be_asked_is_in_the_way(day):
         shelf = Shelf(running)
 
         def obstacles(**choice):
-            return "\n".join(restore.restore(running, shelf, silent, Choice(**choice)).obstacles)
+            return "\n".join(
+                restore.restore(running, shelf, silent, RestoreOptions(**choice)).obstacles
+            )
 
         assert "control1 still has OpenNebula's database (part database)" in obstacles()
         (day.bench.nodes / "node2/domains").rmdir()
@@ -175,7 +177,7 @@ def test_killed_after_each_step_it_goes_on_and_keeps_what_has_survived(
         survivor = day.bench.put("control1", f"{STORES}/0/{stored}/deployment.0", "newer")
 
         def plan():
-            work = restore.restore(running, shelf, silent, Choice())
+            work = restore.restore(running, shelf, silent, RestoreOptions())
             assert not work.obstacles
             return work
 
@@ -204,7 +206,7 @@ def test_killed_after_each_step_it_goes_on_and_keeps_what_has_survived(
         assert "their IDs begin at 1001" in work.as_text()
         assert "the restore is complete" in work.problems[-1]
         failing_checks.clear()
-        again = restore.restore(running, shelf, silent, Choice(replace=True))
+        again = restore.restore(running, shelf, silent, RestoreOptions(replace=True))
         assert [step.title for step in again.steps] == ["Check the site"]
         again.perform()
         assert again.good and not running.record.entries

@@ -10,7 +10,7 @@ import pytest
 from b2ct.errors import B2ctError
 from b2ct.maintain import services
 from b2ct.maintain.backups import restore, restore_choice
-from b2ct.maintain.backups.backup import About, Saved
+from b2ct.maintain.backups.backup import BackupMetadata, StoredBackup
 from b2ct.maintain.backups.restore_dump import recorded
 from b2ct.maintain.site import RunningSite
 from b2ct.maintain.work import Work
@@ -194,7 +194,7 @@ def test_the_advice_for_a_pair_with_two_lines_does_not_go_back_to_the_older(day)
     make_pair(day.bench, "pacemaker")
     said = {"control1": {"release": "7.0.2"}, "control2": {"release": "7.4.0"}}
     with day.bench.running() as running:
-        restore_choice.of_other_lines(running, said, "7.0.2", work := Work())
+        restore_choice.check_release_lines(running, said, "7.0.2", work := Work())
     assert work.remedy.startswith("with the line of 7.4.0 in site.yml, install control1 again")
 
 
@@ -224,17 +224,17 @@ def test_a_part_that_the_backup_lacks_is_named(day, take):
 @pytest.mark.parametrize(
     ("last", "is_taken"),
     [
-        (About("a", machines=3), True),
-        (About("b", machines=3), False),
-        (About("a", machines=0), False),
+        (BackupMetadata("a", machines=3), True),
+        (BackupMetadata("b", machines=3), False),
+        (BackupMetadata("a", machines=0), False),
     ],
 )
 def test_the_backup_of_another_or_an_empty_cloud_must_be_asked_for(bench, last, is_taken):
-    good = Saved("1", "", {}, About("a", machines=5))
+    good = StoredBackup("1", "", {}, BackupMetadata("a", machines=5))
     backups = [good, replace(good, name="2", about=last)]
     with bench.running() as running:
         for name, expected in (("", is_taken), ("2", True)):
-            assert restore_choice.chosen(running, backups, name, work := Work()).name == "2"
+            assert restore_choice.choose_backup(running, backups, name, work := Work()).name == "2"
             assert work.good == expected
 
 
@@ -374,14 +374,14 @@ def test_surviving_homes_stay_if_it_is_killed_at_its_very_end(day, take, monkeyp
     take()
     day.lose()
     thesis.write_text("the last version")
-    end = restore._Restoring._end
+    end = restore._RestoreSteps._end
 
     def end_unheard(self):
         end(self)
         raise B2ctError("the connection has broken")
 
     with monkeypatch.context() as patch:
-        patch.setattr(restore._Restoring, "_end", end_unheard)
+        patch.setattr(restore._RestoreSteps, "_end", end_unheard)
         run(day, "--consent", code=1)
     day.bench.b2ct("restore", "--consent")
     assert thesis.read_text() == "the last version"
@@ -393,5 +393,5 @@ def test_an_oned_that_is_down_in_pacemaker_is_held_before_the_first_stage(day, t
     day.bench.program(day.control / "bin/crm_resource", locate)
     monkeypatch.setattr(RunningSite, "deploy", lambda *_, **__: ["control1: a mirror is down"])
     run(day, "--consent", code=1)
-    assert (day.control / services.STOPPED.lstrip("/")).exists()
+    assert (day.control / services.STOPPED_FLAG_FILE.lstrip("/")).exists()
     assert "Start OpenNebula" in day.bench.b2ct("give-up", "--dry-run").output

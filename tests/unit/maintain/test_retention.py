@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from b2ct.errors import B2ctError
-from b2ct.maintain.backups.retention import kept
-from b2ct.maintain.backups.saved import About, Saved
+from b2ct.maintain.backups.retention import backups_to_keep
+from b2ct.maintain.backups.saved import BackupMetadata, StoredBackup
 from b2ct.model.services.backup import Retention
 
 FEW = Retention(last=2, daily=0, weekly=0, monthly=0)
@@ -14,9 +14,11 @@ def made(*backups, keep=FEW):
     """Each is a release, or the keys of a backup; its name is its place."""
     every = []
     for place, one in enumerate(backups):
-        keys = one if isinstance(one, dict) else {"about": About("a", one)}
-        every.append(Saved(str(place), snapshots={}, **{"time": "2026-12-01T01:30:00Z"} | keys))
-    return "".join(sorted(kept(every, keep, lambda one: one.about)))
+        keys = one if isinstance(one, dict) else {"about": BackupMetadata("a", one)}
+        every.append(
+            StoredBackup(str(place), snapshots={}, **{"time": "2026-12-01T01:30:00Z"} | keys)
+        )
+    return "".join(sorted(backups_to_keep(every, keep, lambda one: one.about)))
 
 
 def test_the_last_few_stay_even_on_one_day():
@@ -34,7 +36,7 @@ def test_the_last_one_before_each_upgrade_stays():
 
 
 def test_the_last_one_of_a_cloud_stays():
-    other = {"about": About("b", "7.4.0")}
+    other = {"about": BackupMetadata("b", "7.4.0")}
     assert made("7.4.0", "7.4.0", other, other, other) == "134"
 
 
@@ -51,7 +53,9 @@ def test_a_backup_that_cannot_be_read_stays_with_the_one_before_and_others_go():
     def about(one):
         if one.name == "2":
             raise B2ctError("a pack is damaged")
-        return About("a", "7.4.0")
+        return BackupMetadata("a", "7.4.0")
 
-    every = [Saved(str(place), snapshots={}, time="2026-12-01T01:30:00Z") for place in range(6)]
-    assert kept(every, FEW, about) == {"1", "2", "4", "5"}
+    every = [
+        StoredBackup(str(place), snapshots={}, time="2026-12-01T01:30:00Z") for place in range(6)
+    ]
+    assert backups_to_keep(every, FEW, about) == {"1", "2", "4", "5"}

@@ -228,7 +228,7 @@ def test_a_backup_server_that_is_a_node_is_foreign_only_with_another_user(site, 
     at.put(datastore, "RSYNC_HOST", host)
     for user, is_foreign in (("oneadmin", False), ("backup", True)):
         at.put(datastore, "RSYNC_USER", user)
-        assert (f"{user}@{host}" in rotate_ssh._strangers(site.running)) is is_foreign
+        assert (f"{user}@{host}" in rotate_ssh._unmanaged_hosts(site.running)) is is_foreign
 
 
 def test_nothing_is_begun_while_a_node_is_down(site):

@@ -14,7 +14,7 @@ def test_survivors_and_room_are_looked_for_where_the_site_has_its_datastores(tmp
         site=SimpleNamespace(opennebula=SimpleNamespace(settings={"DATASTORE_LOCATION": folder})),
         fleet=SimpleNamespace(groups={"control": ["control1"]}),
         targets={"control1": SimpleNamespace(variables={})},
-        known=list,
+        ordered_nodes=list,
     )
     (images,) = (one for one in site_stores(running) if one.name == IMAGES)
     found = subprocess.check_output(["sh", "-c", images.command(images.store.keep)], text=True)

@@ -22,7 +22,7 @@ from b2ct.deploy.playbook import _OutputReader
 from b2ct.deploy.view import view
 from b2ct.errors import B2ctError
 from b2ct.maintain.services import stop_opennebula
-from b2ct.maintain.switching.power import Power
+from b2ct.maintain.switching.power import PowerControl
 from b2ct.node.programs import transfers
 from tests.support.deploy.folder_node import Node
 from tests.support.maintain.control import active, give_units, make_pair
@@ -151,9 +151,9 @@ def test_update_leaves_a_busy_front_end_alone(busy, failing_checks):
 
 def test_shutdown_waits_before_it_stops_the_services(busy, monkeypatch):
     stopped = []
-    monkeypatch.setattr("b2ct.maintain.switching.shutdown._close", lambda *_: [])
+    monkeypatch.setattr("b2ct.maintain.switching.shutdown._shut_down_vms", lambda *_: [])
     monkeypatch.setattr("b2ct.maintain.evacuation.drain.check_empty", lambda *_: [])
-    monkeypatch.setattr(Power, "run", lambda _, role, __: stopped.append(role) or [])
+    monkeypatch.setattr(PowerControl, "run", lambda _, role, __: stopped.append(role) or [])
     assert BUSY in busy.b2ct("shutdown", "--consent", "--timeout=0.1s", code=1).output
     assert "opennebula_frontend" not in stopped
 

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from b2ct.maintain.backups.archive import DamagedError, walk
+from b2ct.maintain.backups.archive import DamagedArchiveError, scan_archive
 from b2ct.node.packing import script
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="it gives files to users")
@@ -116,8 +116,8 @@ def test_files_after_surplus_blocks_come_back_and_the_damage_is_named(homes, sur
         (homes / name).unlink()
     assert unpack(homes, archive + bytes(1024))["damaged"] == [str(homes / "torn")]
     assert (homes / "later").read_text() == "later"
-    with pytest.raises(DamagedError, match=r"damaged after .*torn"):
-        walk([archive + bytes(1024)])
+    with pytest.raises(DamagedArchiveError, match=r"damaged after .*torn"):
+        scan_archive([archive + bytes(1024)])
 
 
 def test_neither_a_cut_nor_data_after_the_end_nor_a_pipe_goes_unnoticed(homes):
@@ -127,8 +127,8 @@ def test_neither_a_cut_nor_data_after_the_end_nor_a_pipe_goes_unnoticed(homes):
     assert done["damaged"] == done["special"] == [str(pipe)]
     with pytest.raises(subprocess.CalledProcessError):
         unpack(homes, archive[:512])
-    with pytest.raises(DamagedError, match="cut off"):
-        walk([archive[:512]])
+    with pytest.raises(DamagedArchiveError, match="cut off"):
+        scan_archive([archive[:512]])
 
 
 def test_a_file_that_was_saved_with_its_holes_gets_them_back(homes):

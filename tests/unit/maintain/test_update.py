@@ -10,8 +10,8 @@ from functools import partial
 import pytest
 
 from b2ct.maintain.evacuation import drain
-from b2ct.maintain.site import step_of
-from b2ct.maintain.switching.power import Power
+from b2ct.maintain.site import role_script_command
+from b2ct.maintain.switching.power import PowerControl
 from b2ct.maintain.updates.update import update
 from b2ct.opennebula.vms.placement import Consents
 from b2ct.remote.hosts import RemoteHosts
@@ -192,7 +192,11 @@ def alone(bench, failing_checks, monkeypatch):
         bench.stage.host(name)["status"] = 2
     bench.stage.machine("node1", state="off")
     outdate(bench, "node1")
-    monkeypatch.setattr(Power, "press", lambda _, guests: press(bench, guests.get("node1", ())))
+    monkeypatch.setattr(
+        PowerControl,
+        "press_power_buttons",
+        lambda _, guests_by_host: press(bench, guests_by_host.get("node1", ())),
+    )
     return bench
 
 
@@ -253,7 +257,7 @@ def test_a_newer_kernel_needs_a_restart(bench, running, installed, needed):
     bench.program(bench.nodes / "bin/uname", f"#!/bin/sh\necho {running}\n")
     for version in installed:
         bench.put("node1", f"boot/vmlinuz-{version}")
-    command = ["ssh", "node1", step_of("base", "updates.sh", "restart-needed")]
+    command = ["ssh", "node1", role_script_command("base", "updates.sh", "restart-needed")]
     assert bool(subprocess.check_output(command)) == needed
 
 
@@ -273,7 +277,9 @@ def test_the_real_apt_leaves_opennebula_out_and_takes_a_new_kernel(bench):
         bench.put("node1", f"{folder}/.keep")
     for name in ("apt-get", "dpkg"):
         (bench.nodes / "bin" / name).unlink()
-    script = " && ".join(step_of("base", "updates.sh", verb) for verb in ("refresh", "list"))
+    script = " && ".join(
+        role_script_command("base", "updates.sh", verb) for verb in ("refresh", "list")
+    )
     environment = os.environ | {"APT_CONFIG": "/srv/apt.conf"}
     said = subprocess.check_output(["ssh", "node1", script], env=environment, text=True)
     assert sorted(said.splitlines()[-3:]) == ["kernel", "kernel-2", "openssl"]

@@ -20,10 +20,10 @@ from b2ct.deploy.installed import refuse_wrong_release_line, version_command
 from b2ct.errors import B2ctError
 from b2ct.maintain.evacuation import drain
 from b2ct.maintain.services import start_opennebula
-from b2ct.maintain.site import RunningSite, step_of
+from b2ct.maintain.site import RunningSite, role_script_command
 from b2ct.maintain.updates import upgrade_steps
 from b2ct.maintain.updates.upgrade import upgrade
-from b2ct.maintain.updates.upgrade_space import lacks_room
+from b2ct.maintain.updates.upgrade_space import upgrade_space_problems
 from b2ct.maintain.updates.upgrade_steps import Upgrade
 from b2ct.opennebula.oned import Oned as Relay
 from b2ct.remote.hosts import CommandResult, RemoteHosts
@@ -102,7 +102,9 @@ def test_a_package_that_masks_libvirtd_leaves_a_daemon(bench, modular_runs):
     (bench.nodes / "node1/etc/systemd/system/libvirtd.service").symlink_to("/dev/null")
     if modular_runs:
         bench.put("node1", "active/virtqemud.socket")
-    subprocess.run(["ssh", "node1", step_of("opennebula_node", "upgrade.sh")], check=True)
+    subprocess.run(
+        ["ssh", "node1", role_script_command("opennebula_node", "upgrade.sh")], check=True
+    )
     assert ("node1 restarts libvirtd.service" in bench.log()) is not modular_runs
 
 
@@ -338,8 +340,10 @@ def test_the_standby_of_a_pair_has_no_database_to_measure(site):
     install(site, "7.0.2")
     site.program(site.nodes / "control1/bin/mariadb", "#!/bin/sh\necho ERROR 2002 >&2; exit 1\n")
     with site.running() as running:
-        assert not [*lacks_room(running, list(running.site.nodes), "control2")]
-        assert "ERROR 2002" in str([*lacks_room(running, list(running.site.nodes), "control1")])
+        assert not [*upgrade_space_problems(running, list(running.site.nodes), "control2")]
+        assert "ERROR 2002" in str(
+            [*upgrade_space_problems(running, list(running.site.nodes), "control1")]
+        )
 
 
 @pytest.mark.main_path
@@ -565,7 +569,7 @@ def test_the_real_apt_upgrades_drops_what_has_ended_and_goes_back(bench, tmp_pat
         return subprocess.check_output(["ssh", "node1", script], text=True).strip()
 
     def step(*words):
-        return step_of("opennebula_repository", "packages.sh", *words)
+        return role_script_command("opennebula_repository", "packages.sh", *words)
 
     after("apt-get update && apt-get install -y opennebula opennebula-sunstone", "6.10.5")
     installed = "dpkg-query --show"

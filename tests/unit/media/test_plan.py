@@ -11,8 +11,8 @@ import yaml
 from b2ct.errors import B2ctError
 from b2ct.media.manifest import Manifest
 from b2ct.media.plan import (
+    boot_menu,
     media_plan,
-    menu,
     oemdrv_files,
     oemdrv_releases,
     refuse_kept_volumes,
@@ -49,7 +49,7 @@ def manifest() -> Manifest:
 
 def test_one_node_is_the_only_entry(site: Site) -> None:
     selection = select_nodes(site, MediumRequest(("control1",)))
-    (entry,) = menu(selection, "/b2ct/control1.ks")
+    (entry,) = boot_menu(selection, "/b2ct/control1.ks")
     assert not selection.whole_site
     assert (entry.ident, entry.kickstart, entry.arguments) == (
         "control1",
@@ -93,7 +93,7 @@ def test_whole_site_offers_recognition_each_node_and_the_dialog(site: Site) -> N
     selection = select_nodes(site, MediumRequest(everything=True, release=ReleaseId.ALMALINUX_9))
     assert [node.name for node in selection.nodes] == ["control1", "control2", "node1", "node2"]
     assert [node.name for node in selection.left_out] == ["node3", "cache1"]
-    entries = menu(selection, "/b2ct/example.ks")
+    entries = boot_menu(selection, "/b2ct/example.ks")
     assert [entry.arguments for entry in entries] == [
         "",
         "b2ct.node=control1",
@@ -107,7 +107,7 @@ def test_whole_site_offers_recognition_each_node_and_the_dialog(site: Site) -> N
 def test_no_dialog_where_unknown_servers_are_refused(site: Site) -> None:
     strict = site.model_copy(update={"install": site.install.model_copy(update={"ask": ()})})
     selection = select_nodes(strict, MediumRequest(everything=True, release=ReleaseId.ALMALINUX_9))
-    assert "b2ct.ask=1" not in [entry.arguments for entry in menu(selection, "/b2ct/x.ks")]
+    assert "b2ct.ask=1" not in [entry.arguments for entry in boot_menu(selection, "/b2ct/x.ks")]
 
 
 @pytest.mark.parametrize(

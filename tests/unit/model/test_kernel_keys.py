@@ -12,7 +12,7 @@ from b2ct.errors import Fault
 from b2ct.inventory import inventory
 from b2ct.lab.site import lab_site
 from b2ct.load import check_text, read_site
-from b2ct.media.plan import menu, select_nodes
+from b2ct.media.plan import boot_menu, select_nodes
 from b2ct.media.request import MediumRequest
 from b2ct.model import RELEASES, ReleaseId, Site
 from b2ct.render import NoHashes, render_all
@@ -120,14 +120,14 @@ def test_each_node_s_kickstart_has_its_own_arguments() -> None:
 
 def test_the_bios_menu_cuts_no_entry():
     among = [RELEASES[ReleaseId("almalinux-9")]]
-    entries = menu(select_nodes(site(), MediumRequest(everything=True), among=among), "/ks")
+    entries = boot_menu(select_nodes(site(), MediumRequest(everything=True), among=among), "/ks")
     assert max(len(entry.title) for entry in entries) <= 56  # the width of syslinux's menu
 
 
 def test_the_menu_starts_each_node_s_installer_on_its_console() -> None:
     own = site(node1="serial_console: ttyS1", install="serial_console: ttyS0")
     among = [RELEASES[ReleaseId("almalinux-9")]]
-    entries = menu(select_nodes(own, MediumRequest(everything=True), among=among), "/ks")
+    entries = boot_menu(select_nodes(own, MediumRequest(everything=True), among=among), "/ks")
     change = BootChange(MediaPlan(label="X", title="x", entries=entries, serial="ttyS0"), "OLD")
     lines = {one.ident: change.command_line("console=ttyS3", one) for one in entries}
     consoles = {name: re.findall(r"console=(\S+)", line) for name, line in lines.items()}

@@ -19,7 +19,7 @@ from b2ct.lab.site import lab_site
 from b2ct.load import read_site
 from b2ct.media.debian import _refuse_proxy_and_trust
 from b2ct.model import RELEASES, ReleaseId, Site
-from b2ct.model.nodes.proxy import is_among
+from b2ct.model.nodes.proxy import matches_destination
 from b2ct.render import NoHashes, render_node
 from tests.support.sites.proxy import CA, PEM, load, text
 from tests.support.sites.site_texts import BASE, notes, told
@@ -116,7 +116,11 @@ def test_the_certificate_of_a_server_is_no_authority(tmp_path: Path) -> None:
 )
 def test_workstation_and_nodes_agree_about_what_is_inside(url: str, inside: bool) -> None:
     direct = [".example.org", "10.0.0.0/8", "2001:db8::/32", "::1"]
-    assert is_among(url, direct) == package_access.is_direct(url, {"direct": direct}) == inside
+    assert (
+        matches_destination(url, direct)
+        == package_access.is_direct(url, {"direct": direct})
+        == inside
+    )
 
 
 @pytest.mark.parametrize("release", ["almalinux-8", "rocky-9", "almalinux-10"])

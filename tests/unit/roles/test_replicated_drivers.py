@@ -7,13 +7,13 @@ import subprocess
 
 import pytest
 
-from b2ct.maintain.site import step_of
+from b2ct.maintain.site import role_script_command
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="mount namespaces need root")
 
 FILES = ("VERSION", "tm/local/mv", "etc/kvmrc")
-CHECK = step_of("opennebula_frontend", "drivers.sh", "check")
-REPAIR = step_of("opennebula_frontend", "drivers.sh", "repair")
+CHECK = role_script_command("opennebula_frontend", "drivers.sh", "check")
+REPAIR = role_script_command("opennebula_frontend", "drivers.sh", "repair")
 
 
 class Node:

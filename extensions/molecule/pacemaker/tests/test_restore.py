@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from b2ct.maintain.backups.restore import HOLD_IF_DOWN
-from b2ct.maintain.services import STOPPED
-from b2ct.maintain.site import step_of
+from b2ct.maintain.services import STOPPED_FLAG_FILE
+from b2ct.maintain.site import role_script_command
 from tests.containers.pair import NODES, deploy, install, nodes_with, on_both, play, run, settle
 
 UNITS = ("opennebula", "opennebula-flow")
@@ -19,7 +19,7 @@ def services(verb: str) -> None:
     parts = [(active, "active"), (standby, "standby")]
     units = [f"{unit}.service" for unit in UNITS]
     for node, part in parts if verb == "stop" else reversed(parts):
-        run(node, step_of("opennebula_frontend", "services.sh", verb, part, *units))
+        run(node, role_script_command("opennebula_frontend", "services.sh", verb, part, *units))
 
 
 def finish_restore() -> None:
@@ -75,7 +75,7 @@ def test_masked_units_have_failed_on_both_nodes() -> None:
     assert "Failed Resource Actions" in run("control1", "crm_mon --one-shot")
     deploy()
     finish_restore()
-    on_both(f"test ! -e {STOPPED}")
+    on_both(f"test ! -e {STOPPED_FLAG_FILE}")
 
 
 def test_killed_during_the_installation_of_mariadb() -> None:

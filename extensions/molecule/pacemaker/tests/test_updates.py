@@ -6,7 +6,7 @@ import shlex
 
 import pytest
 
-from b2ct.maintain.site import step_of
+from b2ct.maintain.site import role_script_command
 from tests.containers.pair import SCENARIO, run, settle
 
 NODE = "control2"
@@ -45,8 +45,8 @@ def test_other_updates_leave_the_cluster_running(command):
 
 
 def test_b2ct_update_installs_them():
-    assert sorted(run(NODE, step_of("base", "updates.sh", "list")).split()) == HELD
-    run(NODE, step_of("base", "updates.sh", "install"))
+    assert sorted(run(NODE, role_script_command("base", "updates.sh", "list")).split()) == HELD
+    run(NODE, role_script_command("base", "updates.sh", "install"))
     assert version("corosync").endswith("+fix")
     assert not run(NODE, "b2ct-held-packages security")
     assert "b2ct holds" in run(NODE, "! apt-get reinstall --yes corosync 2>&1")

@@ -133,5 +133,5 @@ def test_no_voter_stops_while_another_vote_is_missing(load):
         run=lambda *_: failure, run_each=lambda scripts: dict.fromkeys(scripts, failure)
     )
     running = SimpleNamespace(site=load(halls()).site, hosts=hosts)
-    assert "node2 lacks the vote" in spare.can_spare(running, "node1")[-1]
-    assert "does not answer on node1" in spare.can_spare(running, "node0")[0]
+    assert "node2 lacks the vote" in spare.reasons_node_is_needed(running, "node1")[-1]
+    assert "does not answer on node1" in spare.reasons_node_is_needed(running, "node0")[0]
