@@ -9,10 +9,11 @@ from typing import Any
 from b2ct.model import Site
 from b2ct.model.types import format_size
 
-#: Texts that an editor's YAML takes for numbers: a mode, a version, a MAC address, a time and IDs.
-_NUMBERS = ("640", "6.10", "52:54:00:12:34:56", "12:30", "3" * 17, "1" * 40)
-#: What b2ct takes for a number or a truth value, and an editor's YAML may take for a text.
-_AS_TEXT = {
+#: Strings that an editor's YAML parser reads as numbers: a mode, a version, a MAC, a time and IDs.
+_NUMBER_LIKE_STRINGS = ("640", "6.10", "52:54:00:12:34:56", "12:30", "3" * 17, "1" * 40)
+#: Values that b2ct reads as a number or a boolean, but an editor's YAML parser may read as a
+#: string.
+_STRING_PATTERNS = {
     "integer": r"^[0-9][0-9_]*$",
     "number": r"^[0-9][0-9_]*(\.[0-9]+)?$",
     "boolean": "^([Yy]es|YES|[Nn]o|NO|[Oo]n|ON|[Oo]ff|OFF|true|True|TRUE|false|False|FALSE)$",
@@ -20,56 +21,63 @@ _AS_TEXT = {
 
 
 def model_schema() -> dict[str, Any]:
-    """Return the schema of the values as b2ct has read them."""
+    """Return the JSON Schema of the site model, with the exact types that b2ct uses."""
     schema = Site.model_json_schema(mode="validation")
-    _close(schema)
+    _tidy_schema(schema)
     return schema
 
 
 def schema_text() -> str:
     """Return the schema for editors as JSON text, always the same for one version of b2ct."""
     schema = model_schema()
-    _widen(schema)
+    _accept_guessed_types(schema)
     # A node needs roles only if node_defaults has none.
-    needed = {"required": schema["$defs"]["Node"].pop("required")}
-    schema["if"] = {"required": ["node_defaults"], "properties": {"node_defaults": needed}}
-    schema["else"] = {"properties": {"nodes": {"additionalProperties": needed}}}
-    head = {
+    required_keys = {"required": schema["$defs"]["Node"].pop("required")}
+    schema["if"] = {"required": ["node_defaults"], "properties": {"node_defaults": required_keys}}
+    schema["else"] = {"properties": {"nodes": {"additionalProperties": required_keys}}}
+    header = {
         "$schema": "https://json-schema.org/draft/2020-12/schema",
         "title": "site.yml of b2ct",
     }
-    return json.dumps({**schema, **head}, indent=2, ensure_ascii=False) + "\n"
+    return json.dumps({**schema, **header}, indent=2, ensure_ascii=False) + "\n"
 
 
-def _widen(part: Any) -> None:  # noqa: ANN401 - JSON
-    """Accept the types that an editor guesses for values without quotes, such as 6.10 and no."""
-    if not isinstance(part, dict | list):
+def _accept_guessed_types(subschema: Any) -> None:  # noqa: ANN401 - JSON
+    """Also accept the types that an editor guesses for unquoted values, such as 6.10 and no."""
+    if not isinstance(subschema, dict | list):
         return
-    for item in part.values() if isinstance(part, dict) else part:
-        _widen(item)
-    if isinstance(part, list) or not isinstance(kind := part.get("type"), str):
+    for item in subschema.values() if isinstance(subschema, dict) else subschema:
+        _accept_guessed_types(item)
+    if isinstance(subschema, list) or not isinstance(json_type := subschema.get("type"), str):
         return
-    if kind in _AS_TEXT:
-        part.update(type=[kind, "string"], pattern=_AS_TEXT[kind])
-    elif kind == "string" and not part.keys() & {"enum", "const", "format"}:
-        fits = re.compile(part.get("pattern", "")).search
-        guesses = {"number": _NUMBERS, "boolean": ("no", "NO")}
-        part["type"] = [kind, *(name for name, texts in guesses.items() if any(map(fits, texts)))]
+    if json_type in _STRING_PATTERNS:
+        subschema.update(type=[json_type, "string"], pattern=_STRING_PATTERNS[json_type])
+    elif json_type == "string" and not subschema.keys() & {"enum", "const", "format"}:
+        matches_pattern = re.compile(subschema.get("pattern", "")).search
+        samples_by_type = {"number": _NUMBER_LIKE_STRINGS, "boolean": ("no", "NO")}
+        subschema["type"] = [
+            json_type,
+            *(
+                guessed_type
+                for guessed_type, samples in samples_by_type.items()
+                if any(map(matches_pattern, samples))
+            ),
+        ]
 
 
-def _close(part: Any) -> None:  # noqa: ANN401 - JSON
-    """Refuse keys that fit no pattern, and drop the titles that pydantic makes of names."""
-    if isinstance(part, list):
-        for item in part:
-            _close(item)
-    if not isinstance(part, dict):
+def _tidy_schema(subschema: Any) -> None:  # noqa: ANN401 - JSON
+    """Forbid keys that match no pattern, drop pydantic's generated titles, format size defaults."""
+    if isinstance(subschema, list):
+        for item in subschema:
+            _tidy_schema(item)
+    if not isinstance(subschema, dict):
         return
-    if "patternProperties" in part:
-        part.setdefault("additionalProperties", False)
-    if isinstance(part.get("title"), str) and ("type" in part or "anyOf" in part):
-        del part["title"]
-    # Sizes are written as text, and held as bytes.
-    if part.get("type") == "string" and isinstance(part.get("default"), int):
-        part["default"] = format_size(part["default"])
-    for item in part.values():
-        _close(item)
+    if "patternProperties" in subschema:
+        subschema.setdefault("additionalProperties", False)
+    if isinstance(subschema.get("title"), str) and ("type" in subschema or "anyOf" in subschema):
+        del subschema["title"]
+    # Sizes are written as strings in site.yml, but stored as bytes.
+    if subschema.get("type") == "string" and isinstance(subschema.get("default"), int):
+        subschema["default"] = format_size(subschema["default"])
+    for item in subschema.values():
+        _tidy_schema(item)

@@ -32,8 +32,8 @@ from b2ct.maintain.backups.restic import Restic  # noqa: E402 - needs the path
 from b2ct.maintain.site import RunningSite  # noqa: E402 - needs the path
 from b2ct.opennebula.frontend import Frontend  # noqa: E402 - needs the path
 from b2ct.opennebula.oned import open_oned  # noqa: E402 - needs the path
-from b2ct.opennebula.vms.drain import away_from  # noqa: E402 - needs the path
-from b2ct.opennebula.vms.placement import Consents, plan  # noqa: E402 - needs the path
+from b2ct.opennebula.vms.drain import evacuation_goal  # noqa: E402 - needs the path
+from b2ct.opennebula.vms.placement import Consents, plan_migrations  # noqa: E402 - needs the path
 from b2ct.opennebula.vms.state import read_cloud  # noqa: E402 - needs the path
 from b2ct.remote.connection import Connection  # noqa: E402 - needs the path
 from b2ct.remote.fleet import Fleet  # noqa: E402 - needs the path
@@ -92,7 +92,10 @@ def _plan(endpoint: str, login: Path) -> str:
 
         def drain() -> None:
             cloud = read_cloud(oned)
-            assert len(plan(cloud, away_from(["node0"], cloud), Consents()).moves) == 20
+            assert (
+                len(plan_migrations(cloud, evacuation_goal(["node0"], cloud), Consents()).moves)
+                == 20
+            )
 
         planning = seconds(drain)
         memory = peak_mb()

@@ -7,8 +7,8 @@ import re
 from dataclasses import dataclass, replace
 from typing import Final
 
-from b2ct.remote.connection import Connection, NodeBackend, NotReachableError, TooSlowError
-from b2ct.remote.hosts import ANSWER_S, in_sections, sections
+from b2ct.remote.connection import CommandTimeoutError, Connection, NodeBackend, NotReachableError
+from b2ct.remote.hosts import ANSWER_S, in_sections, parse_sections
 
 _PROBE_SCRIPT: Final = in_sections(
     {
@@ -48,10 +48,10 @@ def probe_system(connection: Connection) -> ProbedSystem:
     """Probe a system as root, over a connection that checks the host key."""
     try:
         result = NodeBackend(connection, None, ANSWER_S).run(_PROBE_SCRIPT)
-    except (NotReachableError, TooSlowError) as error:
+    except (NotReachableError, CommandTimeoutError) as error:
         reason = str(error).partition(" to: ")[0]
         return ProbedSystem(ssh_error=reason or "no answer")
-    outputs = sections(result.stdout)
+    outputs = parse_sections(result.stdout)
     if "end" not in outputs or not outputs.get("programs"):
         last_line = result.stderr.strip().rpartition("\n")[2]
         return ProbedSystem(ssh_error=last_line or "no complete answer")

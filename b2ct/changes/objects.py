@@ -18,7 +18,7 @@ from b2ct.node.network_drivers import NAT_BRIDGE
 from b2ct.node.programs.deployed.rules import Edit
 from b2ct.node.user_text import number_of, printable, text_of
 from b2ct.opennebula.frontend import Frontend
-from b2ct.opennebula.objects import probe, read_answer
+from b2ct.opennebula.objects import parse_pools, pools_script
 from b2ct.opennebula.oned import Oned, open_oned
 from b2ct.text.console import say
 
@@ -58,11 +58,18 @@ def _edits_on_frontend(nodes: DeployedNodes, name: str) -> Iterator[Edit]:
 
     variables = nodes.targets[name].variables
     frontend = Frontend.of(name, variables)
-    command = ["python3", "-c", probe(), frontend.endpoint, frontend.auth_file, frontend.ca_file]
+    command = [
+        "python3",
+        "-c",
+        pools_script(),
+        frontend.endpoint,
+        frontend.auth_file,
+        frontend.ca_file,
+    ]
     result = nodes.hosts.run(name, shlex.join(command))
     if result.code:
         raise B2ctError(printable(result.reason.rpartition("\n")[2]))
-    pools = Pools(read_answer(result.text))
+    pools = Pools(parse_pools(result.text))
     yield from _host_edits(nodes, name, pools, variables)
     yield from _image_edits(pools, variables)
     yield from _network_edits(pools, variables, _new_vlans(nodes))

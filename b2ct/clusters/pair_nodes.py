@@ -23,7 +23,7 @@ from b2ct.errors import B2ctError
 from b2ct.load import LoadedSite, VaultOptions
 from b2ct.model import HaEngine
 from b2ct.remote.fleet import Login
-from b2ct.remote.hosts import CommandResult, RemoteHosts, in_sections, open_hosts, sections
+from b2ct.remote.hosts import CommandResult, RemoteHosts, in_sections, open_hosts, parse_sections
 
 #: The directory with the flag files of ``b2ct-ha-alone``, which exist while its settings apply.
 _ALONE_FOLDER: Final = "/run/b2ct-ha-alone"
@@ -157,7 +157,7 @@ def parse_node_status(
     """Parse the output of :func:`status_script` into a node's status."""
     if result.error:
         return NodeStatus(name, error=result.error)
-    outputs = sections(result.text)
+    outputs = parse_sections(result.text)
     peer = nodes.engine_name(nodes.other(name))
     if nodes.pair.engine is HaEngine.HEARTBEAT:
         sees_peer = outputs.get("peer") or "unknown"

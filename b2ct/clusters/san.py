@@ -12,7 +12,7 @@ from typing import Any, Final
 from b2ct.clusters.cluster import ClusterMembers
 from b2ct.compat.aliases import with_old_keys
 from b2ct.model import San, SanDriver, Site, format_size
-from b2ct.remote.hosts import CommandResult, in_sections, sections
+from b2ct.remote.hosts import CommandResult, in_sections, parse_sections
 
 #: The shared storage counts as full from this percentage on.
 FULL_PERCENT: Final = 90
@@ -122,7 +122,7 @@ def _parse_member_status(san: San, name: str, result: CommandResult) -> MemberSt
     # it.
     from ansible_collections.b2ct.cloud.plugins.module_utils.san import active_paths
 
-    outputs = sections(result.text)
+    outputs = parse_sections(result.text)
     paths = {disk: active_paths(outputs.get(f"disk {disk}", "")) for disk in san.luns}
     group = _parse_volume_group(outputs.get("group", ""))
     if san.driver is SanDriver.LVM:

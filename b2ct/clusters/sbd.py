@@ -14,7 +14,7 @@ from typing import Final
 
 from b2ct.clusters.cluster import ClusterMembers
 from b2ct.model import Sbd, Site
-from b2ct.remote.hosts import SECTION, CommandResult, in_sections, sections
+from b2ct.remote.hosts import SECTION_MARKER, CommandResult, in_sections, parse_sections
 
 _LIST_DEVICES_SCRIPT: Final = Path(__file__).with_name("sbd_devices.sh").read_text("utf-8")
 _STATUS_SCRIPT: Final = in_sections(
@@ -22,7 +22,7 @@ _STATUS_SCRIPT: Final = in_sections(
         "state": "systemctl is-active sbd",
         "held": "readlink /proc/$(systemctl show --value --property MainPID sbd)/fd/* |"
         " grep watchdog",
-        "watchdogs": shlex.join(["sh", "-c", _LIST_DEVICES_SCRIPT, "sh", SECTION]),
+        "watchdogs": shlex.join(["sh", "-c", _LIST_DEVICES_SCRIPT, "sh", SECTION_MARKER]),
     }
 )
 
@@ -92,7 +92,7 @@ def _parse_status(name: str, result: CommandResult) -> SbdStatus:
     # it.
     from ansible_collections.b2ct.cloud.plugins.module_utils.watchdog import SOFTWARE, kernel_name
 
-    outputs = sections(result.text)
+    outputs = parse_sections(result.text)
     open_watchdog = re.search(r"/(watchdog\d*)\s*$", outputs.get("held", ""))
     device = kernel_name(open_watchdog[1]) if open_watchdog else ""
     state, timeout, identity = "", "0", ""

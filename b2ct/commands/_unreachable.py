@@ -22,7 +22,7 @@ from b2ct.remote.fleet import Login
 from b2ct.text.console import say
 
 if TYPE_CHECKING:
-    from b2ct.remote.unreachable import Silence
+    from b2ct.remote.unreachable import SiteUnreachable
 
 #: For compatibility, these commands exit with 2 if the site is unreachable and they have not
 #: started any work. All other commands exit with 1.
@@ -52,9 +52,9 @@ def needs_nodes(command: Command) -> Command:
 
     @functools.wraps(command)
     def wrapper(*, site: Path, vault: VaultOptions, login: Login, **other_options: object) -> None:
-        from b2ct.remote.hosts import HEARD
+        from b2ct.remote.hosts import CONTACT_ERRORS
 
-        HEARD.clear()
+        CONTACT_ERRORS.clear()
         click.get_current_context().meta[_ACCESS_KEY] = site, vault, login
         with exit_if_unreachable(lambda unreachable: print_json(unreachable.as_json())):
             command(site=site, vault=vault, login=login, **other_options)
@@ -64,7 +64,7 @@ def needs_nodes(command: Command) -> Command:
 
 @contextlib.contextmanager
 def exit_if_unreachable(
-    print_report: Callable[[Silence], None], *, refused: bool = True
+    print_report: Callable[[SiteUnreachable], None], *, refused: bool = True
 ) -> Iterator[None]:
     """Exit with the "no node answers" error if the block fails and no node is reachable.
 
@@ -84,7 +84,7 @@ def exit_if_unreachable(
 def fail_stage_if_unreachable(stage: str) -> contextlib.AbstractContextManager[None]:
     """Return :func:`exit_if_unreachable` for a command that prints playbook events as JSON."""
 
-    def print_failed_stage(unreachable: Silence) -> None:
+    def print_failed_stage(unreachable: SiteUnreachable) -> None:
         from b2ct.deploy.run import Failure, StageEnd
         from b2ct.deploy.view import Json
 
@@ -96,25 +96,25 @@ def fail_stage_if_unreachable(stage: str) -> contextlib.AbstractContextManager[N
     return exit_if_unreachable(print_failed_stage, refused=False)
 
 
-def detect_unreachable_site(*, ask: bool = False) -> Silence | None:
+def detect_unreachable_site(*, ask: bool = False) -> SiteUnreachable | None:
     """Return the connection errors if all nodes are unreachable, otherwise None.
 
     If every connection of this command has failed so far, the remaining nodes are probed. A command
     that has contacted no node itself probes only with ``ask``, which is for commands that connect
     through Ansible or the checks.
     """
-    from b2ct.remote.hosts import HEARD, RemoteHosts, open_hosts
-    from b2ct.remote.unreachable import silence_of
+    from b2ct.remote.hosts import CONTACT_ERRORS, RemoteHosts, open_hosts
+    from b2ct.remote.unreachable import detect_unreachable_site
 
-    any_node_answered = not all(HEARD.values())
-    if any_node_answered or not (HEARD or ask) or command_name() in _OFFLINE_NODE_COMMANDS:
+    any_node_answered = not all(CONTACT_ERRORS.values())
+    if any_node_answered or not (CONTACT_ERRORS or ask) or command_name() in _OFFLINE_NODE_COMMANDS:
         return None
     site, vault, login = click.get_current_context().meta[_ACCESS_KEY]
     with (
         contextlib.suppress(B2ctError),  # some nodes are reachable only by Ansible
         open_hosts(RemoteHosts, read_site(site), (), vault, login) as hosts,
     ):
-        return silence_of(hosts, HEARD)
+        return detect_unreachable_site(hosts, CONTACT_ERRORS)
     return None
 
 
@@ -123,7 +123,7 @@ def print_json(report: dict[str, Any]) -> None:
     click.echo(json.dumps(report, indent=2))
 
 
-def exit_unreachable(unreachable: Silence, *, refused: bool = False) -> NoReturn:
+def exit_unreachable(unreachable: SiteUnreachable, *, refused: bool = False) -> NoReturn:
     """Print the "no node answers" error, and exit with code 1 or 2.
 
     ``refused`` means that the command has not started its work. Only then do the commands in

@@ -34,7 +34,7 @@ from b2ct.text.suggest import quoted
 if TYPE_CHECKING:
     from b2ct.maintain.site import RunningSite
     from b2ct.maintain.work import Work
-    from b2ct.remote.unreachable import Silence
+    from b2ct.remote.unreachable import SiteUnreachable
 
 _EXIT_CODES_HELP = (
     "The exit code is 0 on success, 1 if a step failed (with --dry-run: if something blocks the"
@@ -125,13 +125,13 @@ def _plan_work(
     """Return the planned work, or a refusal of it; exit if no node is reachable."""
     from b2ct.deploy.unfinished import reminders
     from b2ct.maintain.work import Work
-    from b2ct.remote.hosts import HEARD
+    from b2ct.remote.hosts import CONTACT_ERRORS
 
     no_node_answered = not urgent and name != "startup" and not running_site.record.answering
     if no_node_answered:
-        HEARD.clear()  # so that bad input is not reported as unreachable nodes
+        CONTACT_ERRORS.clear()  # so that bad input is not reported as unreachable nodes
 
-    def print_empty_work(unreachable: Silence) -> None:
+    def print_empty_work(unreachable: SiteUnreachable) -> None:
         print_json(Work().as_json() | unreachable.as_json())
 
     with exit_if_unreachable(print_empty_work):

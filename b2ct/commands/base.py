@@ -22,7 +22,7 @@ from b2ct.vendor.catalogue import (
     normalise_fingerprint,
     normalise_sha256,
 )
-from b2ct.vendor.manage import Listing, State, find_records, listing, remove, verify_record
+from b2ct.vendor.manage import ListRow, State, find_records, listing, remove, verify_record
 from b2ct.vendor.proof import Overrides
 from b2ct.vendor.store import Record, Store
 
@@ -332,7 +332,7 @@ def _print_record(record: Record, outcome: str) -> None:
     click.echo(f"  {human_size(record.size)}, {record.verified_by}")
 
 
-def _table_row(medium: Listing) -> tuple[str, str, str, str]:
+def _table_row(medium: ListRow) -> tuple[str, str, str, str]:
     """Return the ID, state, name and verification columns of ``b2ct base list`` for a medium."""
     state: str = medium.state
     if medium.state is State.PARTIAL:
@@ -369,7 +369,7 @@ def _record_as_json(record: Record) -> dict[str, object]:
     }
 
 
-def _listing_as_json(medium: Listing) -> dict[str, object]:
+def _listing_as_json(medium: ListRow) -> dict[str, object]:
     entry = medium.entry
     return {
         "id": medium.ident,

@@ -51,7 +51,7 @@ def replace(
     """
     from b2ct.deploy.session import locked
     from b2ct.raid.node import RunningNode
-    from b2ct.raid.replace import replace as replace_disks
+    from b2ct.raid.replace import replace_disks
     from b2ct.remote.hosts import RemoteHosts, open_hosts
 
     loaded = read_site(site)

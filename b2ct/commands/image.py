@@ -148,7 +148,7 @@ def capture_command(
     """
     from b2ct.image.capture import capture, golden_node
     from b2ct.remote.hosts import RemoteHosts, open_hosts
-    from b2ct.remote.liveness import answer_of
+    from b2ct.remote.liveness import run_on_reachable
 
     loaded = read_site(site)
     source_node = golden_node(loaded.site, node)
@@ -156,7 +156,7 @@ def capture_command(
         open_hosts(RemoteHosts, loaded, [node], vault, login) as hosts,
         ProgressPrinter(as_json=as_json, unit="%") as progress,
     ):
-        answer_of(hosts, node, "true")
+        run_on_reachable(hosts, node, "true")
         captured = capture(
             loaded.site, source_node, hosts.connections[node], hosts.sockets, progress
         )
@@ -196,9 +196,9 @@ def stage_command(
     from b2ct.opennebula.frontend import open_cloud
 
     loaded = read_site(site)
-    hypervisors = staging.targets(loaded.site, image, nodes)
+    hypervisors = staging.staging_targets(loaded.site, image, nodes)
     with open_cloud(loaded, vault, login) as (hosts, frontend):
-        staged = staging.stage(hosts, frontend, image, hypervisors)
+        staged = staging.stage_image(hosts, frontend, image, hypervisors)
     print_report(staged, as_json=as_json, good=staged.good)
 
 

@@ -11,7 +11,7 @@ from b2ct.commands._options import consent_option, dry_run_option, nodes_argumen
 from b2ct.commands._site import print_report, site_options
 from b2ct.errors import Interrupted
 from b2ct.load import VaultOptions, load_secrets, read_site
-from b2ct.remote.fleet import Login, connections
+from b2ct.remote.fleet import Login, connection_lookup
 
 
 @click.command()
@@ -75,7 +75,7 @@ def command(
     loaded = read_site(site)
     selected_nodes = choose_nodes(loaded.site, tuple(dict.fromkeys(nodes)))
     secrets = load_secrets(site, loaded.site, vault)
-    connection_to = connections(loaded.path, vault, login)
+    connection_to = connection_lookup(loaded.path, vault, login)
     consents = Consents(consent, consent_to_power_cut)
     with locked(loaded, vault, login, connection_to, check=dry_run), contained():
         check_isos(loaded.site, selected_nodes)

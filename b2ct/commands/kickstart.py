@@ -14,7 +14,7 @@ from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, load_secrets, load_site
 from b2ct.model import ResolvedNode, Site
 from b2ct.render import Rendered, choose_nodes, render_all, render_site
-from b2ct.render.debian.storage import beyond_preseed
+from b2ct.render.debian.storage import unsupported_by_preseed
 from b2ct.text.console import ProgressPrinter, human_count
 from iso_builder.atomic import write_atomically
 
@@ -145,7 +145,7 @@ def _note_image_only_features(nodes: Sequence[ResolvedNode]) -> None:
             " keep: true; a USB key from b2ct usb image --from image keeps them",
             err=True,
         )
-    if unsupported_storage := beyond_preseed(nodes):
+    if unsupported_storage := unsupported_by_preseed(nodes):
         click.echo(
             f"note: with these preseeds Debian's installer stops, because of {unsupported_storage};"
             " a USB key from b2ct usb image --from image installs these nodes",

@@ -128,11 +128,11 @@ def _print_json(
 
 def _report_unreachable(hosts: RemoteHosts, names: Collection[str]) -> None:
     """Probe the named nodes, and print the error and a hint for each unreachable one."""
-    from b2ct.remote.liveness import no_answer
+    from b2ct.remote.liveness import unreachable_error
 
     for name, answer in hosts.run_each(dict.fromkeys(sorted(names), "true")).items():
         if answer.error:
-            error = no_answer(hosts, name, answer.error)
+            error = unreachable_error(hosts, name, answer.error)
             click.echo(f"{error.message}; {error.hint}", err=True)
 
 

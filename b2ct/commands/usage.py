@@ -80,8 +80,8 @@ def command(
     from b2ct.derived.vpn import workers_vpn_node
     from b2ct.opennebula.frontend import open_cloud
     from b2ct.opennebula.usage.page import html
-    from b2ct.opennebula.usage.report import KEYS, STALE_S, fetch
-    from b2ct.opennebula.workers.bursting import use_by_month
+    from b2ct.opennebula.usage.report import KEYS, STALE_S, fetch_usage
+    from b2ct.opennebula.workers.bursting import remote_usage_by_month
     from iso_builder.atomic import write_atomically
 
     if first > last:
@@ -96,10 +96,10 @@ def command(
             " see docs/optional/track-usage-and-idle-vms.md, Report usage",
         )
     with open_cloud(loaded, vault, login) as (hosts, frontend):
-        report = fetch(hosts, frontend.name)
+        report = fetch_usage(hosts, frontend.name)
         if workers_vpn_node(loaded.site):
             try:
-                report = replace(report, abroad=use_by_month(hosts))
+                report = replace(report, abroad=remote_usage_by_month(hosts))
             # the batch queue's node does not fail over, so it may be down
             except B2ctError as error:
                 say(f"warning: other clouds are left out: {error}")

@@ -63,7 +63,7 @@ def try_(
       b2ct vm try torino --template worker --keep
     """
     from b2ct.opennebula.frontend import open_cloud
-    from b2ct.opennebula.trial.vm import try_machine
+    from b2ct.opennebula.trial.vm import try_vm
 
     loaded = read_site(site)
     template_name = template or loaded.site.opennebula.test_template
@@ -76,7 +76,7 @@ def try_(
         open_cloud(loaded, vault, login) as (hosts, frontend),
         ProgressPrinter(as_json=as_json, unit="s") as progress,
     ):
-        report = try_machine(
+        report = try_vm(
             hosts, frontend, template_name, keep=keep, limit_s=limit_s, progress=progress
         )
     print_report(report, as_json=as_json, good=report.good)
@@ -173,13 +173,13 @@ def import_(
       b2ct vm import torino system.vhdx data.vhdx --name lab --memory 8GiB
     """
     from b2ct.image.desktop.ovf import Hardware
-    from b2ct.opennebula.desktop.importing import Request, import_machine
+    from b2ct.opennebula.desktop.importing import ImportRequest, import_vm
     from b2ct.opennebula.desktop.transfer import open_transfer
     from b2ct.opennebula.frontend import open_cloud
 
     if networks and no_network:
         raise click.UsageError("--network and --no-network exclude each other")
-    request = Request(
+    request = ImportRequest(
         name=files[0].stem if name is None else name,
         files=files,
         hardware=Hardware(cpus, memory and memory >> 20, uefi, local_time),
@@ -195,7 +195,7 @@ def import_(
         ProgressPrinter(as_json=as_json) as progress,
         open_transfer(hosts, frontend, f"import-{request.name}", limit_s, progress) as transfer,
     ):
-        report = import_machine(transfer, request)
+        report = import_vm(transfer, request)
     print_report(report, as_json=as_json)
 
 
@@ -242,7 +242,7 @@ def export(
       b2ct vm export torino 42 -o analysis.ova
       b2ct vm export torino analysis --disk 1 -o data.vhdx
     """
-    from b2ct.opennebula.desktop.exporting import check_target, export_machine
+    from b2ct.opennebula.desktop.exporting import check_target, export_vm
     from b2ct.opennebula.desktop.lookup import find, id_of
     from b2ct.opennebula.desktop.transfer import open_transfer
     from b2ct.opennebula.frontend import open_cloud
@@ -256,5 +256,5 @@ def export(
             ProgressPrinter(as_json=as_json) as progress,
             open_transfer(hosts, frontend, f"export-{vm_id}", limit_s, progress) as transfer,
         ):
-            report = export_machine(transfer, vm_id, output, disks)
+            report = export_vm(transfer, vm_id, output, disks)
     print_report(report, as_json=as_json)

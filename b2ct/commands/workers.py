@@ -55,11 +55,11 @@ def handover(
     Example:
       b2ct workers handover torino belle > for-belle.txt
     """
-    from b2ct.opennebula.workers.access import chosen, read_access
+    from b2ct.opennebula.workers.access import read_access, select_workers
     from b2ct.opennebula.workers.handover import Handover, Handovers
 
     loaded = read_site(site)
-    workers = chosen(loaded.site, names)
+    workers = select_workers(loaded.site, names)
     access = read_access(loaded, vault, login)
     handovers = (
         Handover(loaded.site, name, settings, access, with_password)
@@ -86,16 +86,16 @@ def probe(
     Example:
       b2ct workers probe torino --ask-vault-pass
     """
-    from b2ct.opennebula.workers.access import chosen, read_access
+    from b2ct.opennebula.workers.access import read_access, select_workers
     from b2ct.opennebula.workers.capacity import host_sizes
     from b2ct.opennebula.workers.probe import Probes, probe
-    from b2ct.remote.hosts import HEARD
+    from b2ct.remote.hosts import CONTACT_ERRORS
 
     loaded = read_site(site)
-    workers = chosen(loaded.site, names)
+    workers = select_workers(loaded.site, names)
     access = read_access(loaded, vault, login)
     hosts = host_sizes(loaded, vault, login)
-    HEARD.clear()  # ssh failures do not count: the probe itself needs no ssh
+    CONTACT_ERRORS.clear()  # ssh failures do not count: the probe itself needs no ssh
     report = Probes(
         tuple(probe(access, name, settings, hosts) for name, settings in workers.items())
     )
@@ -146,15 +146,19 @@ def send_image(
       b2ct workers send-image torino padova
       b2ct workers send-image torino padova --url https://www.example.org/worker.qcow2
     """
-    from b2ct.opennebula.workers.send_image import Source, open_other, send
+    from b2ct.opennebula.workers.send_image import SendOptions, open_remote_cloud, send_worker_image
 
     if url and listen:
         raise click.UsageError("with --url nothing is served; leave out --listen")
     loaded = read_site(site)
-    remote_cloud = open_other(loaded, cloud, vault)
+    remote_cloud = open_remote_cloud(loaded, cloud, vault)
     with ProgressPrinter(as_json=as_json) as progress:
-        report = send(
-            loaded.site, remote_cloud, Source(url, listen, datastore, consent), limit_s, progress
+        report = send_worker_image(
+            loaded.site,
+            remote_cloud,
+            SendOptions(url, listen, datastore, consent),
+            limit_s,
+            progress,
         )
     print_report(report, as_json=as_json)
 
@@ -187,11 +191,11 @@ def check(
       b2ct workers check torino belle
     """
     from b2ct.opennebula.frontend import open_cloud
-    from b2ct.opennebula.workers.access import chosen
+    from b2ct.opennebula.workers.access import select_workers
     from b2ct.opennebula.workers.software import SoftwareChecks, check_workers
 
     loaded = read_site(site)
-    workers = chosen(loaded.site, names)
+    workers = select_workers(loaded.site, names)
     with (
         open_cloud(loaded, vault, login, Role.CACHE) as (hosts, frontend),
         ProgressPrinter(as_json=as_json, unit="s") as progress,

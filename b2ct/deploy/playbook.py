@@ -27,7 +27,7 @@ from b2ct.deploy.on_host import UnfinishedStage
 from b2ct.deploy.own_playbooks import WATCH_ENV_VAR
 from b2ct.node.programs.transfers import WAITING
 from b2ct.remote.fleet import ssh_setting
-from b2ct.remote.hosts import AT_ONCE
+from b2ct.remote.hosts import MAX_CONNECTIONS
 from b2ct.system.process import tied
 from b2ct.system.workstation import ansible_locale
 from b2ct.text import debug
@@ -195,7 +195,7 @@ class AnsibleProcess:
 
 def forks_for(host_count: int) -> int:
     """Return the default number of Ansible forks for a run on this many hosts."""
-    if host_count > AT_ONCE:
+    if host_count > MAX_CONNECTIONS:
         return _LARGE_SITE_FORKS
     return max(_MIN_FORKS, min(MAX_FORKS, MAX_FORKS * MAX_FORKS // max(host_count, 1)))
 

@@ -567,7 +567,7 @@ class Receipts:
         # Keep no new connections open on a large run: with Ansible's own they would use too much
         # memory.
         remote = (
-            self._remote.passing()
+            self._remote.without_new_masters()
             if action != "read" and len(commands) > MAX_FORKS
             else self._remote
         )

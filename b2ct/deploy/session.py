@@ -33,10 +33,10 @@ from b2ct.model import Role, Site
 from b2ct.model.opennebula.cloud import WORKER_IMAGE
 from b2ct.opennebula.images import fetch_image, images_in_cloud, missing_images
 from b2ct.remote.connection import socket_folder
-from b2ct.remote.fleet import Login, SelectedHosts, connections, select_hosts
-from b2ct.remote.hosts import HEARD, RemoteHosts
+from b2ct.remote.fleet import Login, SelectedHosts, connection_lookup, select_hosts
+from b2ct.remote.hosts import CONTACT_ERRORS, RemoteHosts
 from b2ct.remote.record import Record
-from b2ct.remote.unreachable import silence_of
+from b2ct.remote.unreachable import detect_unreachable_site
 from b2ct.system.process import contained
 from b2ct.text.console import ProgressPrinter, say
 from b2ct.text.redact import Redactor
@@ -163,7 +163,7 @@ class Session:
 
         :raises ProblemsError: a change is refused. In check mode it is only returned.
         """
-        unreachable = {name for name in self.selected.hosts if sockets and HEARD.get(name)}
+        unreachable = {name for name in self.selected.hosts if sockets and CONTACT_ERRORS.get(name)}
         with contextlib.nullcontext(sockets) if sockets else socket_folder() as folder:
             settings = find_unsafe_changes(
                 self.loaded,
@@ -394,7 +394,7 @@ def locked(
 
     :raises B2ctError: another run holds the lock; or it was lost, which interrupts the block.
     """
-    connection_to = connection_to or connections(loaded.path, vault, login)
+    connection_to = connection_to or connection_lookup(loaded.path, vault, login)
     if check:
         warn_of_other_run(loaded, connection_to)
         yield
@@ -428,7 +428,8 @@ def locked(
         if command and reads_record and command not in unfinished.ALWAYS_ALLOWED:
             with _open_all_nodes(loaded.site, connection_to) as hosts:
                 unfinished.refuse_if_blocked(Record(hosts).read(), command, loaded.path.parent)
-        HEARD.clear()  # so that other errors in the block are not reported as unreachable nodes
+        # so that other errors in the block are not reported as unreachable nodes
+        CONTACT_ERRORS.clear()
         yield
 
 
@@ -440,7 +441,7 @@ def warn_of_unfinished_work(loaded: LoadedSite, connection_to: site_lock.Connect
             notes = unfinished.reinstall_warnings(record, loaded.path.parent)
         except B2ctError as error:
             notes = [f"unfinished operations are unknown: {error.message}"]
-    HEARD.clear()  # so that a later error is not reported as unreachable nodes
+    CONTACT_ERRORS.clear()  # so that a later error is not reported as unreachable nodes
     for note in notes:
         say(f"note: {note}")
 
@@ -454,7 +455,7 @@ def _warn_of_missing_lock(
     that itself.
     """
     with _open_all_nodes(site, connection_to) as hosts:
-        unreachable = silence_of(hosts, {})
+        unreachable = detect_unreachable_site(hosts, {})
     if unreachable and by_ansible and unreachable.also_for_ansible:
         raise B2ctError(unreachable.message, unreachable.hint)
     if not unreachable or by_ansible:

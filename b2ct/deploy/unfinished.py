@@ -90,7 +90,8 @@ def reminders(record: Record, site_folder: object) -> list[str]:
     entries = in_finishing_order(list(record.entries.values()))
     other_entries = (entry for entry in entries if entry.command not in {"shutdown", "startup"})
     return [
-        f"{entry}; once the site is up, run: {entry.ending(site_folder)}" for entry in other_entries
+        f"{entry}; once the site is up, run: {entry.finishing_command(site_folder)}"
+        for entry in other_entries
     ]
 
 
@@ -103,7 +104,7 @@ def reinstall_warnings(record: Record, site_folder: object) -> list[str]:
     ]
     return [
         f"{entry}; an installation erases what that keeps on a node, such as an upgrade's way"
-        f" back; if you can, first run: {entry.ending(site_folder)}"
+        f" back; if you can, first run: {entry.finishing_command(site_folder)}"
         for entry in in_finishing_order(entries)
     ]
 
@@ -128,7 +129,7 @@ def remedy(entries: list[Entry], site: Site, site_folder: object) -> str:
     entry = entries[0]
     give_up_command = shlex.join(["b2ct", "give-up", str(site_folder), *entry.name.split()])
     alternative = f"; or: {give_up_command}" if can_give_up(entry, site) else ""
-    return f"run: {entry.ending(site_folder)}{alternative}"
+    return f"run: {entry.finishing_command(site_folder)}{alternative}"
 
 
 def refuse_if_blocked(record: Record, command: str, site_folder: object) -> None:

@@ -14,7 +14,7 @@ from b2ct.collection import stages
 from b2ct.collection.roles import role_declaration
 from b2ct.model import Role
 from b2ct.remote.fleet import Fleet
-from b2ct.remote.hosts import AT_ONCE
+from b2ct.remote.hosts import MAX_CONNECTIONS
 
 _CLOSE_CONNECTIONS_TASK: Final = {
     "name": "Close the connections",
@@ -27,7 +27,7 @@ class Waves:
     """Splits plays into waves of at most ``size`` hosts, and closes connections after each."""
 
     fleet: Fleet
-    size: int = AT_ONCE
+    size: int = MAX_CONNECTIONS
 
     def __call__(self, plays: Path | str) -> Path | str:
         """Return an equivalent playbook with large plays split; unchanged for a small site."""

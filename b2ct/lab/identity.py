@@ -16,7 +16,7 @@ from b2ct.lab.plan import LOCAL_DISK_SERIAL, Guest
 from b2ct.lab.running import HOST
 from b2ct.model import Site
 from b2ct.model.paths import VOLUME_GROUP
-from b2ct.render.debian.network import hosts, network_files, node_addresses
+from b2ct.render.debian.network import hosts_file, network_files, node_addresses
 from b2ct.system.ssh_keys import KeyPair
 
 #: The settings of the fence agent in a guest.
@@ -37,7 +37,7 @@ def identity(
     macs = {nic.name: nic.mac for nic in guest.nics}
     system_files = (
         *network_files(interfaces(site, node)),
-        hosts(site, node.name, node_addresses(node)),
+        hosts_file(site, node.name, node_addresses(node)),
     )
     files = [
         *(_file_entry(*link_file(nic.name, nic.mac), 0o644) for nic in guest.nics),

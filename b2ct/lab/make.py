@@ -24,7 +24,7 @@ from b2ct.lab.qemu import OVMF_VARIABLES, QEMU_PROGRAM, GuestResources, Wire, gu
 from b2ct.lab.running import LabDescription, RunningGuest
 from b2ct.model import Site
 from b2ct.system.ssh_keys import new_key, write_private
-from b2ct.system.workstation import is_debian, socket_place
+from b2ct.system.workstation import is_debian, socket_parent_dir
 
 IDENTITY_FILE: Final = "identity.json"
 LUNS_FOLDER: Final = "luns"
@@ -94,7 +94,7 @@ def create_lab(
     needed_bytes = len(plan.guests) * _BYTES_PER_GUEST
     require_free_space(folder.parent, needed_bytes, "XDG_STATE_HOME", "a lab of this size")
     folder.mkdir(mode=0o700)
-    sockets = Path(tempfile.mkdtemp(prefix="b2ct-lab-", dir=socket_place()))
+    sockets = Path(tempfile.mkdtemp(prefix="b2ct-lab-", dir=socket_parent_dir()))
     lab_key = new_key(f"b2ct-lab-{plan.name}")
     write_private(folder / inventory.KEY_FILE, lab_key.private)
     token = secrets.token_urlsafe(24)
@@ -198,7 +198,7 @@ def create_golden_lab(
     make_disks(folder, guest.disks)
     generic_guest = dataclasses.replace(guest, node=dataclasses.replace(guest.node, name=name))
     ssh_port, power_port = free_ports(2)
-    sockets = Path(tempfile.mkdtemp(prefix="b2ct-lab-", dir=socket_place()))
+    sockets = Path(tempfile.mkdtemp(prefix="b2ct-lab-", dir=socket_parent_dir()))
     wires = tuple(
         new_wire() for _ in range(1 + max((nic.segment for nic in guest.nics), default=0))
     )

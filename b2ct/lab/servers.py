@@ -43,9 +43,9 @@ from b2ct.media.request import MediumRequest
 from b2ct.model import DEBIAN_RELEASES, Disk, DiskType, Drive, ResolvedNode, Site, VolumeGroup
 from b2ct.model.nodes.storage import SELECTORS
 from b2ct.render.debian.storage import needed_mib
-from b2ct.render.parts import OVERHEAD, member_mib, volumes_mib
+from b2ct.render.parts import OVERHEAD_MIB, member_mib, volumes_mib
 from b2ct.system.ssh_keys import new_key, write_private
-from b2ct.system.workstation import socket_place
+from b2ct.system.workstation import socket_parent_dir
 from iso_builder.progress import Progress
 
 #: The releases that can be rehearsed: those with system images.
@@ -246,7 +246,7 @@ def server_disks(node: ResolvedNode) -> Iterator[ServerDisk]:
         assert disk is not None
         rule = disk.rule
         volumes_size_mib = (
-            volumes_mib(group.volumes) + OVERHEAD if group.key else needed_mib(group.volumes)
+            volumes_mib(group.volumes) + OVERHEAD_MIB if group.key else needed_mib(group.volumes)
         )
         size = disk.size or max(
             member_mib(disk, volumes_size_mib) << 20, (rule and rule.min_size) or 0
@@ -271,7 +271,7 @@ def _create_server_files(
 ) -> LabDescription:
     """Create the servers' folders, disks and cables, and return the lab's description."""
     make.make_disks(folder, lab_plan.disks)
-    sockets = Path(tempfile.mkdtemp(prefix="b2ct-lab-", dir=socket_place()))
+    sockets = Path(tempfile.mkdtemp(prefix="b2ct-lab-", dir=socket_parent_dir()))
     netdevs = [multicast_netdev(make.new_wire()) for _ in lab_plan.segments]
     service_network = site.service_network_of(addresses)
     gateway_segment = next(

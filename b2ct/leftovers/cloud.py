@@ -14,7 +14,7 @@ from b2ct.node import packing
 from b2ct.node.programs.oned_remove import DELETION_S
 from b2ct.node.user_text import printable
 from b2ct.opennebula.frontend import Frontend
-from b2ct.opennebula.objects import compare, probe, read_answer
+from b2ct.opennebula.objects import compare, parse_pools, pools_script
 from b2ct.remote.fleet import Fleet, Target
 from b2ct.remote.hosts import RemoteHosts
 
@@ -99,12 +99,12 @@ def _query_frontend(
     script = [f"test -e {shlex.quote(auth_file)} || exit 0"]  # OpenNebula is not installed yet
     if address := target.variables["opennebula_objects_failover_address"]:
         script.append(f"{vip_query_command(address)} | grep -q . || {{ echo {_STANDBY}; exit; }}")
-    result = hosts.run(target.name, "\n".join([*script, _script_command(target, probe())]))
+    result = hosts.run(target.name, "\n".join([*script, _script_command(target, pools_script())]))
     if result.code != 0:
         raise B2ctError(_last_line(result.reason))
     if result.text in ("", _STANDBY):
         return None if result.text else []
-    comparison = compare(read_answer(result.text), target.variables)
+    comparison = compare(parse_pools(result.text), target.variables)
     other_orphans = (
         *lost.address_ranges(comparison, named=True),
         *lost.address_ranges(comparison, named=False),

@@ -39,7 +39,7 @@ from b2ct.load.vault_text import FORMAT_KEY, redacted_syntax_problem, with_quote
 from b2ct.model import Site
 from b2ct.model.nodes.own_steps import NO_SECRETS_HINT, read_script
 from b2ct.model.nodes.releases import Family
-from b2ct.text.suggest import did_you_mean, distance, nearest, quoted
+from b2ct.text.suggest import did_you_mean, edit_distance, nearest, quoted
 
 VAULT_FILE: Final = "vault.yml"
 #: The header of a file that is encrypted as a whole.
@@ -414,7 +414,7 @@ def _parse_secrets(document: Document, site: Site, notes: list[Note] | None = No
         closest = None if name in SECRET_RULES else nearest(name, SECRET_RULES)
         if (
             closest is not None
-            and distance(name.lower(), closest) <= 2
+            and edit_distance(name.lower(), closest) <= 2
             and all(needed_secret.name != name for needed_secret in needed_secrets(site))
         ):
             reader.report((name,), f"unknown variable {name!r}", f"did you mean {closest!r}?")

@@ -58,7 +58,7 @@ def pending_final_check(running: RunningSite, job: Job, limit_s: float = 0) -> W
     The plan has an obstacle if the check is overdue. Return None if no such check is pending.
     """
     entry = _check_job(job).entry
-    if job.is_begun or entry is None or entry.words != list(_job_arguments(job)):
+    if job.is_started or entry is None or entry.words != list(_job_arguments(job)):
         return None
     nodes = [name for name in entry.facts[CHECKED_NODES].split() if name in running.site.nodes]
     if not nodes:
@@ -85,7 +85,7 @@ def pending_final_check(running: RunningSite, job: Job, limit_s: float = 0) -> W
 
 def _job_arguments(job: Job) -> Sequence[str]:
     """Return the arguments that identify a job's command line."""
-    return job.subject.split() if job.words is None else job.words
+    return job.subject.split() if job.arguments is None else job.arguments
 
 
 def _check_job(job: Job) -> Job:

@@ -73,7 +73,7 @@ def give_up(running: RunningSite, name: str) -> Work:
         work.obstacles = [
             f"{entry.name} cannot be given up: {obstacle}" for obstacle in work.obstacles
         ]
-        work.remedy = f"run: {entry.ending(running.loaded.path.parent)}"
+        work.remedy = f"run: {entry.finishing_command(running.loaded.path.parent)}"
     else:
         work.steps.append(Step(f"Take {entry.name} out of the record", job.end))
     return work

@@ -147,7 +147,7 @@ class RunningSite:
         """Save new failures of ignored checks in the jobs, so a rerun sees them as new."""
         failures_json = json.dumps(sorted((check.host, check.ident) for check in failures))
         for job in self.jobs:
-            if job.is_begun and job.facts.get(_NEW_FAILURES_FACT) != failures_json:
+            if job.is_started and job.facts.get(_NEW_FAILURES_FACT) != failures_json:
                 job.note(**{_NEW_FAILURES_FACT: failures_json})
 
     @cached_property
@@ -259,7 +259,7 @@ class RunningSite:
             loaded, log_name, self.vault, self.login, limit=limit, images=images, held=True
         ) as session:
             say(f"Log: {session.log}")
-            restoring = self.job("restore").is_begun
+            restoring = self.job("restore").is_started
             yield replace(session, notes=self.notes, ignored=self.ignored, restoring=restoring)
 
 

@@ -26,14 +26,14 @@ from b2ct.model.opennebula.lines import line_name
 from b2ct.model.paths import TLS_FOLDER
 from b2ct.model.services.backup import BACKUP_NOTE, backup_problem
 from b2ct.node import rounds
-from b2ct.opennebula.release import ASK_RELEASE, read_release, untested
-from b2ct.opennebula.vms.guests import unmanaged
-from b2ct.opennebula.vms.state import Host, State, count_machines, read_hosts
-from b2ct.opennebula.workers.bursting import Abroad, read_abroad
+from b2ct.opennebula.release import RELEASE_COMMAND, read_release, untested_release_note
+from b2ct.opennebula.vms.guests import unmanaged_guests
+from b2ct.opennebula.vms.state import Host, VmState, count_vms, read_hosts
+from b2ct.opennebula.workers.bursting import RemoteCloudUsage, read_remote_usage
 from b2ct.opennebula.workers.software import read_logs
 from b2ct.remote import clocks
-from b2ct.remote.hosts import CommandResult, in_sections, sections
-from b2ct.remote.liveness import no_answer
+from b2ct.remote.hosts import CommandResult, in_sections, parse_sections
+from b2ct.remote.liveness import unreachable_error
 from b2ct.text.console import human_count, human_size, table
 from b2ct.verify.disk_usage import read_usage
 
@@ -45,7 +45,7 @@ _OUT_OF_SERVICE_STATES: Final = ("drained", "disabled", "offline", "new")
 _STOPPING_COMMANDS: Final = ("shutdown", "startup", "update")
 _NODE_QUERIES: Final = {
     "system": '. /etc/os-release; echo "$ID $VERSION_ID"',
-    "opennebula": ASK_RELEASE,
+    "opennebula": RELEASE_COMMAND,
     "raid": "grep -lsvx 0 /sys/block/md*/md/degraded | cut -d/ -f4",
     "certificates": f"cd {TLS_FOLDER} && for file in ca.pem */cert.pem; do test -e $file &&"
     " echo ${file%/*} $(openssl x509 -noout -enddate -in $file); done",
@@ -127,7 +127,7 @@ class Status:
     problems: list[str] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
     unknown: list[str] = field(default_factory=list)
-    abroad: dict[str, Abroad] = field(default_factory=dict)
+    abroad: dict[str, RemoteCloudUsage] = field(default_factory=dict)
     tunnels: dict[str, bool] = field(default_factory=dict)
 
     def as_json(self) -> dict[str, Any]:
@@ -214,7 +214,7 @@ def status(running: RunningSite) -> Status:
     report.nodes = {name: _parse_node_state(result) for name, result in results.items()}
     report.problems = unfinished.result()
     if held_nodes := [
-        name for name, result in results.items() if sections(result.text).get("held")
+        name for name, result in results.items() if parse_sections(result.text).get("held")
     ]:
         report.problems += _startup_needed(
             running, f"services are held on {short_list(held_nodes)}"
@@ -225,11 +225,11 @@ def status(running: RunningSite) -> Status:
     ]
     report.problems += [line for future in futures for line in future.result()]
     releases = {node.opennebula for node in report.nodes.values() if node.opennebula}
-    report.notes += filter(None, map(untested, sorted(releases)))
+    report.notes += filter(None, map(untested_release_note, sorted(releases)))
     _add_cert_and_backup_age(site, report, results)
     if unreachable_node := next((name for name, result in results.items() if result.error), ""):
         report.notes.append(
-            f"for {unreachable_node}, {no_answer(running.hosts, unreachable_node, '').hint}"
+            f"for {unreachable_node}, {unreachable_error(running.hosts, unreachable_node, '').hint}"
         )
     if outdated_nodes := [
         name for name, node in report.nodes.items() if node.updates or node.restart
@@ -249,7 +249,7 @@ def _parse_node_state(result: CommandResult) -> NodeState:
     """Parse the output of a node's status queries."""
     if result.code != 0:
         return NodeState(error=result.reason)
-    outputs = sections(result.text)
+    outputs = parse_sections(result.text)
     expiry_times = {}
     for line in outputs["certificates"].splitlines():
         name, *not_after = line.split(" notAfter=")
@@ -285,7 +285,7 @@ def _add_root_causes(
             continue
         target = running.targets[name]
         clock = wrong_clocks.get(name, "")
-        for finding in node_health.findings(site, target, sections(result.text), clock):
+        for finding in node_health.findings(site, target, parse_sections(result.text), clock):
             if finding.is_harmless:
                 report.notes.append(f"{name}: {finding.text}")
             elif reason := site.verify.reason_to_accept(finding.check, name):
@@ -308,7 +308,7 @@ def _node_problems(running: RunningSite, name: str, report: Status) -> Iterator[
     if node.opennebula and line_name(node.opennebula) != release_line:
         mismatch = f"{name} has OpenNebula {node.opennebula}, and site.yml has {release_line}"
         # A restore leaves such a hypervisor alone, and cannot go on with another line in site.yml.
-        if running.job("restore").is_begun and name not in site.with_role(Role.CONTROL):
+        if running.job("restore").is_started and name not in site.with_role(Role.CONTROL):
             report.notes.append(f"{mismatch}; finish the restore first")
         else:
             yield mismatch
@@ -332,7 +332,7 @@ def _add_cert_and_backup_age(site: Site, report: Status, results: dict[str, Comm
         None if last_backup_at is None else max(int(now - last_backup_at) // 3600, 0)
     )
     best_informed_node = max(report.nodes, key=lambda name: report.nodes[name].backup or 0)
-    backup_note = sections(results[best_informed_node].text).get("backup note", "")
+    backup_note = parse_sections(results[best_informed_node].text).get("backup note", "")
     control_nodes = [report.nodes[name] for name in site.with_role(Role.CONTROL)]
     if site.backup and last_backup_at is None and any(node.error for node in control_nodes):
         report.unknown.append("last backup")
@@ -348,7 +348,7 @@ def _collect_unfinished(running: RunningSite, report: Status) -> list[str]:
     entries = in_finishing_order(list(running.record.entries.values()))
     folder = running.loaded.path.parent
     report.unfinished = [entry.as_json(folder) for entry in entries]
-    return [f"{entry}; run: {entry.ending(folder)}" for entry in entries]
+    return [f"{entry}; run: {entry.finishing_command(folder)}" for entry in entries]
 
 
 def _startup_needed(running: RunningSite, problem: str) -> list[str]:
@@ -370,7 +370,7 @@ def _disabled_zone_problems(
     """
     if any(is_shut_down(host) or (zone_disabled and shutdown_note(host).action) for host in hosts):
         return _startup_needed(running, "a shutdown has left hosts or the zone disabled")
-    if zone_disabled and not running.job("upgrade").is_begun:
+    if zone_disabled and not running.job("upgrade").is_started:
         return ["OpenNebula's zone is disabled; enable it: onezone enable 0"]
     return []
 
@@ -393,10 +393,10 @@ def _collect_opennebula(running: RunningSite, report: Status) -> list[str]:
         with running.oned() as oned:
             hosts = read_hosts(oned).values()
             datastores = oned.info("one.datastorepool.info")
-            vm_counts = count_machines(oned)
+            vm_counts = count_vms(oned)
             zone_disabled = is_zone_disabled(oned)
             front_end = oned.name
-            lost_vms, foreign_guests, query_failures = unmanaged(
+            lost_vms, foreign_guests, query_failures = unmanaged_guests(
                 running.hosts, lambda: read_hosts(oned).values()
             )
     except B2ctError as error:
@@ -427,7 +427,7 @@ def _collect_opennebula(running: RunningSite, report: Status) -> list[str]:
         *(_unusable_host_problem(running, name, state) for name, state in unusable_hosts.items()),
         *(
             f"{human_count(vm_counts[state], 'VM')} in the state {state}; see: onevm list"
-            for state in (State.FAILED, State.UNKNOWN)
+            for state in (VmState.FAILED, VmState.UNKNOWN)
             if vm_counts[state]
         ),
         *(
@@ -441,7 +441,7 @@ def _collect_opennebula(running: RunningSite, report: Status) -> list[str]:
 def _host_state(host: Host) -> HostState:
     return HostState(
         state="drained" if host.drained else host.state,
-        machines=len(host.machines),
+        machines=len(host.vm_ids),
         free_cpu=(host.share("MAX_CPU") - host.share("CPU_USAGE")) / 100,
         free_memory=(host.share("MAX_MEM") - host.share("MEM_USAGE")) * 1024,
     )
@@ -502,7 +502,7 @@ def _collect_bursting(running: RunningSite, report: Status) -> list[str]:
     if (node := workers_vpn_node(running.site)) is None:
         return []
     try:
-        report.abroad = read_abroad(running.hosts)
+        report.abroad = read_remote_usage(running.hosts)
     except B2ctError as error:
         report.unknown += [f"cloud {name}" for name in running.site.clouds]
         return [error.message]

@@ -92,11 +92,11 @@ class Work:
     def _run_step(self, step: Step, later_steps: Sequence[Step]) -> list[str]:
         """Run a step after its precheck, starting or ending its job; return the problems."""
         job = step.job or self.job
-        if job and job.is_begun:
+        if job and job.is_started:
             job.at(step.title)
         if reasons := list(step.precheck()):
             return reasons
-        if job and not job.is_begun and not step.read_only:
+        if job and not job.is_started and not step.read_only:
             job.at(step.title)
         problems = list(step.do() or ())
         is_last_change = all(

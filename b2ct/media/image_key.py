@@ -22,8 +22,8 @@ from b2ct.media.request import MediumRequest
 from b2ct.model import DEBIAN_RELEASES, RELEASES, Family, ReleaseId, Site
 from b2ct.render import Rendered, choose_nodes
 from b2ct.render.debian.facts import BOOT_MIB, EFI_MIB, PRESEED_PATH
-from b2ct.render.debian.sources import key_addresses
-from b2ct.render.debian.storage import least_mib
+from b2ct.render.debian.sources import key_urls
+from b2ct.render.debian.storage import min_volume_mib
 from b2ct.render.environment import raw
 from b2ct.render.quoting import shell_quote
 from b2ct.vendor.download import Client, Retries
@@ -89,7 +89,7 @@ def image_archive(
         "raid.sh": raw("partials/image/raid.sh").encode(),
         "keys/.keep": b"",
     }
-    for name, url in key_addresses(media_sources(site, rendered.release)).items():
+    for name, url in key_urls(media_sources(site, rendered.release)).items():
         if url in signing_keys:
             release_files[f"keys/{name}"] = signing_keys[url]
     return newc(
@@ -220,7 +220,7 @@ def require_volume_space(selection: NodeSelection, image: Image) -> None:
         system_volumes = [
             volume for volume in node.volumes.values() if volume.mount in _SYSTEM_FOLDERS
         ]
-        size_mib = sum(map(least_mib, system_volumes))
+        size_mib = sum(map(min_volume_mib, system_volumes))
         if size_mib < needed_mib:
             too_small.append(f"{node.name} ({size_mib} MiB)")
     if too_small:
@@ -258,7 +258,7 @@ def fetch_signing_keys(
     names_by_url: dict[str, str] = {}
     for image in images:
         release = RELEASES[ReleaseId(image.manifest.release)]
-        for name, url in key_addresses(media_sources(site, release)).items():
+        for name, url in key_urls(media_sources(site, release)).items():
             names_by_url.setdefault(url, name)
     keys: dict[str, bytes] = {}
     warnings: list[str] = []

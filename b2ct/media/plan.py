@@ -11,7 +11,7 @@ from b2ct.media.request import MediumRequest
 from b2ct.model import RELEASES, Family, Release, ReleaseId, ResolvedNode, Site
 from b2ct.model.nodes.kernel import console_arguments
 from b2ct.render import Hashes, Rendered, choose_nodes, render_all, render_site
-from b2ct.render.debian.storage import beyond_preseed
+from b2ct.render.debian.storage import unsupported_by_preseed
 from iso_builder.plan import BootEntry, MediaPlan
 
 #: The folder of the kickstarts on a medium. Names are short for ISO 9660 level 2; Rock Ridge keeps
@@ -176,7 +176,7 @@ def refuse_kept_volumes(selection: NodeSelection, request: MediumRequest) -> Non
 
 def refuse_for_preseed(selection: NodeSelection) -> None:
     """Raise if nodes have disk settings that on Debian only a system image can install."""
-    if unsupported := beyond_preseed(selection.nodes):
+    if unsupported := unsupported_by_preseed(selection.nodes):
         raise B2ctError(
             f"Debian's installer cannot set up these settings of site.yml: {unsupported}",
             f"use a system image: b2ct usb image {selection.site.site.name} --all --from image",

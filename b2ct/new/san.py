@@ -1,4 +1,4 @@
-"""The questions on a new site's SAN, and on the BMCs that fence its hypervisors."""
+"""The questions of `b2ct new` about a SAN, and about the BMCs that fence its hypervisors."""
 
 from __future__ import annotations
 
@@ -40,13 +40,13 @@ _TRANSPORTS: Final = {
     **dict.fromkeys(("fc", "fibrechannel", "fiberchannel"), SanTransport.FC),
     "iscsi": SanTransport.ISCSI,
 }
-_USUAL_PREFIX: Final = 24
-_LAST_PORT: Final = 65535
+_DEFAULT_PREFIX_LENGTH: Final = 24
+_MAX_PORT: Final = 65535
 
 
 @dataclass(frozen=True)
 class StorageNetwork:
-    """A subnet with iSCSI portals; ``addresses`` are those of the hypervisors, in their order."""
+    """A subnet with iSCSI portals; ``addresses`` has one address per hypervisor, in order."""
 
     name: str
     subnet: IPv4Network
@@ -70,12 +70,12 @@ class NewSan:
 
     @property
     def board_pattern(self) -> str:
-        """The name of all hypervisors' BMCs; empty if each has its own."""
+        """The BMC name with ``{node}``; empty if each hypervisor's BMC is listed instead."""
         return self.boards[0] if NODE_PLACEHOLDER in self.boards[0] else ""
 
 
 def new_san(answers: Mapping[str, str]) -> NewSan | None:
-    """Return the SAN of checked answers; None for a site without one."""
+    """Build the SAN settings from validated answers; return None for a site without a SAN."""
     if not HAS_SAN.holds(answers):
         return None
     networks = [
@@ -86,7 +86,7 @@ def new_san(answers: Mapping[str, str]) -> NewSan | None:
             storage_addresses(subnet, answers),
         )
         for position, subnet, nic in zip(
-            count(1), _subnets(answers), answer_values(answers, "san_cards")
+            count(1), _san_subnets(answers), answer_values(answers, "san_cards")
         )
     ]
     return NewSan(
@@ -103,13 +103,15 @@ def new_san(answers: Mapping[str, str]) -> NewSan | None:
 
 
 def _check_transport(text: str) -> str:
+    """Return ``fc`` or ``iscsi`` for any accepted spelling; else raise ValueError."""
     transport = _TRANSPORTS.get(re.sub(r"[\s_-]", "", text.lower()))
     if transport is None:
         raise ValueError(f"{text!r} is not a kind of SAN; write fc, iscsi or {NONE}")
     return transport.value
 
 
-def _members_problem(answers: Mapping[str, str]) -> str:
+def _cluster_size_problem(answers: Mapping[str, str]) -> str:
+    """Return an error message if the SAN has too few or too many hypervisors, else ""."""
     if not HAS_SAN.holds(answers) or 2 <= int(answers["hypervisors"]) <= MAX_GFS2_MEMBERS:
         return ""
     if int(answers["hypervisors"]) > MAX_GFS2_MEMBERS:
@@ -118,41 +120,51 @@ def _members_problem(answers: Mapping[str, str]) -> str:
 
 
 def _check_portal(text: str) -> str:
+    """Validate an iSCSI portal, ``ADDRESS[:PORT]``, and return it in normal form."""
     address, colon, port = text.partition(":")
     address = fits_type(Address4)(address)
-    return f"{address}:{number_between(1, _LAST_PORT)(port)}" if colon else address
+    return f"{address}:{number_between(1, _MAX_PORT)(port)}" if colon else address
 
 
 def _check_initiator(text: str) -> str:
+    """Validate an initiator IQN, which must contain ``{node}`` to be unique per hypervisor."""
     if NODE_PLACEHOLDER not in text:
         raise ValueError(f"all hypervisors would have this name; write {NODE_PLACEHOLDER} in it")
     return fits_type(Iqn)(text)
 
 
-def _initiator(machine: WorkstationDefaults, answers: Mapping[str, str]) -> str:
-    """Return a name as in RFC 3720, 3.2.6.3.1: a month in which the site owns its domain."""
-    authority = ".".join(reversed((answers.get("domain") or "example.org").lower().split(".")))
-    return f"iqn.{datetime.now(UTC):%Y-%m}.{authority}:{NODE_PLACEHOLDER}"
+def _default_initiator(defaults: WorkstationDefaults, answers: Mapping[str, str]) -> str:
+    """Return the default initiator IQN, from the current month and the site's domain.
+
+    RFC 3720, 3.2.6.3.1 asks for a month in which the site owns the domain.
+    """
+    reversed_domain = ".".join(
+        reversed((answers.get("domain") or "example.org").lower().split("."))
+    )
+    return f"iqn.{datetime.now(UTC):%Y-%m}.{reversed_domain}:{NODE_PLACEHOLDER}"
 
 
-def _subnets(answers: Mapping[str, str]) -> list[IPv4Network]:
+def _san_subnets(answers: Mapping[str, str]) -> list[IPv4Network]:
     return [IPv4Network(subnet) for subnet in answer_values(answers, "san_subnets")]
 
 
-def _portals_elsewhere(answers: Mapping[str, str]) -> list[IPv4Address]:
-    service = IPv4Network(answers["subnet"])
-    return [portal for portal in portal_addresses(answers) if portal not in service]
+def _storage_portals(answers: Mapping[str, str]) -> list[IPv4Address]:
+    """Return the addresses of the iSCSI portals that are outside the service network."""
+    service_subnet = IPv4Network(answers["subnet"])
+    return [portal for portal in portal_addresses(answers) if portal not in service_subnet]
 
 
-def _usual_subnets(machine: WorkstationDefaults, answers: Mapping[str, str]) -> str:
-    portals = _portals_elsewhere(answers)
-    subnets = (IPv4Network((portal, _USUAL_PREFIX), strict=False) for portal in portals)
+def _default_subnets(defaults: WorkstationDefaults, answers: Mapping[str, str]) -> str:
+    """Return the /24 of each portal outside the service network, separated by commas."""
+    portals = _storage_portals(answers)
+    subnets = (IPv4Network((portal, _DEFAULT_PREFIX_LENGTH), strict=False) for portal in portals)
     return ", ".join(dict.fromkeys(map(str, subnets)))
 
 
 def _subnets_problem(answers: Mapping[str, str]) -> str:
-    subnets = _subnets(answers)
-    portals = _portals_elsewhere(answers)
+    """Return an error message if the SAN subnets do not fit the portals or nodes, else ""."""
+    subnets = _san_subnets(answers)
+    portals = _storage_portals(answers)
     for portal in portals:
         if not any(portal in subnet for subnet in subnets):
             return f"the portal {portal} is in none of these subnets; add its subnet"
@@ -164,18 +176,19 @@ def _subnets_problem(answers: Mapping[str, str]) -> str:
     return overlap_problem(answers, "san_subnets")
 
 
-def _next_nics(machine: WorkstationDefaults, answers: Mapping[str, str]) -> str:
-    """Return the ports that follow those on the service network, such as eno2 after eno1."""
-    taken = uplink(answers).nics
-    last = re.fullmatch(r"(.*?)(\d+)", taken[-1] if taken else "")
-    if last is None:
+def _default_nics(defaults: WorkstationDefaults, answers: Mapping[str, str]) -> str:
+    """Suggest a NIC for each SAN subnet: the ports after the uplink, such as eno2 after eno1."""
+    uplink_nics = uplink(answers).nics
+    last_nic_match = re.fullmatch(r"(.*?)(\d+)", uplink_nics[-1] if uplink_nics else "")
+    if last_nic_match is None:
         return ""
-    following = (f"{last[1]}{port}" for port in count(int(last[2]) + 1))
-    free = (nic for nic in following if nic not in taken)
-    return ", ".join(islice(free, len(_subnets(answers))))
+    later_nics = (f"{last_nic_match[1]}{port}" for port in count(int(last_nic_match[2]) + 1))
+    unused_nics = (nic for nic in later_nics if nic not in uplink_nics)
+    return ", ".join(islice(unused_nics, len(_san_subnets(answers))))
 
 
 def _nics_problem(answers: Mapping[str, str]) -> str:
+    """Return an error message unless each SAN subnet has one NIC that is unused, else ""."""
     subnets = answer_values(answers, "san_subnets")
     if len(answer_values(answers, "san_cards")) != len(subnets):
         return f"this is not one NIC for each subnet; write one for each of {', '.join(subnets)}"
@@ -183,28 +196,33 @@ def _nics_problem(answers: Mapping[str, str]) -> str:
 
 
 def _paths_problem(answers: Mapping[str, str]) -> str:
-    logins = len(answer_values(answers, "portals")) * len(answer_values(answers, "targets"))
-    if logins and int(answers["paths"]) > logins:
-        return f"the portals and targets give at most {logins}; write fewer paths"
+    """Return an error message if the iSCSI sessions cannot give that many paths, else ""."""
+    session_count = len(answer_values(answers, "portals")) * len(answer_values(answers, "targets"))
+    if session_count and int(answers["paths"]) > session_count:
+        return f"the portals and targets give at most {session_count}; write fewer paths"
     return ""
 
 
-def _check_boards(text: str) -> str:
+def _check_bmcs(text: str) -> str:
+    """Validate a list of BMC addresses, or a single host name that contains ``{node}``."""
     if NODE_PLACEHOLDER not in text:
         return list_of(fits_type(HostOrAddress))(text)
     fits_type(HostOrAddress)(text.replace(NODE_PLACEHOLDER, "node1"))
     return text
 
 
-def _hypervisor_boards_problem(answers: Mapping[str, str]) -> str:
-    boards = answer_values(answers, "hypervisor_boards")
-    if NODE_PLACEHOLDER not in boards[0] and len(boards) != int(answers["hypervisors"]):
+def _hypervisor_bmcs_problem(answers: Mapping[str, str]) -> str:
+    """Return an error message unless each hypervisor has a BMC of its own, else ""."""
+    bmcs = answer_values(answers, "hypervisor_boards")
+    if NODE_PLACEHOLDER not in bmcs[0] and len(bmcs) != int(answers["hypervisors"]):
         return (
             f"this is not one BMC for each hypervisor; write {answers['hypervisors']} different"
             f" ones, or a name with {NODE_PLACEHOLDER}"
         )
-    if shared := [board for board in boards if board in answer_values(answers, "boards")]:
-        return f"{shared[0]} is the BMC of a control node; write those of the hypervisors"
+    if control_node_bmcs := [bmc for bmc in bmcs if bmc in answer_values(answers, "boards")]:
+        return (
+            f"{control_node_bmcs[0]} is the BMC of a control node; write those of the hypervisors"
+        )
     return bmc_address_problem(answers, "hypervisor_boards")
 
 
@@ -213,7 +231,7 @@ _HAS_ISCSI: Final = Condition(
     lambda answers: answers["san"] == SanTransport.ISCSI, "an iSCSI SAN", "--san iscsi"
 )
 _HAS_STORAGE_NETWORK: Final = Condition(
-    lambda answers: bool(_portals_elsewhere(answers)),
+    lambda answers: bool(_storage_portals(answers)),
     "iSCSI portals outside the service network",
     "--portals with such addresses",
 )
@@ -225,8 +243,8 @@ SAN_FIELDS: Final = (
         "SAN that the hypervisors share: fc (Fibre Channel), iscsi or none. It gets GFS2, or"
         " OpenNebula's LVM drivers if the release has no GFS2. Default: none.",
         or_none(_check_transport),
-        lambda machine, answers: NONE,
-        _members_problem,
+        lambda defaults, answers: NONE,
+        _cluster_size_problem,
     ),
     Field(
         "luns",
@@ -256,7 +274,7 @@ SAN_FIELDS: Final = (
         "For iSCSI: initiator name, where {node} is each hypervisor's name. Default: an IQN in the"
         " nodes' domain.",
         _check_initiator,
-        _initiator,
+        _default_initiator,
         only=_HAS_ISCSI,
     ),
     Field(
@@ -264,7 +282,7 @@ SAN_FIELDS: Final = (
         f"CHAP user, or '{NONE}'",
         "For iSCSI: CHAP user. Default: none.",
         or_none(check_user_name),
-        lambda machine, answers: NONE,
+        lambda defaults, answers: NONE,
         only=_HAS_ISCSI,
     ),
     Field(
@@ -273,7 +291,7 @@ SAN_FIELDS: Final = (
         "For portals outside the service network: their subnets, separated by commas. The"
         " hypervisors get addresses there. Default: the /24 of each portal.",
         list_of(fits_type(Subnet4)),
-        _usual_subnets,
+        _default_subnets,
         _subnets_problem,
         only=_HAS_STORAGE_NETWORK,
     ),
@@ -283,7 +301,7 @@ SAN_FIELDS: Final = (
         "The hypervisors' NIC on each of these subnets, separated by commas. Default: the next"
         " ports, such as eno2.",
         list_of(check_nic),
-        _next_nics,
+        _default_nics,
         _nics_problem,
         only=_HAS_STORAGE_NETWORK,
     ),
@@ -292,7 +310,7 @@ SAN_FIELDS: Final = (
         "Number of paths from a hypervisor to each LUN",
         "For a SAN: number of paths to each LUN. Default: 2, or one for each iSCSI portal.",
         number_between(1, 64),
-        lambda machine, answers: str(len(answer_values(answers, "portals")) or 2),
+        lambda defaults, answers: str(len(answer_values(answers, "portals")) or 2),
         _paths_problem,
         only=HAS_SAN,
     ),
@@ -301,9 +319,11 @@ SAN_FIELDS: Final = (
         "BMCs of the hypervisors: a name with {node}, or their addresses separated by commas",
         "For a SAN: the hypervisors' BMCs, as a name with {node}, or as one address each, separated"
         " by commas. Default: bmc-{node} in the nodes' domain.",
-        _check_boards,
-        lambda machine, answers: f"bmc-{NODE_PLACEHOLDER}.{answers.get('domain') or 'example.org'}",
-        _hypervisor_boards_problem,
+        _check_bmcs,
+        lambda defaults, answers: (
+            f"bmc-{NODE_PLACEHOLDER}.{answers.get('domain') or 'example.org'}"
+        ),
+        _hypervisor_bmcs_problem,
         preface=("On a SAN, the hypervisors fence a failed one: they power it off over IPMI.",),
         only=HAS_SAN,
     ),

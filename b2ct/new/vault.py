@@ -1,4 +1,4 @@
-"""The first text of a site's vault.yml, with each password that the site needs."""
+"""Generate the initial content of a site's vault.yml, with each password that the site needs."""
 
 from __future__ import annotations
 
@@ -23,32 +23,32 @@ from b2ct.load.vault import VAULT_FILE, may_be_set_elsewhere
 from b2ct.model import Site
 
 CHAP: Final = "vault_san_chap_password"
-#: 128 bits, as 32 digits of base 16.
+#: 128 bits, written as 32 hex digits.
 _PASSWORD_BYTES: Final = 16
 #: Many arrays take CHAP secrets of 12 to 16 characters only.
 _CHAP_LENGTH: Final = 16
 _WIREGUARD_KEY_BYTES: Final = 32
 
 
-def _password() -> str:
-    # A letter first: other programs that read YAML must not take it for a number.
+def _random_password() -> str:
+    # Start with a letter, so that no YAML parser reads the password as a number.
     return "p" + secrets.token_hex(_PASSWORD_BYTES)
 
 
-def _wireguard_key() -> str:
+def _random_wireguard_key() -> str:
     return f'"{base64.b64encode(secrets.token_bytes(_WIREGUARD_KEY_BYTES)).decode()}"'
 
 
-#: The secrets that get a random value. The others are issued elsewhere, such as a key of Ceph.
+#: The secrets that get a random value. The others, such as a Ceph key, are issued elsewhere.
 _GENERATORS: Final[Mapping[str, Callable[[], str]]] = {
-    "vault_oneadmin_password": _password,
-    "vault_opennebula_db_password": _password,
-    "vault_opennebula_user_passwords": _password,
-    "vault_ec2_secrets": _password,
-    BACKUP_PASSWORD: _password,
-    FENCE_PASSWORDS: _password,
-    CHAP: lambda: _password()[:_CHAP_LENGTH],
-    VPN_KEY: _wireguard_key,
+    "vault_oneadmin_password": _random_password,
+    "vault_opennebula_db_password": _random_password,
+    "vault_opennebula_user_passwords": _random_password,
+    "vault_ec2_secrets": _random_password,
+    BACKUP_PASSWORD: _random_password,
+    FENCE_PASSWORDS: _random_password,
+    CHAP: lambda: _random_password()[:_CHAP_LENGTH],
+    VPN_KEY: _random_wireguard_key,
 }
 _ADVICE: Final = {
     FENCE_PASSWORDS: "Replace these with the passwords of the BMCs.",
@@ -60,45 +60,53 @@ _ADVICE: Final = {
 def vault_text(site: Site, folder: Path | None = None) -> str:
     """Return the plain text of a new vault, with a random password for each secret of the site.
 
-    A secret that is issued elsewhere is a comment, as is one that the site's ``folder`` may have
-    in group_vars or host_vars.
+    A secret is written commented out if it is issued elsewhere, or if group_vars or host_vars in
+    the site's ``folder`` may already define it.
     """
     lines = [
         f"# Passwords of the site {site.site.name}.",
         f"# Change them with: b2ct vault edit {VAULT_FILE}",
-        f"{ROOT_PASSWORD}: {_password()}",
+        f"{ROOT_PASSWORD}: {_random_password()}",
         f"{ADMIN_PASSWORDS}:",
-        *(f"  {admin.name}: {_password()}" for admin in site.site.admins),
+        *(f"  {admin.name}: {_random_password()}" for admin in site.site.admins),
         "# Required to edit boot entries; remove it for no boot menu password:",
-        f"{BOOTLOADER_PASSWORD}: {_password()}",
+        f"{BOOTLOADER_PASSWORD}: {_random_password()}",
     ]
-    for need in _needs(site):
-        lines.append(f"# For {rule_for(need.name).purpose}:")
-        if folder is not None and may_be_set_elsewhere(need, folder):
-            lines += _left_open(need, "Fill it in, unless group_vars or host_vars have it.")
-        elif need.name in _GENERATORS:
-            lines += [f"# {_ADVICE[need.name]}"] if need.name in _ADVICE else []
-            lines += _entry(need, _GENERATORS[need.name])
+    for secret in _vault_secrets(site):
+        lines.append(f"# For {rule_for(secret.name).purpose}:")
+        if folder is not None and may_be_set_elsewhere(secret, folder):
+            lines += _commented_out_lines(
+                secret, "Fill it in, unless group_vars or host_vars have it."
+            )
+        elif secret.name in _GENERATORS:
+            lines += [f"# {_ADVICE[secret.name]}"] if secret.name in _ADVICE else []
+            lines += _yaml_lines(secret, _GENERATORS[secret.name])
         else:
-            lines += _left_open(need, "b2ct cannot choose it: fill it in, and remove the #.")
+            lines += _commented_out_lines(
+                secret, "b2ct cannot choose it: fill it in, and remove the #."
+            )
     return "\n".join(lines) + "\n"
 
 
-def _needs(site: Site) -> Iterator[NeededSecret]:
-    """Iterate over the secrets of the roles, then over those that only commands read."""
+def _vault_secrets(site: Site) -> Iterator[NeededSecret]:
+    """Yield the secrets that the roles need, then those that only b2ct commands read."""
     yield from needed_secrets(site)
     if site.backup is not None:
         yield NeededSecret(BACKUP_PASSWORD, (), ())
-    boards = [name for name, node in site.resolved.items() if node.board and not node.board.fences]
-    if boards:
-        yield NeededSecret(BMC_PASSWORDS, (), tuple(boards))
+    non_fencing_bmc_nodes = [
+        name for name, node in site.resolved.items() if node.board and not node.board.fences
+    ]
+    if non_fencing_bmc_nodes:
+        yield NeededSecret(BMC_PASSWORDS, (), tuple(non_fencing_bmc_nodes))
 
 
-def _entry(need: NeededSecret, value: Callable[[], str]) -> list[str]:
-    if not need.keys:
-        return [f"{need.name}: {value()}"]
-    return [f"{need.name}:", *(f"  {key}: {value()}" for key in need.keys)]
+def _yaml_lines(secret: NeededSecret, generate: Callable[[], str]) -> list[str]:
+    """Return the YAML lines that set a secret, or each of its keys, to a generated value."""
+    if not secret.keys:
+        return [f"{secret.name}: {generate()}"]
+    return [f"{secret.name}:", *(f"  {key}: {generate()}" for key in secret.keys)]
 
 
-def _left_open(need: NeededSecret, advice: str) -> list[str]:
-    return [f"# {line}".rstrip() for line in (advice, *_entry(need, str))]
+def _commented_out_lines(secret: NeededSecret, advice: str) -> list[str]:
+    """Return the advice and an empty entry for the secret, both as YAML comments."""
+    return [f"# {line}".rstrip() for line in (advice, *_yaml_lines(secret, str))]

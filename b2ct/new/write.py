@@ -1,4 +1,4 @@
-"""Write the files of a new site, never over files that exist."""
+"""Write the files of a new site. Existing files are never overwritten."""
 
 from __future__ import annotations
 
@@ -25,15 +25,15 @@ from b2ct.new.vault import vault_text
 from iso_builder.atomic import write_atomically
 from iso_builder.errors import MediaError
 
-_LABEL_LENGTH = 11
-#: Image and template of the new site's first virtual machine.
-_IMAGE = "debian-13"
+_MAX_LABEL_LENGTH = 11
+#: Name of the image and template for the new site's first VM.
+_FIRST_VM_IMAGE = "debian-13"
 
 
-def site_text(answers: Answers, file: Path, shown: str) -> str:
+def site_text(answers: Answers, file: Path, folder_as_typed: str) -> str:
     """Return the text of the new site file; it passes ``b2ct check`` unchanged.
 
-    :param shown: the site's folder as the admin typed it.
+    :param folder_as_typed: the site's folder as the admin entered it.
     """
     environment = jinja2.Environment(
         undefined=jinja2.StrictUndefined,
@@ -42,15 +42,15 @@ def site_text(answers: Answers, file: Path, shown: str) -> str:
         keep_trailing_newline=True,
         autoescape=False,  # noqa: S701 - YAML, quoted by the filter below
     )
-    environment.filters["yaml"] = _scalar
+    environment.filters["yaml"] = _yaml_scalar
     template = resources.files("b2ct.new").joinpath("site.yml.j2").read_text("utf-8")
     release = RELEASES[ReleaseId(answers.release)]
     return environment.from_string(template).render(
         answers=answers,
-        shown=shown,
+        shown=folder_as_typed,
         schema=shlex.quote(str(file.with_name("site.schema.json"))),
-        label=_label(answers.name),
-        image=_IMAGE,
+        label=_volume_label(answers.name),
+        image=_FIRST_VM_IMAGE,
         version=lines_published_for(release)[-1],
         elrepo=ELREPO if answers.boards and release.family is Family.EL else "",
         disk=disk_lines(answers.disk),
@@ -62,18 +62,20 @@ def site_text(answers: Answers, file: Path, shown: str) -> str:
     )
 
 
-def write_site(answers: Answers, file: Path, shown: str, vault: Vault | None) -> tuple[Path, ...]:
+def write_site(
+    answers: Answers, file: Path, folder_as_typed: str, vault: Vault | None
+) -> tuple[Path, ...]:
     """Write the site file, and its vault if a vault password is known; return the written files.
 
     :raises B2ctError: one of the files exists.
     """
     vault_file = file.parent / VAULT_FILE
-    for existing in (file, *((vault_file,) if vault else ())):
-        if existing.exists() or existing.is_symlink():
-            raise B2ctError(f"{existing} already exists", "choose another name, or remove it")
-    text = site_text(answers, file, shown)
+    for target in (file, *((vault_file,) if vault else ())):
+        if target.exists() or target.is_symlink():
+            raise B2ctError(f"{target} already exists", "choose another name, or remove it")
+    text = site_text(answers, file, folder_as_typed)
     site = check_text(text, file)
-    cipher = vault.encrypt(vault_text(site)) if vault else None
+    encrypted_vault = vault.encrypt(vault_text(site)) if vault else None
     try:
         file.parent.mkdir(parents=True, exist_ok=True)
     except OSError as error:
@@ -81,38 +83,40 @@ def write_site(answers: Answers, file: Path, shown: str, vault: Vault | None) ->
             f"cannot create the folder {file.parent}: {error.strerror}", "choose another place"
         ) from None
     written = [file]
-    if cipher is not None:
-        write_atomically(vault_file, cipher, mode=0o600)
+    if encrypted_vault is not None:
+        write_atomically(vault_file, encrypted_vault, mode=0o600)
         written.append(vault_file)
     try:
         write_atomically(file, text)
-    except MediaError:  # such as a full disk: the next run must not find half a site
-        if cipher is not None:
+    except MediaError:  # such as a full disk: do not leave a partial site behind
+        if encrypted_vault is not None:
             vault_file.unlink()
         raise
     return tuple(written)
 
 
-def _scalar(text: str) -> str:
-    """Write a text plainly where YAML reads it as the same text, else in quotes."""
+def _yaml_scalar(text: str) -> str:
+    """Return a string as a YAML scalar: unquoted if YAML reads it back unchanged, else quoted."""
     if re.fullmatch(r"[A-Za-z][A-Za-z0-9_./@ +=-]*", text) and not text.endswith(" "):
-        plain = text.lower() not in {"y", "n", "yes", "no", "on", "off", "true", "false", "null"}
-        return text if plain else json.dumps(text)
+        is_plain = text.lower() not in {"y", "n", "yes", "no", "on", "off", "true", "false", "null"}
+        return text if is_plain else json.dumps(text)
     if re.fullmatch(r"\d+\.\d+\.\d+\.\d+(?:/\d+)?", text):
         return text
     return json.dumps(text, ensure_ascii=False)
 
 
-def _label(name: str) -> str:
-    return re.sub(r"[^A-Z0-9_-]", "-", name.upper())[:_LABEL_LENGTH].rstrip("-") or "B2CT"
+def _volume_label(name: str) -> str:
+    """Derive the label of the site's installer media from the site name."""
+    return re.sub(r"[^A-Z0-9_-]", "-", name.upper())[:_MAX_LABEL_LENGTH].rstrip("-") or "B2CT"
 
 
-def _cluster_name(name: str) -> str:
-    lettered = name if name[0].isalpha() else f"site-{name}"
-    return lettered[:CLUSTER_NAME_MAX].rstrip("-")
+def _cluster_name(site_name: str) -> str:
+    """Derive a valid cluster name from the site name: short, and starting with a letter."""
+    prefixed_name = site_name if site_name[0].isalpha() else f"site-{site_name}"
+    return prefixed_name[:CLUSTER_NAME_MAX].rstrip("-")
 
 
 def _package_domain(release: Release) -> str:
-    """Return the domain of a release's package servers, as Squid takes it: ``.debian.org``."""
+    """Return the domain of a release's package servers in Squid's syntax: ``.debian.org``."""
     host = urlsplit(release.url).hostname or ""
     return "." + ".".join(host.split(".")[-2:])

@@ -1,1 +1,1 @@
-"""A running OpenNebula, through the one client of oned."""
+"""Operations on a running OpenNebula cloud, all through the same oned client."""

@@ -14,14 +14,15 @@ from b2ct.node.user_text import number_of, printable, text_of
 from b2ct.opennebula.oned import Oned
 from b2ct.text.console import table
 
-_SHOWN: Final = ("name", "driver", "group", "state", "ban")
+_COLUMNS: Final = ("name", "driver", "group", "state", "ban")
 
 
 @dataclass(frozen=True)
 class Account:
-    """A user. ``state`` is enabled, disabled or banned; ``ban`` says when and why.
+    """An OpenNebula user. ``state`` is enabled, disabled or banned.
 
-    ``documents`` are the IDs of those that record the ban; ``is_by_hand``: it is not from a list.
+    ``ban`` says when and why the user was banned, and ``documents`` has the IDs of the OpenNebula
+    documents that record the ban. ``is_by_hand`` means that the ban does not come from a ban list.
     """
 
     number: int
@@ -43,47 +44,52 @@ class AccountList:
     accounts: Mapping[str, Account]
 
     def as_json(self) -> dict[str, Any]:
-        """Return it for programs."""
+        """Return the users, sorted by name, for ``--json``."""
         rows = [
-            {"id": one.number} | {key: getattr(one, key) for key in _SHOWN}
-            for _, one in sorted(self.accounts.items())
+            {"id": account.number} | {key: getattr(account, key) for key in _COLUMNS}
+            for _, account in sorted(self.accounts.items())
         ]
         return {"users": rows}
 
     def as_text(self) -> str:
-        """Return it as a table."""
-        rows = [[printable(row[key]) for key in _SHOWN] for row in self.as_json()["users"]]
-        return table(_SHOWN, rows).rstrip() + "\n"
+        """Return the users as a table."""
+        rows = [[printable(row[key]) for key in _COLUMNS] for row in self.as_json()["users"]]
+        return table(_COLUMNS, rows).rstrip() + "\n"
 
 
 def read_accounts(oned: Oned) -> dict[str, Account]:
     """Return all users by name."""
-    users = [one for one in oned.pool("one.userpool.info") if one.tag == "USER"]
-    return {one.name: one for one in _accounts(oned, users)}
+    users = [element for element in oned.pool("one.userpool.info") if element.tag == "USER"]
+    return {account.name: account for account in _build_accounts(oned, users)}
 
 
-def keeps_memory_off_disks(oned: Oned, owner: str) -> bool:
-    """Whether a user may not suspend machines, as the owner of one with secrets in a RAM disk."""
+def is_suspend_forbidden(oned: Oned, owner: str) -> bool:
+    """Return whether a user is barred from suspending VMs; True for an unknown user.
+
+    This applies to the owners of VMs that keep secrets in a RAM disk, because suspending writes the
+    memory to disk.
+    """
     user = read_accounts(oned).get(owner)
     return user is None or "suspend" in text_of(user.element, "TEMPLATE/VM_ADMIN_OPERATIONS")
 
 
-def read_account(oned: Oned, number: int) -> Account:
-    """Return one user."""
-    return _accounts(oned, [oned.info("one.user.info", number)])[0]
+def read_account(oned: Oned, user_id: int) -> Account:
+    """Return the account of the user with this ID."""
+    return _build_accounts(oned, [oned.info("one.user.info", user_id)])[0]
 
 
-def _accounts(oned: Oned, users: list[Element]) -> list[Account]:
+def _build_accounts(oned: Oned, users: list[Element]) -> list[Account]:
+    """Build an Account from each USER element, adding the user's ban if there is one."""
     try:
         bans = Bans.read(oned.info)
     except NewerFormatError as error:
         raise B2ctError(error.message, error.hint) from None
     accounts = []
     for user in users:
-        note = bans.note(user)
+        ban_note = bans.note(user)
         if is_enabled(user):
             state = "enabled"
-        elif note:
+        elif ban_note:
             state = "banned"
         else:
             state = "disabled"
@@ -94,9 +100,9 @@ def _accounts(oned: Oned, users: list[Element]) -> list[Account]:
                 driver=text_of(user, "AUTH_DRIVER"),
                 group=text_of(user, "GNAME"),
                 state=state,
-                ban=note,
+                ban=ban_note,
                 is_admin=is_admin(user),
-                documents=tuple(number_of(one, "ID") for one in bans.documents(user)),
+                documents=tuple(number_of(document, "ID") for document in bans.documents(user)),
                 element=user,
                 is_by_hand=bans.is_by_hand(user),
             )

@@ -1,6 +1,7 @@
 """Sign the disk of a user's appliance, and import it as an image for all users.
 
-Only the disk is taken. `onemarketapp export` would apply the owner's attributes as an admin.
+Only the disk is imported. `onemarketapp export` would apply the owner's attributes with admin
+rights.
 """
 
 from __future__ import annotations
@@ -23,20 +24,20 @@ from b2ct.node import appliances
 from b2ct.node.bans import Bans
 from b2ct.node.user_text import number_of, printable, text_of, write_template
 from b2ct.node.vms import MINE
-from b2ct.opennebula.desktop.importing import Request, upload
+from b2ct.opennebula.desktop.importing import ImportRequest, upload_disk
 from b2ct.opennebula.desktop.lookup import find, id_of
 from b2ct.opennebula.desktop.transfer import Transfer
 from b2ct.opennebula.oned import Oned
 
 #: `b2ct verify` recognises a revoked image by this attribute.
-_SHA256: Final = "B2CT_SHA256"
+_SHA256_ATTRIBUTE: Final = "B2CT_SHA256"
 _MERGE: Final = 1
 _MODE_644: Final = (1, 1, 0, 1, 0, 0, 1, 0, 0)
 
 
 @dataclass(frozen=True)
 class Endorsement:
-    """What the admin asks for."""
+    """A request to sign an appliance with ``key``, publish it in ``folder``, and import it."""
 
     appliance_id: int
     name: str
@@ -45,7 +46,7 @@ class Endorsement:
     datastore: str
 
     def check(self) -> None:
-        """Refuse what would fail only after the download."""
+        """Validate the name, the key and qemu-img now, rather than after the download."""
         if not re.fullmatch(r"(?!b2ct-)(?=[a-z].{,59}$)[a-z0-9]+(-[a-z0-9]+)*", self.name):
             raise B2ctError(
                 f"{self.name!r} cannot be the name of the image",
@@ -58,7 +59,7 @@ class Endorsement:
 
 @dataclass(frozen=True)
 class Endorsed:
-    """The image in OpenNebula, and its name in the signed list."""
+    """The result of an endorsement: the OpenNebula image, and its name in the signed list."""
 
     id: int
     name: str
@@ -67,11 +68,11 @@ class Endorsed:
     sha256: str
 
     def as_json(self) -> dict[str, Any]:
-        """Return it for programs."""
+        """Return the result for ``--json``."""
         return asdict(self)
 
     def as_text(self) -> str:
-        """Return what was made."""
+        """Say under which name the appliance was signed, and which image it became."""
         return (
             f"Signed the appliance of {self.author} as {self.published_as}.\n"
             f"All users can now use image {self.id}, {self.name}.\n"
@@ -79,38 +80,40 @@ class Endorsed:
 
 
 def endorse(transfer: Transfer, request: Endorsement, site_name: str) -> Endorsed:
-    """Sign and import an appliance. A second run does only what is missing."""
+    """Sign and import an appliance. A second run skips the steps that are already done."""
     oned = transfer.oned
-    appliance = _offered_appliance(oned, request.appliance_id)
+    appliance = _endorsable_appliance(oned, request.appliance_id)
     author = text_of(appliance, "UNAME")
-    stores = oned.info("one.datastorepool.info").findall("DATASTORE[TYPE='0']")
-    store = find(stores, request.datastore, "datastore for images")
+    datastores = oned.info("one.datastorepool.info").findall("DATASTORE[TYPE='0']")
+    datastore = find(datastores, request.datastore, "datastore for images")
     with scratch_files() as scratch, tempfile.TemporaryDirectory(prefix="b2ct-") as folder:
         link = Path(folder, f"{request.name}.qcow2")
-        original = _download(transfer, appliance, scratch())
+        original = _download_appliance(transfer, appliance, scratch())
         disk = original.convert(scratch(), link.name, transfer.progress)
         link.symlink_to(f"/proc/self/fd/{disk.file.fileno()}")
-        created = number_of(appliance, "REGTIME")
-        os.utime(link, (created, created))  # the date is part of the published name
+        created_at = number_of(appliance, "REGTIME")
+        os.utime(link, (created_at, created_at))  # the date is part of the published name
         with prepared_disk(link, transfer.progress) as image:
             sha256 = image.manifest.sha256
-            image_id = _imported_before(oned, request.name, sha256)
-            _offered_appliance(oned, request.appliance_id)  # a ban may have come meanwhile
+            image_id = _existing_image_id(oned, request.name, sha256)
+            # the owner may have been banned meanwhile
+            _endorsable_appliance(oned, request.appliance_id)
             publisher = f"{printable(author)}, endorsed by {site_name}"
             published_as = publish(
                 image, request.folder, request.key, publisher=publisher, progress=transfer.progress
             )
         if image_id is None:
-            options = Request(request.name, files=(), virtio=True)
-            image_id = upload(transfer, disk, 1, id_of(store), options)
-    marks = write_template({_SHA256: sha256, appliances.AUTHOR: author})
-    oned.call("one.image.update", image_id, marks, _MERGE)
+            options = ImportRequest(request.name, files=(), virtio=True)
+            image_id = upload_disk(transfer, disk, 1, id_of(datastore), options)
+    attributes = write_template({_SHA256_ATTRIBUTE: sha256, appliances.AUTHOR: author})
+    oned.call("one.image.update", image_id, attributes, _MERGE)
     oned.call("one.image.rename", image_id, request.name)
     oned.call("one.image.chmod", image_id, *_MODE_644)
     return Endorsed(image_id, request.name, printable(author), published_as, sha256)
 
 
-def _offered_appliance(oned: Oned, appliance_id: int) -> Element:
+def _endorsable_appliance(oned: Oned, appliance_id: int) -> Element:
+    """Return a marketplace appliance; raise unless it is a READY disk of an unbanned owner."""
     market = appliances.find_market(oned.info)
     if market is None:
         raise B2ctError("the site has no marketplace", "add marketplace to site.yml, and deploy")
@@ -130,23 +133,28 @@ def _offered_appliance(oned: Oned, appliance_id: int) -> Element:
     return appliance
 
 
-def _download(transfer: Transfer, appliance: Element, file: IO[bytes]) -> Disk:
-    what = f"appliance {id_of(appliance)}"
+def _download_appliance(transfer: Transfer, appliance: Element, file: IO[bytes]) -> Disk:
+    """Download an appliance's disk into ``file``, and verify its MD5 checksum."""
+    label = f"appliance {id_of(appliance)}"
     write_sparse(
-        file, transfer.read(f"{appliances.FOLDER}/{appliances.file_name(appliance)}", what)
+        file, transfer.read(f"{appliances.FOLDER}/{appliances.file_name(appliance)}", label)
     )
     if md5_of(Path(f"/proc/self/fd/{file.fileno()}")) != text_of(appliance, "MD5"):
-        raise B2ctError(f"{what} does not match its checksum", "ask its owner to publish it again")
+        raise B2ctError(f"{label} does not match its checksum", "ask its owner to publish it again")
     if text_of(appliance, "FORMAT") == "raw":
-        return Disk(file, "raw", what)
-    return Disk.checked(file, what)
+        return Disk(file, "raw", label)
+    return Disk.checked(file, label)
 
 
-def _imported_before(oned: Oned, name: str, sha256: str) -> int | None:
+def _existing_image_id(oned: Oned, name: str, sha256: str) -> int | None:
+    """Return the ID of the image that an earlier run imported, or None.
+
+    :raises B2ctError: an image of this name has another checksum.
+    """
     for image in oned.pool("one.imagepool.info", owner=MINE):
         if text_of(image, "NAME") != name:
             continue
-        if text_of(image, f"TEMPLATE/{_SHA256}") != sha256:
+        if text_of(image, f"TEMPLATE/{_SHA256_ATTRIBUTE}") != sha256:
             raise B2ctError(f"oneadmin has another image named {name!r}", "choose another --name")
         return id_of(image)
     return None

@@ -1,4 +1,4 @@
-"""The active front-end of OpenNebula, and connections to it and to the hypervisors."""
+"""Find the active OpenNebula front-end, and connect to it and to the hypervisors."""
 
 from __future__ import annotations
 
@@ -15,23 +15,23 @@ from b2ct.model import Role
 from b2ct.remote.connection import socket_folder
 from b2ct.remote.fleet import Login, Target, fleet
 from b2ct.remote.hosts import RemoteHosts
-from b2ct.remote.liveness import no_answer
+from b2ct.remote.liveness import unreachable_error
 
 
 @dataclass(frozen=True)
 class Frontend:
-    """A control node on which oned runs, and oned's address, login file and CA there."""
+    """A control node that runs oned, with oned's endpoint, auth file and CA file on that node."""
 
     name: str
     endpoint: str
     auth_file: str
     ca_file: str
-    #: Where files are put for oned to import them.
+    #: The directory from which oned imports uploaded files.
     copy_folder: str = "/var/tmp"  # noqa: S108 - SAFE_DIRS of a datastore
 
     @classmethod
     def of(cls, name: str, variables: Mapping[str, Any]) -> Frontend:
-        """Take them from the variables of the node."""
+        """Build a Frontend from the Ansible variables of a control node."""
         endpoint = variables["opennebula_objects_endpoint"]
         auth_file = variables["opennebula_objects_auth_file"]
         ca_file = variables["opennebula_objects_ca_file"]
@@ -40,27 +40,27 @@ class Frontend:
 
 
 def is_active(run: Callable[[str], str], variables: Mapping[str, Any]) -> bool:
-    """Whether OpenNebula should run on a control node: in a failover pair, where the address is.
+    """Return whether OpenNebula should run on a control node; in an HA pair, on the VIP's holder.
 
     :param run: runs a command on the node, and returns its output.
     """
-    moving = variables["opennebula_frontend_failover_address"]
-    if not moving:
+    vip = variables["opennebula_frontend_failover_address"]
+    if not vip:
         return bool(variables["opennebula_frontend_active"])
-    return bool(run(vip_query_command(moving)))
+    return bool(run(vip_query_command(vip)))
 
 
 @contextlib.contextmanager
 def open_cloud(
-    loaded: LoadedSite, vault: VaultOptions, login: Login, *further: Role
+    loaded: LoadedSite, vault: VaultOptions, login: Login, *extra_roles: Role
 ) -> Iterator[tuple[RemoteHosts, Frontend]]:
-    """Open connections to the control nodes, hypervisors and further roles; find the front-end.
+    """Connect to the control nodes, hypervisors and ``extra_roles``; yield them and the front-end.
 
-    :raises B2ctError: there is none.
+    :raises B2ctError: no front-end is active.
     """
     site = loaded.site
-    names = site.with_role(Role.CONTROL, Role.HYPERVISOR, *further)
-    targets = {one.name: one for one in fleet(loaded.path, names, vault, login).targets}
+    names = site.with_role(Role.CONTROL, Role.HYPERVISOR, *extra_roles)
+    targets = {target.name: target for target in fleet(loaded.path, names, vault, login).targets}
     with socket_folder() as sockets:
         hosts = RemoteHosts(site, {name: targets[name].connection for name in names}, sockets)
         yield hosts, active_frontend(hosts, targets)
@@ -69,30 +69,31 @@ def open_cloud(
 def active_frontend(hosts: RemoteHosts, targets: Mapping[str, Target]) -> Frontend:
     """Return the control node on which OpenNebula should run.
 
-    :raises B2ctError: there is none.
+    :raises B2ctError: no control node is active, or an unreachable one might be.
     """
     site = hosts.site
-    failed = {}
-    control = site.with_role(Role.CONTROL)
-    if not control:
+    failures = {}
+    control_nodes = site.with_role(Role.CONTROL)
+    if not control_nodes:
         raise B2ctError("no node has the role control, so there is no OpenNebula")
 
-    def output(name: str, command: str) -> str:
-        answer = hosts.run(name, command)
-        if answer.code != 0:
-            failed[name] = answer
-        return answer.text if answer.code == 0 else ""
+    def run_on_node(name: str, command: str) -> str:
+        """Return a command's output; if it fails, record the failure and return nothing."""
+        result = hosts.run(name, command)
+        if result.code != 0:
+            failures[name] = result
+        return result.text if result.code == 0 else ""
 
-    for name in control:
+    for name in control_nodes:
         variables = targets[name].variables
-        if is_active(partial(output, name), variables):
+        if is_active(partial(run_on_node, name), variables):
             return Frontend.of(name, variables)
-    if silent := next((name for name, answer in failed.items() if answer.error), ""):
-        # OpenNebula may well be active there.
-        raise no_answer(hosts, silent, failed[silent].error)
-    reasons = "; ".join(f"{name}: {answer.reason}" for name, answer in failed.items())
+    if unreachable_node := next((name for name, result in failures.items() if result.error), ""):
+        # OpenNebula may be active on the unreachable node.
+        raise unreachable_error(hosts, unreachable_node, failures[unreachable_node].error)
+    reasons = "; ".join(f"{name}: {result.reason}" for name, result in failures.items())
     reasons = reasons or "none has the address of the failover pair"
     raise B2ctError(
-        f"OpenNebula is active on no control node ({', '.join(control)}): {reasons}",
+        f"OpenNebula is active on no control node ({', '.join(control_nodes)}): {reasons}",
         f"see: b2ct ha status {site.site.name}",
     )

@@ -20,40 +20,55 @@ from b2ct.vendor.store import Store
 from iso_builder.progress import Progress
 
 #: Prints the names of the site's images.
-NAMES: Final = script("oned_images")
+IMAGE_NAMES_SCRIPT: Final = script("oned_images")
 
 
 def missing_images(site: Site, in_cloud: Callable[[], set[str]]) -> tuple[str, ...]:
-    """Return the cloud images that a deployment needs, and that are not on this machine.
+    """Return the cloud images that a deployment needs and that the workstation lacks.
 
-    :param in_cloud: returns the names of the images that OpenNebula has; it needs no file for them.
+    :param in_cloud: returns the names of the images already in OpenNebula, which need no file.
     """
-    here = local_files(site)
-    absent = {
+    local_images = local_files(site)
+    not_downloaded = {
         name: image.cloud_image
         for name, image in site.opennebula.images.items()
-        if image.cloud_image is not None and image.cloud_image not in here
+        if image.cloud_image is not None and image.cloud_image not in local_images
     }
-    if not absent:
+    if not not_downloaded:
         return ()
-    present = in_cloud()
-    return tuple(sorted({ident for name, ident in absent.items() if name not in present}))
+    imported_names = in_cloud()
+    return tuple(
+        sorted(
+            {
+                catalogue_id
+                for name, catalogue_id in not_downloaded.items()
+                if name not in imported_names
+            }
+        )
+    )
 
 
 def images_in_cloud(loaded: LoadedSite, vault: VaultOptions, login: Login) -> set[str]:
-    """Return the names of the site's images in OpenNebula; none if it does not answer."""
-    owners = {name: one.owner or "" for name, one in loaded.site.opennebula.images.items()}
+    """Return the names of the site's images in OpenNebula; an empty set if it is unreachable."""
+    owners = {name: image.owner or "" for name, image in loaded.site.opennebula.images.items()}
     try:
-        with open_cloud(loaded, vault, login) as (hosts, front):
-            words = ["python3", "-c", NAMES, front.endpoint, front.auth_file, front.ca_file]
-            done = hosts.run(front.name, shlex.join([*words, json.dumps(owners)]))
+        with open_cloud(loaded, vault, login) as (hosts, frontend):
+            argv = [
+                "python3",
+                "-c",
+                IMAGE_NAMES_SCRIPT,
+                frontend.endpoint,
+                frontend.auth_file,
+                frontend.ca_file,
+            ]
+            result = hosts.run(frontend.name, shlex.join([*argv, json.dumps(owners)]))
     except B2ctError:
         return set()
-    return set() if done.code else set(json.loads(done.text))
+    return set() if result.code else set(json.loads(result.text))
 
 
 def fetch_image(site: Site, ident: str, progress: Progress) -> None:
-    """Download a cloud image, from its vendor or from who has published it for the site.
+    """Download a cloud image, from its distribution or from the publisher of a shared image.
 
     :raises B2ctError: it cannot be downloaded or verified.
     """

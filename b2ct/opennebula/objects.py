@@ -1,4 +1,4 @@
-"""The objects of a running OpenNebula beside the site's, as the role's modules compare them."""
+"""Compare a running OpenNebula's objects with the site's, the way the role's modules do."""
 
 from __future__ import annotations
 
@@ -15,20 +15,20 @@ if TYPE_CHECKING:
     from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.record import Comparison
 
 
-def probe() -> str:
-    """Return a program that asks oned for its pools, and prints them without what may be secret."""
+def pools_script() -> str:
+    """Return a script that queries oned's pools and prints them without possible secrets."""
     return script("oned_pools")
 
 
-def read_answer(text: str) -> Element:
-    """Return the pools that :func:`probe` has printed."""
+def parse_pools(text: str) -> Element:
+    """Parse the output of :func:`pools_script` into XML."""
     return read_xml(json.loads(text))
 
 
 def compare(pools: Element, variables: Mapping[str, Any]) -> Comparison:
     """Compare oned's pools with the variables of a control node.
 
-    :raises B2ctError: the vault is locked, so that a list is unknown; or the record is damaged.
+    :raises B2ctError: a list is unknown because the vault is locked, or the record is damaged.
     """
     from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import OneError
     from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.pools import Pools
@@ -37,14 +37,14 @@ def compare(pools: Element, variables: Mapping[str, Any]) -> Comparison:
         Comparison,
     )
 
-    unknown = [kind for kind in LISTS if f"opennebula_objects_{kind}" not in variables]
-    if unknown:
+    missing_kinds = [kind for kind in LISTS if f"opennebula_objects_{kind}" not in variables]
+    if missing_kinds:
         raise B2ctError(
-            f"the site's {unknown[0]} have attributes from the vault: give its password, and check"
-            " the vault with b2ct check"
+            f"the site's {missing_kinds[0]} have attributes from the vault: give its password,"
+            " and check the vault with b2ct check"
         )
-    lists = {kind: variables[f"opennebula_objects_{kind}"] for kind in LISTS}
+    desired_objects = {kind: variables[f"opennebula_objects_{kind}"] for kind in LISTS}
     try:
-        return Comparison(Pools(pools), lists)
+        return Comparison(Pools(pools), desired_objects)
     except OneError as error:
         raise B2ctError(error.message, error.hint) from None

@@ -1,4 +1,4 @@
-"""Call oned from the workstation. The client runs on the front-end, where the login stays."""
+"""Call oned from the workstation, through a client on the front-end, where the credentials stay."""
 
 from __future__ import annotations
 
@@ -18,60 +18,62 @@ from b2ct.node.vms import ALL, NOT_DONE
 from b2ct.opennebula.frontend import Frontend
 from b2ct.remote.connection import LineProgram, NodeBackend
 from b2ct.remote.hosts import RemoteHosts
-from b2ct.remote.liveness import answer_of
+from b2ct.remote.liveness import run_on_reachable
 from b2ct.text import debug
 from b2ct.text.console import say
 
-_RELAY: Final = script("oned_relay")
-#: The client waits a minute, and repeats a call that only reads.
-_ANSWER_S: Final = 180.0
+_RELAY_SCRIPT: Final = script("oned_relay")
+#: The client waits one minute per attempt, and retries read-only calls.
+_RESPONSE_TIMEOUT_S: Final = 180.0
 
 
 class RefusedError(B2ctError):
-    """Oned has answered no, and changed nothing."""
+    """Oned refused the call, and changed nothing."""
 
 
 class BadAnswerError(B2ctError, client.BadAnswerError):
-    """Oned's answer cannot be read."""
+    """Oned's response cannot be parsed."""
 
 
 class TooLargeError(BadAnswerError, client.TooLargeError):
-    """Oned's answer is too large; the readers of pools then ask for parts."""
+    """Oned's response is too large. Pool readers react by requesting smaller ranges."""
 
 
 @dataclass(frozen=True)
 class Oned:
-    """The oned on the node ``name``."""
+    """A client for the oned on the node ``name``."""
 
     name: str
     _relay: LineProgram
     #: Raises B2ctError if the node itself does not answer.
-    _reach: Callable[[], object] = lambda: None
-    _said: set[str] = field(default_factory=set)
+    _require_reachable: Callable[[], object] = lambda: None
+    _printed_notes: set[str] = field(default_factory=set)
 
     def call(self, method: str, *arguments: object) -> Any:  # noqa: ANN401 - what XML-RPC carries
-        """Call a method as oneadmin, and return its answer.
+        """Call an XML-RPC method as oneadmin, and return its result.
 
-        :raises RefusedError: oned refuses it.
+        :raises RefusedError: oned refuses the call.
+
         :raises B2ctError: oned does not answer, so the result of the call is unknown.
         """
         with debug.timed("oned", self.name, method):
             return self._call(method, *arguments)
 
     def _call(self, method: str, *arguments: object) -> Any:  # noqa: ANN401 - as above
+        """Send a call to the relay on the front-end, and turn its error replies into exceptions."""
         self._relay.write(json.dumps([method, *arguments]))
         try:
-            line = self._relay.read(_ANSWER_S)
+            line = self._relay.read(_RESPONSE_TIMEOUT_S)
         except TimeoutError:
             line = json.dumps(["failed", f"no answer to {method} in time"])
         if not line:
-            self._reach()
-        kind, value = json.loads(line) if line else ("failed", self._relay.error or "no answer")
-        if kind == "refused":
+            self._require_reachable()
+        status, value = json.loads(line) if line else ("failed", self._relay.error or "no answer")
+        if status == "refused":
             raise RefusedError(value)
-        if kind == "too large":
+        if status == "too large":
             raise TooLargeError(f"{self.name}: {value}")
-        if kind == "failed":
+        if status == "failed":
             raise B2ctError(f"{self.name}: {value}", "look there: systemctl status opennebula")
         return value
 
@@ -80,8 +82,8 @@ class Oned:
         try:
             return read_xml(self.call(method, *arguments))
         except UnreadableError as error:
-            words = f"{self.name}: the answer to {method} is not XML: {error}"
-            raise BadAnswerError(words) from None
+            message = f"{self.name}: the answer to {method} is not XML: {error}"
+            raise BadAnswerError(message) from None
 
     def pool(
         self,
@@ -93,21 +95,23 @@ class Oned:
     ) -> list[Element]:
         """Return the elements of a pool.
 
-        :param leave_out: gets the ID of each object that is too large, and a sentence about it.
-            Without it, that sentence is shown.
+        :param leave_out: is called with the ID of each object that is too large to read, and a
+        message about it. By default the message is printed once.
         """
-        return list(read_pool(self.info, method, leave_out or self._say_once, owner, state))
+        return list(read_pool(self.info, method, leave_out or self._print_note_once, owner, state))
 
-    def _say_once(self, _number: int, why: str) -> None:
-        if why not in self._said:
-            self._said.add(why)
-            say(f"note: {why}")
+    def _print_note_once(self, _object_id: int, message: str) -> None:
+        if message not in self._printed_notes:
+            self._printed_notes.add(message)
+            say(f"note: {message}")
 
 
 @contextlib.contextmanager
-def open_oned(hosts: RemoteHosts, front: Frontend) -> Iterator[Oned]:
-    """Start the client on a front-end."""
-    backend = NodeBackend(hosts.connections[front.name], hosts.sockets, _ANSWER_S)
-    relay = LineProgram(backend, _RELAY, front.endpoint, front.auth_file, front.ca_file)
+def open_oned(hosts: RemoteHosts, frontend: Frontend) -> Iterator[Oned]:
+    """Start the relay on a front-end, and yield an oned client that uses it."""
+    backend = NodeBackend(hosts.connections[frontend.name], hosts.sockets, _RESPONSE_TIMEOUT_S)
+    relay = LineProgram(
+        backend, _RELAY_SCRIPT, frontend.endpoint, frontend.auth_file, frontend.ca_file
+    )
     with contextlib.closing(relay):
-        yield Oned(front.name, relay, lambda: answer_of(hosts, front.name, "true"))
+        yield Oned(frontend.name, relay, lambda: run_on_reachable(hosts, frontend.name, "true"))

@@ -1,4 +1,4 @@
-"""Test that the machines of a datastore with a shared transfer driver really share its storage."""
+"""Test that the nodes of a datastore with a shared transfer driver really share its storage."""
 
 from __future__ import annotations
 
@@ -12,22 +12,22 @@ from b2ct.node import packing
 from b2ct.node.storage_drivers import NEED_SHARED_FOLDER
 from b2ct.remote.hosts import RemoteHosts
 
-#: Prints oned's enabled datastores, each with the hosts of its clusters that run real machines and
-#: are not offline.
-DATASTORES: Final = packing.script("oned_datastores")
-#: The drivers make the folder of a system datastore when its first machine starts.
-_WRITE: Final = '{ test -d "$1" || { mkdir "$1" && echo made; }; } && echo "$2" >"$1/$2"'
-#: NFS may remember that a name did not exist; reading the folder makes it ask again.
-_READ: Final = """
+#: Prints oned's enabled datastores, each with the hosts of its clusters that run real VMs and are
+#: not offline.
+DATASTORES_SCRIPT: Final = packing.script("oned_datastores")
+#: Create the directory if needed: for a system datastore, the drivers do so only for its first VM.
+_WRITE_SCRIPT: Final = '{ test -d "$1" || { mkdir "$1" && echo made; }; } && echo "$2" >"$1/$2"'
+#: NFS may have cached that the name did not exist; listing the directory refreshes that cache.
+_READ_SCRIPT: Final = """
 ls "$1/.." "$1" >/dev/null 2>&1
 grep -qsx "$2" "$1/$2" || { echo "does not see a file that $3 wrote there"; exit; }
 test -O "$1/$2" || { echo "sees oneadmin's file as one of $(stat -c '%U (%u)' "$1/$2")"; exit; }
 test -w "$1" -a -w "$1/$2" || echo "does not let oneadmin write there"
 """
-_REMOVE: Final = 'rm -f "$1/$2"; test "$3" != made || rmdir "$1"'
+_REMOVE_SCRIPT: Final = 'rm -f "$1/$2"; test "$3" != made || rmdir "$1"'
 
-#: What the LVM drivers do: they run LVM through sudo, and write to a volume without it.
-_LVM: Final = """
+#: Tests the access that the LVM drivers need: they run LVM with sudo, but write to volumes without.
+_LVM_SCRIPT: Final = """
 sudo -n vgdisplay "$1" >/dev/null 2>&1 || echo "does not show oneadmin the volume group $1"
 id -Gn 2>/dev/null | grep -qw disk || echo "does not have oneadmin in the group disk"
 """
@@ -35,58 +35,63 @@ id -Gn 2>/dev/null | grep -qw disk || echo "does not have oneadmin in the group 
 
 @dataclass(frozen=True)
 class SharedDatastore:
-    """A datastore whose ``machines`` must share ``folder``.
+    """A datastore whose ``nodes`` must share ``folder``.
 
-    OpenNebula mounts one that is ``on_demand`` when a machine first needs it.
+    With ``on_demand``, OpenNebula mounts the datastore when a VM first needs it.
     """
 
     name: str
     folder: str
-    machines: tuple[str, ...]
+    nodes: tuple[str, ...]
     on_demand: bool
 
 
-def shared(datastores: Sequence[Mapping[str, Any]], frontend: str) -> Iterator[SharedDatastore]:
-    """Yield the shared ones among the datastores that :data:`DATASTORES` prints."""
-    for one in datastores:
-        if one["driver"] in NEED_SHARED_FOLDER and one["hosts"]:
-            # Images are imported by the front-end, unless other machines are named for that.
-            importers = [] if one["system"] else one["bridges"] or [frontend]
-            machines = tuple(dict.fromkeys([*importers, *sorted(one["hosts"])]))
-            folder = one["folder"].replace("//", "/")
-            yield SharedDatastore(one["name"], folder, machines, one["on_demand"])
+def select_shared(
+    datastores: Sequence[Mapping[str, Any]], frontend: str
+) -> Iterator[SharedDatastore]:
+    """Yield the datastores in the output of :data:`DATASTORES_SCRIPT` that need shared storage."""
+    for datastore in datastores:
+        if datastore["driver"] in NEED_SHARED_FOLDER and datastore["hosts"]:
+            # The front-end imports images, unless the datastore has a bridge list.
+            importers = [] if datastore["system"] else datastore["bridges"] or [frontend]
+            nodes = tuple(dict.fromkeys([*importers, *sorted(datastore["hosts"])]))
+            folder = datastore["folder"].replace("//", "/")
+            yield SharedDatastore(datastore["name"], folder, nodes, datastore["on_demand"])
 
 
-def problems(hosts: RemoteHosts, store: SharedDatastore) -> list[str]:
-    """Write a file as oneadmin on one machine, and return what is wrong with it on the others.
+def sharing_problems(hosts: RemoteHosts, store: SharedDatastore) -> list[str]:
+    """Write a file as oneadmin on one node, and return the problems in using it on the others.
 
-    Machines to which ``hosts`` has no connection are left out.
+    Nodes to which ``hosts`` has no connection are skipped.
     """
-    names = [name for name in store.machines if name in hosts.connections]
+    names = [name for name in store.nodes if name in hosts.connections]
     if store.on_demand:
-        asked = hosts.run_each(dict.fromkeys(names, f"findmnt -M {shlex.quote(store.folder)}"))
-        names = [name for name in names if asked[name].code != 1]
+        mount_results = hosts.run_each(
+            dict.fromkeys(names, f"findmnt -M {shlex.quote(store.folder)}")
+        )
+        names = [name for name in names if mount_results[name].code != 1]
     if len(names) < 2:
         return []
     writer, *readers = names
-    where = f"{store.name} ({store.folder})"
-    file = f".b2ct-verify-{uuid4().hex}"
+    label = f"{store.name} ({store.folder})"
+    test_file = f".b2ct-verify-{uuid4().hex}"
 
-    def as_oneadmin(script: str, *words: str) -> str:
-        shell = ["sh", "-c", script, "sh", store.folder, file, *words]
+    def as_oneadmin(script: str, *arguments: str) -> str:
+        """Return a command that runs a script as oneadmin on the folder and the test file."""
+        shell = ["sh", "-c", script, "sh", store.folder, test_file, *arguments]
         return shlex.join(["runuser", "-u", "oneadmin", "--", *shell])
 
-    written = hosts.run_each({writer: as_oneadmin(_WRITE)})[writer]
-    if written.code:
-        return [f"{where}: oneadmin cannot write there on {writer}: {written.reason}"]
+    write_result = hosts.run_each({writer: as_oneadmin(_WRITE_SCRIPT)})[writer]
+    if write_result.code:
+        return [f"{label}: oneadmin cannot write there on {writer}: {write_result.reason}"]
     try:
-        read = hosts.run_each(dict.fromkeys(readers, as_oneadmin(_READ, writer)))
+        read_results = hosts.run_each(dict.fromkeys(readers, as_oneadmin(_READ_SCRIPT, writer)))
     finally:
-        hosts.run_each({writer: as_oneadmin(_REMOVE, written.text)})
+        hosts.run_each({writer: as_oneadmin(_REMOVE_SCRIPT, write_result.text)})
     return [
-        f"{where}: {name} {'cannot be asked: ' if done.code else ''}{done.reason}"
-        for name, done in read.items()
-        if done.code or done.text
+        f"{label}: {name} {'cannot be asked: ' if result.code else ''}{result.reason}"
+        for name, result in read_results.items()
+        if result.code or result.text
     ]
 
 
@@ -100,12 +105,14 @@ def volume_groups(datastores: Sequence[Mapping[str, Any]]) -> dict[str, list[str
     return hosts_by_group
 
 
-def lvm_problems(hosts: RemoteHosts, group: str, names: Sequence[str]) -> list[str]:
-    """Return why oneadmin cannot use a volume group on the hosts that ``hosts`` can ask."""
-    command = shlex.join(["runuser", "-u", "oneadmin", "--", "sh", "-c", _LVM, "sh", group])
-    asked = hosts.run_each({name: command for name in names if name in hosts.connections})
+def lvm_problems(hosts: RemoteHosts, volume_group: str, names: Sequence[str]) -> list[str]:
+    """Return why oneadmin cannot use a volume group on the named hosts that are connected."""
+    command = shlex.join(
+        ["runuser", "-u", "oneadmin", "--", "sh", "-c", _LVM_SCRIPT, "sh", volume_group]
+    )
+    results = hosts.run_each({name: command for name in names if name in hosts.connections})
     messages = []
-    for name, result in asked.items():
+    for name, result in results.items():
         if result.code or result.text:
             prefix = "cannot be asked: " if result.code else ""
             messages += [f"{name} {prefix}{line}" for line in result.reason.splitlines()]

@@ -1,4 +1,4 @@
-"""Fill the hypervisors' caches with an image. The front-end's program does it, as for a start."""
+"""Copy an image into the hypervisors' caches, with the same driver script that a VM start uses."""
 
 from __future__ import annotations
 
@@ -23,40 +23,45 @@ from b2ct.text.console import human_count, say
 from b2ct.text.suggest import did_you_mean
 
 COMMAND: Final = ("runuser", "-u", "oneadmin", "--", "/var/lib/one/remotes/tm/local/clone.b2ct")
-_RUN: Final = "import os, sys; os.chdir('/'); os.execvp(sys.argv[1], sys.argv[1:])"
-#: The longest time until the next hypervisor is done.
-_COPY_S: Final = 4 * 3600.0
+_EXEC_SCRIPT: Final = "import os, sys; os.chdir('/'); os.execvp(sys.argv[1], sys.argv[1:])"
+#: How long to wait for the next hypervisor to finish its copy.
+_COPY_TIMEOUT_S: Final = 4 * 3600.0
 #: ``STATE`` of an image that is ready, or in use (include/Image.h).
-_USABLE: Final = ("1", "2")
+_USABLE_STATES: Final = ("1", "2")
 
 
 @dataclass(frozen=True)
 class Staged:
-    """For each hypervisor, why it lacks the image; nothing if it has it."""
+    """The result of staging: for each hypervisor, why it lacks the image; empty if it has it."""
 
     image: str
     problems: dict[str, str]
 
     @property
     def good(self) -> bool:
-        """Whether all hypervisors have it."""
+        """Whether all hypervisors have the image."""
         return not any(self.problems.values())
 
     def as_json(self) -> dict[str, Any]:
-        """Return it for programs."""
-        nodes = [{"node": name, "problem": why or None} for name, why in self.problems.items()]
+        """Return the result for each hypervisor, for ``--json``."""
+        nodes = [
+            {"node": name, "problem": problem or None} for name, problem in self.problems.items()
+        ]
         return {"image": self.image, "good": self.good, "nodes": nodes}
 
     def as_text(self) -> str:
         """Return the problems and a summary."""
-        lines = [f"{name}: {why}\n" for name, why in self.problems.items() if why]
+        lines = [f"{name}: {problem}\n" for name, problem in self.problems.items() if problem]
         total = human_count(len(self.problems), "hypervisor")
         staged_count = len(self.problems) - len(lines)
         return f"{''.join(lines)}{self.image} is on {staged_count} of {total}.\n"
 
 
-def targets(site: Site, image: str, nodes: Sequence[str]) -> list[str]:
-    """Return the named hypervisors, or all; refuse what site.yml shows to be wrong."""
+def staging_targets(site: Site, image: str, nodes: Sequence[str]) -> list[str]:
+    """Return the hypervisors to stage to: the named ones, or all.
+
+    :raises B2ctError: site.yml has no image cache, no such image, or no such hypervisor.
+    """
     if not cached_datastores(site):
         raise B2ctError(
             "no datastore of this site can use b2ct's image cache",
@@ -71,61 +76,76 @@ def targets(site: Site, image: str, nodes: Sequence[str]) -> list[str]:
     if image not in site.opennebula.images and not image.isdecimal():
         hint = did_you_mean(image, site.opennebula.images)
         raise B2ctError(f"site.yml has no image {image!r}", hint or "name another one by its ID")
-    known = site.with_role(Role.HYPERVISOR)
+    hypervisors = site.with_role(Role.HYPERVISOR)
     for name in nodes:
-        if name not in known:
-            raise B2ctError(f"{name} is not a hypervisor", did_you_mean(name, known))
-    return [name for name in known if name in nodes or not nodes]
+        if name not in hypervisors:
+            raise B2ctError(f"{name} is not a hypervisor", did_you_mean(name, hypervisors))
+    return [name for name in hypervisors if name in nodes or not nodes]
 
 
-def stage(hosts: RemoteHosts, front: Frontend, image: str, names: Sequence[str]) -> Staged:
+def stage_image(hosts: RemoteHosts, frontend: Frontend, image: str, names: Sequence[str]) -> Staged:
     """Copy an image to the hypervisors that lack it."""
-    with open_oned(hosts, front) as oned:
-        path = text_of(_find(oned, hosts.site, image), "SOURCE")
+    with open_oned(hosts, frontend) as oned:
+        path = text_of(_find_cacheable_image(oned, hosts.site, image), "SOURCE")
         source = f"{text_of(oned.info('one.system.config'), 'HOSTNAME')}:{path}"
-    backend = NodeBackend(hosts.connections[front.name], hosts.sockets, ANSWER_S)
-    words = (*COMMAND, "stage", source, datastore_location(hosts.site), *names)
+    backend = NodeBackend(hosts.connections[frontend.name], hosts.sockets, ANSWER_S)
+    argv = (*COMMAND, "stage", source, datastore_location(hosts.site), *names)
     say(f"Copying {image} to {human_count(len(names), 'hypervisor')}.")
-    found: dict[str, str] = {}
-    with contextlib.closing(LineProgram(backend, _RUN, *words)) as program:
+    problems_by_node: dict[str, str] = {}
+    with contextlib.closing(LineProgram(backend, _EXEC_SCRIPT, *argv)) as program:
         with contextlib.suppress(TimeoutError):
-            while line := program.read(_COPY_S):
-                done = json.loads(line)
-                found[done["node"]] = done["problem"]
-                result = "failed" if done["problem"] else "has it"
-                say(f"  {done['node']}: {result} ({len(found)} of {len(names)})")
-        if names and not found:
+            while line := program.read(_COPY_TIMEOUT_S):
+                report = json.loads(line)
+                problems_by_node[report["node"]] = report["problem"]
+                outcome = "failed" if report["problem"] else "has it"
+                say(f"  {report['node']}: {outcome} ({len(problems_by_node)} of {len(names)})")
+        if names and not problems_by_node:
             raise B2ctError(
-                f"{front.name}: {program.error or 'no hypervisor has answered'}",
+                f"{frontend.name}: {program.error or 'no hypervisor has answered'}",
                 f"if the cache is new, run: b2ct deploy {hosts.site.site.name}",
             )
-    return Staged(image, {name: found.get(name, "the copy has not ended") for name in names})
+    return Staged(
+        image, {name: problems_by_node.get(name, "the copy has not ended") for name in names}
+    )
 
 
-def _find(oned: Oned, site: Site, name: str) -> Element:
-    """Return an image that machines get through the cache."""
+def _find_cacheable_image(oned: Oned, site: Site, name: str) -> Element:
+    """Return an image by name or ID; raise B2ctError unless VMs get it through the cache."""
     pool = oned.pool("one.imagepool.info")
     if name in site.opennebula.images:
         owner = site.opennebula.images[name].owner or ""
-        found = Ours.read(oned.info, "oneadmin").find("image", pool, name, owner)
+        image = Ours.read(oned.info, "oneadmin").find("image", pool, name, owner)
     else:
-        found = next((one for one in pool if text_of(one, "ID") == name), None)
-    if found is None:
+        image = next((element for element in pool if text_of(element, "ID") == name), None)
+    if image is None:
         raise B2ctError(f"OpenNebula has no image {name}", "see oneimage list, or deploy the site")
-    store = text_of(found, "DATASTORE")
-    if store not in cached_datastores(site):
-        why = f"its datastore {printable(store)} is not one of site.yml with the driver local"
-    elif not _is_cached(oned.info("one.datastore.info", number_of(found, "DATASTORE_ID"), False)):
-        why = f"in OpenNebula, its datastore {store} lacks the driver local or the cache"
-    elif text_of(found, "PERSISTENT") != "0":
-        why = "it is persistent"
-    elif text_of(found, "STATE") not in _USABLE:
-        why = "it is not ready"
+    datastore_name = text_of(image, "DATASTORE")
+    if datastore_name not in cached_datastores(site):
+        reason = (
+            f"its datastore {printable(datastore_name)} is not one of site.yml with the"
+            " driver local"
+        )
+    elif not _uses_image_cache(
+        oned.info("one.datastore.info", number_of(image, "DATASTORE_ID"), False)
+    ):
+        reason = (
+            f"in OpenNebula, its datastore {datastore_name} lacks the driver local or the cache"
+        )
+    elif text_of(image, "PERSISTENT") != "0":
+        reason = "it is persistent"
+    elif text_of(image, "STATE") not in _USABLE_STATES:
+        reason = "it is not ready"
     else:
-        return found
-    raise B2ctError(f"no VM gets the image {name} from a cache: {why}", "see oneimage show")
+        return image
+    raise B2ctError(f"no VM gets the image {name} from a cache: {reason}", "see oneimage show")
 
 
-def _is_cached(store: Element) -> bool:
-    """A site that was upgraded from 6.10 keeps the driver ssh."""
-    return text_of(store, "TM_MAD") == "local" and store.find("TEMPLATE/B2CT_CACHE") is not None
+def _uses_image_cache(datastore: Element) -> bool:
+    """Return whether a datastore has the ``local`` transfer driver and b2ct's image cache.
+
+    A site that was upgraded from 6.10 keeps the ``ssh`` driver.
+    """
+    return (
+        text_of(datastore, "TM_MAD") == "local"
+        and datastore.find("TEMPLATE/B2CT_CACHE") is not None
+    )

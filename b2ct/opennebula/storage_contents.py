@@ -1,4 +1,4 @@
-"""Compare what is on shared storage with what oned believes: disks, images and capacity."""
+"""Compare the contents of shared storage with oned's records: disks, images and capacity."""
 
 from __future__ import annotations
 
@@ -17,122 +17,133 @@ from b2ct.opennebula.oned import Oned
 from b2ct.opennebula.shared_datastores import volume_groups
 from b2ct.remote.hosts import RemoteHosts
 
-#: Each prints the size in MiB, and then the names of the contents. The drivers create a datastore's
-#: folder when they first need it, and a mount point without its file system is not writable.
+#: Both scripts print the size in MiB, then the names of the contents. The drivers create a
+#: datastore's folder only on first use. A mount point without its file system is not writable.
 _LIST_FOLDER: Final = """cd "$0" || cd "${0%/*}" || exit
 test -w . && df -B1M --output=size . | tail -n 1 && { test ! -e "$0" || ls; }"""
 _LIST_GROUP: Final = (
     'vgs --noheadings --nosuffix --units m -o vg_size "$0" && lvs --noheadings -o lv_name "$0"'
 )
-#: The drivers' names for what belongs to a VM or an image (src/tm_mad, src/datastore_mad).
-_OF_VM: Final = re.compile(r"(\d+)|(?:lv|vm)-one-(\d+)-.+")
-_OF_IMAGE: Final = re.compile(r"img-one-(\d+)(?:[-_].+)?")
+#: How the drivers name the directories and volumes of VMs and images (src/tm_mad,
+#: src/datastore_mad).
+_VM_ENTRY: Final = re.compile(r"(\d+)|(?:lv|vm)-one-(\d+)-.+")
+_IMAGE_VOLUME: Final = re.compile(r"img-one-(\d+)(?:[-_].+)?")
 _IMAGE_FILE: Final = re.compile(r"([0-9a-f]{32})(?:\.snap)?")
 #: States of an image that must have its file: READY, USED, DISABLED and USED_PERS.
-_STORED: Final = (1, 2, 3, 8)
-#: The drivers round differently.
-_TOLERANCE: Final = 0.01
+_STATES_WITH_FILE: Final = (1, 2, 3, 8)
+#: The relative size difference to accept, because the drivers round differently.
+_SIZE_TOLERANCE: Final = 0.01
 
 
 @dataclass(frozen=True)
-class Storage:
-    """A datastore's folder or volume group, and the nodes that should see it."""
+class SharedStorage:
+    """A datastore's folder or volume group (``location``), and the nodes that should see it."""
 
     datastore: int
     name: str
-    place: str
+    location: str
     nodes: tuple[str, ...]
 
     @property
     def is_folder(self) -> bool:
-        """Whether ``place`` is a folder, and not a volume group."""
-        return self.place.startswith("/")
+        """Whether ``location`` is a folder rather than a volume group."""
+        return self.location.startswith("/")
 
 
 @dataclass(frozen=True)
-class Contents:
-    """What a node sees of a storage."""
+class StorageContents:
+    """The size of a shared storage and the names in it, as seen from one node."""
 
     node: str
     size_mib: int
     names: frozenset[str]
 
 
-def storages(datastores: Sequence[Mapping[str, Any]]) -> Iterator[Storage]:
-    """Yield the shared storage of the datastores that ``DATASTORES`` prints."""
-    for store in datastores:
-        number = int(store["id"])
-        if store["driver"] in LVM:
-            for group, hosts in volume_groups([store]).items():
-                yield Storage(number, store["name"], group, tuple(hosts))
-        elif store["driver"] in SHARED_FOLDER and store["hosts"] and not store["on_demand"]:
-            # Images that are only on the front-end are missing for the hosts.
-            folder = str(PurePosixPath(store["folder"]))
-            nodes = tuple(dict.fromkeys([*store["bridges"], *store["hosts"]]))
-            yield Storage(number, store["name"], folder, nodes)
+def shared_storages(datastores: Sequence[Mapping[str, Any]]) -> Iterator[SharedStorage]:
+    """Yield the shared storage of each datastore in the output of ``DATASTORES_SCRIPT``."""
+    for datastore in datastores:
+        datastore_id = int(datastore["id"])
+        if datastore["driver"] in LVM:
+            for volume_group, hosts in volume_groups([datastore]).items():
+                yield SharedStorage(datastore_id, datastore["name"], volume_group, tuple(hosts))
+        elif (
+            datastore["driver"] in SHARED_FOLDER
+            and datastore["hosts"]
+            and not datastore["on_demand"]
+        ):
+            # Do not ask the front-end: an image that exists only there is missing for the hosts.
+            folder = str(PurePosixPath(datastore["folder"]))
+            nodes = tuple(dict.fromkeys([*datastore["bridges"], *datastore["hosts"]]))
+            yield SharedStorage(datastore_id, datastore["name"], folder, nodes)
 
 
-def read(hosts: RemoteHosts, storage: Storage) -> Contents:
-    """Return what the first node that has a storage sees of it."""
-    command = shlex.join(["sh", "-c", _LIST_GROUP, storage.place])
+def read_contents(hosts: RemoteHosts, storage: SharedStorage) -> StorageContents:
+    """Return the size and contents of a storage, from the first node that can read it."""
+    command = shlex.join(["sh", "-c", _LIST_GROUP, storage.location])
     if storage.is_folder:
-        words = ["runuser", "-u", "oneadmin", "--", "sh", "-c", _LIST_FOLDER, storage.place]
-        command = shlex.join(words)
+        argv = ["runuser", "-u", "oneadmin", "--", "sh", "-c", _LIST_FOLDER, storage.location]
+        command = shlex.join(argv)
     for node in storage.nodes:
         if node not in hosts.connections:
             continue
-        answer = hosts.run_each({node: f"{command} 2>/dev/null"})[node]
-        if answer.code == 0:
-            size, *names = answer.text.split()
-            return Contents(node, int(float(size)), frozenset(names))
-    raise B2ctError(f"no host of the datastore {storage.name} can read {storage.place}")
+        result = hosts.run_each({node: f"{command} 2>/dev/null"})[node]
+        if result.code == 0:
+            size, *names = result.text.split()
+            return StorageContents(node, int(float(size)), frozenset(names))
+    raise B2ctError(f"no host of the datastore {storage.name} can read {storage.location}")
 
 
-def wrong_capacity(oned: Oned, storage: Storage, contents: Contents) -> str:
-    """Return how oned's capacity of a datastore differs from that of its storage, if it does."""
-    reported = number_of(oned.info("one.datastore.info", storage.datastore), "TOTAL_MB")
-    if abs(reported - contents.size_mib) <= contents.size_mib * _TOLERANCE:
+def capacity_mismatch(oned: Oned, storage: SharedStorage, contents: StorageContents) -> str:
+    """Return a message if oned's size of a datastore differs from the measured size, else ""."""
+    reported_mib = number_of(oned.info("one.datastore.info", storage.datastore), "TOTAL_MB")
+    if abs(reported_mib - contents.size_mib) <= contents.size_mib * _SIZE_TOLERANCE:
         return ""
     return (
-        f"{storage.name}: OpenNebula reports {reported} MiB, and {contents.node} measures"
-        f" {contents.size_mib} MiB in {storage.place}"
+        f"{storage.name}: OpenNebula reports {reported_mib} MiB, and {contents.node} measures"
+        f" {contents.size_mib} MiB in {storage.location}"
     )
 
 
-def compare(oned: Oned, hosts: RemoteHosts, storage: Storage) -> tuple[list[str], list[str]]:
-    """Return the orphans on a storage, and the IDs of the images that it lacks.
+def find_orphans_and_missing(
+    oned: Oned, hosts: RemoteHosts, storage: SharedStorage
+) -> tuple[list[str], list[str]]:
+    """Return the names of the orphans on a storage, and the IDs of the images missing from it.
 
-    The storage is read before and after oned, so that what users change meanwhile does not count.
+    The storage is listed both before and after oned is queried, to ignore what users change
+    meanwhile.
     """
-    before = read(hosts, storage)
-    unreadable: set[int] = set()
-    pool = oned.pool("one.vmpool.info", lambda number, _: unreadable.add(number))
-    vms = {number_of(vm, "ID") for vm in pool}
-    pool = oned.pool("one.imagepool.info", lambda number, _: unreadable.add(number))
+    before = read_contents(hosts, storage)
+    unreadable_ids: set[int] = set()
+    pool = oned.pool("one.vmpool.info", lambda object_id, _: unreadable_ids.add(object_id))
+    vm_ids = {number_of(vm, "ID") for vm in pool}
+    pool = oned.pool("one.imagepool.info", lambda object_id, _: unreadable_ids.add(object_id))
     images = [image for image in pool if number_of(image, "DATASTORE_ID") == storage.datastore]
-    after = read(hosts, storage)
-    orphans = [name for name in before.names & after.names if _is_orphan(name, vms, images)]
-    missing = [
+    after = read_contents(hosts, storage)
+    orphans = [name for name in before.names & after.names if _is_orphan(name, vm_ids, images)]
+    missing_ids = [
         text_of(image, "ID")
         for image in images
-        if number_of(image, "STATE") in _STORED and _file(image) not in before.names | after.names
+        if number_of(image, "STATE") in _STATES_WITH_FILE
+        and _source_name(image) not in before.names | after.names
     ]
-    # An object that is too large to read may own any of them.
-    if unreadable:
-        return [], missing
-    return sorted(orphans), missing
+    # An object that is too large to read may own any of the apparent orphans.
+    if unreadable_ids:
+        return [], missing_ids
+    return sorted(orphans), missing_ids
 
 
-def _file(image: Element) -> str:
+def _source_name(image: Element) -> str:
+    """Return the name of an image's file or volume; empty if it has no ``SOURCE`` yet."""
     return PurePosixPath(text_of(image, "SOURCE")).name
 
 
-def _is_orphan(name: str, vms: set[int], images: Sequence[Element]) -> bool:
-    if found := _IMAGE_FILE.fullmatch(name):
-        # An image that is being imported has no source yet.
-        return {_file(image) for image in images}.isdisjoint({found[1], ""})
-    if found := _OF_IMAGE.fullmatch(name):
-        return found[1] not in (text_of(image, "ID") for image in images)
-    if found := _OF_VM.fullmatch(name):
-        return int(found[1] or found[2]) not in vms
+def _is_orphan(name: str, vm_ids: set[int], images: Sequence[Element]) -> bool:
+    """Return whether a file or volume is named after a VM or image that oned does not have."""
+    if match := _IMAGE_FILE.fullmatch(name):
+        # An image that is being imported has no source yet, so it could own any file.
+        return {_source_name(image) for image in images}.isdisjoint({match[1], ""})
+    if match := _IMAGE_VOLUME.fullmatch(name):
+        return match[1] not in (text_of(image, "ID") for image in images)
+    if match := _VM_ENTRY.fullmatch(name):
+        return int(match[1] or match[2]) not in vm_ids
     return False

@@ -17,49 +17,52 @@ from b2ct.remote.fleet import Target
 from b2ct.remote.hosts import RemoteHosts
 from b2ct.text.console import say
 
-_TIMEOUT: Final = "opennebula_frontend_transfer_timeout"
-_IGNORED: Final = "opennebula_frontend_ignored_transfers"
-#: Longer than the node's client needs to give up on an oned that hangs.
-_ANSWER_S: Final = 600.0
+_TIMEOUT_VARIABLE: Final = "opennebula_frontend_transfer_timeout"
+_IGNORED_VARIABLE: Final = "opennebula_frontend_ignored_transfers"
+#: Longer than the client on the node takes to give up on a hanging oned.
+_RESPONSE_TIMEOUT_S: Final = 600.0
 
 
 def wait_for_transfers(
     hosts: RemoteHosts, targets: Iterable[Target], limit_s: float | None = None
 ) -> None:
-    """Wait until oned can stop on those of some nodes that run it.
+    """Wait until oned has no running transfers on the control nodes among ``targets``.
 
-    :param limit_s: the command's ``--timeout``, which replaces the role's variable.
-    :raises B2ctError: the time is over, or a node cannot be asked.
+    :param limit_s: the command's ``--timeout``, which overrides the role's variable.
+
+    :raises B2ctError: the timeout expires, or a node cannot be queried.
     """
     for target in targets:
         if target.name not in hosts.site.with_role(Role.CONTROL):
             continue
-        look = partial(_look, hosts, Frontend.of(target.name, target.variables))
-        timeout_s = _timeout_s(target) if limit_s is None else limit_s
+        list_transfers = partial(_list_transfers, hosts, Frontend.of(target.name, target.variables))
+        timeout_s = _configured_timeout_s(target) if limit_s is None else limit_s
         try:
-            wait(look, say, timeout_s, _ignored(target))
+            wait(list_transfers, say, timeout_s, _ignored_transfers(target))
         except BusyError as error:
             raise B2ctError(f"{target.name}: {error.message}", error.hint) from None
 
 
-def _timeout_s(target: Target) -> int:
-    text = str(target.variables.get(_TIMEOUT))
+def _configured_timeout_s(target: Target) -> int:
+    """Return the transfer timeout from a node's Ansible variables."""
+    text = str(target.variables.get(_TIMEOUT_VARIABLE))
     if not text.isdecimal():
-        raise B2ctError(f"{_TIMEOUT} is {text!r}", "set it to a number of seconds")
+        raise B2ctError(f"{_TIMEOUT_VARIABLE} is {text!r}", "set it to a number of seconds")
     return int(text)
 
 
-def _ignored(target: Target) -> list[str]:
-    """Read the list as Ansible does, which also accepts a text with commas."""
-    labels = target.variables.get(_IGNORED) or []
+def _ignored_transfers(target: Target) -> list[str]:
+    """Return the transfers to ignore; like Ansible, accept a list or a comma-separated string."""
+    labels = target.variables.get(_IGNORED_VARIABLE) or []
     return list(map(str, labels)) if isinstance(labels, list) else str(labels).split(",")
 
 
-def _look(hosts: RemoteHosts, front: Frontend) -> dict[str, str]:
+def _list_transfers(hosts: RemoteHosts, frontend: Frontend) -> dict[str, str]:
+    """Run the ``transfers`` script on the front-end, and return oned's running transfers."""
     program = packing.script("transfers")
-    argv = ["python3", "-Ic", program, front.endpoint, front.auth_file, front.ca_file]
-    answer = hosts.run(front.name, shlex.join(argv), timeout_s=_ANSWER_S)
-    if answer.code != 0:
-        reason = answer.reason.rpartition("\n")[2]
-        raise B2ctError(f"{front.name}: cannot list oned's transfers: {reason}")
-    return dict(json.loads(answer.text))
+    argv = ["python3", "-Ic", program, frontend.endpoint, frontend.auth_file, frontend.ca_file]
+    result = hosts.run(frontend.name, shlex.join(argv), timeout_s=_RESPONSE_TIMEOUT_S)
+    if result.code != 0:
+        reason = result.reason.rpartition("\n")[2]
+        raise B2ctError(f"{frontend.name}: cannot list oned's transfers: {reason}")
+    return dict(json.loads(result.text))

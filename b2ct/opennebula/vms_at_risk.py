@@ -17,16 +17,16 @@ from b2ct.node.vms import RELAUNCH, Machine
 def vms_at_risk(
     site: Site, pool: Iterable[Element], vms: Iterable[Machine]
 ) -> dict[str, list[int]]:
-    """Return the IDs of the VMs for each risk; ``pool`` has oned's datastores."""
+    """Return the IDs of the affected VMs for each risk; ``pool`` is oned's datastore pool."""
     stores = {number_of(store, "ID"): store for store in pool}
-    shared = {number for number, store in stores.items() if _is_shared(site, store)}
+    shared_ids = {datastore_id for datastore_id, store in stores.items() if _is_shared(site, store)}
     by_risk: dict[str, list[int]] = {}
     for vm in sorted(vms, key=lambda vm: vm.number):
-        system = number_of(vm.last, "DS_ID")
-        risks = list(_scheduling_risks(vm, system, stores)) if system in stores else []
-        if cause := live_migration_risk(vm, is_shared=system in shared):
+        system_id = number_of(vm.last, "DS_ID")
+        risks = list(_scheduling_risks(vm, system_id, stores)) if system_id in stores else []
+        if cause := live_migration_risk(vm, is_shared=system_id in shared_ids):
             risks.append(f"live migration is refused for VMs with {cause}")
-        if vm.flag(RELAUNCH) and system in stores and disks_left_behind(vm):
+        if vm.flag(RELAUNCH) and system_id in stores and disks_left_behind(vm):
             risks.append(f"{RELAUNCH} cannot move VMs that have a disk on their host")
         for risk in risks:
             by_risk.setdefault(risk, []).append(vm.number)
@@ -34,21 +34,23 @@ def vms_at_risk(
 
 
 def _is_shared(site: Site, store: Element) -> bool:
-    """Return whether the site's mounts share the folder that a datastore really has."""
+    """Return whether the site's mounts share a datastore's actual BASE_PATH among its hosts."""
     declared = datastores(site)
     model = declared.get(text_of(store, "NAME"), declared["system"])
     placement = placement_of(site, replace(model, folder=text_of(store, "BASE_PATH")))
     return len(set(placement.sharing) & set(model.hosts)) > 1
 
 
-def _scheduling_risks(vm: Machine, system: int, stores: Mapping[int, Element]) -> Iterator[str]:
+def _scheduling_risks(vm: Machine, system_id: int, stores: Mapping[int, Element]) -> Iterator[str]:
     """Yield why oned's automatic requirements exclude the VM's own system datastore."""
     effect = "the scheduler cannot resume or reschedule VMs"
-    recorded = text_of(vm.element, "TEMPLATE/TM_MAD_SYSTEM").strip()
-    if recorded not in ("", text_of(stores[system], "TM_MAD")):
+    recorded_driver = text_of(vm.element, "TEMPLATE/TM_MAD_SYSTEM").strip()
+    if recorded_driver not in ("", text_of(stores[system_id], "TM_MAD")):
         yield f"{effect} whose system datastore has changed its driver"
-    sources = {number_of(disk, "DATASTORE_ID") for disk in vm.element.findall("TEMPLATE/DISK")}
-    for source in sorted(sources & stores.keys()):
-        compatible = numbers_in(text_of(stores[source], "TEMPLATE/COMPATIBLE_SYS_DS"))
-        if compatible and system not in compatible:
-            yield f"{effect} that COMPATIBLE_SYS_DS of datastore {source} excludes"
+    image_store_ids = {
+        number_of(disk, "DATASTORE_ID") for disk in vm.element.findall("TEMPLATE/DISK")
+    }
+    for image_store_id in sorted(image_store_ids & stores.keys()):
+        compatible_ids = numbers_in(text_of(stores[image_store_id], "TEMPLATE/COMPATIBLE_SYS_DS"))
+        if compatible_ids and system_id not in compatible_ids:
+            yield f"{effect} that COMPATIBLE_SYS_DS of datastore {image_store_id} excludes"

@@ -1,1 +1,1 @@
-"""The software RAIDs of a running node: their state, and the replacement of a disk."""
+"""Software RAID on a running node: read its state, and replace a disk."""

@@ -6,23 +6,24 @@ from collections import defaultdict
 from dataclasses import dataclass
 from typing import Final
 
-_FILES: Final = (
+_SYSFS_FILES: Final = (
     *("level", "raid_disks", "degraded", "array_state", "sync_action", "sync_completed"),
     *("component_size", "dev-*/state", "dev-*/offset", "dev-*/block/size"),
 )
-#: Prints the state, and the partitions of all disks, as lines ``PATH:VALUE``.
-ASK_ARRAYS: Final = (
+#: Prints the state of all arrays and the partitions of all disks, as ``PATH:VALUE`` lines.
+READ_ARRAYS_COMMAND: Final = (
     '(cd "${B2CT_ROOT-}/sys/block" && grep -sH "" */*/partition '
-    + " ".join(f"md*/md/{name}" for name in _FILES)
+    + " ".join(f"md*/md/{name}" for name in _SYSFS_FILES)
     + "; true)"
 )
 
 
 @dataclass(frozen=True)
 class Member:
-    """A device of an array. ``disk`` is empty if it was pulled, ``number`` 0 for a whole disk.
+    """A member device of an array. ``disk`` is empty if the disk was pulled.
 
-    ``offset`` is where its data begin, in bytes.
+    ``number`` is the partition number, or 0 for a whole disk. ``offset`` is where the array's data
+    starts on the device, in bytes.
     """
 
     device: str
@@ -33,100 +34,104 @@ class Member:
 
     @property
     def works(self) -> bool:
-        """Whether it is there and has not failed; it may still be rebuilt."""
+        """Whether the member is present and not faulty; it may still be rebuilding."""
         return bool(self.disk) and "faulty" not in self.states
 
     @property
     def is_complete(self) -> bool:
-        """Whether it works and has all its data."""
+        """Whether the member works and is in sync."""
         return self.works and "in_sync" in self.states
 
 
 @dataclass(frozen=True)
 class Array:
-    """A running array with redundancy. ``share`` is what it uses of each member, in bytes.
+    """A running array with redundancy. ``slots`` is the number of members that it should have.
 
-    ``action`` is the kernel's word for its work, ``done`` how far that is, in bytes of a member.
+    ``member_size`` is how many bytes it uses of each member. ``action`` is the kernel's
+    ``sync_action``, and ``synced_bytes`` its progress on one member.
     """
 
     name: str
     level: str
-    places: int
+    slots: int
     members: tuple[Member, ...]
-    share: int
+    member_size: int
     action: str
-    done: int
+    synced_bytes: int
 
     @property
     def missing(self) -> int:
-        """How many members with data it lacks."""
-        return self.places - sum(member.is_complete for member in self.members)
+        """How many slots have no member that is in sync."""
+        return self.slots - sum(member.is_complete for member in self.members)
 
     @property
     def vacant(self) -> int:
-        """For how many of them it has no disk to rebuild."""
-        return max(self.places - sum(member.works for member in self.members), 0)
+        """How many slots have no working member, not even one that is rebuilding."""
+        return max(self.slots - sum(member.works for member in self.members), 0)
 
     @property
     def is_rebuilding(self) -> bool:
-        """Whether a member is getting its data, or waits for that."""
+        """Whether a member is being rebuilt, or is waiting for its rebuild."""
         return self.missing > self.vacant
 
     def describe(self) -> str:
-        """Say in one line how complete it is."""
+        """Return one line that says whether the array is complete, degraded or rebuilding."""
         devices = ", ".join(member.device for member in self.members if member.is_complete)
         text = f"{self.name} ({self.level} on {devices or 'nothing'})"
         if self.missing <= 0:
             return f"{text} is complete"
-        text += f" is degraded: it lacks {self.missing} of {self.places} disks"
+        text += f" is degraded: it lacks {self.missing} of {self.slots} disks"
         if failed := [member.device for member in self.members if not member.works]:
             text += f"; failed: {', '.join(failed)}"
         if self.is_rebuilding:
-            text += f"; rebuilt to {100 * self.done // max(self.share, 1)} %"
+            text += f"; rebuilt to {100 * self.synced_bytes // max(self.member_size, 1)} %"
         return text
 
 
-def read_arrays(text: str) -> dict[str, Array]:
-    """Return the arrays by kernel name, from the output of :data:`ASK_ARRAYS`.
+def read_arrays(output: str) -> dict[str, Array]:
+    """Parse the output of :data:`READ_ARRAYS_COMMAND` into arrays by kernel name.
 
-    Those that do not run are left out, such as the container of a firmware's RAID, and so is
-    RAID 0, which cannot be degraded.
+    Inactive arrays are skipped, such as the container of a firmware RAID. So is RAID 0, which
+    cannot be degraded.
     """
-    files: dict[str, dict[str, str]] = defaultdict(dict)
+    files_by_array: dict[str, dict[str, str]] = defaultdict(dict)
     partitions = {}
-    for line in text.splitlines():
+    for line in output.splitlines():
         path, _, value = line.partition(":")
         match path.split("/"):
-            case [name, "md", *rest]:
-                files[name]["/".join(rest)] = value
+            case [name, "md", *subpath]:
+                files_by_array[name]["/".join(subpath)] = value
             case [disk, device, "partition"]:
                 partitions[device] = (disk, int(value))
     return {
-        name: _array(name, own, partitions)
-        for name, own in files.items()
-        if "degraded" in own and own.get("array_state") not in {"inactive", "clear"}
+        name: _build_array(name, files, partitions)
+        for name, files in files_by_array.items()
+        if "degraded" in files and files.get("array_state") not in {"inactive", "clear"}
     }
 
 
-def _array(name: str, files: dict[str, str], partitions: dict[str, tuple[str, int]]) -> Array:
+def _build_array(name: str, files: dict[str, str], partitions: dict[str, tuple[str, int]]) -> Array:
+    """Build an Array from its sysfs files; ``partitions`` maps a device to its disk and number."""
     members = []
     for path, states in files.items():
         folder, _, file = path.partition("/")
         if file == "state":
             device = folder.removeprefix("dev-")
-            there = f"{folder}/block/size" in files
-            disk, number = partitions.get(device, (device, 0)) if there else ("", 0)
+            is_present = f"{folder}/block/size" in files
+            disk, partition_number = partitions.get(device, (device, 0)) if is_present else ("", 0)
             offset = int(files.get(f"{folder}/offset", 0)) * 512
-            members.append(Member(device, disk, number, frozenset(states.split(",")), offset))
-    # During a change of the number of disks there are two: "3 (2)".
-    places = int(files["raid_disks"].strip("()").split()[-1].strip("("))
-    done = files.get("sync_completed", "").partition(" ")[0]
+            members.append(
+                Member(device, disk, partition_number, frozenset(states.split(",")), offset)
+            )
+    # While the number of disks changes, the file has two numbers: "3 (2)".
+    slots = int(files["raid_disks"].strip("()").split()[-1].strip("("))
+    synced_sectors = files.get("sync_completed", "").partition(" ")[0]
     return Array(
         name=name,
         level=files["level"].replace("raid", "RAID "),
-        places=places,
+        slots=slots,
         members=tuple(members),
-        share=int(files["component_size"]) << 10,
+        member_size=int(files["component_size"]) << 10,
         action=files.get("sync_action", "idle"),
-        done=int(done) * 512 if done.isdigit() else 0,
+        synced_bytes=int(synced_sectors) * 512 if synced_sectors.isdigit() else 0,
     )

@@ -1,4 +1,4 @@
-"""A running node's disks, as the installers' own functions choose and judge them."""
+"""Inspect a running node's disks with the shell functions that the installers use."""
 
 from __future__ import annotations
 
@@ -11,16 +11,16 @@ from typing import Final
 from b2ct.errors import B2ctError
 from b2ct.model import ResolvedNode, Site
 from b2ct.model.paths import VOLUME_GROUP
-from b2ct.raid.arrays import ASK_ARRAYS, Array, read_arrays
+from b2ct.raid.arrays import READ_ARRAYS_COMMAND, Array, read_arrays
 from b2ct.remote.hosts import CommandResult
 from b2ct.render.environment import raw
 from b2ct.render.parts import disk_rows
 from b2ct.text.console import human_size
 
-#: The name of a new disk's main partition until it joins its array. Such a disk has no data, so a
-#: run that was interrupted can begin again without a consent.
+#: The GPT name of a new disk's main partition until it joins its array. Such a disk holds no data,
+#: so an interrupted run can start over without asking for consent.
 REPLACING: Final = "b2ct-replacing"
-_FUNCTIONS: Final = (
+_SHELL_LIBRARIES: Final = (
     *("pre/base.sh", "pre/disks.sh", "pre/content.sh", "pre/arrays.sh", "pre/groups.sh"),
     "debian/installer.sh",
 )
@@ -28,10 +28,10 @@ _FUNCTIONS: Final = (
 
 @dataclass(frozen=True)
 class NodeDisk:
-    """A disk of the node; sizes are in bytes.
+    """A disk of the node; ``size`` and ``sector`` are in bytes.
 
-    ``refusal`` says why b2ct never uses it, ``shared`` why only its own name selects it, and
-    ``busy`` what uses it besides the arrays ``held_by``.
+    ``refusal`` says why b2ct never uses the disk. ``shared`` says why only its ID or serial number
+    can select it. ``held_by`` lists the arrays that use it, and ``busy`` says what else uses it.
     """
 
     name: str
@@ -49,10 +49,12 @@ class NodeDisk:
 
 
 @dataclass(frozen=True)
-class Survey:
-    """What a node has. ``selected`` are the group, the kind and the disks of each selector.
+class DiskSurvey:
+    """A node's disks and arrays, and how site.yml and LVM use them.
 
-    ``groups`` are pairs of a volume group and a device of it. ``efi`` is the device of /boot/efi.
+    ``selected`` has the volume group, the kind and the matching disks of each disk selector.
+    ``groups`` has pairs of a volume group and one of its devices. ``efi`` is the device of
+    /boot/efi.
     """
 
     disks: Mapping[str, NodeDisk]
@@ -63,8 +65,8 @@ class Survey:
 
 
 @dataclass(frozen=True)
-class Content:
-    """What is on a disk: ``kind`` is blank, own, other, or begun (see :data:`REPLACING`)."""
+class DiskContent:
+    """What is on a disk. ``kind`` is blank, own, other, or ``begun`` (see :data:`REPLACING`)."""
 
     kind: str
     kept: str
@@ -79,72 +81,77 @@ class RunningNode:
     node: ResolvedNode
     shell: Callable[[str], CommandResult]
 
-    def run(self, what: str, script: str) -> str:
-        """Return the output of a script.
+    def run(self, action: str, script: str) -> str:
+        """Run a script on the node as root, and return its output.
 
-        :raises B2ctError: it has failed; ``what`` completes "cannot …".
+        :raises B2ctError: the script has failed; the message is "cannot ``action``".
         """
-        done = self.shell(script)
-        if done.code != 0:
+        result = self.shell(script)
+        if result.code != 0:
             raise B2ctError(
-                f"{self.node.name}: cannot {what}: {done.reason}",
+                f"{self.node.name}: cannot {action}: {result.reason}",
                 "remove the cause, and run the command again: it goes on from there",
             )
-        return done.text
+        return result.text
 
     def arrays(self) -> dict[str, Array]:
-        """Return the state of its arrays."""
-        return read_arrays(self.run("read its RAIDs", ASK_ARRAYS))
+        """Return the current state of the node's arrays, by name."""
+        return read_arrays(self.run("read its RAIDs", READ_ARRAYS_COMMAND))
 
-    def survey(self) -> Survey:
-        """Look at all its disks."""
+    def survey(self) -> DiskSurvey:
+        """Read the node's disks, arrays and volume groups, and match site.yml's selectors."""
         disks = {}
         selected = []
         groups = []
         efi = ""
-        for line in self._ask("look").splitlines():
+        for line in self._call_shell_function("look").splitlines():
             match line.split("\t"):
-                case ["selector", group, kind, *hits]:
-                    selected.append((group, kind, tuple(" ".join(hits).split())))
-                case ["disk", name, size, sector, *rest]:
-                    model, serial, refusal, shared, busy, held, *_ = (*rest, *[""] * 4)
-                    facts = (model, serial, refusal, shared, busy, tuple(held.split()))
+                case ["selector", group, kind, *matches]:
+                    selected.append((group, kind, tuple(" ".join(matches).split())))
+                case ["disk", name, size, sector, *details]:
+                    model, serial, refusal, shared, busy, holders, *_ = (*details, *[""] * 4)
+                    facts = (model, serial, refusal, shared, busy, tuple(holders.split()))
                     disks[name] = NodeDisk(name, int(size), int(sector), *facts)
                 case ["group", group, device, *_]:
                     groups.append((group, device))
                 case ["efi", device, *_]:
                     efi = device
-        return Survey(disks, self.arrays(), tuple(selected), tuple(groups), efi)
+        return DiskSurvey(disks, self.arrays(), tuple(selected), tuple(groups), efi)
 
-    def examine(self, group: str, disk: str) -> Content:
-        """Return what is on a disk that could join a group."""
-        kind, kept, text, *_ = self._ask("examine", group, disk).split("\t")
-        return Content(kind, kept.strip(), text)
+    def examine(self, group: str, disk: str) -> DiskContent:
+        """Return what is on a disk that could join a volume group's RAID."""
+        kind, kept, text, *_ = self._call_shell_function("examine", group, disk).split("\t")
+        return DiskContent(kind, kept.strip(), text)
 
-    def _ask(self, *call: str) -> str:
-        functions = "\n".join(raw(f"partials/{name}") for name in _FUNCTIONS)
-        # On a running node, others can write to /tmp.
+    def _call_shell_function(self, *argv: str) -> str:
+        """Run a function of look.sh on the node, with the installers' shell libraries loaded."""
+        functions = "\n".join(raw(f"partials/{name}") for name in _SHELL_LIBRARIES)
+        # On a running node other users can write to /tmp, so use a private directory.
         functions = functions.replace("W=$R/tmp/b2ct\n", "W=$(mktemp -d) || exit 1\n")
-        shared = "".join(
+        shared_disk_cases = "".join(
             f"{shlex.quote(wwid)}) shared_place={shlex.quote(place)} ;; "
             for wwid, place in self.site.shared_disks.items()
         )
-        facts = assignments(
+        variables = shell_assignments(
             SITE=self.site.site.name,
             SYSTEM_GROUP=VOLUME_GROUP,
             REPLACING=REPLACING,
             DISK_ROWS=" ".join(disk_rows(self.node, 0)),
         )
-        listed = f"shared_by_site() {{ case $1 in {shared}*) shared_place='' ;; esac; }}"
-        text = "\n".join([functions, facts, listed, script("look.sh"), shlex.join(call)])
-        return self.run("read its disks", text)
+        shared_function = (
+            f"shared_by_site() {{ case $1 in {shared_disk_cases}*) shared_place='' ;; esac; }}"
+        )
+        full_script = "\n".join(
+            [functions, variables, shared_function, script("look.sh"), shlex.join(argv)]
+        )
+        return self.run("read its disks", full_script)
 
 
-def assignments(**values: object) -> str:
-    """Return a line of shell that sets variables."""
+def shell_assignments(**values: object) -> str:
+    """Return a shell line that assigns the quoted values to variables."""
     return " ".join(f"{name}={shlex.quote(str(value))}" for name, value in values.items())
 
 
 def script(name: str) -> str:
-    """Return one of the scripts beside this module."""
+    """Return the text of a shell script in this package."""
     return (Path(__file__).parent / name).read_text("utf-8")

@@ -9,22 +9,23 @@ from dataclasses import dataclass, field
 from b2ct.errors import B2ctError
 from b2ct.model import Erase, VolumeGroup
 from b2ct.raid.arrays import Array, Member
-from b2ct.raid.node import REPLACING, Content, NodeDisk, RunningNode, Survey
+from b2ct.raid.node import REPLACING, DiskContent, DiskSurvey, NodeDisk, RunningNode
 from b2ct.text.console import human_size
 
-#: What a GPT needs at the end of a disk, in bytes, with sectors of any size.
-_GPT_END = 20 << 10
+#: The bytes that a GPT needs at the end of a disk, for any sector size.
+_BACKUP_GPT_BYTES = 20 << 10
 #: The type of an EFI system partition.
-_ESP = "C12A7328-F81F-11D2-BA4B-00A0C93EC93B"
+_ESP_TYPE_GUID = "C12A7328-F81F-11D2-BA4B-00A0C93EC93B"
 
 
 @dataclass(frozen=True)
-class Joining:
-    """A disk that joins a group's arrays. Numbers are those of its partitions.
+class JoiningDisk:
+    """A disk that is to join a volume group's arrays.
 
-    ``main`` is the array with the volume group, ``small`` are those of /boot and of the EFI system
-    partition. ``table`` is sfdisk's input. Without it the disk is in ``main`` already, and stays as
-    it is. ``leaving`` are pairs of array and device: members that make room.
+    ``main`` is the array that holds the volume group, and ``small`` are the arrays of /boot and the
+    EFI system partition; each is a pair of array name and partition number. ``table`` is the input
+    for sfdisk; if it is empty, the disk is already in ``main`` and is not repartitioned.
+    ``leaving`` has the array and device of each old member to remove first.
     """
 
     group: VolumeGroup
@@ -34,35 +35,38 @@ class Joining:
     main: tuple[str, int]
     small: tuple[tuple[str, int], ...]
     leaving: tuple[tuple[str, str], ...]
-    #: The disks of ``main`` afterwards, and the number of their EFI system partition.
+    #: The disks of ``main`` afterwards, and the partition number of their EFI system partition.
     members: tuple[str, ...]
     esp: int
 
 
 @dataclass
-class Plan:
-    """``problems`` say which RAIDs stay degraded, and why. ``arrays`` are all of site.yml."""
+class RaidPlan:
+    """The disks to add to a node's RAIDs. ``problems`` say which RAIDs stay degraded, and why.
 
-    joining: list[Joining] = field(default_factory=list)
+    ``arrays`` are all the arrays that site.yml defines.
+    """
+
+    joining: list[JoiningDisk] = field(default_factory=list)
     problems: list[str] = field(default_factory=list)
     arrays: list[Array] = field(default_factory=list)
-    #: The members of the arrays with the volume groups, each with its group's name.
+    #: The members of the arrays that hold volume groups, each with the name of its group.
     members: list[tuple[Member, str]] = field(default_factory=list)
 
 
-def plan(node: RunningNode) -> Plan:
-    """Return what is to be done on a node.
+def plan_repair(node: RunningNode) -> RaidPlan:
+    """Return which disks should join which of a node's RAIDs.
 
-    :raises B2ctError: a disk must not be used, or it is not clear which one is meant.
+    :raises B2ctError: a disk must not be used, or the choice of disk is ambiguous.
     """
     survey = node.survey()
-    result = Plan()
+    result = RaidPlan()
     for group in node.node.groups:
         if group.raid:
-            _Group(node, survey, group).add_to(result)
-    names = [one.disk.name for one in result.joining]
-    for name in names:
-        if names.count(name) > 1:
+            _GroupPlanner(node, survey, group).add_to(result)
+    disk_names = [joining.disk.name for joining in result.joining]
+    for name in disk_names:
+        if disk_names.count(name) > 1:
             raise B2ctError(
                 f"{node.node.name}: {survey.disks[name]} could join several RAIDs",
                 "make their rules in site.yml narrower, or name the members",
@@ -70,225 +74,263 @@ def plan(node: RunningNode) -> Plan:
     return result
 
 
-class _Group:
-    """A volume group on a RAID, with the small arrays that share its disks."""
+class _GroupPlanner:
+    """Plans the repair of one volume group's RAID, and of the small arrays on the same disks."""
 
-    def __init__(self, node: RunningNode, survey: Survey, group: VolumeGroup) -> None:
+    def __init__(self, node: RunningNode, survey: DiskSurvey, group: VolumeGroup) -> None:
         self.node = node
         self.survey = survey
         self.group = group
-        self.place = f"disks.{group.key}" if group.key else "disk"
-        self.title = f"{node.node.name}: {self.place}"
+        self.setting_path = f"disks.{group.key}" if group.key else "disk"
+        self.error_prefix = f"{node.node.name}: {self.setting_path}"
         devices = {device for name, device in survey.groups if name == group.name}
-        running = [survey.arrays[name] for name in sorted(devices & survey.arrays.keys())]
-        if len(running) != 1:
+        group_arrays = [survey.arrays[name] for name in sorted(devices & survey.arrays.keys())]
+        if len(group_arrays) != 1:
             raise B2ctError(
-                f"{self.title} is a RAID in site.yml, but its volume group {group.name} lies on"
-                f" {', '.join(sorted(devices)) or 'nothing that runs'}",
+                f"{self.error_prefix} is a RAID in site.yml, but its volume group {group.name}"
+                f" lies on {', '.join(sorted(devices)) or 'nothing that runs'}",
                 "if the node was installed without this RAID, install it again; if the RAID has"
                 " lost too many disks,"
                 " see docs/guides/replace-and-remove-nodes.md, If the command refuses",
             )
-        (self.main,) = running
-        self.own = {member.disk for member in self.main.members if member.works}
+        (self.main,) = group_arrays
+        self.working_disks = {member.disk for member in self.main.members if member.works}
         self.small = [
             array
             for array in survey.arrays.values()
-            if array is not self.main and any(one.disk in self.own for one in array.members)
+            if array is not self.main
+            and any(member.disk in self.working_disks for member in array.members)
         ]
 
-    def add_to(self, result: Plan) -> None:
-        result.arrays += [self.main, *self.small]
-        result.members += [(one, self.group.name) for one in self.main.members if one.works]
+    def add_to(self, raid_plan: RaidPlan) -> None:
+        """Add this group's arrays, joining disks and problems to the plan."""
+        raid_plan.arrays += [self.main, *self.small]
+        raid_plan.members += [
+            (member, self.group.name) for member in self.main.members if member.works
+        ]
         if self.main.vacant:
             disks, reasons = self._new_disks()
-            result.joining += [self._joining(disk, content, disks) for disk, content in disks]
+            raid_plan.joining += [
+                self._plan_new_disk(disk, content, disks) for disk, content in disks
+            ]
             if len(disks) < self.main.vacant:
-                result.problems.append(
-                    f"{self.title}: {self.main.describe()}; there is no new disk for it"
+                raid_plan.problems.append(
+                    f"{self.error_prefix}: {self.main.describe()}; there is no new disk for it"
                     + "".join(f"\n    {reason}" for reason in reasons)
                 )
-        for name in sorted(self.own):
-            # After a loose cable, the kernel takes a disk back only into the array with a bitmap.
-            left = [one for one in self.small if name not in {m.disk for m in one.members}]
-            if left := [one for one in left if one.vacant]:
-                result.joining.append(self._rejoining(self.survey.disks[name], left))
-        result.problems += [
-            f"{self.title}: {member.device} has failed in {array.name}; replace the disk"
+        for disk_name in sorted(self.working_disks):
+            # After a loose cable, the kernel re-adds the disk only to the array that has a bitmap.
+            arrays_without_disk = [
+                array
+                for array in self.small
+                if disk_name not in {member.disk for member in array.members}
+            ]
+            if arrays_without_disk := [array for array in arrays_without_disk if array.vacant]:
+                raid_plan.joining.append(
+                    self._plan_rejoin(self.survey.disks[disk_name], arrays_without_disk)
+                )
+        raid_plan.problems += [
+            f"{self.error_prefix}: {member.device} has failed in {array.name}; replace the disk"
             f" {self.survey.disks[member.disk]}"
             for array in self.small
             for member in array.members
-            if member.disk in self.own and not member.works
+            if member.disk in self.working_disks and not member.works
         ]
 
-    def _selected(self) -> Iterator[tuple[str, NodeDisk]]:
-        """Yield the disks that site.yml selects and the RAID lacks, with the kind of selector."""
+    def _candidate_disks(self) -> Iterator[tuple[str, NodeDisk]]:
+        """Yield the selector kind and the disk for each selected disk that is not in the RAID."""
         selected = self.survey.selected
-        named = {name for _, kind, hits in selected if kind != "rule" for name in hits}
-        seen = set(self.own)
-        for group, kind, hits in selected:
+        explicitly_named = {
+            name for _, kind, matches in selected if kind != "rule" for name in matches
+        }
+        handled_names = set(self.working_disks)
+        for group, kind, matches in selected:
             if group != self.group.name:
                 continue
-            if kind != "rule" and len(hits) > 1:
+            if kind != "rule" and len(matches) > 1:
                 raise B2ctError(
-                    f"{self.title}: one {kind} matches several disks: {', '.join(hits)}",
+                    f"{self.error_prefix}: one {kind} matches several disks: {', '.join(matches)}",
                     "name the new disk with by_id or by_path",
                 )
-            for name in hits:
-                if name not in seen and (kind != "rule" or name not in named):
-                    seen.add(name)
+            for name in matches:
+                if name not in handled_names and (kind != "rule" or name not in explicitly_named):
+                    handled_names.add(name)
                     if name in self.survey.disks:
                         yield kind, self.survey.disks[name]
 
-    def _objection(self, kind: str, disk: NodeDisk) -> str:
-        """Say why a disk cannot join, whatever is on it."""
+    def _rejection(self, selector_kind: str, disk: NodeDisk) -> str:
+        """Return why a disk cannot join, regardless of its content; empty if it can."""
         if self.main.name in disk.held_by:
             return "it has failed, and is still in the server"
-        if others := set(disk.held_by) - {array.name for array in self.small}:
-            return f"it belongs to {', '.join(sorted(others))}"
-        if disk.shared and not disk.refusal and kind not in {"by_id", "serial"}:
+        if other_arrays := set(disk.held_by) - {array.name for array in self.small}:
+            return f"it belongs to {', '.join(sorted(other_arrays))}"
+        if disk.shared and not disk.refusal and selector_kind not in {"by_id", "serial"}:
             return f"{disk.shared}; only by_id or serial selects such a disk"
         return disk.refusal or (disk.busy and f"it is in use: {disk.busy}")
 
-    def _new_disks(self) -> tuple[list[tuple[NodeDisk, Content]], list[str]]:
-        """Return the disks that join, and what there is to say about the others."""
+    def _new_disks(self) -> tuple[list[tuple[NodeDisk, DiskContent]], list[str]]:
+        """Return the disks that will join, with their content, and why each other disk will not."""
         disks = []
         reasons = []
-        for kind, disk in self._selected():
-            if objection := self._objection(kind, disk):
-                reasons.append(f"not {disk}: {objection}")
+        for kind, disk in self._candidate_disks():
+            if rejection := self._rejection(kind, disk):
+                reasons.append(f"not {disk}: {rejection}")
             else:
                 disks.append((disk, self.node.examine(self.group.name, disk.name)))
-        chosen = {name for *_, hits in self.survey.selected for name in hits}
+        selected_names = {name for *_, matches in self.survey.selected for name in matches}
         reasons += [
             f"not {disk}: site.yml does not select it"
             for disk in self.survey.disks.values()
-            if disk.name not in chosen and not (disk.refusal or disk.busy or disk.held_by)
+            if disk.name not in selected_names and not (disk.refusal or disk.busy or disk.held_by)
         ]
         if len(disks) > self.main.vacant:
-            begun = [one for one in disks if one[1].kind == "begun"]
-            if len(begun) != self.main.vacant:
+            interrupted = [candidate for candidate in disks if candidate[1].kind == "begun"]
+            if len(interrupted) != self.main.vacant:
                 raise B2ctError(
-                    f"{self.title}: the RAID lacks {self.main.vacant}, but site.yml selects"
+                    f"{self.error_prefix}: the RAID lacks {self.main.vacant}, but site.yml selects"
                     f" {len(disks)} other disks: {', '.join(str(disk) for disk, _ in disks)}",
                     "take the others out, or name the members in site.yml",
                 )
-            disks = begun
+            disks = interrupted
         for disk, content in disks:
-            self._demand_consent(disk, content)
+            self._require_erase_consent(disk, content)
         return disks, reasons
 
-    def _demand_consent(self, disk: NodeDisk, content: Content) -> None:
+    def _require_erase_consent(self, disk: NodeDisk, content: DiskContent) -> None:
+        """Raise B2ctError unless the disk holds no data, or site.yml allows erasing it."""
         assert self.group.disk is not None
         erase = self.group.disk.erase
         if content.kind in {"blank", "begun"}:
             return
         if content.kept:
             raise B2ctError(
-                f"{self.title}: {disk} has data to keep on: {content.kept}",
+                f"{self.error_prefix}: {disk} has data to keep on: {content.kept}",
                 "no value of erase: allows that. If nobody needs this copy, erase the disk"
                 " yourself: see docs/guides/replace-and-remove-nodes.md, If the command refuses",
             )
         if erase is not Erase.ANYTHING and (erase, content.kind) != (Erase.OWN, "own"):
-            consent = Erase.OWN if content.kind == "own" else Erase.ANYTHING
+            needed_setting = Erase.OWN if content.kind == "own" else Erase.ANYTHING
             raise B2ctError(
-                f"{self.title}: {disk} is not blank, and site.yml has erase: {erase.value}."
+                f"{self.error_prefix}: {disk} is not blank, and site.yml has erase: {erase.value}."
                 f" On it: {content.text}",
-                f"if nobody needs that, write erase: {consent.value} under {self.place} for now",
+                f"if nobody needs that, write erase: {needed_setting.value} under"
+                f" {self.setting_path} for now",
             )
 
-    def _complete(self, array: Array) -> Member:
-        """Return a member from which an array is rebuilt; it is on a disk that stays."""
+    def _synced_member(self, array: Array) -> Member:
+        """Return an in-sync member on a disk that stays, as the source for a rebuild."""
         for member in array.members:
-            if member.is_complete and member.disk in self.own and member.number:
+            if member.is_complete and member.disk in self.working_disks and member.number:
                 return member
         raise B2ctError(
-            f"{self.title}: {array.describe()}, and none of the disks that stay has its data",
+            f"{self.error_prefix}: {array.describe()}, and none of the disks that stay"
+            " has its data",
             "save the data now;"
             " see docs/guides/replace-and-remove-nodes.md, If the command refuses",
         )
 
-    def _numbers(self, arrays: list[Array]) -> tuple[tuple[str, int], ...]:
-        return tuple((array.name, self._complete(array).number) for array in arrays)
+    def _partition_numbers(self, arrays: list[Array]) -> tuple[tuple[str, int], ...]:
+        """Return each array's name with the partition number of its members."""
+        return tuple((array.name, self._synced_member(array).number) for array in arrays)
 
-    def _partitions(self, disk: str) -> dict[int, dict[str, str | int]]:
-        text = self.node.run(f"read the partitions of {disk}", f"sfdisk --json /dev/{disk}")
-        table = json.loads(text)["partitiontable"]
+    def _read_partitions(self, disk: str) -> dict[int, dict[str, str | int]]:
+        """Return sfdisk's description of each GPT partition of a disk, by partition number."""
+        output = self.node.run(f"read the partitions of {disk}", f"sfdisk --json /dev/{disk}")
+        table = json.loads(output)["partitiontable"]
         if table["label"] != "gpt":
-            raise B2ctError(f"{self.title}: {disk} has no GPT, so b2ct has not installed it")
-        prefix = len(partition(disk, 0)) - 1
-        return {int(one["node"][prefix:]): one for one in table["partitions"]}
+            raise B2ctError(f"{self.error_prefix}: {disk} has no GPT, so b2ct has not installed it")
+        prefix_length = len(partition_path(disk, 0)) - 1
+        return {int(entry["node"][prefix_length:]): entry for entry in table["partitions"]}
 
-    def _rejoining(self, disk: NodeDisk, arrays: list[Array]) -> Joining:
-        own = self._partitions(disk.name)
-        small = self._numbers(arrays)
-        for array, (_, number) in zip(arrays, small, strict=True):
-            model = self._partitions(self._complete(array).disk)[number]
-            if any(own.get(number, {}).get(key) != model[key] for key in ("size", "type")):
-                raise B2ctError(f"{self.title}: {disk} has no partition {number} for {array.name}")
-        main = (self.main.name, self._complete(self.main).number)
+    def _plan_rejoin(self, disk: NodeDisk, arrays: list[Array]) -> JoiningDisk:
+        """Plan to re-add a member of the main array to the small arrays that lost it."""
+        partitions = self._read_partitions(disk.name)
+        small = self._partition_numbers(arrays)
+        for array, (_, partition_number) in zip(arrays, small, strict=True):
+            reference = self._read_partitions(self._synced_member(array).disk)[partition_number]
+            if any(
+                partitions.get(partition_number, {}).get(key) != reference[key]
+                for key in ("size", "type")
+            ):
+                raise B2ctError(
+                    f"{self.error_prefix}: {disk} has no partition {partition_number} for"
+                    f" {array.name}"
+                )
+        main = (self.main.name, self._synced_member(self.main).number)
         content = f"a member of {self.main.name}"
-        members = tuple(sorted(self.own))
-        return Joining(self.group, disk, content, "", main, small, (), members, self._esp(own))
+        members = tuple(sorted(self.working_disks))
+        return JoiningDisk(
+            self.group, disk, content, "", main, small, (), members, self._esp_number(partitions)
+        )
 
-    def _joining(
-        self, disk: NodeDisk, content: Content, all_new: list[tuple[NodeDisk, Content]]
-    ) -> Joining:
-        model = self._complete(self.main)
-        sector = self.survey.disks[model.disk].sector
-        if disk.sector != sector:
+    def _plan_new_disk(
+        self, disk: NodeDisk, content: DiskContent, new_disks: list[tuple[NodeDisk, DiskContent]]
+    ) -> JoiningDisk:
+        """Plan to partition a new disk like a remaining member; refuse a disk that does not fit."""
+        reference = self._synced_member(self.main)
+        sector_size = self.survey.disks[reference.disk].sector
+        if disk.sector != sector_size:
             raise B2ctError(
-                f"{self.title}: {disk} has sectors of {disk.sector} bytes, the RAID of {sector}",
+                f"{self.error_prefix}: {disk} has sectors of {disk.sector} bytes, the RAID of"
+                f" {sector_size}",
                 "use a disk with the same size of sectors",
             )
-        partitions = self._partitions(model.disk)
+        partitions = self._read_partitions(reference.disk)
         lines = ["label: gpt"]
-        needed = 0
-        for number, one in partitions.items():
-            start = int(one["start"]) * sector
-            size = int(one["size"]) * sector
-            least = size
-            name = ""
-            if number == model.number:
+        needed_bytes = 0
+        for partition_number, entry in partitions.items():
+            start = int(entry["start"]) * sector_size
+            size = int(entry["size"]) * sector_size
+            min_size = size
+            name_field = ""
+            if partition_number == reference.number:
                 # The member that stays may be larger than the array needs.
-                least = model.offset + self.main.share
-                name = f', name="{REPLACING}"'
-                size = min(size, disk.size - _GPT_END - start)
-            needed = max(needed, start + least + _GPT_END)
-            place = f"start={start // sector}, size={size // sector}"
-            lines.append(f"{partition(disk.name, number)} : {place}, type={one['type']}{name}")
-        if disk.size < needed:
-            raise B2ctError(
-                f"{self.title}: {disk} is too small: it has {disk.size} bytes, {needed} are needed",
-                f"use a disk of at least {human_size(needed)}",
+                min_size = reference.offset + self.main.member_size
+                name_field = f', name="{REPLACING}"'
+                size = min(size, disk.size - _BACKUP_GPT_BYTES - start)
+            needed_bytes = max(needed_bytes, start + min_size + _BACKUP_GPT_BYTES)
+            extent = f"start={start // sector_size}, size={size // sector_size}"
+            lines.append(
+                f"{partition_path(disk.name, partition_number)} : {extent},"
+                f" type={entry['type']}{name_field}"
             )
-        first = disk is all_new[0][0]
-        return Joining(
+        if disk.size < needed_bytes:
+            raise B2ctError(
+                f"{self.error_prefix}: {disk} is too small: it has {disk.size} bytes,"
+                f" {needed_bytes} are needed",
+                f"use a disk of at least {human_size(needed_bytes)}",
+            )
+        is_first_new_disk = disk is new_disks[0][0]
+        return JoiningDisk(
             group=self.group,
             disk=disk,
             content="an interrupted replacement" if content.kind == "begun" else content.text,
             table="\n".join(lines),
-            main=(self.main.name, model.number),
-            small=self._numbers(self.small),
-            # A failed disk stays in the arrays that nobody has read or written since.
+            main=(self.main.name, reference.number),
+            small=self._partition_numbers(self.small),
+            # A failed disk is still a member of the arrays that have had no I/O since the failure.
             leaving=tuple(
                 (array.name, member.device)
                 for array in self.small
                 for member in array.members
-                if first and member.disk and member.disk not in self.own
+                if is_first_new_disk and member.disk and member.disk not in self.working_disks
             ),
-            members=tuple(sorted({*self.own, *(new.name for new, _ in all_new)})),
-            esp=self._esp(partitions),
+            members=tuple(
+                sorted({*self.working_disks, *(new_disk.name for new_disk, _ in new_disks)})
+            ),
+            esp=self._esp_number(partitions),
         )
 
-    def _esp(self, partitions: dict[int, dict[str, str | int]]) -> int:
-        """Return the number of the EFI system partition. Anaconda gives it the type of a RAID."""
+    def _esp_number(self, partitions: dict[int, dict[str, str | int]]) -> int:
+        """Return the number of the EFI system partition, which Anaconda gives the RAID type."""
         for array in self.small:
             if array.name == self.survey.efi:
-                return self._complete(array).number
-        return next((number for number, one in partitions.items() if one["type"] == _ESP), 0)
+                return self._synced_member(array).number
+        return next(
+            (number for number, entry in partitions.items() if entry["type"] == _ESP_TYPE_GUID), 0
+        )
 
 
-def partition(disk: str, number: int) -> str:
-    """Return the device of a partition."""
+def partition_path(disk: str, number: int) -> str:
+    """Return the device path of a partition, such as /dev/sda2 or /dev/nvme0n1p2."""
     return f"/dev/{disk}{'p' if disk[-1].isdigit() else ''}{number}"

@@ -1,1 +1,1 @@
-"""Commands on the running machines of a site, over ssh, as root."""
+"""Run commands as root, over ssh, on the running nodes of a site."""

@@ -8,50 +8,50 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from typing import Final
 
-from b2ct.remote.hosts import AT_ONCE, RemoteHosts
+from b2ct.remote.hosts import MAX_CONNECTIONS, RemoteHosts
 from b2ct.text.console import human_time
 
-#: Clocks that differ by more disagree. A workstation without NTP may be off by some seconds.
+#: Clocks that differ by more than this disagree. A workstation without NTP may be some seconds off.
 TOLERANCE_S: Final = 30
 #: Stands for the workstation among the names of nodes.
 WORKSTATION: Final = "this workstation"
 
 
-def offset_s(hosts: RemoteHosts, name: str) -> float | None:
-    """Return by how much a node's clock is at least ahead of ours; None without an answer."""
-    asked = time.time()
-    answer = hosts.run(name, "date +%s")
-    answered = time.time()
-    if answer.code != 0 or not answer.text.isdecimal():
+def clock_offset_s(hosts: RemoteHosts, name: str) -> float | None:
+    """Return the least offset of a node's clock from ours (positive: ahead); None on failure."""
+    sent_at = time.time()
+    result = hosts.run(name, "date +%s")
+    received_at = time.time()
+    if result.code != 0 or not result.text.isdecimal():
         return None
-    # The node has read its clock at some time in between, so a slow answer is no offset.
-    node_time = int(answer.text)
-    nearest_local_time = min(max(node_time, asked), answered)
+    # The node read its clock at some time in between, so a slow response is not an offset.
+    node_time = int(result.text)
+    nearest_local_time = min(max(node_time, sent_at), received_at)
     return node_time - nearest_local_time
 
 
 def wrong_clocks(hosts: RemoteHosts, names: Iterable[str]) -> dict[str, str]:
-    """Return a sentence for each node, and for :data:`WORKSTATION`, whose clock is wrong."""
+    """Return a message for each node, and for :data:`WORKSTATION`, whose clock is wrong."""
     nodes = list(names)
-    with ThreadPoolExecutor(AT_ONCE) as pool:
-        answers = zip(nodes, pool.map(partial(offset_s, hosts), nodes), strict=True)
-    return outvoted({name: offset for name, offset in answers if offset is not None})
+    with ThreadPoolExecutor(MAX_CONNECTIONS) as pool:
+        offsets = zip(nodes, pool.map(partial(clock_offset_s, hosts), nodes), strict=True)
+    return outlier_clocks({name: offset for name, offset in offsets if offset is not None})
 
 
-def outvoted(node_offsets: Mapping[str, float]) -> dict[str, str]:
-    """Return the clocks that disagree with most others. In a tie, the workstation's is right."""
+def outlier_clocks(node_offsets: Mapping[str, float]) -> dict[str, str]:
+    """Return a message for each clock that differs from the majority; the workstation wins ties."""
     offsets = {WORKSTATION: 0.0, **node_offsets}
 
-    def agreeing(offset: float) -> int:
+    def count_agreeing(offset: float) -> int:
         return sum(abs(other - offset) <= TOLERANCE_S for other in offsets.values())
 
-    reference = max(offsets.values(), key=agreeing)
-    others = "this workstation's" if reference == 0 else "the other nodes'"
-    sentences = {}
+    reference = max(offsets.values(), key=count_agreeing)
+    majority_label = "this workstation's" if reference == 0 else "the other nodes'"
+    messages = {}
     for name, offset in offsets.items():
-        error = offset - reference
-        if abs(error) > TOLERANCE_S:
-            direction = "ahead of" if error > 0 else "behind"
-            compared = "the nodes'" if name == WORKSTATION else others
-            sentences[name] = f"its clock is {human_time(abs(error))} {direction} {compared}"
-    return sentences
+        skew = offset - reference
+        if abs(skew) > TOLERANCE_S:
+            direction = "ahead of" if skew > 0 else "behind"
+            reference_label = "the nodes'" if name == WORKSTATION else majority_label
+            messages[name] = f"its clock is {human_time(abs(skew))} {direction} {reference_label}"
+    return messages

@@ -27,7 +27,7 @@ from testinfra.backend.base import BaseBackend, CommandResult
 from b2ct.node import packing
 from b2ct.node.ssh_errors import HINT, explain
 from b2ct.remote.sudo import sudo, sudo_reader, sudo_refusal
-from b2ct.system.workstation import socket_place
+from b2ct.system.workstation import socket_parent_dir
 from b2ct.text import debug
 
 #: ssh's own exit code for "no connection".
@@ -46,22 +46,22 @@ class Connection:
     options: tuple[str, ...] = ()
     become: bool = True
     become_password: str | None = field(default=None, repr=False)
-    #: Ansible is set to use another program than ssh, so it may reach the host where b2ct does not.
+    #: Ansible is configured with another ssh executable, so it may reach the host when b2ct cannot.
     other_ssh: bool = False
 
     @property
-    def by_hand(self) -> str:
-        """The command with which the admin tries the login."""
+    def manual_ssh_command(self) -> str:
+        """The ssh command with which the admin can test the login."""
         port = ["-p", str(self.port)] if self.port else []
         user = f"{self.user}@" if self.user else ""
         return shlex.join(["ssh", *port, user + self.address])
 
 
 class NotReachableError(Exception):
-    """The host does not answer, or refuses the login. A refusal ends with its remedy."""
+    """The host does not answer, or refuses the login. A refusal's message ends with a hint."""
 
 
-class TooSlowError(Exception):
+class CommandTimeoutError(Exception):
     """A command did not end in time."""
 
 
@@ -78,67 +78,72 @@ class NodeBackend(BaseBackend):  # type: ignore[misc] # testinfra is untyped
         debug.hide([connection.become_password or ""])
 
     def run(self, command: str, *args: str, feed: str = "", **_: object) -> CommandResult:
-        """Run a shell command on the host, as root. It reads ``feed``, which may be a secret."""
-        line = self.quote(command, *args)
-        with debug.timed("ssh", self.hostname, line) as call:
-            result = self._run(line, feed)
+        """Run a shell command on the host as root, with ``feed``, which may be secret, as stdin."""
+        command_line = self.quote(command, *args)
+        with debug.timed("ssh", self.hostname, command_line) as call:
+            result = self._run(command_line, feed)
             call.outcome = f"exit code {result.rc}"
         return result
 
-    def _run(self, line: str, feed: str) -> CommandResult:
-        # The mark tells these lines from a password that sudo has not asked for.
-        script = f"sed -n 's/^b2ct-feed //p' | {{ {line}\n}}" if feed else line
-        argv, typed = self.call(_with_call_log(script))
+    def _run(self, command_line: str, feed: str) -> CommandResult:
+        """Run a command in a new process; raise if ssh or sudo fails, or the command times out."""
+        # The prefix separates the feed's lines from a password that sudo did not ask for.
+        script = f"sed -n 's/^b2ct-feed //p' | {{ {command_line}\n}}" if feed else command_line
+        argv, stdin = self.call(_with_call_log(script))
         if feed:
-            marked = "".join(f"b2ct-feed {one}\n" for one in feed.splitlines())
-            typed = (typed or b"") + marked.encode()
+            prefixed_feed = "".join(f"b2ct-feed {feed_line}\n" for feed_line in feed.splitlines())
+            stdin = (stdin or b"") + prefixed_feed.encode()
         try:
-            done = subprocess.run(
-                argv, input=typed, capture_output=True, timeout=self._timeout_s, check=False
+            process = subprocess.run(
+                argv, input=stdin, capture_output=True, timeout=self._timeout_s, check=False
             )
         except subprocess.TimeoutExpired:
-            raise self._too_slow(line) from None
+            raise self._timeout_error(command_line) from None
         except FileNotFoundError:
             raise NotReachableError(f"{argv[0]} is not installed{HINT}install it") from None
-        errors = debug.log_oned_calls(self.hostname, done.stderr.decode(errors="replace"))
-        if not self._connection.local and done.returncode == _SSH_FAILED:
-            raise NotReachableError(explain(errors, self._connection.by_hand))
-        if refusal := sudo_refusal(errors):
+        stderr = debug.log_oned_calls(self.hostname, process.stderr.decode(errors="replace"))
+        if not self._connection.local and process.returncode == _SSH_FAILED:
+            raise NotReachableError(explain(stderr, self._connection.manual_ssh_command))
+        if refusal := sudo_refusal(stderr):
             raise NotReachableError(HINT.join(refusal))
         return self.result(
-            done.returncode, line.encode(), done.stdout.decode(errors="replace"), errors
+            process.returncode,
+            command_line.encode(),
+            process.stdout.decode(errors="replace"),
+            stderr,
         )
 
-    def _too_slow(self, line: str) -> TooSlowError:
-        return TooSlowError(f"no answer within {self._timeout_s:.0f} s to: {line}")
+    def _timeout_error(self, command_line: str) -> CommandTimeoutError:
+        return CommandTimeoutError(f"no answer within {self._timeout_s:.0f} s to: {command_line}")
 
     def call(self, command: str) -> tuple[list[str], bytes | None]:
-        """Return the arguments that run a shell command as root, and the input for sudo."""
-        return self._call(command, sudo)
+        """Return the argv that runs a shell command as root on the host, and the stdin for sudo."""
+        return self._build_call(command, sudo)
 
     def call_reader(self, command: str) -> tuple[list[str], bytes | None]:
-        """Return :meth:`call` for a command that reads its input."""
-        return self._call(command, sudo_reader)
+        """Return the same as :meth:`call`, for a command that reads stdin itself."""
+        return self._build_call(command, sudo_reader)
 
-    def _call(
+    def _build_call(
         self, command: str, as_root: Callable[[str, str | None], tuple[list[str], str]]
     ) -> tuple[list[str], bytes | None]:
+        """Wrap a command in sudo and ssh as the connection needs; return the argv and stdin."""
         argv = ["/bin/sh", "-c", command]
-        typed = ""
+        stdin = ""
         if self._connection.become:
-            argv, typed = as_root(command, self._connection.become_password)
+            argv, stdin = as_root(command, self._connection.become_password)
         if not self._connection.local:
             argv = [*self.ssh(), self._connection.address, shlex.join(argv)]
-        return argv, typed.encode() or None
+        return argv, stdin.encode() or None
 
     def ssh(self) -> list[str]:
         """Return ssh and its options, without host and command."""
         connection = self._connection
-        # A socket's path has at most 107 characters: ssh's own name for it (%C) takes 40 of them.
-        name = hashlib.sha256(
+        # A socket path is limited to 107 characters, and ssh's own name (%C) would take 40 of them.
+        socket_name = hashlib.sha256(
             f"{connection.user}@{connection.address}:{connection.port}".encode()
         ).hexdigest()[:12]
-        socket = f"{self._sockets}/{name}" if self._sockets else "none"
+        socket = f"{self._sockets}/{socket_name}" if self._sockets else "none"
         argv = ["ssh", "-o", f"ControlPath={socket}", "-o", "BatchMode=yes"]
         if connection.port:
             argv += ["-p", str(connection.port)]
@@ -164,41 +169,43 @@ class NodeBackend(BaseBackend):  # type: ignore[misc] # testinfra is untyped
 
 
 def _with_call_log(script: str) -> str:
+    """Prefix a script so that it logs its oned calls, if debugging is enabled."""
     return f"export B2CT_CALL_LOG=1; {script}" if debug.is_enabled() else script
 
 
-#: For the host: reads a shell command in JSON a line, and answers with its code, output and errors.
-_SESSION: Final = packing.script("shell_session")
+#: Runs on the host: reads one JSON shell command per line, and replies with exit code, stdout,
+#: stderr.
+_SESSION_SCRIPT: Final = packing.script("shell_session")
 #: How long the login and the start of that program may take.
-_START_S: Final = 30.0
+_SESSION_START_S: Final = 30.0
 
 
 class LineProgram:
-    """A Python program on a host, run as root, to which lines are written, and which writes lines.
+    """A Python program that runs as root on a host, and exchanges lines over stdin and stdout.
 
-    Its input ends when it is closed, and also when this process dies. It gets no signal from the
-    terminal, so that it can still be talked to after Ctrl-C.
+    Its stdin ends on :meth:`close`, and also when this process dies. It gets no signals from the
+    terminal, so it remains usable after Ctrl-C.
     """
 
     def __init__(self, backend: NodeBackend, source: str, *arguments: str) -> None:
         command = shlex.join(["python3", "-c", source, *arguments])
-        argv, typed = backend.call_reader(f"exec {command}")
+        argv, stdin = backend.call_reader(f"exec {command}")
         self._log = partial(debug.log, "ssh", backend.hostname, command)
-        self._start = time.monotonic()
-        self._errors = tempfile.TemporaryFile()  # noqa: SIM115 - closed in close()
+        self._started_at = time.monotonic()
+        self._stderr = tempfile.TemporaryFile()  # noqa: SIM115 - closed in close()
         self._process = subprocess.Popen(
             argv,
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
-            stderr=self._errors,
+            stderr=self._stderr,
             start_new_session=True,
         )
-        self._rest = bytearray()
-        if typed:
-            self._write(typed)
+        self._buffer = bytearray()
+        if stdin:
+            self._write(stdin)
 
     def write(self, line: str) -> None:
-        """Write a line; a program that has ended does not read it."""
+        """Send a line to the program; ignore the error if the program has exited."""
         self._write(line.encode() + b"\n")
 
     def _write(self, data: bytes) -> None:
@@ -208,84 +215,89 @@ class LineProgram:
             self._process.stdin.flush()
 
     def read(self, limit_s: float) -> str:
-        """Return the next line; an empty text if the program has ended.
+        """Return the program's next line, or an empty string if it has exited.
 
         :raises TimeoutError: no line comes in time.
         """
         assert self._process.stdout is not None
-        end = time.monotonic() + limit_s
-        part = bytes(self._rest)
-        while b"\n" not in part:
-            remaining_s = max(end - time.monotonic(), 0)
+        deadline = time.monotonic() + limit_s
+        chunk = bytes(self._buffer)
+        while b"\n" not in chunk:
+            remaining_s = max(deadline - time.monotonic(), 0)
             readable, _, _ = select.select([self._process.stdout], [], [], remaining_s)
             if not readable:
                 raise TimeoutError
-            part = os.read(self._process.stdout.fileno(), 1 << 16)
-            if not part:
+            chunk = os.read(self._process.stdout.fileno(), 1 << 16)
+            if not chunk:
                 return ""
-            self._rest += part
-        line, _, self._rest = self._rest.partition(b"\n")
+            self._buffer += chunk
+        line, _, self._buffer = self._buffer.partition(b"\n")
         return line.decode(errors="replace") + "\n"
 
     @property
     def error(self) -> str:
         """The last line that the program or ssh wrote to standard error."""
-        self._errors.seek(0)
-        lines = self._errors.read().decode(errors="replace").strip().splitlines()
+        self._stderr.seek(0)
+        lines = self._stderr.read().decode(errors="replace").strip().splitlines()
         return lines[-1] if lines else ""
 
-    def close(self, patience_s: float = 0.0) -> None:
-        """End the input, wait for the program to end by itself, then kill it."""
+    def close(self, timeout_s: float = 0.0) -> None:
+        """Close the program's stdin, wait up to ``timeout_s`` for it to exit, then kill it."""
         assert self._process.stdin is not None
         assert self._process.stdout is not None
         with contextlib.suppress(BrokenPipeError):
             self._process.stdin.close()
         with contextlib.suppress(subprocess.TimeoutExpired):
-            self._process.wait(patience_s)
+            self._process.wait(timeout_s)
         self._process.kill()
         self._process.wait()
         self._process.stdout.close()
-        self._errors.close()
-        self._log(time.monotonic() - self._start, "closed")
+        self._stderr.close()
+        self._log(time.monotonic() - self._started_at, "closed")
 
 
 class SessionBackend(NodeBackend):
-    """A backend for many commands, which pays for ssh, the login and sudo only once."""
+    """A backend that runs many commands in one session, so ssh and sudo start only once."""
 
     def __init__(self, connection: Connection, sockets: Path, timeout_s: float) -> None:
         super().__init__(connection, sockets, timeout_s)
         self._session: LineProgram | None = None
 
-    def _run(self, line: str, feed: str) -> CommandResult:
+    def _run(self, command_line: str, feed: str) -> CommandResult:
+        """Run a command in the session; fall back to a separate ssh call if the session ends."""
         if self._session is None and self._connection.become_password is not None:
-            # After a wrong password, sudo would wait for another one on the session's input.
+            # Test the login first: after a wrong password, sudo would wait for another on the
+            # session's stdin.
             super()._run("true", "")
-        answer = self._ask(line)
-        if not answer:
-            # The host does not answer, or has no Python: a call of its own works, or says why not.
-            return super()._run(line, feed)
-        code, output, errors = json.loads(answer)
-        return self.result(code, line.encode(), output, debug.log_oned_calls(self.hostname, errors))
+        response = self._run_in_session(command_line)
+        if not response:
+            # The host is unreachable or lacks Python. A separate call either works or reports why
+            # not.
+            return super()._run(command_line, feed)
+        code, output, errors = json.loads(response)
+        return self.result(
+            code, command_line.encode(), output, debug.log_oned_calls(self.hostname, errors)
+        )
 
-    def _ask(self, line: str) -> str:
-        """Return the session's answer to a command; nothing when the session has ended."""
+    def _run_in_session(self, command_line: str) -> str:
+        """Run a command in the session; return its JSON reply, or "" if the session has ended."""
         limit_s = self._timeout_s
         if self._session is None:
-            limit_s += _START_S
-            self._session = LineProgram(self, _SESSION)
-        self._session.write(json.dumps(_with_call_log(line)))
+            limit_s += _SESSION_START_S
+            self._session = LineProgram(self, _SESSION_SCRIPT)
+        self._session.write(json.dumps(_with_call_log(command_line)))
         try:
             return self._session.read(limit_s)
         except TimeoutError:
             self._session.close()
             self._session = None
-            raise self._too_slow(line) from None
+            raise self._timeout_error(command_line) from None
 
 
 @contextlib.contextmanager
 def socket_folder() -> Iterator[Path]:
-    """Make a folder for the sockets of shared connections, which need short paths."""
+    """Yield a temporary folder for ssh control sockets, which need short paths."""
     with tempfile.TemporaryDirectory(
-        prefix="b2ct-", dir=socket_place(), ignore_cleanup_errors=True
+        prefix="b2ct-", dir=socket_parent_dir(), ignore_cleanup_errors=True
     ) as folder:
         yield Path(folder)

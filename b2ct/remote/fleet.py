@@ -29,15 +29,15 @@ from b2ct.text.suggest import did_you_mean
 #: Names of variables that hold secrets, besides those of the vault.
 _SECRET_NAMES = ("ansible_become_password", "ansible_become_pass", "ansible_password")
 #: Variables that Ansible adds to every host, and that no check needs.
-_MAGIC = frozenset(
+_MAGIC_VARIABLES = frozenset(
     {
         *("ansible_config_file", "ansible_playbook_python", "ansible_version", "groups"),
         *("hostvars", "omit", "playbook_dir", "inventory_dir", "inventory_file", "role_names"),
         *("vars", "environment", "ansible_facts", "ansible_check_mode", "ansible_diff_mode"),
     }
 )
-_SSH = frozenset({"ssh", "smart", "paramiko_ssh", "paramiko"})
-#: A template that may read a fact as a variable of its own, directly or through a lookup.
+_SSH_PLUGINS = frozenset({"ssh", "smart", "paramiko_ssh", "paramiko"})
+#: Matches a template that may read an injected fact variable, directly or through a lookup.
 _READS_FACT = re.compile(r"""\{[{%].*((ansible|facter|ohai)_|\b(template|vars)['"])""", re.DOTALL)
 
 
@@ -53,8 +53,8 @@ class Login:
 class Target:
     """A host on which commands run.
 
-    ``variables`` are the defaults of the roles and the inventory's variables, without secrets;
-    ``unknown`` names those that only a running playbook can expand. ``secrets`` are texts that must
+    ``variables`` are the role defaults and the inventory variables, without secrets. ``unknown``
+    names the variables that only a running playbook can expand. ``secrets`` are strings that must
     not appear in any report.
     """
 
@@ -64,7 +64,7 @@ class Target:
     connection: Connection
     secrets: tuple[str, ...] = field(default=(), repr=False)
     unknown: frozenset[str] = frozenset()
-    #: Whether a variable of the inventory may need one such as ``ansible_hostname``.
+    #: Whether an inventory variable may need a fact such as ``ansible_hostname``.
     reads_facts: bool = True
 
 
@@ -86,8 +86,8 @@ class Fleet:
 class SelectedHosts:
     """The hosts that a host pattern of Ansible selects, and the secrets to keep out of logs.
 
-    ``vault`` are the passwords of the vault: pairs of vault ID and password. ``fleet`` is for
-    connections of b2ct's own; like :func:`fleet` it refuses some that Ansible can use.
+    ``vault`` has pairs of vault ID and password. ``fleet`` is for b2ct's own connections; like
+    :func:`fleet`, it refuses some connection types that Ansible can use.
     """
 
     hosts: tuple[str, ...]
@@ -98,30 +98,30 @@ class SelectedHosts:
     connection_to: Callable[[str], Connection] = field(repr=False)
     #: Returns any host of the site with its variables.
     target: Callable[[str], Target] = field(repr=False)
-    #: Whether Ansible's settings name a key for every host of the site.
+    #: Whether Ansible's settings name an ssh key for every host of the site.
     names_keys: bool = False
 
 
 def fleet(
     file: Path, names: Iterable[str], vault: VaultOptions, login: Login | None = None
 ) -> Fleet:
-    """Read the hosts of a site.
+    """Load the hosts of a site, with their variables and connections.
 
     :param file: a site.yml without problems.
     :param names: hosts and groups; by default every host.
     :raises B2ctError: a name that is neither a host nor a group, or a connection that is not ssh.
     """
-    site = _Site(file, vault)
+    inventory = _AnsibleInventory(file, vault)
     with _ansible_errors():
-        return site.fleet(site.named(tuple(names)), login or Login())
+        return inventory.fleet(inventory.resolve_names(tuple(names)), login or Login())
 
 
 def plain_fleet(file: Path, names: Iterable[str], vault: VaultOptions, login: Login) -> Fleet:
     """Read the hosts of a plain inventory, whose variables may refer to ``hostvars``."""
-    inventory = _Site(file, vault)
-    inventory.offer_hostvars()
+    inventory = _AnsibleInventory(file, vault)
+    inventory.enable_hostvars()
     with _ansible_errors():
-        return inventory.fleet(inventory.named(tuple(names)), login)
+        return inventory.fleet(inventory.resolve_names(tuple(names)), login)
 
 
 def select_hosts(
@@ -131,51 +131,55 @@ def select_hosts(
 
     :raises B2ctError: the pattern selects no host.
     """
-    site = _Site(file, vault)
+    inventory = _AnsibleInventory(file, vault)
     with _ansible_errors():
-        hosts = site.matching(limit)
+        hosts = inventory.matching(limit)
         secrets: dict[str, None] = {}  # an ordered set
         for host_name in hosts:
-            _, host_secrets = site.expanded(host_name)
+            _, host_secrets = inventory.expanded(host_name)
             secrets |= dict.fromkeys(host_secrets)
     if not hosts:
         raise B2ctError(
-            f"no host matches {limit!r}", did_you_mean(limit or "", [*site.all(), *site.groups()])
+            f"no host matches {limit!r}",
+            did_you_mean(limit or "", [*inventory.host_names(), *inventory.groups()]),
         )
-    passwords = tuple((str(name), bytes(secret.bytes)) for name, secret in site.passwords)
+    passwords = tuple(
+        (str(vault_id), bytes(secret.bytes)) for vault_id, secret in inventory.passwords
+    )
     has_keys = bool(ssh_setting("private_key_file")) or (
-        limit is None and _all_have_keys(site, hosts)
+        limit is None and _all_have_ssh_keys(inventory, hosts)
     )
     return SelectedHosts(
         hosts=tuple(hosts),
         secrets=tuple(secrets),
         vault=passwords,
-        fleet=lambda: site.fleet(hosts, login or Login()),
-        connection_to=partial(site.connection, login=login or Login()),
-        target=partial(site.target, login=login or Login()),
+        fleet=lambda: inventory.fleet(hosts, login or Login()),
+        connection_to=partial(inventory.connection, login=login or Login()),
+        target=partial(inventory.target, login=login or Login()),
         names_keys=has_keys,
     )
 
 
-def _all_have_keys(site: _Site, hosts: Iterable[str]) -> bool:
+def _all_have_ssh_keys(inventory: _AnsibleInventory, hosts: Iterable[str]) -> bool:
     try:
-        return all(site.connection(name, login=Login()).key for name in hosts)
+        return all(inventory.connection(name, login=Login()).key for name in hosts)
     except B2ctError:  # a connection that only Ansible can use
         return False
 
 
 def ssh_setting(name: str) -> str:
-    """Return a setting of Ansible's ssh plugin, as it is for a host without variables."""
+    """Return a setting of Ansible's ssh plugin, as it applies to a host without variables."""
     return str(_SshSettings({})(name) or "")
 
 
-def connections(file: Path, vault: VaultOptions, login: Login) -> Callable[[str], Connection]:
-    """Return a function that returns the connection to a host of a site."""
-    return partial(_Site(file, vault).connection, login=login)
+def connection_lookup(file: Path, vault: VaultOptions, login: Login) -> Callable[[str], Connection]:
+    """Return a function that looks up the connection to any host of a site by name."""
+    return partial(_AnsibleInventory(file, vault).connection, login=login)
 
 
 @contextlib.contextmanager
 def _ansible_errors() -> Iterator[None]:
+    """Convert an AnsibleError into a B2ctError."""
     from ansible.errors import AnsibleError
 
     try:
@@ -186,6 +190,7 @@ def _ansible_errors() -> Iterator[None]:
 
 @cache
 def _set_up_ansible() -> None:
+    """Initialise Ansible's plugin loader, once per process."""
     # Without this, Ansible would continue with an incomplete inventory if site.yml has problems.
     os.environ.setdefault("ANSIBLE_INVENTORY_ANY_UNPARSED_IS_FAILED", "true")
     from ansible.plugins.loader import init_plugin_loader
@@ -194,6 +199,7 @@ def _set_up_ansible() -> None:
 
 
 def _vault_passwords(file: Path, options: VaultOptions) -> tuple[tuple[str, Any], ...]:
+    """Return pairs of vault ID and secret, after checking that they decrypt the site's vault."""
     vault_file = file.parent / VAULT_FILE
     vault = Vault(options, vault_file)
     if vault.failures:
@@ -218,8 +224,8 @@ def _unlock_inline_values(passwords: Iterable[tuple[str, Any]]) -> None:
         context.current().secrets = list(passwords)
 
 
-class _Site:
-    """A site, read with Ansible's loaders."""
+class _AnsibleInventory:
+    """The inventory of a site and its variables, read with Ansible's own loaders."""
 
     def __init__(self, file: Path, vault: VaultOptions) -> None:
         _set_up_ansible()
@@ -236,10 +242,11 @@ class _Site:
             self._inventory = InventoryManager(loader=self._loader, sources=[str(file.absolute())])
             self._variables = VariableManager(loader=self._loader, inventory=self._inventory)
             self._defaults = _role_defaults()
-        self._expanded: dict[str, tuple[dict[str, Any], tuple[str, ...]]] = {}
+        self._expansion_cache: dict[str, tuple[dict[str, Any], tuple[str, ...]]] = {}
         self._fact_readers: set[str] = set()
 
     def fleet(self, names: Iterable[str], login: Login) -> Fleet:
+        """Return a Fleet with a Target for each of the named hosts."""
         return Fleet(
             tuple(self.target(name, login) for name in names),
             self.groups(),
@@ -247,90 +254,106 @@ class _Site:
             self.matching,
         )
 
-    def offer_hostvars(self) -> None:
+    def enable_hostvars(self) -> None:
+        """Make ``hostvars`` available to the inventory's templates."""
         from ansible.vars.hostvars import HostVars
 
         HostVars(self._inventory, self._variables, self._loader)  # registers with the manager
 
-    def all(self) -> list[str]:
+    def host_names(self) -> list[str]:
         return [str(host.name) for host in self._inventory.get_hosts("all")]
 
     def groups(self) -> dict[str, tuple[str, ...]]:
+        """Return the host names of each inventory group."""
         return {
             str(name): tuple(str(host.name) for host in group.get_hosts())
             for name, group in self._inventory.groups.items()
         }
 
     def matching(self, pattern: str | list[str] | None) -> list[str]:
+        """Return the names of the hosts that an Ansible host pattern selects; by default all."""
         return [str(host.name) for host in self._inventory.get_hosts(pattern or "all")]
 
-    def named(self, names: tuple[str, ...]) -> list[str]:
-        hosts = self.all()
+    def resolve_names(self, names: tuple[str, ...]) -> list[str]:
+        """Expand host and group names to host names, in inventory order; by default all hosts."""
+        hosts = self.host_names()
         groups = self.groups()
-        chosen = set() if names else set(hosts)
+        selected = set() if names else set(hosts)
         for name in names:
             if name in hosts:
-                chosen.add(name)
+                selected.add(name)
             elif name not in groups:
                 hint = did_you_mean(name, [*hosts, *groups])
                 raise B2ctError(f"unknown host or group {name!r}", hint)
             elif not groups[name]:
                 raise B2ctError(f"the group {name!r} has no hosts")
             else:
-                chosen.update(groups[name])
-        return [name for name in hosts if name in chosen]
+                selected.update(groups[name])
+        return [name for name in hosts if name in selected]
 
     def target(self, name: str, login: Login) -> Target:
+        """Return a host with its groups, its connection, and its non-secret variables."""
         with _ansible_errors():
             variables, secrets = self.expanded(name)
-        unknown = frozenset(key for key, value in variables.items() if value is _UNKNOWN)
-        clear = {
+        unknown_names = frozenset(key for key, value in variables.items() if value is _UNKNOWN)
+        public_variables = {
             key: value
             for key, value in variables.items()
-            if not _is_secret(key) and key not in unknown
+            if not _is_secret(key) and key not in unknown_names
         }
         groups = {str(group.name) for group in self._inventory.get_host(name).get_groups()}
-        ordered = ("all", *sorted(groups - {"all"}))
-        connection = _connection(name, variables, login)
+        sorted_groups = ("all", *sorted(groups - {"all"}))
+        connection = _build_connection(name, variables, login)
         return Target(
-            name, ordered, clear, connection, secrets, unknown, name in self._fact_readers
+            name,
+            sorted_groups,
+            public_variables,
+            connection,
+            secrets,
+            unknown_names,
+            name in self._fact_readers,
         )
 
     def connection(self, name: str, login: Login) -> Connection:
+        """Return a host's connection; only its ``ansible_*`` variables need to be expanded."""
         with _ansible_errors():
-            variables, _ = self._expanded.get(name) or self._expand(name, "ansible_")
-            return _connection(name, variables, login)
+            variables, _ = self._expansion_cache.get(name) or self._expand(name, "ansible_")
+            return _build_connection(name, variables, login)
 
     def expanded(self, name: str) -> tuple[dict[str, Any], tuple[str, ...]]:
         """Return a host's variables with expanded templates, and the secrets among them."""
-        if name not in self._expanded:
-            self._expanded[name] = self._expand(name)
-        return self._expanded[name]
+        if name not in self._expansion_cache:
+            self._expansion_cache[name] = self._expand(name)
+        return self._expansion_cache[name]
 
     def _expand(self, name: str, prefix: str = "") -> tuple[dict[str, Any], tuple[str, ...]]:
+        """Expand a host's variables that start with ``prefix``; return them and their secrets."""
         from ansible.template import Templar
 
-        inventory = self._variables.get_vars(host=self._inventory.get_host(name))
-        given = leaves([value for key, value in inventory.items() if key not in _MAGIC])
-        if any(isinstance(leaf, str) and _READS_FACT.search(leaf) for leaf in given):
+        inventory_vars = self._variables.get_vars(host=self._inventory.get_host(name))
+        leaf_values = leaves(
+            [value for key, value in inventory_vars.items() if key not in _MAGIC_VARIABLES]
+        )
+        if any(isinstance(leaf, str) and _READS_FACT.search(leaf) for leaf in leaf_values):
             self._fact_readers.add(name)
-        own = {**self._defaults, **inventory}
-        templar = Templar(loader=self._loader, variables=own)
-        store = STORES.get(str(own.get(SITE_FILE)))
+        raw_variables = {**self._defaults, **inventory_vars}
+        templar = Templar(loader=self._loader, variables=raw_variables)
+        store = STORES.get(str(raw_variables.get(SITE_FILE)))
         variables = {
-            key: _expanded(templar, value, store.references if store else {})
-            for key, value in own.items()
-            if key not in _MAGIC and key.startswith(prefix)
+            key: _expand_value(templar, value, store.references if store else {})
+            for key, value in raw_variables.items()
+            if key not in _MAGIC_VARIABLES and key.startswith(prefix)
         }
-        secret = (value for key, value in variables.items() if _is_secret(key))
-        texts = (leaf for leaf in leaves(list(secret)) if isinstance(leaf, str))
-        secrets = tuple(dict.fromkeys(texts))
+        secret_values = (value for key, value in variables.items() if _is_secret(key))
+        secret_strings = (leaf for leaf in leaves(list(secret_values)) if isinstance(leaf, str))
+        secrets = tuple(dict.fromkeys(secret_strings))
         debug.hide(secrets)
         return variables, secrets
 
 
 @cache
 def _role_defaults() -> Mapping[str, Any]:
+    """Return the merged default variables of all roles in the collection."""
     from ansible.parsing.dataloader import DataLoader
 
     loader = DataLoader()
@@ -344,16 +367,17 @@ def _is_secret(name: str) -> bool:
     return name.startswith("vault_") or name in _SECRET_NAMES
 
 
-#: The value of variables that only a running playbook can expand: they need facts, or a locked
-#: vault.
+#: Placeholder for the variables that only a running playbook can expand, because they need facts or
+#: a locked vault.
 _UNKNOWN = object()
 
 
-def _expanded(templar: Any, value: Any, references: Mapping[str, Any]) -> Any:  # noqa: ANN401
+def _expand_value(templar: Any, value: Any, references: Mapping[str, Any]) -> Any:  # noqa: ANN401
+    """Expand the templates in a value; return ``_UNKNOWN`` if Ansible cannot do so now."""
     from ansible.errors import AnsibleError
 
     with contextlib.suppress(_NeedsAnsibleError):
-        return _without_ansible(value, references)
+        return _expand_without_ansible(value, references)
     try:
         result = templar.template(value)
         return json.loads(json.dumps(result, default=str))
@@ -362,54 +386,65 @@ def _expanded(templar: Any, value: Any, references: Mapping[str, Any]) -> Any:  
 
 
 class _NeedsAnsibleError(Exception):
-    """A value has a template, an encrypted text, or a type that JSON lacks."""
+    """A value contains a template, an encrypted string, or a type that JSON lacks."""
 
 
-def _without_ansible(value: Any, references: Mapping[str, Any]) -> Any:  # noqa: ANN401
-    """Expand plain data and references. Ansible would copy the shared values for each host."""
+def _expand_without_ansible(value: Any, references: Mapping[str, Any]) -> Any:  # noqa: ANN401
+    """Copy plain data and resolve shared references, without Ansible's templating.
+
+    Ansible would copy the shared values for each host.
+
+    :raises _NeedsAnsibleError: only Ansible can expand the value.
+    """
     if value is None or isinstance(value, bool):
         return value
-    if isinstance(value, int | float):  # since 2.19, Ansible marks numbers, too
+    if isinstance(value, int | float):  # since 2.19, Ansible tags numbers too
         return int(value) if isinstance(value, int) else float(value)
     if isinstance(value, str) and value in references:
         return references[value]
     if isinstance(value, dict) and all(isinstance(key, str) for key in value):
-        return {str.__str__(key): _without_ansible(one, references) for key, one in value.items()}
+        return {
+            str.__str__(key): _expand_without_ansible(item, references)
+            for key, item in value.items()
+        }
     if isinstance(value, list):
-        return [_without_ansible(part, references) for part in value]
+        return [_expand_without_ansible(item, references) for item in value]
     if isinstance(value, str) and "{" not in value:
-        return str.__str__(value)  # a plain str, without Ansible's marks
+        return str.__str__(value)  # a plain str, without Ansible's tags
     raise _NeedsAnsibleError
 
 
-def _connection(name: str, variables: Mapping[str, Any], login: Login) -> Connection:
-    known = {key: value for key, value in variables.items() if value is not _UNKNOWN}
-    connection = str(known.get("ansible_connection", "ssh")).rpartition(".")[2]
-    passwords = (known.get(f"ansible_become_{name}") for name in ("password", "pass"))
-    password = next((str(word) for word in (login.become_password, *passwords) if word), None)
-    becomes = str(known.get("ansible_become", "true")).lower() not in {"false", "no", "0"}
-    if connection == "local":
-        becomes = becomes and os.geteuid() != 0
-        return Connection("localhost", local=True, become=becomes, become_password=password)
-    if connection not in _SSH:
+def _build_connection(name: str, variables: Mapping[str, Any], login: Login) -> Connection:
+    """Build a host's Connection from its Ansible variables; accept only local or ssh with keys."""
+    expanded = {key: value for key, value in variables.items() if value is not _UNKNOWN}
+    plugin = str(expanded.get("ansible_connection", "ssh")).rpartition(".")[2]
+    passwords = (expanded.get(f"ansible_become_{suffix}") for suffix in ("password", "pass"))
+    password = next(
+        (str(candidate) for candidate in (login.become_password, *passwords) if candidate), None
+    )
+    become = str(expanded.get("ansible_become", "true")).lower() not in {"false", "no", "0"}
+    if plugin == "local":
+        become = become and os.geteuid() != 0
+        return Connection("localhost", local=True, become=become, become_password=password)
+    if plugin not in _SSH_PLUGINS:
         raise B2ctError(
-            f"{name}: hosts are reached over ssh, not over ansible_connection {connection!r}"
+            f"{name}: hosts are reached over ssh, not over ansible_connection {plugin!r}"
         )
-    if known.get("ansible_password") or known.get("ansible_ssh_pass"):
+    if expanded.get("ansible_password") or expanded.get("ansible_ssh_pass"):
         raise B2ctError(
             f"{name}: hosts are reached with ssh keys, not with ansible_password",
             "add your ssh key to site.admins, and remove the password",
         )
-    setting = _SshSettings(known)
+    setting = _SshSettings(expanded)
     user = login.user or setting("remote_user")
     key = setting("private_key_file")
     return Connection(
-        address=str(known.get("ansible_host", name)),
+        address=str(expanded.get("ansible_host", name)),
         user=str(user) if user else None,
         port=int(setting("port") or 0) or None,
         key=str(Path(key).expanduser()) if key else None,
         options=setting.options(),
-        become=becomes and user != "root",
+        become=become and user != "root",
         become_password=password,
         other_ssh=setting("ssh_executable") != "ssh",
     )
@@ -432,11 +467,12 @@ class _SshSettings:
         )
 
     def options(self) -> tuple[str, ...]:
-        words = [
-            word
+        """Return the extra ssh arguments that Ansible would pass for this host."""
+        arguments = [
+            argument
             for name in ("ssh_args", "ssh_common_args", "ssh_extra_args")
-            for word in shlex.split(str(self(name) or ""))
+            for argument in shlex.split(str(self(name) or ""))
         ]
         if not self("host_key_checking"):
-            words += ["-o", "StrictHostKeyChecking=no"]
-        return (*words, "-o", f"ConnectTimeout={int(self('timeout') or 10)}")
+            arguments += ["-o", "StrictHostKeyChecking=no"]
+        return (*arguments, "-o", f"ConnectTimeout={int(self('timeout') or 10)}")

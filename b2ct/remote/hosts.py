@@ -13,22 +13,22 @@ from typing import Final, TypeVar
 from b2ct.load import LoadedSite, VaultOptions
 from b2ct.model import Site
 from b2ct.remote.connection import (
+    CommandTimeoutError,
     Connection,
     NodeBackend,
     NotReachableError,
-    TooSlowError,
     socket_folder,
 )
 from b2ct.remote.fleet import Login, fleet
 
-#: Time limit for an answer: a node that waits for a lost disk or peer, or for a lock, is slow.
+#: The default command timeout. A node that waits for a lost disk, a lost peer or a lock is slow.
 ANSWER_S: Final = 60.0
-#: With so many hosts at most, connections are open at the same time. Each takes 2 MB.
-AT_ONCE: Final = 60
-#: Marks the begin of a section in an answer; the name of the section follows.
-SECTION: Final = "@@"
-#: For each node that the running command has asked: why it has never answered; empty if it has.
-HEARD: Final[dict[str, str]] = {}
+#: The maximum number of hosts with an open connection at the same time. Each takes 2 MB.
+MAX_CONNECTIONS: Final = 60
+#: Marks the start of a section in a command's output; the section's name follows.
+SECTION_MARKER: Final = "@@"
+#: For each node that this b2ct command has contacted: why it never answered; empty if it did.
+CONTACT_ERRORS: Final[dict[str, str]] = {}
 
 
 @dataclass(frozen=True)
@@ -56,53 +56,57 @@ class RemoteHosts:
     def run(
         self, name: str, command: str, *args: str, timeout_s: float = ANSWER_S, feed: str = ""
     ) -> CommandResult:
-        """Run a command on a host as root. It reads the lines of ``feed``."""
-        sockets = self.sockets if len(self.connections) <= AT_ONCE else None
+        """Run a command on a host as root, with the lines of ``feed`` as its stdin."""
+        sockets = self.sockets if len(self.connections) <= MAX_CONNECTIONS else None
         backend = NodeBackend(self.connections[name], sockets, timeout_s)
         try:
-            done = backend.run(command, *args, feed=feed)
+            result = backend.run(command, *args, feed=feed)
         except NotReachableError as error:
-            return _unanswered(name, str(error) or "no answer")
-        except TooSlowError:
-            return _unanswered(name, f"no answer within {timeout_s:.0f} s")
-        HEARD[name] = ""
-        text = done.stdout if done.rc == 0 else f"{done.stdout}{done.stderr}"
-        return CommandResult(done.rc, text.strip())
+            return _unreachable_result(name, str(error) or "no answer")
+        except CommandTimeoutError:
+            return _unreachable_result(name, f"no answer within {timeout_s:.0f} s")
+        CONTACT_ERRORS[name] = ""
+        text = result.stdout if result.rc == 0 else f"{result.stdout}{result.stderr}"
+        return CommandResult(result.rc, text.strip())
 
-    def passing(self) -> RemoteHosts:
-        """Return the same hosts, whose commands use open connections but leave no new one open."""
+    def without_new_masters(self) -> RemoteHosts:
+        """Return a copy that reuses open ssh master connections, but opens no new ones."""
         connections = {
-            name: replace(one, options=("-o", "ControlMaster=no", *one.options))
-            for name, one in self.connections.items()
+            name: replace(connection, options=("-o", "ControlMaster=no", *connection.options))
+            for name, connection in self.connections.items()
         }
         return RemoteHosts(self.site, connections, self.sockets)
 
     def run_each(
         self, commands: Mapping[str, str], timeout_s: float = ANSWER_S, feed: str = ""
     ) -> dict[str, CommandResult]:
-        """Run a command on each host, on up to :data:`AT_ONCE` at the same time."""
-        with ThreadPoolExecutor(AT_ONCE) as pool:
-            results = {
+        """Run each host's command in parallel, on up to :data:`MAX_CONNECTIONS` hosts at once."""
+        with ThreadPoolExecutor(MAX_CONNECTIONS) as pool:
+            futures = {
                 name: pool.submit(self.run, name, command, timeout_s=timeout_s, feed=feed)
                 for name, command in commands.items()
             }
-            return {name: result.result() for name, result in results.items()}
+            return {name: future.result() for name, future in futures.items()}
 
 
-def _unanswered(name: str, why: str) -> CommandResult:
-    HEARD.setdefault(name, why)
-    return CommandResult(-1, "", why)
+def _unreachable_result(name: str, reason: str) -> CommandResult:
+    """Record that a host did not answer, and return a failed result with the reason."""
+    CONTACT_ERRORS.setdefault(name, reason)
+    return CommandResult(-1, "", reason)
 
 
 def in_sections(commands: Mapping[str, str]) -> str:
     """Return a shell script that runs commands and prints the output of each in a section."""
-    lines = [f"echo {shlex.quote(SECTION + name)}\n{command}" for name, command in commands.items()]
+    lines = [
+        f"echo {shlex.quote(SECTION_MARKER + name)}\n{command}"
+        for name, command in commands.items()
+    ]
     return "\n".join([*lines, "true"])
 
 
-def sections(text: str) -> dict[str, str]:
-    """Return the sections of an answer by name."""
-    parts = (part.partition("\n") for part in text.split(SECTION)[1:])
+def parse_sections(output: str) -> dict[str, str]:
+    """Split the output of an :func:`in_sections` script into its sections, by name."""
+    parts = (part.partition("\n") for part in output.split(SECTION_MARKER)[1:])
     return {name.strip(): body.strip() for name, _, body in parts}
 
 
@@ -111,9 +115,15 @@ Hosts = TypeVar("Hosts", bound=RemoteHosts)
 
 @contextlib.contextmanager
 def open_hosts(
-    kind: type[Hosts], loaded: LoadedSite, names: Iterable[str], vault: VaultOptions, login: Login
+    hosts_class: type[Hosts],
+    loaded: LoadedSite,
+    names: Iterable[str],
+    vault: VaultOptions,
+    login: Login,
 ) -> Iterator[Hosts]:
     """Open connections to hosts of a site, as an object of a subclass of :class:`RemoteHosts`."""
     targets = fleet(loaded.path, names, vault, login).targets
     with socket_folder() as sockets:
-        yield kind(loaded.site, {target.name: target.connection for target in targets}, sockets)
+        yield hosts_class(
+            loaded.site, {target.name: target.connection for target in targets}, sockets
+        )

@@ -1,7 +1,7 @@
-"""The one answer to "is this node off?": alive, fenced, or unknown.
+"""Decide whether a node is off: its liveness is alive, fenced, or unknown.
 
-Silence proves nothing: the node may only be cut off from this workstation, and go on writing to
-shared disks. The admin's word can stand in for what is unknown, but not against a sign of life.
+An unreachable node may only be cut off from this workstation, and still write to shared disks. The
+admin may declare a node of unknown liveness to be off, but not one that is evidently alive.
 """
 
 from __future__ import annotations
@@ -18,120 +18,136 @@ from b2ct.model import Role
 from b2ct.node.ssh_errors import AT_JUMP_HOST, HINT
 from b2ct.remote.hosts import ANSWER_S, CommandResult, RemoteHosts
 
-FENCE: Final = "/usr/local/sbin/b2ct-fence"
+FENCE_PROGRAM: Final = "/usr/local/sbin/b2ct-fence"
 #: b2ct-fence gives each agent a minute and a half.
-_FENCE_S: Final = 600.0
-#: Errors of ssh and sudo that only a running system causes. Behind a jump host, ssh names the
-#: peer of any lost connection UNKNOWN, so that proves nothing.
-_SIGNS_OF_LIFE: Final = re.compile(
+_FENCE_TIMEOUT_S: Final = 600.0
+#: The ssh and sudo errors that only a running system causes. Behind a jump host, ssh calls the peer
+#: of any lost connection UNKNOWN, so that proves nothing.
+_ERRORS_OF_LIVE_NODE: Final = re.compile(
     r"denied|sudo|host key|authentication|connection (refused|reset)|unable to negotiate"
     r"|disconnect(ed)? from|connection closed by (?!UNKNOWN)|connection to (?!UNKNOWN)\S+ port",
     re.IGNORECASE,
 )
-#: A tunnel or a lab forwards a port of the workstation, which ends the connection by itself.
-_OF_FORWARDER: Final = re.compile(
+#: With a tunnel or a lab, a port forwarder on the workstation closes the connection, not the node.
+_PORT_FORWARDER_ERROR: Final = re.compile(
     r"(host|(closed|reset) by) (127\.[\d.]+|::1|localhost) port \d+(: Connection refused|$)"
 )
 
 
-class Life(Enum):
-    """What is known about a node."""
+class Liveness(Enum):
+    """Whether a node is known to be running, known to be off, or neither."""
 
     ALIVE = "alive"
-    #: Its fence device says that it has no power.
+    #: The node's fence device reports that it is powered off.
     FENCED = "fenced"
     UNKNOWN = "unknown"
 
 
-def life_of(answer: CommandResult) -> Life:
-    """Return what the answer to any command proves. Even a refusal is a sign of life."""
-    reason = answer.error.partition(HINT)[0]
-    if _OF_FORWARDER.search(reason) or reason.startswith(AT_JUMP_HOST):
-        return Life.UNKNOWN
-    return Life.ALIVE if not reason or _SIGNS_OF_LIFE.search(reason) else Life.UNKNOWN
+def liveness_of(result: CommandResult) -> Liveness:
+    """Return the liveness that a command's result proves. A refused login also means alive."""
+    reason = result.error.partition(HINT)[0]
+    if _PORT_FORWARDER_ERROR.search(reason) or reason.startswith(AT_JUMP_HOST):
+        return Liveness.UNKNOWN
+    return Liveness.ALIVE if not reason or _ERRORS_OF_LIVE_NODE.search(reason) else Liveness.UNKNOWN
 
 
-def ask(
+def check_liveness(
     hosts: RemoteHosts, names: Collection[str], *, power: bool = True
-) -> dict[str, tuple[Life, str]]:
-    """Return what is known about some nodes now, and a sentence that says why.
+) -> dict[str, tuple[Liveness, str]]:
+    """Return the current liveness of each named node, with a message that gives the evidence.
 
-    :param power: ask the fence devices of the silent ones, too. A node with power counts as alive.
+    :param power: also query the fence devices of unreachable nodes. A node that has power counts as
+    alive.
     """
 
-    def one(name: str) -> tuple[Life, str]:
+    def check_node(name: str) -> tuple[Liveness, str]:
         if name not in hosts.connections:
-            return Life.UNKNOWN, f"{name} is not in site.yml"
-        answer = hosts.run(name, "true")
-        if life_of(answer) is Life.ALIVE:
-            return Life.ALIVE, f"{name} answers" + (f" ({answer.error})" if answer.error else "")
-        if power and (power_state := _power(hosts, name, names)):
+            return Liveness.UNKNOWN, f"{name} is not in site.yml"
+        result = hosts.run(name, "true")
+        if liveness_of(result) is Liveness.ALIVE:
+            return Liveness.ALIVE, f"{name} answers" + (
+                f" ({result.error})" if result.error else ""
+            )
+        if power and (power_state := _query_fence_device(hosts, name, names)):
             return power_state
-        return Life.UNKNOWN, f"{name} does not answer: {answer.error}"
+        return Liveness.UNKNOWN, f"{name} does not answer: {result.error}"
 
     with ThreadPoolExecutor(len(names) or 1) as pool:
-        return dict(zip(names, pool.map(one, names), strict=True))
+        return dict(zip(names, pool.map(check_node, names), strict=True))
 
 
-def _power(hosts: RemoteHosts, name: str, absent: Collection[str]) -> tuple[Life, str] | None:
+def _query_fence_device(
+    hosts: RemoteHosts, name: str, excluded_nodes: Collection[str]
+) -> tuple[Liveness, str] | None:
+    """Read a node's power state through a control node; return None if it stays unknown.
+
+    Control nodes in ``excluded_nodes`` are not used.
+    """
     if not hosts.site.resolved[name].fence_from_outside:
         return None
-    for control in hosts.site.with_role(Role.CONTROL):
-        if control in hosts.connections and control not in absent:
-            said = hosts.run(control, f"{FENCE} {shlex.quote(name)} status").text.split()
-            # The agents' complaints follow the answer.
-            if said[:1] == ["on"]:
-                return Life.ALIVE, f"{name} has power, says its fence device"
-            if said and said[0].startswith("off"):
-                return Life.FENCED, f"{name} is off, says its fence device"
+    for control_node in hosts.site.with_role(Role.CONTROL):
+        if control_node in hosts.connections and control_node not in excluded_nodes:
+            output_fields = hosts.run(
+                control_node, f"{FENCE_PROGRAM} {shlex.quote(name)} status"
+            ).text.split()
+            # The state comes first; any error messages of the fence agents follow.
+            if output_fields[:1] == ["on"]:
+                return Liveness.ALIVE, f"{name} has power, says its fence device"
+            if output_fields and output_fields[0].startswith("off"):
+                return Liveness.FENCED, f"{name} is off, says its fence device"
     return None
 
 
-def against_off(hosts: RemoteHosts, names: Iterable[str], *, power: bool = True) -> list[str]:
-    """Judge the admin's word that some nodes are off, and return the obstacles.
+def evidence_not_off(hosts: RemoteHosts, names: Iterable[str], *, power: bool = True) -> list[str]:
+    """Verify the admin's claim that nodes are off; return a message for each that is alive.
 
     :param power: false if the nodes are about to be fenced, so that they may still have power.
     """
-    found = ask(hosts, tuple(names), power=power).values()
-    return [why for life, why in found if life is Life.ALIVE]
+    states = check_liveness(hosts, tuple(names), power=power).values()
+    return [evidence for liveness, evidence in states if liveness is Liveness.ALIVE]
 
 
 def fence(hosts: RemoteHosts, control: str, names: Iterable[str]) -> dict[str, str]:
-    """Let a control node switch nodes off, and return why that has failed for some."""
-    answers = {
-        name: hosts.run(control, f"{FENCE} {shlex.quote(name)} off", timeout_s=_FENCE_S)
+    """Power off nodes through a control node; return the reason for each failure, by node."""
+    results = {
+        name: hosts.run(
+            control, f"{FENCE_PROGRAM} {shlex.quote(name)} off", timeout_s=_FENCE_TIMEOUT_S
+        )
         for name in names
     }
-    return {name: " ".join(done.reason.split()) for name, done in answers.items() if done.code}
+    return {
+        name: " ".join(result.reason.split()) for name, result in results.items() if result.code
+    }
 
 
-def no_answer(hosts: RemoteHosts, name: str, error: str) -> B2ctError:
-    """Return the error of all commands for a node on which they cannot log in."""
+def unreachable_error(hosts: RemoteHosts, name: str, error: str) -> B2ctError:
+    """Return the standard error for a node that b2ct cannot log in to."""
     reason, _, remedy = error.partition(HINT)
-    hint = remedy or f"try: {hosts.connections[name].by_hand}"
+    hint = remedy or f"try: {hosts.connections[name].manual_ssh_command}"
     return B2ctError(f"{name} does not answer: {reason}", hint)
 
 
-def answer_of(
+def run_on_reachable(
     hosts: RemoteHosts, name: str, command: str, timeout_s: float = ANSWER_S
 ) -> CommandResult:
-    """Run a command, whose failure then is its own.
+    """Run a command and return its result, in which a failure is the command's own, not ssh's.
 
     :raises B2ctError: the node does not answer.
     """
-    answer = hosts.run(name, command, timeout_s=timeout_s)
-    if answer.error:
-        raise no_answer(hosts, name, answer.error)
-    return answer
+    result = hosts.run(name, command, timeout_s=timeout_s)
+    if result.error:
+        raise unreachable_error(hosts, name, result.error)
+    return result
 
 
-def not_asked(name: str, answer: CommandResult, option: str = "") -> str:
-    """Say that a command on a node has failed.
+def query_failure_message(name: str, result: CommandResult, option: str = "") -> str:
+    """Return a message that a command on a node has failed.
 
-    :param option: says that it is off, such as ``--is-off node2``. Only silence suggests it.
+    :param option: the option that declares the node off, such as ``--is-off node2``. It is
+    suggested only if the node is not evidently alive.
     """
-    last_error_line = "".join(answer.reason.splitlines()[-1:])
+    last_error_line = "".join(result.reason.splitlines()[-1:])
     line = f"{name} cannot be asked: {last_error_line}"
-    if option and life_of(answer) is not Life.ALIVE:
+    if option and liveness_of(result) is not Liveness.ALIVE:
         return f"{line}; if it is off, and stays off, add {option}"
     return line

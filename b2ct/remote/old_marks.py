@@ -1,8 +1,9 @@
-"""Files on a node that mean unfinished work, beside the record.
+"""Marker files on a node that indicate unfinished operations, in addition to the record.
 
-Earlier releases kept a mark of its own for each command. These are read as entries, and removed
-when the record is written. What the roles' own programs need, a new key or the note of a dump that
-is being loaded, stays until its work ends; it counts as an entry even if no record has one.
+Earlier releases kept a separate marker file for each command. These are read as record entries, and
+deleted when the record is written. Files that the roles' programs need (a new key, or the note
+about a dump being loaded) stay until their operation ends, and count as entries even if the record
+has none.
 """
 
 from __future__ import annotations
@@ -14,40 +15,45 @@ from b2ct.model import Role, Site
 from b2ct.model.paths import DUMP_NOTE
 
 _FOLDER: Final = "/var/lib/b2ct"
-_OF_UPGRADE: Final = ("plan", "hosts", "stopped", "dump", "ready", "opened", "serving", "back")
-#: Their lines are facts.
-_TEXTS: Final = " ".join(
-    ["update restore/choice restore/loaded removed/*", *(f"upgrade/{one}" for one in _OF_UPGRADE)]
+_UPGRADE_MARKS: Final = ("plan", "hosts", "stopped", "dump", "ready", "opened", "serving", "back")
+#: The marker files whose lines become facts of the entry.
+_MARKS_WITH_CONTENT: Final = " ".join(
+    [
+        "update restore/choice restore/loaded removed/*",
+        *(f"upgrade/{mark}" for mark in _UPGRADE_MARKS),
+    ]
 )
-_OF_ROLES: Final = "next-key/*"
-QUESTION: Final = (
+_ROLE_MARKS: Final = "next-key/*"
+READ_MARKS_COMMAND: Final = (
     f"! test -e {DUMP_NOTE} || echo {DUMP_NOTE}:\n"
-    f"(cd {_FOLDER} && for file in {_TEXTS} shutdown {_OF_ROLES}; do"
-    f" ! test -e $file || echo $file:; done; grep -H '' {_TEXTS}) 2>/dev/null"
+    f"(cd {_FOLDER} && for file in {_MARKS_WITH_CONTENT} shutdown {_ROLE_MARKS}; do"
+    f" ! test -e $file || echo $file:; done; grep -H '' {_MARKS_WITH_CONTENT}) 2>/dev/null"
 )
-REMOVE: Final = f"cd {_FOLDER} && rm -f {_TEXTS} shutdown"
-#: With this fact, work is reported and keeps nothing out.
+REMOVE_MARKS_COMMAND: Final = f"cd {_FOLDER} && rm -f {_MARKS_WITH_CONTENT} shutdown"
+#: An operation with this fact is reported, but does not block other commands.
 HARMLESS: Final = "harmless"
 
 
-def read(site: Site, node: str, answer: str) -> Iterator[tuple[str, str, dict[str, str]]]:
-    """Iterate over command, subject and facts in a node's answer to :data:`QUESTION`."""
+def parse_marks(site: Site, node: str, output: str) -> Iterator[tuple[str, str, dict[str, str]]]:
+    """Yield command, subject and facts of each operation in :data:`READ_MARKS_COMMAND`'s output."""
     files: dict[str, str] = {}
-    for line in answer.splitlines():
+    for line in output.splitlines():
         path, _, content = line.partition(":")
         files[path] = f"{files.get(path, '')}\n{content}".lstrip()
     if "update" in files:
         # The padding supplies fields that the file lacks.
-        action, boot, *_ = *files["update"].split(), "", ""
+        action, boot_id, *_ = *files["update"].split(), "", ""
         resume = {"resume": "yes"} if action == "resume" else {}
-        yield "update", node, {"boot": boot, **resume}
+        yield "update", node, {"boot": boot_id, **resume}
     if "restore/choice" in files:
         loaded = {"loaded": files["restore/loaded"]} if "restore/loaded" in files else {}
         yield "restore", "", {"choice": files["restore/choice"], **loaded}
     if DUMP_NOTE in files:
         yield "database restore", "", {}
     if "upgrade/plan" in files:
-        facts = {one: files[f"upgrade/{one}"] for one in _OF_UPGRADE if f"upgrade/{one}" in files}
+        facts = {
+            mark: files[f"upgrade/{mark}"] for mark in _UPGRADE_MARKS if f"upgrade/{mark}" in files
+        }
         if "serving" in facts:
             facts[HARMLESS] = "yes"
         yield "upgrade", "", facts
@@ -62,5 +68,5 @@ def read(site: Site, node: str, answer: str) -> Iterator[tuple[str, str, dict[st
         if folder == "removed":
             yield "node remove", name, {"names": files[f"removed/{name}"]}
         elif folder == "next-key":
-            of_pair = name != "batch" and node in site.ha_nodes
-            yield "rotate", "pair" if of_pair else name, {}
+            is_ha_pair_key = name != "batch" and node in site.ha_nodes
+            yield "rotate", "pair" if is_ha_pair_key else name, {}

@@ -1,36 +1,37 @@
-"""Run a shell command through sudo, whose password comes on the standard input."""
+"""Run a shell command through sudo, passing the password on stdin."""
 
 from __future__ import annotations
 
 from typing import Final
 
-#: The line after the password, before a program's own input.
-_INPUT: Final = "b2ct: input"
+#: The line that separates the password from the command's own input.
+_INPUT_MARKER: Final = "b2ct: input"
 
 
 def sudo(command: str, password: str | None) -> tuple[list[str], str]:
-    """Return the arguments that run a command as root, and the input that sudo may read."""
+    """Return the argv that runs a command as root, and the stdin with sudo's password."""
     if password is None:
         return ["sudo", "-n", "/bin/sh", "-c", command], ""
     return ["sudo", "-S", "-p", "", "/bin/sh", "-c", command], f"{password}\n"
 
 
 def sudo_reader(command: str, password: str | None) -> tuple[list[str], str]:
-    """Return :func:`sudo` for a command that reads its input.
+    """Return the same as :func:`sudo`, for a command that reads stdin itself.
 
-    Where sudo needs no password, it leaves the password there, so the shell skips it first.
+    If sudo needs no password, the password stays on stdin, so the shell first skips to a marker
+    line.
     """
     if password is None:
         return sudo(command, None)
-    skip = f'while read -r line && [ "$line" != "{_INPUT}" ]; do :; done'
-    argv, typed = sudo(f"{skip}; {command}", password)
-    return argv, f"{typed}{_INPUT}\n"
+    skip_to_marker = f'while read -r line && [ "$line" != "{_INPUT_MARKER}" ]; do :; done'
+    argv, stdin = sudo(f"{skip_to_marker}; {command}", password)
+    return argv, f"{stdin}{_INPUT_MARKER}\n"
 
 
-def sudo_refusal(errors: str) -> tuple[str, str] | None:
-    """Return the reason and the remedy if sudo's messages say that it has refused."""
-    if "sudo: a password is required" in errors:
+def sudo_refusal(stderr: str) -> tuple[str, str] | None:
+    """Return a reason and a hint if stderr shows that sudo has refused; otherwise None."""
+    if "sudo: a password is required" in stderr:
         return "sudo needs a password", "use -K, or set ansible_become_password"
-    if "incorrect password attempt" in errors:
+    if "incorrect password attempt" in stderr:
         return "sudo refuses the password", "use -K with the account's password on this node"
     return None

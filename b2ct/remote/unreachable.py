@@ -1,4 +1,4 @@
-"""Find out that no node of a site answers."""
+"""Detect that all nodes of a site are unreachable."""
 
 from __future__ import annotations
 
@@ -9,47 +9,57 @@ from typing import Any, Final
 
 from b2ct.node.user_text import printable
 from b2ct.remote.hosts import RemoteHosts
-from b2ct.remote.liveness import no_answer
+from b2ct.remote.liveness import unreachable_error
 
-#: What ssh says if it does not get as far as the login.
+#: Matches ssh's errors from before the login stage.
 _NO_CONNECTION: Final = re.compile(r"connect to host|Could not resolve|open failed: ")
 
 
 @dataclass(frozen=True)
-class Silence:
-    """No node answers. ``errors`` are ssh's reasons for each; the rest is about the first one."""
+class SiteUnreachable:
+    """No node answers. ``errors`` has ssh's error for each node.
+
+    ``first`` and ``hint`` are the message and the hint for the first node.
+    """
 
     errors: Mapping[str, str]
     first: str
     hint: str
-    #: Ansible cannot reach a node either. It may manage a login that b2ct does not.
+    #: Whether Ansible certainly cannot reach a node either. It may manage a login that b2ct cannot.
     also_for_ansible: bool
 
     @property
     def message(self) -> str:
-        """What has happened, in one line."""
+        """A one-line summary, with the first node's error."""
         return f"no node answers ({self.first})"
 
     def as_json(self) -> dict[str, Any]:
-        """Return it for programs."""
+        """Return the failure for ``--json``."""
         return {"good": False, "problems": [self.message], "silent": dict(self.errors)}
 
     def __str__(self) -> str:
         return f"error: no node answers\n  {printable(self.first)}\n  hint: {self.hint}"
 
 
-def silence_of(hosts: RemoteHosts, known: Mapping[str, str]) -> Silence | None:
-    """Ask the nodes but those whose errors are ``known``; None if one answers, or may."""
+def detect_unreachable_site(
+    hosts: RemoteHosts, known_errors: Mapping[str, str]
+) -> SiteUnreachable | None:
+    """Return a SiteUnreachable if no node answers; None if one does, or could not be tried.
+
+    The nodes in ``known_errors`` are not tried again.
+    """
     names = list(hosts.site.nodes)
     if not names or not hosts.connections.keys() >= set(names):
         return None
-    answers = hosts.run_each({name: "true" for name in names if name not in known})
-    errors = {name: answers[name].error if name in answers else known[name] for name in names}
+    results = hosts.run_each({name: "true" for name in names if name not in known_errors})
+    errors = {
+        name: results[name].error if name in results else known_errors[name] for name in names
+    }
     if not all(errors.values()):
         return None
-    first = no_answer(hosts, names[0], errors[names[0]])
-    is_certain = all(
-        _NO_CONNECTION.search(why) and not hosts.connections[name].other_ssh
-        for name, why in errors.items()
+    first_error = unreachable_error(hosts, names[0], errors[names[0]])
+    also_for_ansible = all(
+        _NO_CONNECTION.search(error) and not hosts.connections[name].other_ssh
+        for name, error in errors.items()
     )
-    return Silence(errors, first.message, first.hint, is_certain)
+    return SiteUnreachable(errors, first_error.message, first_error.hint, also_for_ansible)

@@ -7,9 +7,9 @@ from functools import cache
 import jinja2
 
 from b2ct.data import data_folder
-from b2ct.render.quoting import kickstart_quote, one_line, shell_quote, shell_words
+from b2ct.render.quoting import kickstart_quote, one_line, shell_quote, shell_quote_all
 
-#: The beginning of each line of the script in a preseed; ``sed`` removes it on the machine.
+#: The prefix of each line of the script in a preseed; ``sed`` removes it on the server.
 SCRIPT_MARK = "#b2ct|"
 
 
@@ -23,7 +23,7 @@ def raw(name: str) -> str:
 
 
 def carried(text: str) -> str:
-    """Return a script as comments of a preseed, each line with the mark."""
+    """Embed a script in a preseed as comments, by prefixing each line with ``SCRIPT_MARK``."""
     return "".join(f"{SCRIPT_MARK}{line}\n" for line in text.rstrip("\n").split("\n"))
 
 
@@ -44,7 +44,7 @@ def environment() -> jinja2.Environment:
         auto_reload=False,
         cache_size=-1,
     )
-    env.filters.update(sh=shell_quote, shwords=shell_words, ks=kickstart_quote, line=one_line)
+    env.filters.update(sh=shell_quote, shwords=shell_quote_all, ks=kickstart_quote, line=one_line)
     env.filters["carried"] = carried
     env.globals["raw"] = raw
     return env

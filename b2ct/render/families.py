@@ -11,22 +11,22 @@ from b2ct.render.rendered import Hashes, Rendered
 
 
 class Installer(Protocol):
-    """The interface of the module of each family of releases."""
+    """The interface that the render module of each distribution family implements."""
 
-    #: Ending of the file name, without the dot.
+    #: The file name extension, without the dot.
     SUFFIX: str
 
     def text(self, site: Site, release: Release, node: ResolvedNode | None, hashes: Hashes) -> str:
-        """Return the answer file of one node, or the one for every node of ``release``."""
+        """Return the answer file of one node, or without ``node`` that for all of ``release``."""
 
     def problems(self, rendered: Rendered) -> tuple[Problem, ...]:
-        """Return the problems of a text: of its syntax for the release, then of its meaning."""
+        """Return an answer file's syntax errors, followed by its semantic problems."""
 
 
-#: Imported on use, so that texts for Debian do not load pykickstart.
+#: Imported on demand, so that rendering for Debian does not load pykickstart.
 _MODULES = {Family.EL: "b2ct.render.el", Family.DEBIAN: "b2ct.render.debian"}
 
 
 def installer(release: Release) -> Installer:
-    """Return the module for the installer of ``release``."""
+    """Return the module that renders and validates answer files for ``release``."""
     return cast(Installer, importlib.import_module(_MODULES[release.family]))

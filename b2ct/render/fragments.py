@@ -1,8 +1,8 @@
-"""Read the fragments that the script in a kickstart or preseed writes on the machine.
+"""Extract the file fragments that the script in a kickstart or preseed writes on the server.
 
 The script has them as ``put NAME 'LINE' …``, in one branch for each node and each kind of unknown
-machine, or in a function for virtual workers. The result has the lines that the shell would write,
-with sample values for placeholders.
+server, or in a function for worker VMs. The result has the lines that the shell would write, with
+sample values for placeholders.
 """
 
 from __future__ import annotations
@@ -14,16 +14,16 @@ from dataclasses import dataclass
 from b2ct.model.resolved import vlan_name
 from b2ct.render.quoting import shell_unquote
 
-#: What the rules of a linter yield: the number of a line, what is wrong there, and what to do.
+#: What a lint rule yields: a line number, a message, and a hint.
 Findings = Iterator[tuple[int, str, str]]
 #: The folder to which %pre writes the fragments.
 FOLDER = "/tmp/b2ct/"  # noqa: S108 - a path in the installer's memory
-_PUT = re.compile(r"^ +put (\S+) \\$")
-_CARDS = re.compile(r"^ {8}NODE_CARDS=(.*)$")
+_PUT_COMMAND = re.compile(r"^ +put (\S+) \\$")
+_NODE_NICS_LINE = re.compile(r"^ {8}NODE_CARDS=(.*)$")
 _PLACEHOLDER = re.compile(r"@\{([a-z0-9_]+)(?::([^}]*))?\}")
-_VLAN = re.compile(r"@<([^>]*)\.(\d+)>")
-_CONDITION = re.compile(r"@([a-z]+)(?::\w+)? ")
-_SAMPLES = {
+_VLAN_PLACEHOLDER = re.compile(r"@<([^>]*)\.(\d+)>")
+_CONDITION_PREFIX = re.compile(r"@([a-z]+)(?::\w+)? ")
+_SAMPLE_VALUES = {
     "disk": "sda",
     "card": "eth0",
     "hostname": "host",
@@ -33,7 +33,7 @@ _SAMPLES = {
     "dns": "192.0.2.53",
     "mtu": "1500",
 }
-#: The sets of conditions that %pre may keep; the first one keeps the most lines.
+#: The combinations of conditions that can hold in %pre; the first keeps the most lines.
 VARIANTS: tuple[frozenset[str], ...] = (
     frozenset({"efi", "static", "gateway", "new"}),
     frozenset({"bios", "static", "nogateway"}),
@@ -43,7 +43,7 @@ VARIANTS: tuple[frozenset[str], ...] = (
 
 @dataclass(frozen=True)
 class NumberedLine:
-    """A line of a fragment, and the number of the kickstart's line that holds it."""
+    """A line of a fragment, with its line number in the kickstart or preseed."""
 
     number: int
     text: str
@@ -51,49 +51,51 @@ class NumberedLine:
 
 @dataclass(frozen=True)
 class FragmentSet:
-    """The fragments of one node, by name, and the network cards of the node.
+    """The fragments of one node, by name, and the names of the node's NICs.
 
-    For a kind of unknown machines, ``cards`` is None: the dialog asks for the card.
+    For a kind of unknown server, ``nics`` is None: the dialog asks for the NIC.
     """
 
-    cards: frozenset[str] | None
+    nics: frozenset[str] | None
     fragments: Mapping[str, tuple[NumberedLine, ...]]
 
 
 def fragment_sets(lines: Sequence[str]) -> tuple[FragmentSet, ...]:
-    """Return every set of fragments in the lines of a kickstart that b2ct wrote."""
+    """Return the fragments of each node and each kind of unknown server in a b2ct script."""
     sets: list[FragmentSet] = []
-    cards: list[frozenset[str]] = []
+    nics_per_node: list[frozenset[str]] = []
     for line in lines:
-        if "NODE_CARDS=" in line and (match := _CARDS.match(line)):
+        if "NODE_CARDS=" in line and (match := _NODE_NICS_LINE.match(line)):
             assignments = shell_unquote(match[1]).split()  # NAME=MAC
-            cards.append(frozenset(assignment.split("=")[0] for assignment in assignments))
-    current: dict[str, tuple[NumberedLine, ...]] = {}
+            nics_per_node.append(frozenset(assignment.split("=")[0] for assignment in assignments))
+    current_fragments: dict[str, tuple[NumberedLine, ...]] = {}
     index = 0
     while index < len(lines):
         line = lines[index]
         index += 1
-        if line.endswith(" \\") and (match := _PUT.match(line)):
-            found: list[NumberedLine] = []
-            more = True
-            while more and index < len(lines):
-                word = lines[index].strip()
-                more = word.endswith(" \\")
-                found.append(NumberedLine(index + 1, shell_unquote(word.removesuffix(" \\"))))
+        if line.endswith(" \\") and (match := _PUT_COMMAND.match(line)):
+            fragment_lines: list[NumberedLine] = []
+            is_continued = True
+            while is_continued and index < len(lines):
+                quoted_line = lines[index].strip()
+                is_continued = quoted_line.endswith(" \\")
+                fragment_lines.append(
+                    NumberedLine(index + 1, shell_unquote(quoted_line.removesuffix(" \\")))
+                )
                 index += 1
-            current[match[1]] = tuple(found)
-        elif current and line.strip() in {";;", "}"}:
+            current_fragments[match[1]] = tuple(fragment_lines)
+        elif current_fragments and line.strip() in {";;", "}"}:
             # The nodes' branches come first; those of unknown servers name no NICs.
-            nics = cards[len(sets)] if len(sets) < len(cards) else None
-            sets.append(FragmentSet(nics, current))
-            current = {}
+            nics = nics_per_node[len(sets)] if len(sets) < len(nics_per_node) else None
+            sets.append(FragmentSet(nics, current_fragments))
+            current_fragments = {}
     return tuple(sets)
 
 
 def fill_placeholders(text: str) -> str:
     """Replace the placeholders by sample values."""
-    text = _PLACEHOLDER.sub(lambda match: match[2] or _SAMPLES.get(match[1], match[0]), text)
-    return _VLAN.sub(lambda match: vlan_name(match[1], int(match[2])), text)
+    text = _PLACEHOLDER.sub(lambda match: match[2] or _SAMPLE_VALUES.get(match[1], match[0]), text)
+    return _VLAN_PLACEHOLDER.sub(lambda match: vlan_name(match[1], int(match[2])), text)
 
 
 def kept_lines(lines: Iterable[NumberedLine], variant: frozenset[str]) -> list[NumberedLine]:
@@ -101,9 +103,9 @@ def kept_lines(lines: Iterable[NumberedLine], variant: frozenset[str]) -> list[N
     result = []
     for line in lines:
         text = line.text
-        while (match := _CONDITION.match(text)) and match[1] in variant:
+        while (match := _CONDITION_PREFIX.match(text)) and match[1] in variant:
             text = text[match.end() :]
-        if not _CONDITION.match(text):
+        if not _CONDITION_PREFIX.match(text):
             result.append(NumberedLine(line.number, fill_placeholders(text)))
     return result
 

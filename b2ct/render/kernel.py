@@ -1,6 +1,6 @@
-"""How an installer gives a node its kernel arguments, so that the role ``hardware`` can keep them.
+"""Set a node's kernel arguments at installation, in the way the ``hardware`` role keeps them.
 
-The files are those of the module ``b2ct.cloud.kernel_arguments``; a test compares them.
+The files are the same as those of the module ``b2ct.cloud.kernel_arguments``; a test compares them.
 """
 
 from __future__ import annotations
@@ -9,31 +9,32 @@ from b2ct.data import collection_folder
 from b2ct.model import ResolvedNode, Site
 from b2ct.model.nodes.kernel import ResolvedKernel, console_arguments
 from b2ct.render.parts import TargetFile
-from b2ct.render.views import UnknownMachine
+from b2ct.render.views import UnknownServer
 
 
-def _kernel(machine: ResolvedNode | UnknownMachine) -> ResolvedKernel:
-    return machine.kernel if isinstance(machine, ResolvedNode) else ResolvedKernel()
+def _kernel_settings(server: ResolvedNode | UnknownServer) -> ResolvedKernel:
+    """Return a node's kernel settings; the defaults for an unknown server."""
+    return server.kernel if isinstance(server, ResolvedNode) else ResolvedKernel()
 
 
-def command_line(site: Site, machine: ResolvedNode | UnknownMachine) -> tuple[str, ...]:
-    """Return the arguments that Anaconda adds to its own."""
-    kernel = _kernel(machine)
-    of_site = () if kernel.console else console_arguments(site.install.serial_console)
-    return (*of_site, *kernel.arguments)
+def command_line(site: Site, server: ResolvedNode | UnknownServer) -> tuple[str, ...]:
+    """Return the kernel arguments for Anaconda to append: the console's, then the node's."""
+    kernel = _kernel_settings(server)
+    site_console = () if kernel.console else console_arguments(site.install.serial_console)
+    return (*site_console, *kernel.arguments)
 
 
-def record(site: Site, machine: ResolvedNode | UnknownMachine) -> tuple[TargetFile, ...]:
-    """Return the file in which EL notes the node's own arguments, and those that they replace."""
-    kernel = _kernel(machine)
+def el_arguments_files(site: Site, server: ResolvedNode | UnknownServer) -> tuple[TargetFile, ...]:
+    """Return the EL file that records a node's kernel arguments and those they replace, if any."""
+    kernel = _kernel_settings(server)
     replaced = console_arguments(site.install.serial_console) if kernel.console else ()
     lines = (" ".join(("set:", *kernel.arguments)), " ".join(("replaced:", *replaced)))
     return (TargetFile("/etc/b2ct/kernel-arguments", "0644", lines),) if kernel.arguments else ()
 
 
-def drop_in(machine: ResolvedNode | UnknownMachine) -> tuple[TargetFile, ...]:
-    """Return the file with which Debian's GRUB adds the node's own arguments."""
-    arguments = _kernel(machine).arguments
+def grub_drop_in(server: ResolvedNode | UnknownServer) -> tuple[TargetFile, ...]:
+    """Return the GRUB drop-in that adds a Debian node's kernel arguments, if it has any."""
+    arguments = _kernel_settings(server).arguments
     if not arguments:
         return ()
     source = collection_folder("roles") / "hardware/files/grub.cfg"

@@ -1,4 +1,4 @@
-"""The program that gives a new system the site's proxy, authorities and mirror."""
+"""Embed the program that configures a new system's proxy, CAs and package mirror."""
 
 from __future__ import annotations
 
@@ -12,12 +12,12 @@ from b2ct.model import Release, Site
 
 @cache
 def library() -> str:
-    """Return the text that the role ``base`` runs, too."""
+    """Return the source of package_access.py, which the ``base`` role also runs."""
     return (collection_folder("plugins") / "module_utils/package_access.py").read_text("utf-8")
 
 
 def access_lines(site: Site, release: Release) -> tuple[str, ...]:
-    """Return the shell's command for the new system; nothing if the site has no such setting."""
+    """Return the shell lines that set up proxy, CAs and mirror; none if the site sets none."""
     settings = package_access(site, release)
     if release.legacy or not any(settings.values()):
         return ()

@@ -1,4 +1,4 @@
-"""Parts of the texts for every installer: fragments, files of the new system, disk selectors."""
+"""Building blocks for kickstarts and preseeds: fragments, target files and disk selectors."""
 
 from __future__ import annotations
 
@@ -11,19 +11,19 @@ from b2ct.model import Disk, Drive, Erase, Family, ResolvedNode, Volume
 from b2ct.model.resolved import vlan_name
 
 MIB = 1 << 20
-#: The smallest size of a volume that takes the remaining space, and the space that LVM and the
-#: partition table need, in MiB.
-LEAST_REST = 1024
-OVERHEAD = 64
-#: What an array takes of each member, generously: mdadm leaves up to 130 MiB before the data.
-RAID_OVERHEAD = 256
+#: The minimum size of a volume that takes the remaining space, and the space that LVM and the
+#: partition table need.
+MIN_REST_MIB = 1024
+OVERHEAD_MIB = 64
+#: A generous allowance per RAID member: mdadm leaves up to 130 MiB before the data.
+RAID_OVERHEAD_MIB = 256
 #: LVM allocates space in extents of this size.
 _EXTENT_MIB = 4
 
 
 @dataclass(frozen=True)
 class Fragment:
-    """A file of answers that the script writes on the machine, with values for its placeholders."""
+    """A piece of the answer file that the script writes on the server, filling placeholders."""
 
     name: str
     lines: tuple[str, ...]
@@ -31,9 +31,9 @@ class Fragment:
 
 @dataclass(frozen=True)
 class TargetFile:
-    """A file of the installed system: absolute ``path``, ``mode`` in octal, its lines.
+    """A file for the installed system: its absolute ``path``, octal ``mode``, and lines.
 
-    The installer's script replaces :func:`card` and :func:`card_mac` in them.
+    The installer's script fills in any :func:`nic_placeholder` and :func:`mac_placeholder`.
     """
 
     path: str
@@ -41,31 +41,31 @@ class TargetFile:
     lines: tuple[str, ...]
 
     def text(self, macs: Mapping[str, str]) -> str:
-        """Return the text for a machine that runs: its cards have these names and addresses."""
+        """Return the content for a running node; ``macs`` maps its NIC names to MAC addresses."""
         text = "".join(f"{line}\n" for line in self.lines)
         for name, mac in macs.items():
-            text = text.replace(card(name), name).replace(card_mac(name), mac)
+            text = text.replace(nic_placeholder(name), name).replace(mac_placeholder(name), mac)
         return text
 
 
 def infiniband_files(interfaces: Iterable[Interface]) -> tuple[TargetFile, ...]:
-    """Return the file that loads the driver of IP over InfiniBand, which no card asks for."""
-    loads = TargetFile("/etc/modules-load.d/b2ct-infiniband.conf", "0644", ("ib_ipoib",))
-    return (loads,) if any(interface.infiniband for interface in interfaces) else ()
+    """Return the file that loads ib_ipoib, which does not autoload, if InfiniBand is used."""
+    modules_file = TargetFile("/etc/modules-load.d/b2ct-infiniband.conf", "0644", ("ib_ipoib",))
+    return (modules_file,) if any(interface.infiniband for interface in interfaces) else ()
 
 
-def card(name: str) -> str:
-    """Return the placeholder of the kernel's name of a card."""
+def nic_placeholder(name: str) -> str:
+    """Return the placeholder for a NIC's kernel name."""
     return f"@{{nic:{name}}}"
 
 
-def card_mac(name: str) -> str:
-    """Return the placeholder of a card's MAC address."""
+def mac_placeholder(name: str) -> str:
+    """Return the placeholder for a NIC's MAC address."""
     return f"@{{mac:{name}}}"
 
 
 def vlan_device(parent: str, tag: int) -> str:
-    """Return the name of a VLAN's device; a placeholder if that of its parent is one.
+    """Return a VLAN's device name, or a placeholder for it if the parent is a placeholder.
 
     The installer's script then applies the rule of :func:`b2ct.model.resolved.vlan_name`.
     """
@@ -73,8 +73,8 @@ def vlan_device(parent: str, tag: int) -> str:
 
 
 @dataclass(frozen=True)
-class Selector:
-    """How the disk is found. ``kind`` is a field of the model's Disk; sizes are bytes."""
+class DiskSelector:
+    """How the installer finds a disk. ``kind`` is a field of the model's Disk; sizes are bytes."""
 
     kind: str
     value: str
@@ -84,23 +84,26 @@ class Selector:
     erase: Erase
 
 
-def selector(node: ResolvedNode) -> Selector:
+def install_disk_selector(node: ResolvedNode) -> DiskSelector:
     """Return the selector of a node's install disk; :class:`B2ctError` if it has none."""
     disk = node.disk
     if disk is None:
         raise B2ctError(
             f"{node.name} has no install disk", "name one below disk: by_id, by_path, serial, rule"
         )
-    return _selector(disk, disk.drives[0])
+    return _drive_selector(disk, disk.drives[0])
 
 
-def _selector(disk: Disk, drive: Drive) -> Selector:
-    kinds = {"by_id": drive.by_id, "by_path": drive.by_path, "serial": drive.serial}
+def _drive_selector(disk: Disk, drive: Drive) -> DiskSelector:
+    """Return a drive's selector: its first identifier that is set, or else its rule."""
+    identifiers = {"by_id": drive.by_id, "by_path": drive.by_path, "serial": drive.serial}
     if disk.consent_to_unstable_name:
-        kinds["device"] = drive.device
-    kind, value = next(((kind, value) for kind, value in kinds.items() if value), ("rule", ""))
+        identifiers["device"] = drive.device
+    kind, value = next(
+        ((kind, value) for kind, value in identifiers.items() if value), ("rule", "")
+    )
     rule = drive.rule
-    return Selector(
+    return DiskSelector(
         kind=kind,
         value=value or "",
         disk_type=rule.type.value if rule else "any",
@@ -113,7 +116,7 @@ def _selector(disk: Disk, drive: Drive) -> Selector:
 def disk_rows(node: ResolvedNode, system_mib: int) -> tuple[str, ...]:
     """Return a row for each selector of a node with several disks, as groups.sh reads it.
 
-    ``system_mib`` is the smallest single disk for the system.
+    ``system_mib`` is the size that the system needs on a single disk.
     """
     if not node.several_disks:
         return ()
@@ -121,14 +124,23 @@ def disk_rows(node: ResolvedNode, system_mib: int) -> tuple[str, ...]:
     for group in node.groups:
         disk = group.disk
         assert disk is not None
-        level = "none" if disk.raid is None else disk.raid
-        group_mib = volumes_mib(group.volumes) + OVERHEAD if group.key else system_mib
-        need = member_mib(disk, group_mib)
-        # A USB key with a system image keeps single volumes, and has its own list of them.
-        keeps = "+".join(group.kept) if group.key and node.release.family is Family.EL else ""
+        raid_level = "none" if disk.raid is None else disk.raid
+        group_mib = volumes_mib(group.volumes) + OVERHEAD_MIB if group.key else system_mib
+        needed_mib = member_mib(disk, group_mib)
+        # A USB key with a system image keeps individual volumes, and has its own list of them.
+        kept_volumes = (
+            "+".join(group.kept) if group.key and node.release.family is Family.EL else ""
+        )
         for drive in disk.members or (disk,):
-            drive_selector = _selector(disk, drive)
-            group_columns = (group.name, level, disk.erase.value, need, keeps, disk.count or 1)
+            drive_selector = _drive_selector(disk, drive)
+            group_columns = (
+                group.name,
+                raid_level,
+                disk.erase.value,
+                needed_mib,
+                kept_volumes,
+                disk.count or 1,
+            )
             drive_columns = (
                 drive_selector.kind,
                 drive_selector.disk_type,
@@ -141,21 +153,21 @@ def disk_rows(node: ResolvedNode, system_mib: int) -> tuple[str, ...]:
 
 
 def volumes_mib(volumes: Mapping[str, Volume]) -> int:
-    """Return the least that ``volumes`` take from their volume group, in MiB."""
-    return sum(whole_extents(size_mib(volume)) or LEAST_REST for volume in volumes.values())
+    """Return the minimum space, in MiB, that ``volumes`` need in their volume group."""
+    return sum(whole_extents(size_mib(volume)) or MIN_REST_MIB for volume in volumes.values())
 
 
 def member_mib(disk: Disk, mib: int) -> int:
-    """Return how large each disk must be, in MiB, to hold ``mib`` together."""
+    """Return the size, in MiB, that each member disk needs for a usable capacity of ``mib``."""
     if disk.raid is None:
         return mib
     # The capacity of RAID 10 can be 2.5 disks, so count in half disks, and round up.
     usable_halves = disk.usable(2)
-    return -(-2 * mib // usable_halves) + RAID_OVERHEAD
+    return -(-2 * mib // usable_halves) + RAID_OVERHEAD_MIB
 
 
-def node_cards(node: ResolvedNode) -> tuple[str, ...]:
-    """Return ``NAME=MAC`` of every card in use; an unknown MAC address is empty."""
+def node_nic_entries(node: ResolvedNode) -> tuple[str, ...]:
+    """Return ``NAME=MAC`` for every NIC in use; MAC is empty if it is not known."""
     return tuple(f"{name}={node.macs.get(name, '')}" for name in node.used_cards)
 
 
@@ -165,5 +177,5 @@ def size_mib(volume: Volume) -> int:
 
 
 def whole_extents(mib: int) -> int:
-    """Return the MiB that a volume of ``mib`` takes from its volume group."""
+    """Round a size in MiB up to whole LVM extents."""
     return -(-mib // _EXTENT_MIB) * _EXTENT_MIB

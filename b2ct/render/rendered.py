@@ -1,4 +1,4 @@
-"""The result of rendering: a text with its file name, release and hash."""
+"""A rendered kickstart or preseed, and the source of the password hashes in it."""
 
 from __future__ import annotations
 
@@ -20,14 +20,14 @@ class Hashes(Protocol):
 
 
 class NoHashes:
-    """Hashes without a vault: every password is locked, and only ssh keys give access."""
+    """A source of hashes for use without a vault: passwords are locked, only ssh keys work."""
 
     def hashed(self, account: str) -> str | None:
-        """Return None."""
+        """Return None, which locks the account's password."""
         return None
 
     def bootloader_hash(self) -> str | None:
-        """Return None."""
+        """Return None, so the boot loader gets no password."""
         return None
 
 
@@ -35,9 +35,9 @@ class NoHashes:
 class Rendered:
     """One kickstart or preseed.
 
-    ``name`` is the node's name, or the site's for a text that serves the whole site;
-    ``kind`` is None there. ``path`` is the file name (``control1.ks``, ``node3.preseed``).
-    ``sha256`` is of the UTF-8 text.
+    ``name`` is the node's name. For a file that serves the whole site it is the site's name, and
+    ``kind`` is None. ``path`` is the file name (``control1.ks``, ``node3.preseed``). ``sha256`` is
+    the digest of the UTF-8 text.
     """
 
     name: str

@@ -1,4 +1,4 @@
-"""The values that the templates of every installer use: the site's, and those of each machine."""
+"""The values that kickstart and preseed templates share: those of the site and of each server."""
 
 from __future__ import annotations
 
@@ -30,36 +30,36 @@ from b2ct.model.nodes.requirements import Requirements, requirements
 from b2ct.model.paths import VOLUME_GROUP
 from b2ct.model.resolved import network_routes
 from b2ct.render.parts import (
+    DiskSelector,
     Fragment,
-    Selector,
     TargetFile,
     disk_rows,
-    node_cards,
-    selector,
+    install_disk_selector,
+    node_nic_entries,
     vlan_device,
 )
 from b2ct.render.rendered import Hashes
 
-#: The volumes of an unknown machine if the site has no node of its kind.
-_PLAIN_VOLUMES = {
+#: The volumes of an unknown server if the site has no node of its kind.
+_DEFAULT_VOLUMES = {
     "root": Volume(size=20 << 30, mount="/"),
     "swap": Volume(size=4 << 30, purpose=VolumePurpose.SWAP),
 }
 
 
 @dataclass(frozen=True)
-class UnknownMachine:
-    """A machine that the site file does not list, and that becomes a node of ``kind``.
+class UnknownServer:
+    """A server that site.yml does not list, and that becomes a node of ``kind``.
 
-    It has one card, on the service network; ``subnet`` is None without IPv4. ``rule`` is a disk
-    rule that only suggests a disk. ``name`` is a placeholder for the answer of the dialog.
+    It has one NIC, on the service network; ``subnet`` is None without IPv4. ``rule`` is a disk rule
+    that only suggests a disk. ``name`` is a placeholder for the host name entered in the dialog.
     """
 
     kind: Kind
     roles: tuple[Role, ...]
     release: Release
     volumes: Mapping[str, Volume]
-    rule: Selector | None
+    rule: DiskSelector | None
     vlan: int | None
     mtu: int
     subnet: IPv4Network | None
@@ -68,18 +68,18 @@ class UnknownMachine:
 
     @property
     def device(self) -> str:
-        """The placeholder of the device with its address: the chosen card, or a VLAN on it."""
+        """The placeholder for the device that gets the address: the chosen NIC, or its VLAN."""
         return vlan_device("@{card}", self.vlan) if self.vlan else "@{card}"
 
     @property
     def groups(self) -> tuple[VolumeGroup, ...]:
-        """Its only volume group: the dialog chooses one disk."""
+        """The server's only volume group, on the single disk that the dialog chooses."""
         return (VolumeGroup(None, None, self.volumes),)
 
 
 @dataclass(frozen=True)
 class Installation:
-    """How one machine is installed. ``need_mib`` is the smallest disk that will do."""
+    """The fragments and files that install one server; ``need_mib`` is the minimum disk size."""
 
     need_mib: int
     fragments: tuple[Fragment, ...]
@@ -88,10 +88,10 @@ class Installation:
 
 @dataclass(frozen=True)
 class NodeView(Installation):
-    """One node: how it is recognised, and how it is installed.
+    """How the installer recognises one node, and how it installs it.
 
-    ``cards`` are ``NAME=MAC`` of every card that is used, with nothing after the equals sign
-    where the MAC address is not known. ``disk_rows`` are empty if it has one disk.
+    ``cards`` has ``NAME=MAC`` for every NIC in use; MAC is empty if it is not known. ``disk_rows``
+    is empty if the node has one disk.
     """
 
     name: str
@@ -99,29 +99,29 @@ class NodeView(Installation):
     serial: str
     macs: tuple[str, ...]
     cards: tuple[str, ...]
-    disk: Selector
+    disk: DiskSelector
     disk_rows: tuple[str, ...]
     required: Requirements
 
 
 @dataclass(frozen=True)
 class ProfileView(Installation):
-    """How an unknown machine is installed that becomes a node of ``kind``."""
+    """How the installer sets up an unknown server as a node of ``kind``."""
 
     kind: Kind
-    rule: Selector | None
+    rule: DiskSelector | None
     vlan: int
     required: Requirements
 
 
 @dataclass(frozen=True)
 class DialogNetwork:
-    """The service network, about which the dialog asks on an unknown machine.
+    """The service network, for the dialog that asks an unknown server's address.
 
-    ``first`` and ``last`` are the subnet's network and broadcast address as numbers, 0 without
-    IPv4; ``taken`` are ranges ``FIRST-LAST`` of such numbers that the site file uses. ``default``
-    is how the machine gets an address if nobody answers: ``dhcp`` or ``auto`` (IPv6 router
-    advertisements).
+    ``first`` and ``last`` are the subnet's network and broadcast addresses as integers, or 0
+    without IPv4. ``taken`` has the ``FIRST-LAST`` ranges of such integers that site.yml uses.
+    ``default`` is how the server gets an address if nobody answers: ``dhcp`` or ``auto`` (IPv6
+    router advertisements).
     """
 
     name: str
@@ -145,16 +145,16 @@ class Account:
 
     @property
     def sudoers_file(self) -> str:
-        """The file with its rule; sudo skips files with a dot in their name."""
+        """The path of the account's sudoers file, without dots: sudo skips such file names."""
         return f"/etc/sudoers.d/b2ct-{self.name.replace('.', '+')}"
 
 
 @dataclass(frozen=True)
 class InstallView:
-    """One kickstart or preseed: of a node, or of a whole site (then ``node`` is None).
+    """The values for the kickstart or preseed of a node, or of a whole site (``node`` is None).
 
-    ``nodes`` are the nodes that its script recognises, ``profiles`` the kinds of unknown machines
-    that it installs. ``shared_disks`` maps a WWID to its place in the site file.
+    ``nodes`` are the nodes that its script recognises, and ``profiles`` the kinds of unknown server
+    that it installs. ``shared_disks`` maps a WWID to its location in site.yml.
     """
 
     title: str
@@ -172,7 +172,7 @@ class InstallView:
     questions: tuple[str, ...]
     ask_timeout: int
     admins: tuple[Account, ...]
-    #: The lines of the site's script in base64: as text, one could end a section of a kickstart.
+    #: The site's script as base64 lines, because a plain line could end a kickstart section.
     script: tuple[str, ...]
 
 
@@ -181,70 +181,73 @@ def install_view(
     release: Release,
     node: ResolvedNode | None,
     hashes: Hashes,
-    installation: Callable[[ResolvedNode | UnknownMachine], Installation],
+    installation: Callable[[ResolvedNode | UnknownServer], Installation],
     *,
     vlans: bool = True,
 ) -> InstallView:
-    """Return the values for one node, or for every node of ``release``, and unknown machines.
+    """Return the template values for one node or all of ``release``, and for unknown servers.
 
-    ``vlans``: the installer can bring up a VLAN.
+    ``vlans``: whether the installer can bring up a VLAN.
     """
-    general = site.site
-    what = f"node {node.name}" if node else "every node and unknown machines"
+    site_info = site.site
+    scope = f"node {node.name}" if node else "every node and unknown machines"
     if node:
         nodes = [node]
     else:
         nodes = [other for other in site.resolved.values() if other.release == release]
     kinds = [node.kind] if node else list(Kind)
-    unknown = [_unknown_machine(site, release, kind, vlans=vlans) for kind in kinds]
-    order = list(Question)
+    unknown_servers = [_unknown_server(site, release, kind, vlans=vlans) for kind in kinds]
+    question_order = list(Question)
     return InstallView(
-        title=f"site {general.name}, {what}, {release.title}",
+        title=f"site {site_info.name}, {scope}, {release.title}",
         version=__version__,
-        site=general.name,
-        domain=general.domain,
-        label=general.label,
+        site=site_info.name,
+        domain=site_info.domain,
+        label=site_info.label,
         release=release,
         group=VOLUME_GROUP,
         node=node,
-        nodes=tuple(_node_view(site, one, installation(one)) for one in nodes),
+        nodes=tuple(_node_view(site, known_node, installation(known_node)) for known_node in nodes),
         profiles=tuple(
             ProfileView(
-                **vars(installation(one)),
-                kind=one.kind,
-                rule=one.rule,
-                vlan=one.vlan or 0,
-                required=_required(site, one),
+                **vars(installation(server)),
+                kind=server.kind,
+                rule=server.rule,
+                vlan=server.vlan or 0,
+                required=_hardware_requirements(site, server),
             )
-            for one in unknown
+            for server in unknown_servers
         ),
         network=_dialog_network(site),
         shared_disks=site.shared_disks,
-        questions=tuple(ask.value for ask in sorted(site.install.ask, key=order.index)),
+        questions=tuple(
+            question.value for question in sorted(site.install.ask, key=question_order.index)
+        ),
         ask_timeout=site.install.ask_timeout,
-        script=_script(site),
+        script=_site_script_base64(site),
         admins=tuple(
             Account(admin.name, admin.full_name, hashes.hashed(admin.name), admin.ssh_keys)
-            for admin in general.admins
+            for admin in site_info.admins
         ),
     )
 
 
-def _script(site: Site) -> tuple[str, ...]:
+def _site_script_base64(site: Site) -> tuple[str, ...]:
+    """Return the site's own install script as base64 lines; none if it has no script."""
     script = read_script(Path(site.install.script)) if site.install.script else b""
     return tuple(base64.encodebytes(script).decode().split())
 
 
-def _required(site: Site, machine: ResolvedNode | UnknownMachine) -> Requirements:
-    """Return what the precheck will require of a machine; nothing if it is never deployed."""
-    release = machine.release
+def _hardware_requirements(site: Site, server: ResolvedNode | UnknownServer) -> Requirements:
+    """Return the hardware that the precheck will require; nothing for a legacy release."""
+    release = server.release
     if release.legacy:
         return Requirements(memory_mb=0, virtualization=False)
-    required = requirements(machine.roles)
-    groups = {"all", machine.kind.value, release.family.value, release.group}
-    is_known = isinstance(machine, ResolvedNode)
+    required = requirements(server.roles)
+    groups = {"all", server.kind.value, release.family.value, release.group}
+    is_known = isinstance(server, ResolvedNode)
     for override in site.requirement_overrides:
-        applies = machine.name in override.nodes if is_known else override.name in groups
+        applies = server.name in override.nodes if is_known else override.name in groups
         if applies:
             required = override.applied_to(required)
     return required
@@ -257,31 +260,35 @@ def _node_view(site: Site, node: ResolvedNode, installation: Installation) -> No
         kind=node.kind,
         serial=node.serial or "",
         macs=tuple(node.macs.values()),
-        cards=node_cards(node),
-        disk=selector(node),
+        cards=node_nic_entries(node),
+        disk=install_disk_selector(node),
         disk_rows=disk_rows(node, installation.need_mib),
-        required=_required(site, node),
+        required=_hardware_requirements(site, node),
     )
 
 
-def _unknown_machine(site: Site, release: Release, kind: Kind, *, vlans: bool) -> UnknownMachine:
-    """Return an unknown machine with the volumes and the VLAN of the first node of its kind."""
+def _unknown_server(site: Site, release: Release, kind: Kind, *, vlans: bool) -> UnknownServer:
+    """Return an unknown server with the volumes and VLAN of the first node of its kind."""
     nodes = (node for node in site.resolved.values() if node.kind is kind)
-    model = next((node for node in nodes if node.release == release), None)
-    name, network = _service_network(site)
-    link = model.link_on(name) if model else None
-    version = 4 if network.ipv4 else 6
+    reference_node = next((node for node in nodes if node.release == release), None)
+    network_name, network = _service_network(site)
+    link = reference_node.link_on(network_name) if reference_node else None
+    ip_version = 4 if network.ipv4 else 6
     vlan = link.vlan if link else network.vlan
-    return UnknownMachine(
+    return UnknownServer(
         kind=kind,
         roles=(Role.CONTROL,) if kind is Kind.CONTROL else (Role.HYPERVISOR,),
         release=release,
-        volumes=model.groups[0].volumes if model else _PLAIN_VOLUMES,
-        rule=selector(model) if model and model.disk and model.disk.rule else None,
+        volumes=reference_node.groups[0].volumes if reference_node else _DEFAULT_VOLUMES,
+        rule=install_disk_selector(reference_node)
+        if reference_node and reference_node.disk and reference_node.disk.rule
+        else None,
         vlan=vlan if vlans else None,
         mtu=network.mtu,
         subnet=network.ipv4.subnet if network.ipv4 else None,
-        routes=tuple(one for one in network_routes(site, name) if one.to.version == version),
+        routes=tuple(
+            route for route in network_routes(site, network_name) if route.to.version == ip_version
+        ),
     )
 
 
@@ -301,22 +308,23 @@ def _dialog_network(site: Site) -> DialogNetwork:
 
 
 def _service_network(site: Site) -> tuple[str, Network]:
+    """Return the name and the settings of the service network; raise B2ctError without one."""
     if site.service_network is None:
         raise B2ctError("the site has no service network", "give one network `purpose: service`")
     return site.service_network, site.networks[site.service_network]
 
 
-def installed_json(site: Site, machine: ResolvedNode | UnknownMachine) -> TargetFile:
-    """Return ``/etc/b2ct/installed.json``; the script on the machine fills in hash and time.
+def installed_json(site: Site, server: ResolvedNode | UnknownServer) -> TargetFile:
+    """Return ``/etc/b2ct/installed.json``; the script on the server fills in hash and time.
 
-    One key a line, so that a shell script can do that without parsing JSON.
+    The file has one key per line, so that a shell script can do that without parsing JSON.
     """
     values: dict[str, object] = {
         "site": site.site.name,
-        "node": machine.name,
-        "kind": machine.kind.value,
-        "roles": [role.value for role in machine.roles],
-        "release": machine.release.id.value,
+        "node": server.name,
+        "kind": server.kind.value,
+        "roles": [role.value for role in server.roles],
+        "release": server.release.id.value,
         "b2ct_version": __version__,
         "kickstart_sha256": "@{kickstart_sha256}",
         "installed_at": None,

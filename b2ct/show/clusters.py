@@ -1,4 +1,4 @@
-"""The tables of a site's HA pair, SAN and fencing, as texts."""
+"""Build the tables that describe a site's HA pair, SAN and fencing."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from b2ct.model.clusters.cluster import SBD_AGENT
 from b2ct.model.nodes.fencing import ResolvedFenceDevice
 
 _Row = tuple[str, ...]
-_SETTINGS = ("setting", "value")
+_SETTINGS_HEADER = ("setting", "value")
 _TRANSPORTS = {
     SanTransport.FC: "Fibre Channel",
     SanTransport.ISCSI: "iSCSI",
@@ -21,7 +21,7 @@ _TRANSPORTS = {
 
 @dataclass(frozen=True)
 class Table:
-    """A table under its heading."""
+    """A table with its title (``heading``) and its column names (``head``)."""
 
     heading: str
     head: _Row
@@ -29,18 +29,19 @@ class Table:
 
 
 def cluster_tables(site: Site) -> tuple[Table, ...]:
-    """Return the tables of those parts that a site has."""
+    """Return the HA, storage and fencing tables, omitting those that would be empty."""
     ha_pair = resolve_ha_pair(site)
     fence_rows = [row for node in site.resolved.values() for row in _fence_rows(node)]
     tables = (
-        Table("HA pair", _SETTINGS, tuple(_ha_rows(ha_pair)) if ha_pair else ()),
-        Table("SAN" if site.san else "Cluster", _SETTINGS, tuple(_storage_rows(site))),
+        Table("HA pair", _SETTINGS_HEADER, tuple(_ha_rows(ha_pair)) if ha_pair else ()),
+        Table("SAN" if site.san else "Cluster", _SETTINGS_HEADER, tuple(_storage_rows(site))),
         Table("Fencing", ("node", "level", "agent", "BMC or device", "user"), tuple(fence_rows)),
     )
     return tuple(table for table in tables if table.rows)
 
 
 def _ha_rows(ha_pair: HaPair) -> Iterator[_Row]:
+    """Yield the (setting, value) rows that describe the HA pair."""
     section = ha_pair.section
     (preferred, other) = ha_pair.nodes
     yield "Engine", ha_pair.engine.value.capitalize()
@@ -56,6 +57,7 @@ def _ha_rows(ha_pair: HaPair) -> Iterator[_Row]:
 
 
 def _storage_rows(site: Site) -> Iterator[_Row]:
+    """Yield the (setting, value) rows that describe the SAN, the cluster and its SBD disks."""
     if site.san is not None:
         yield from _san_rows(site.san)
     if site.cluster_nodes:
@@ -65,7 +67,7 @@ def _storage_rows(site: Site) -> Iterator[_Row]:
     if site.cluster_arbitrator:
         yield "Arbitrator", site.cluster_arbitrator
     for name, disk in site.sbd.disks.items() if site.sbd else ():
-        yield f"SBD disk {name}", f"{disk.wwid}, {_paths(disk.paths)}"
+        yield f"SBD disk {name}", f"{disk.wwid}, {_format_path_count(disk.paths)}"
 
 
 def _san_rows(san: San) -> Iterator[_Row]:
@@ -76,32 +78,36 @@ def _san_rows(san: San) -> Iterator[_Row]:
         yield "Initiator", san.iscsi.initiator or "generated at installation"
         yield "CHAP user", san.iscsi.chap_user or "none"
     for name, lun in san.luns.items():
-        yield f"LUN {name}", f"{lun.wwid}, {_paths(lun.paths)}"
+        yield f"LUN {name}", f"{lun.wwid}, {_format_path_count(lun.paths)}"
     yield "Volume group", san.volume_group
     is_gfs2 = san.driver is SanDriver.GFS2
     yield "Driver", f"GFS2 at {san.filesystem.mount}" if is_gfs2 else "LVM, a volume for each disk"
 
 
-def _paths(count: int) -> str:
+def _format_path_count(count: int) -> str:
     return f"{count} path{'s' * (count != 1)}"
 
 
 def _fence_rows(node: ResolvedNode) -> Iterator[_Row]:
-    """Yield a few options only: others can be secrets, such as an SNMP community."""
+    """Yield a row for each of a node's fence devices, and for a BMC that does not fence.
+
+    Only a few options are shown: the others can be secrets, such as an SNMP community.
+    """
     for device in node.fence:
         user = device.options.get("username") or device.options.get("login") or "-"
-        yield node.name, str(device.level), device.agent, _place(device, node.name), user
+        yield node.name, str(device.level), device.agent, _fence_target(device, node.name), user
     if node.board is not None and node.board.url and not node.board.fences:
         if node.fence and not node.board.user:
             return
         yield node.name, "-", "none; for b2ct install", node.board.url, node.board.user or "-"
 
 
-def _place(device: ResolvedFenceDevice, node: str) -> str:
+def _fence_target(device: ResolvedFenceDevice, node_name: str) -> str:
+    """Describe a fence device by its address, port and plug, without any credentials."""
     if device.agent == SBD_AGENT:
         return "the SBD disks"
     address = device.options.get("ip") or device.options.get("ipaddr", "")
     port = device.options.get("ipport")
-    outlet = device.plug or ("" if device.agent in BMC_AGENTS else node)
+    outlet = device.plug or ("" if device.agent in BMC_AGENTS else node_name)
     parts = (address.rpartition("@")[2], port and f"port {port}", outlet and f"plug {outlet}")
     return ", ".join(filter(None, parts))

@@ -14,13 +14,13 @@ def json_text(site: Site) -> str:
     The names are those of the inventory's facts without the prefix ``b2ct_``. Sizes are in bytes.
     """
 
-    def plain(name: str) -> str:
+    def without_prefix(name: str) -> str:
         return name.removeprefix("b2ct_")
 
     document = {
-        "site": {plain(name): value for name, value in site_facts(site).items()},
+        "site": {without_prefix(name): value for name, value in site_facts(site).items()},
         "nodes": {
-            host: {plain(name): value for name, value in host_facts(node).items()}
+            host: {without_prefix(name): value for name, value in host_facts(node).items()}
             for host, node in site.resolved.items()
         },
     }

@@ -7,17 +7,17 @@ from importlib import resources
 
 import jinja2
 
-from b2ct.show.picture import Picture, Row, Slice
+from b2ct.show.picture import DiskSlice, NodeRow, Picture
 from b2ct.show.svg import svg
 
 
 @dataclass(frozen=True)
-class Layout:
+class DiskLayout:
     """A disk layout, with the nodes that have it."""
 
     names: tuple[str, ...]
     disk: str
-    slices: tuple[Slice, ...]
+    slices: tuple[DiskSlice, ...]
 
     @property
     def to_scale(self) -> bool:
@@ -26,7 +26,7 @@ class Layout:
 
     @property
     def total(self) -> int:
-        """All bytes of the known parts."""
+        """The total size, in bytes, of the slices whose size is known."""
         return sum(part.size for part in self.slices)
 
 
@@ -38,15 +38,18 @@ def page_template(package: str) -> jinja2.Template:
 
 
 def html(picture: Picture) -> str:
-    """Return the page; it is self-contained and loads nothing."""
+    """Return a site's HTML page, which is self-contained and loads no external resources."""
     return page_template("b2ct.show").render(
-        picture=picture, drawing=svg(picture, titled=False), layouts=_layouts(picture.rows)
+        picture=picture, drawing=svg(picture, titled=False), layouts=_distinct_layouts(picture.rows)
     )
 
 
-def _layouts(rows: tuple[Row, ...]) -> list[Layout]:
-    alike: dict[tuple[str, tuple[Slice, ...]], list[str]] = {}
+def _distinct_layouts(rows: tuple[NodeRow, ...]) -> list[DiskLayout]:
+    """Return each distinct disk layout, with the names of the nodes that have it."""
+    nodes_by_layout: dict[tuple[str, tuple[DiskSlice, ...]], list[str]] = {}
     for row in rows:
         for layout in row.layouts:
-            alike.setdefault(layout, []).append(row.name)
-    return [Layout(tuple(names), disk, slices) for (disk, slices), names in alike.items()]
+            nodes_by_layout.setdefault(layout, []).append(row.name)
+    return [
+        DiskLayout(tuple(names), disk, slices) for (disk, slices), names in nodes_by_layout.items()
+    ]

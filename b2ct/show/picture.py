@@ -1,4 +1,4 @@
-"""The content of every view of a site: its networks, nodes and disks, as texts."""
+"""Collect the display text for all views of a site: its networks, nodes and disks."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ from b2ct.show.clusters import Table, cluster_tables
 
 #: The order of the networks from left to right.
 
-_ORDER = {Purpose.SERVICE: 0, Purpose.PRIVATE: 1, Purpose.PUBLIC: 2}
+_NETWORK_ORDER = {Purpose.SERVICE: 0, Purpose.PRIVATE: 1, Purpose.PUBLIC: 2}
 _HEADINGS = {
     Role.CONTROL: "Control",
     Role.HYPERVISOR: "Hypervisors",
@@ -34,7 +34,7 @@ _HEADINGS = {
 
 
 @dataclass(frozen=True)
-class Bus:
+class NetworkBus:
     """A network, drawn as a line to which the nodes are connected."""
 
     name: str
@@ -48,8 +48,8 @@ class Bus:
 
 
 @dataclass(frozen=True)
-class Stop:
-    """The connection of a node to a network: its device and its addresses there."""
+class NetworkAttachment:
+    """A node's connection to the network ``bus``: its interface and its addresses there."""
 
     bus: str
     interface: str
@@ -57,7 +57,7 @@ class Stop:
 
 
 @dataclass(frozen=True)
-class Slice:
+class DiskSlice:
     """A part of a disk, in bytes; ``size`` is 0 if it takes the rest of a disk of unknown size."""
 
     name: str
@@ -68,16 +68,16 @@ class Slice:
 
 
 @dataclass(frozen=True)
-class FurtherDisk:
-    """An entry of ``disks`` with its volumes."""
+class ExtraDisk:
+    """An additional disk (an entry of ``disks`` in site.yml), with its volumes."""
 
     disk: str
-    slices: tuple[Slice, ...]
+    slices: tuple[DiskSlice, ...]
 
 
 @dataclass(frozen=True)
-class Row:
-    """A node."""
+class NodeRow:
+    """The display text for one node; ``stops`` are its network attachments."""
 
     name: str
     roles: tuple[str, ...]
@@ -85,27 +85,30 @@ class Row:
     hardware: str
     known_by: str
     disk: str
-    slices: tuple[Slice, ...]
-    stops: tuple[Stop, ...]
-    further_disks: tuple[FurtherDisk, ...] = ()
+    slices: tuple[DiskSlice, ...]
+    stops: tuple[NetworkAttachment, ...]
+    further_disks: tuple[ExtraDisk, ...] = ()
 
     @property
-    def layouts(self) -> tuple[tuple[str, tuple[Slice, ...]], ...]:
-        """Each disk with its parts, the system's first."""
-        return ((self.disk, self.slices), *((one.disk, one.slices) for one in self.further_disks))
+    def layouts(self) -> tuple[tuple[str, tuple[DiskSlice, ...]], ...]:
+        """The description and the slices of each disk, starting with the system disk."""
+        return (
+            (self.disk, self.slices),
+            *((extra_disk.disk, extra_disk.slices) for extra_disk in self.further_disks),
+        )
 
-    def stop(self, bus: str) -> Stop | None:
-        """Return the node's connection to a network, or None."""
-        return next((stop for stop in self.stops if stop.bus == bus), None)
+    def stop(self, bus: str) -> NetworkAttachment | None:
+        """Return the node's attachment to the named network, or None."""
+        return next((attachment for attachment in self.stops if attachment.bus == bus), None)
 
 
 @dataclass(frozen=True)
-class Section:
+class RoleSection:
     """The nodes with the same main role, under a heading."""
 
     heading: str
     role: Role
-    rows: tuple[Row, ...]
+    rows: tuple[NodeRow, ...]
 
 
 @dataclass(frozen=True)
@@ -115,100 +118,107 @@ class Picture:
     title: str
     domain: str
     facts: tuple[tuple[str, str], ...]
-    buses: tuple[Bus, ...]
-    sections: tuple[Section, ...]
+    buses: tuple[NetworkBus, ...]
+    sections: tuple[RoleSection, ...]
     tables: tuple[Table, ...] = ()
 
     @property
-    def rows(self) -> tuple[Row, ...]:
-        """Every node."""
+    def rows(self) -> tuple[NodeRow, ...]:
+        """The rows of all nodes, in the order of the sections."""
         return tuple(row for section in self.sections for row in section.rows)
 
 
 def picture(site: Site) -> Picture:
-    """Return the content of the views of a site."""
+    """Collect the networks, nodes and tables that the text, SVG and HTML views show."""
     buses = sorted(
-        (_bus(name, network) for name, network in site.networks.items()),
-        key=lambda bus: _ORDER[bus.purpose],
+        (_network_bus(name, network) for name, network in site.networks.items()),
+        key=lambda bus: _NETWORK_ORDER[bus.purpose],
     )
     sections = []
     for role in Role:
         rows = tuple(
-            _row(site, node) for node in site.resolved.values() if _first_role(node) is role
+            _node_row(site, node) for node in site.resolved.values() if _main_role(node) is role
         )
         if rows:
-            sections.append(Section(_HEADINGS[role], role, rows))
-    general = site.site
+            sections.append(RoleSection(_HEADINGS[role], role, rows))
+    site_info = site.site
     tables = cluster_tables(site)
     return Picture(
-        general.name, general.domain, _facts(site), tuple(buses), tuple(sections), tables
+        site_info.name, site_info.domain, _site_facts(site), tuple(buses), tuple(sections), tables
     )
 
 
-def _first_role(node: ResolvedNode) -> Role:
+def _main_role(node: ResolvedNode) -> Role:
     return next(role for role in Role if role in node.roles)
 
 
-def _facts(site: Site) -> tuple[tuple[str, str], ...]:
-    general = site.site
+def _site_facts(site: Site) -> tuple[tuple[str, str], ...]:
+    """Return the site's general settings as pairs of label and text."""
+    site_info = site.site
     return (
-        ("Domain", general.domain),
-        ("Volume label", general.label),
+        ("Domain", site_info.domain),
+        ("Volume label", site_info.label),
         ("Release", ", ".join(release.title for release in site.releases)),
         ("OpenNebula", site.opennebula.version),
-        ("Time zone", general.timezone),
-        ("Keyboard", general.keyboard),
-        ("Language", general.language),
-        ("Admins", ", ".join(admin.name for admin in general.admins)),
-        ("Name servers", ", ".join(str(server) for server in general.dns.servers)),
-        ("Time servers", ", ".join(general.time_servers)),
+        ("Time zone", site_info.timezone),
+        ("Keyboard", site_info.keyboard),
+        ("Language", site_info.language),
+        ("Admins", ", ".join(admin.name for admin in site_info.admins)),
+        ("Name servers", ", ".join(str(server) for server in site_info.dns.servers)),
+        ("Time servers", ", ".join(site_info.time_servers)),
     )
 
 
-def _bus(name: str, network: Network) -> Bus:
-    sides = [side for side in (network.ipv4, network.ipv6) if side is not None]
-    return Bus(
+def _network_bus(name: str, network: Network) -> NetworkBus:
+    ip_configs = [ip_config for ip_config in (network.ipv4, network.ipv6) if ip_config is not None]
+    return NetworkBus(
         name=name,
         purpose=network.purpose,
-        tag=_tag(network),
+        tag=_network_tag(network),
         mtu=network.mtu,
-        subnets=tuple(str(side.subnet) for side in sides),
-        gateways=tuple(str(side.gateway) for side in sides if side.gateway),
-        vm_ranges=tuple(f"{span.first} – {span.last}" for side in sides for span in side.vm_ranges),
+        subnets=tuple(str(ip_config.subnet) for ip_config in ip_configs),
+        gateways=tuple(str(ip_config.gateway) for ip_config in ip_configs if ip_config.gateway),
+        vm_ranges=tuple(
+            f"{vm_range.first} – {vm_range.last}"
+            for ip_config in ip_configs
+            for vm_range in ip_config.vm_ranges
+        ),
         service_addresses=tuple(
             (vip, str(address)) for vip, address in network.service_addresses.items()
         ),
     )
 
 
-def _row(site: Site, node: ResolvedNode) -> Row:
-    known = [f"serial {node.serial}"] if node.serial else []
+def _node_row(site: Site, node: ResolvedNode) -> NodeRow:
+    identifiers = [f"serial {node.serial}"] if node.serial else []
     if node.macs:
-        known.append(f"{len(node.macs)} MAC address{'es' if len(node.macs) > 1 else ''}")
-    return Row(
+        identifiers.append(f"{len(node.macs)} MAC address{'es' if len(node.macs) > 1 else ''}")
+    return NodeRow(
         name=node.name,
         roles=tuple(role.value for role in node.roles),
         release=node.release.title,
         hardware=site.nodes[node.name].hardware or "",
-        known_by=", ".join(known) or "its installer asks",
-        disk=_disk(node.disk) if node.disk else "none",
-        slices=_slices(node, node.groups[0]),
+        known_by=", ".join(identifiers) or "its installer asks",
+        disk=_describe_disk(node.disk) if node.disk else "none",
+        slices=_disk_slices(node, node.groups[0]),
         further_disks=tuple(
-            FurtherDisk(f"{group.key}: {_disk(group.disk)}", _slices(node, group))
+            ExtraDisk(f"{group.key}: {_describe_disk(group.disk)}", _disk_slices(node, group))
             for group in node.groups[1:]
             if group.disk
         ),
-        stops=tuple(_stop(node, link) for link in node.links),
+        stops=tuple(_attachment(node, link) for link in node.links),
     )
 
 
-def _tag(network: Network) -> str:
+def _network_tag(network: Network) -> str:
+    """Return a network's label: NAT, InfiniBand, its VLAN, or untagged."""
     if network.nat or network.infiniband:
         return "NAT" if network.nat else "InfiniBand"
     return f"VLAN {network.vlan}" if network.vlan else "untagged"
 
 
-def _stop(node: ResolvedNode, link: Link) -> Stop:
+def _attachment(node: ResolvedNode, link: Link) -> NetworkAttachment:
+    """Describe a node's link to a network: its interface and its addresses."""
     addresses = []
     for address in (link.ipv4, link.ipv6):
         if isinstance(address, IPv4Interface | IPv6Interface):
@@ -217,15 +227,15 @@ def _stop(node: ResolvedNode, link: Link) -> Stop:
             addresses.append("DHCP")
         elif address == "auto":
             addresses.append("IPv6 auto")
-    below = vlan_name(link.device, link.vlan) if link.vlan else link.device
-    carrier = f"{link.bridge} on {below}" if link.bridge else below
+    lower_device = vlan_name(link.device, link.vlan) if link.vlan else link.device
+    interface = f"{link.bridge} on {lower_device}" if link.bridge else lower_device
     bond = node.bonds.get(link.device)
     if bond is not None and not link.bridge and not link.vlan:
-        carrier = f"{link.device} ({'+'.join(bond.members)})"
-    return Stop(link.network_name, carrier, tuple(addresses))
+        interface = f"{link.device} ({'+'.join(bond.members)})"
+    return NetworkAttachment(link.network_name, interface, tuple(addresses))
 
 
-def _drive(size: int) -> str:
+def _format_drive_size(size: int) -> str:
     """Return a drive's size in decimal units, as on its label, if that is a whole number."""
     for unit, name in ((10**12, "TB"), (10**9, "GB")):
         if size % unit == 0:
@@ -233,30 +243,31 @@ def _drive(size: int) -> str:
     return format_size(size)
 
 
-def _disk(disk: Disk) -> str:
-    size = f", {_drive(disk.size)}" if disk.size else ""
+def _describe_disk(disk: Disk) -> str:
+    """Describe a disk or RAID for display: how it is selected, and its size."""
+    size = f", {_format_drive_size(disk.size)}" if disk.size else ""
     if disk.raid is None:
-        return _selector(disk) + size
-    drives = " + ".join(map(_selector, disk.members))
+        return _describe_drive(disk) + size
+    drives = " + ".join(map(_describe_drive, disk.members))
     if disk.rule:
-        drives = f"{disk.count} {_kind(disk.rule)}s{_sizes(disk.rule)}"
+        drives = f"{disk.count} {_disk_type_name(disk.rule)}s{_describe_size_range(disk.rule)}"
     return f"RAID {disk.raid} of {drives}{size and f'{size} each'}"
 
 
-def _selector(drive: Drive) -> str:
+def _describe_drive(drive: Drive) -> str:
     if drive.serial:
         return f"drive {drive.serial}"
     if drive.rule:
-        return _rule(drive.rule)
+        return _describe_rule(drive.rule)
     return drive.by_id or drive.by_path or f"/dev/{drive.device}"
 
 
-def _rule(rule: DiskRule) -> str:
-    sizes = _sizes(rule)
-    return f"the {_kind(rule)}{sizes}" if sizes else f"the only {_kind(rule)}"
+def _describe_rule(rule: DiskRule) -> str:
+    sizes = _describe_size_range(rule)
+    return f"the {_disk_type_name(rule)}{sizes}" if sizes else f"the only {_disk_type_name(rule)}"
 
 
-def _kind(rule: DiskRule) -> str:
+def _disk_type_name(rule: DiskRule) -> str:
     return {
         DiskType.ANY: "disk",
         DiskType.NVME: "NVMe disk",
@@ -265,28 +276,37 @@ def _kind(rule: DiskRule) -> str:
     }[rule.type]
 
 
-def _sizes(rule: DiskRule) -> str:
-    low = rule.min_size
-    high = rule.max_size
-    if low and high:
-        return f" of {_drive(low)} to {_drive(high)}"
-    if low or high:
-        return f" of {_drive(low or high or 0)} or {'more' if low else 'less'}"
+def _describe_size_range(rule: DiskRule) -> str:
+    """Describe a disk rule's size limits, as in " of 1 TB or more"; empty if it has none."""
+    min_size = rule.min_size
+    max_size = rule.max_size
+    if min_size and max_size:
+        return f" of {_format_drive_size(min_size)} to {_format_drive_size(max_size)}"
+    if min_size or max_size:
+        return (
+            f" of {_format_drive_size(min_size or max_size or 0)} or"
+            f" {'more' if min_size else 'less'}"
+        )
     return ""
 
 
-def _slices(node: ResolvedNode, group: VolumeGroup) -> tuple[Slice, ...]:
-    each = (group.disk.size if group.disk else None) or 0
-    room = capacity(group, each, node.release) if each else 0
-    fixed = sum(volume.size for volume in group.volumes.values() if volume.size != "rest")
-    own = reserved_bytes(node.release)
-    slices = [] if group.key else [Slice("boot", "boot", own, format_size(own), "/boot, EFI")]
-    free = room
+def _disk_slices(node: ResolvedNode, group: VolumeGroup) -> tuple[DiskSlice, ...]:
+    """Return the slices of a volume group's disk: boot area, volumes, and free space."""
+    drive_size = (group.disk.size if group.disk else None) or 0
+    group_capacity = capacity(group, drive_size, node.release) if drive_size else 0
+    fixed_size = sum(volume.size for volume in group.volumes.values() if volume.size != "rest")
+    boot_size = reserved_bytes(node.release)
+    slices = (
+        []
+        if group.key
+        else [DiskSlice("boot", "boot", boot_size, format_size(boot_size), "/boot, EFI")]
+    )
+    free_space = group_capacity
     for name, volume in group.volumes.items():
-        size = max(room - fixed, 0) if volume.size == "rest" else volume.size
+        size = max(group_capacity - fixed_size, 0) if volume.size == "rest" else volume.size
         text = format_size(size) if size else "the rest"
-        slices.append(Slice(name, volume.purpose.value, size, text, volume.mount or ""))
-        free -= size
-    if free > 0:
-        slices.append(Slice("free", "free", free, format_size(free), ""))
+        slices.append(DiskSlice(name, volume.purpose.value, size, text, volume.mount or ""))
+        free_space -= size
+    if free_space > 0:
+        slices.append(DiskSlice("free", "free", free_space, format_size(free_space), ""))
     return tuple(slices)

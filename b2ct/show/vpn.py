@@ -1,4 +1,4 @@
-"""What another site's admin needs for a tunnel to this site."""
+"""The settings that another site's admin needs for a site-to-site VPN with this site."""
 
 from __future__ import annotations
 
@@ -17,25 +17,25 @@ from b2ct.load import VAULT_FILE, LoadedSite, VaultOptions, load_secrets
 
 
 @dataclass(frozen=True)
-class Handover:
-    """The entry for ``vpn.sites`` of the other site."""
+class VpnHandover:
+    """The entry for this site under ``vpn.sites`` in the other site's site.yml."""
 
     name: str
     entry: dict[str, Any]
 
     def as_json(self) -> dict[str, Any]:
-        """Return it for programs."""
+        """Return the entry for ``--json``, nested as in site.yml."""
         return {"vpn": {"sites": {self.name: self.entry}}}
 
     def as_text(self) -> str:
-        """Return it for the other site.yml."""
-        head = f"# For your site.yml. Under allow, list what the VMs of {self.name} may reach.\n"
+        """Return the entry as YAML to paste into the other site's site.yml."""
+        comment = f"# For your site.yml. Under allow, list what the VMs of {self.name} may reach.\n"
         lines = (f"      {key}: {json.dumps(value)}\n" for key, value in self.entry.items())
-        return f"{head}vpn:\n  sites:\n    {json.dumps(self.name)}:\n{''.join(lines)}"
+        return f"{comment}vpn:\n  sites:\n    {json.dumps(self.name)}:\n{''.join(lines)}"
 
 
-def handover(loaded: LoadedSite, vault: VaultOptions) -> Handover:
-    """Describe the site's end of the tunnel; no node is asked."""
+def handover(loaded: LoadedSite, vault: VaultOptions) -> VpnHandover:
+    """Describe this site's end of the VPN, from site.yml and the vault; no node is contacted."""
     site = loaded.site
     network = site_vpn_network(loaded.site)
     if site.vpn is None or network is None:
@@ -44,24 +44,24 @@ def handover(loaded: LoadedSite, vault: VaultOptions) -> Handover:
             "add it;"
             " see docs/optional/connect-to-other-clouds.md, Connect two sites with a WireGuard VPN",
         )
-    file = loaded.path.with_name(VAULT_FILE)
+    vault_file = loaded.path.with_name(VAULT_FILE)
     key = load_secrets(loaded.path, site, vault).vpn_key
-    if key is None or any(check_secret((VPN_KEY,), key.get_secret_value(), str(file))):
+    if key is None or any(check_secret((VPN_KEY,), key.get_secret_value(), str(vault_file))):
         raise B2ctError(
-            f"{file}: {VPN_KEY} {rule_for(VPN_KEY).message if key else 'is missing'}",
+            f"{vault_file}: {VPN_KEY} {rule_for(VPN_KEY).message if key else 'is missing'}",
             f"add it with b2ct vault edit; {rule_for(VPN_KEY).hint}",
         )
-    private = X25519PrivateKey.from_private_bytes(base64.b64decode(key.get_secret_value()))
-    raw = private.public_key().public_bytes(
+    private_key = X25519PrivateKey.from_private_bytes(base64.b64decode(key.get_secret_value()))
+    public_key_bytes = private_key.public_key().public_bytes(
         serialization.Encoding.Raw, serialization.PublicFormat.Raw
     )
     name = site.site.name.replace("-", "_")
-    return Handover(
+    return VpnHandover(
         (name if name[0].isalpha() else f"site_{name}")[:32],
         {
             "endpoint": site.vpn.endpoint,
             "port": site.vpn.port,
-            "public_key": base64.b64encode(raw).decode(),
+            "public_key": base64.b64encode(public_key_bytes).decode(),
             "subnets": [str(network.subnet)],
             "gateway": str(network.gateway),
             "allow": [],

@@ -14,14 +14,14 @@ from b2ct.errors import B2ctError
 from b2ct.support.gather import last_lines
 from b2ct.text.console import human_size
 
-_LIST: Final = "CONTENTS.txt"
-#: A file that is cut to fewer bytes is of no use.
-_SHORTEST: Final = 1000
+_CONTENTS_FILE: Final = "CONTENTS.txt"
+#: A file that is truncated to fewer bytes is useless.
+_MIN_FILE_BYTES: Final = 1000
 
 
 @dataclass(frozen=True)
 class Bundle:
-    """An archive for ``file``. ``sizes`` are those of its files; ``cut`` names shortened ones."""
+    """A packed archive for ``file``, with the ``sizes`` of its files; ``cut`` are truncated."""
 
     file: Path
     packed: bytes
@@ -30,7 +30,7 @@ class Bundle:
     problems: Sequence[str]
 
     def as_json(self) -> dict[str, Any]:
-        """Return it for programs."""
+        """Return the archive's path, size, contents and problems, for ``--json``."""
         return {
             "good": not self.problems,
             "file": str(self.file),
@@ -41,7 +41,7 @@ class Bundle:
         }
 
     def as_text(self) -> str:
-        """Return it for people."""
+        """Return the list of contents, and a reminder to review the archive before sharing."""
         return (
             f"{_listing(self.sizes, self.cut, self.problems)}"
             f"Wrote {self.file} ({human_size(len(self.packed))}). It has your host names and"
@@ -50,37 +50,40 @@ class Bundle:
 
 
 def pack(file: Path, files: Mapping[str, str], problems: Sequence[str], limit: int) -> Bundle:
-    """Return a tar.gz of at most ``limit`` bytes; the longest files lose their start first."""
-    whole = {name: files[name].encode(errors="replace") for name in sorted(files)}
-    longest = max(map(len, whole.values()))
+    """Pack a tar.gz of at most ``limit`` bytes, dropping the start of the longest files first."""
+    full_contents = {name: files[name].encode(errors="replace") for name in sorted(files)}
+    max_file_bytes = max(map(len, full_contents.values()))
     while True:
-        contents = {name: last_lines(content, longest) for name, content in whole.items()}
-        cut = [name for name in whole if len(whole[name]) > longest]
-        contents[_LIST] = _listing(_sizes(contents), cut, problems).encode()
-        packed = _tar(contents)
+        contents = {
+            name: last_lines(content, max_file_bytes) for name, content in full_contents.items()
+        }
+        truncated = [name for name in full_contents if len(full_contents[name]) > max_file_bytes]
+        contents[_CONTENTS_FILE] = _listing(_sizes(contents), truncated, problems).encode()
+        packed = _tar_gz(contents)
         if len(packed) <= limit:
-            return Bundle(file, packed, _sizes(contents), cut, problems)
-        if longest <= _SHORTEST:
+            return Bundle(file, packed, _sizes(contents), truncated, problems)
+        if max_file_bytes <= _MIN_FILE_BYTES:
             raise B2ctError(
                 f"the archive needs at least {human_size(len(packed))}",
                 "give a larger --max-size, or name fewer nodes",
             )
-        longest = max(longest // 2, _SHORTEST)
+        max_file_bytes = max(max_file_bytes // 2, _MIN_FILE_BYTES)
 
 
 def _sizes(contents: Mapping[str, bytes]) -> dict[str, int]:
     return {name: len(content) for name, content in contents.items()}
 
 
-def _listing(sizes: Mapping[str, int], cut: Sequence[str], problems: Sequence[str]) -> str:
+def _listing(sizes: Mapping[str, int], truncated: Sequence[str], problems: Sequence[str]) -> str:
+    """Return the table of contents: a line for each file with its size, and for each problem."""
     lines = [
-        f"{human_size(size):>8}  {name}{' (only its end)' if name in cut else ''}"
+        f"{human_size(size):>8}  {name}{' (only its end)' if name in truncated else ''}"
         for name, size in sizes.items()
     ]
     return "\n".join([*lines, *(f"incomplete: {problem}" for problem in problems), ""])
 
 
-def _tar(contents: Mapping[str, bytes]) -> bytes:
+def _tar_gz(contents: Mapping[str, bytes]) -> bytes:
     packed = io.BytesIO()
     with tarfile.open(fileobj=packed, mode="w:gz", compresslevel=6) as archive:
         for name, content in contents.items():

@@ -1,4 +1,4 @@
-"""Settings of Python's garbage collector for programs that import much and end soon."""
+"""Tune Python's garbage collector for short-lived programs that import many modules."""
 
 import atexit
 import gc
@@ -11,8 +11,9 @@ _THRESHOLD = 100_000
 
 @cache
 def collect_rarely() -> None:
-    """Collect garbage less often, and not at the exit: that is a quarter of Ansible's start."""
+    """Collect garbage less often, and not at exit: GC takes a quarter of Ansible's startup."""
     gc.set_threshold(_THRESHOLD)
     atexit.register(gc.freeze)
-    # A collection in a fork (pytest ends with five) would copy all that it shares with its parent.
+    # A collection in a forked child (pytest runs five at exit) would copy all pages shared with the
+    # parent.
     os.register_at_fork(after_in_child=gc.freeze)

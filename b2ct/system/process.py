@@ -1,6 +1,6 @@
-"""Identify processes of this machine, and end all that a block of code has started.
+"""Identify processes on the workstation, and end all those that a block of code has started.
 
-A process is identified by its number and its start time, because numbers are used again.
+A process is identified by its PID and its start time, because PIDs are reused.
 """
 
 from __future__ import annotations
@@ -20,105 +20,106 @@ from iso_builder.programs import tied
 
 __all__ = ["Deadline", "Process", "contained", "lead_group", "process", "tied"]
 
-_TICKS: Final = os.sysconf("SC_CLK_TCK")
+_TICKS_PER_SECOND: Final = os.sysconf("SC_CLK_TCK")
 #: Options of prctl(2).
 _PR_SET_PDEATHSIG: Final = 1
 _PR_SET_CHILD_SUBREAPER: Final = 36
 _PR_GET_CHILD_SUBREAPER: Final = 37
-#: How long processes may take to end when they are asked to, and when they are killed.
-_PATIENCE_S: Final = 10.0
-_LOOK_EVERY_S: Final = 0.02
+#: How long processes get to exit after SIGTERM, and again after SIGKILL.
+_EXIT_TIMEOUT_S: Final = 10.0
+_POLL_INTERVAL_S: Final = 0.02
 #: The signals that ask a program to end: from ``kill``, and when its terminal is closed.
-_REQUESTS: Final = (signal.SIGTERM, signal.SIGHUP)
+_TERMINATION_SIGNALS: Final = (signal.SIGTERM, signal.SIGHUP)
 
 
 @dataclass(frozen=True)
 class Process:
-    """A process, identified by its number and start time."""
+    """A process, identified by its PID and start time."""
 
     pid: int
-    #: Clock ticks between the host's start and that of the process.
+    #: The start time, in clock ticks since boot.
     started: int
 
     @property
     def alive(self) -> bool:
         """Whether this process still runs; a zombie does not."""
-        stat = _stat(self.pid)
+        stat = _read_proc_stat(self.pid)
         return stat is not None and stat[0] != "Z" and int(stat[19]) == self.started
 
     @property
     def cpu_s(self) -> float:
-        """CPU seconds that it has used; 0 when it has ended."""
-        stat = _stat(self.pid)
+        """The CPU seconds that the process has used; 0 if it has ended."""
+        stat = _read_proc_stat(self.pid)
         if stat is None or int(stat[19]) != self.started:
             return 0.0
-        return (int(stat[11]) + int(stat[12])) / _TICKS
+        return (int(stat[11]) + int(stat[12])) / _TICKS_PER_SECOND
 
     @property
     def waited_s(self) -> float:
-        """Seconds for which it has waited for a processor: those of its thread that waited most."""
+        """The longest time, in seconds, that any of its threads has spent waiting for a CPU."""
         longest_ns = 0
         with contextlib.suppress(OSError):  # a thread has just ended
             for thread in Path(f"/proc/{self.pid}/task").glob("*/schedstat"):
                 longest_ns = max(longest_ns, int(thread.read_text().split()[1]))
         return longest_ns / 1e9
 
-    def send_signal(self, number: signal.Signals) -> None:
+    def send_signal(self, signum: signal.Signals) -> None:
         """Send a signal; do nothing if the process has ended, or belongs to another user."""
         if self.alive:
             with contextlib.suppress(ProcessLookupError, PermissionError):
-                os.kill(self.pid, number)
+                os.kill(self.pid, signum)
 
-    def kill(self, patience_s: float = _PATIENCE_S) -> None:
+    def kill(self, timeout_s: float = _EXIT_TIMEOUT_S) -> None:
         """Kill the process and wait until it has ended."""
-        deadline = time.monotonic() + patience_s
+        deadline = time.monotonic() + timeout_s
         while self.alive and time.monotonic() < deadline:
             self.send_signal(signal.SIGKILL)
-            time.sleep(_LOOK_EVERY_S)
+            time.sleep(_POLL_INTERVAL_S)
 
 
 class Deadline:
-    """A time limit for a process, which does not run while the process waits for a processor.
+    """A time limit for a process that does not count the time spent waiting for a CPU.
 
     :param current: returns the process, which may start later or be replaced.
     """
 
     def __init__(self, limit_s: float, current: Callable[[], Process | None]) -> None:
-        self._current = current
-        self._longest_s = 0.0
-        self._end = self._now() + limit_s
+        self._get_process = current
+        self._cpu_wait_s = 0.0
+        self._expires_at = self._adjusted_now() + limit_s
 
     @property
     def over(self) -> bool:
-        """Whether the process has had its time."""
-        return self._now() > self._end
+        """Whether the time limit has expired."""
+        return self._adjusted_now() > self._expires_at
 
-    def _now(self) -> float:
-        if running := self._current():
-            self._longest_s = max(self._longest_s, running.waited_s)
-        return time.monotonic() - self._longest_s
+    def _adjusted_now(self) -> float:
+        """Return the monotonic time minus the time that the process has waited for a CPU."""
+        if current_process := self._get_process():
+            self._cpu_wait_s = max(self._cpu_wait_s, current_process.waited_s)
+        return time.monotonic() - self._cpu_wait_s
 
 
 def process(pid: int) -> Process | None:
-    """Return the process that has this number now."""
-    stat = _stat(pid)
+    """Return the process that currently has this PID, or None."""
+    stat = _read_proc_stat(pid)
     return Process(pid, int(stat[19])) if stat is not None else None
 
 
 def lead_group() -> None:
-    """Give this forked process a process group of its own, and end it with its parent.
+    """Put this forked process in its own process group, and make it end with its parent.
 
-    So Ctrl-C at the terminal reaches only the parent, which then ends its children in order.
+    Ctrl-C at the terminal then reaches only the parent, which ends its children in order.
     """
-    for number in _REQUESTS:
-        signal.signal(number, signal.SIG_DFL)
+    for signum in _TERMINATION_SIGNALS:
+        signal.signal(signum, signal.SIG_DFL)
     os.setpgid(0, 0)
     _prctl(_PR_SET_PDEATHSIG, signal.SIGTERM)
 
 
 @contextlib.contextmanager
 def contained() -> Iterator[None]:
-    """End every process that was started within the block and is still there at its end.
+    """On leaving the block, end every process that was started in it and still runs.
 
     A signal to the process group is not enough: each worker of Ansible has a session of its own,
     and processes that a task has started outlive a killed worker. As "child subreaper" (see
@@ -126,54 +127,60 @@ def contained() -> Iterator[None]:
 
     Within the block, SIGTERM and SIGHUP act like Ctrl-C.
     """
-    before = set(_children(os.getpid()))
-    # It may be one already, in a block around this one.
-    former = ctypes.c_int()
-    _prctl(_PR_GET_CHILD_SUBREAPER, ctypes.addressof(former))
+    earlier_children = set(_children(os.getpid()))
+    # An enclosing block may already have made this process a subreaper.
+    was_subreaper = ctypes.c_int()
+    _prctl(_PR_GET_CHILD_SUBREAPER, ctypes.addressof(was_subreaper))
     _prctl(_PR_SET_CHILD_SUBREAPER, 1)
     try:
-        with _requests_interrupt():
+        with _termination_as_interrupt():
             yield
     finally:
-        with _interrupts_held():
-            _end_children(before)
-        _prctl(_PR_SET_CHILD_SUBREAPER, former.value)
+        with _interrupts_blocked():
+            _end_children(earlier_children)
+        _prctl(_PR_SET_CHILD_SUBREAPER, was_subreaper.value)
 
 
 def _end_children(spared: set[Process]) -> None:
     """End all children but the spared ones, and their descendants: with SIGTERM, then SIGKILL."""
-    for number in (signal.SIGTERM, signal.SIGKILL):
-        deadline = time.monotonic() + _PATIENCE_S
+    for signum in (signal.SIGTERM, signal.SIGKILL):
+        deadline = time.monotonic() + _EXIT_TIMEOUT_S
         signalled: set[Process] = set()
         while time.monotonic() < deadline:
             children = [child for child in _children(os.getpid()) if child not in spared]
             if not children:
                 return
-            for one in {one for child in children for one in (child, *_below(child.pid))}:
-                if one not in signalled:
-                    one.send_signal(number)
-                    signalled.add(one)
+            for member in {
+                member for child in children for member in (child, *_descendants(child.pid))
+            }:
+                if member not in signalled:
+                    member.send_signal(signum)
+                    signalled.add(member)
             for child in children:
                 with contextlib.suppress(ChildProcessError):
                     os.waitpid(child.pid, os.WNOHANG)
-            time.sleep(_LOOK_EVERY_S)
+            time.sleep(_POLL_INTERVAL_S)
 
 
-def _below(pid: int) -> Iterator[Process]:
+def _descendants(pid: int) -> Iterator[Process]:
     for child in _children(pid):
         yield child
-        yield from _below(child.pid)
+        yield from _descendants(child.pid)
 
 
 def _children(pid: int) -> list[Process]:
-    """Return the processes whose parent has this number, zombies too."""
-    numbers = [int(entry.name) for entry in os.scandir("/proc") if entry.name.isdecimal()]
-    stats = [(number, stat) for number in numbers if (stat := _stat(number)) is not None]
-    return [Process(number, int(stat[19])) for number, stat in stats if int(stat[1]) == pid]
+    """Return the child processes of a PID, including zombies."""
+    all_pids = [int(entry.name) for entry in os.scandir("/proc") if entry.name.isdecimal()]
+    stats = [
+        (other_pid, stat)
+        for other_pid in all_pids
+        if (stat := _read_proc_stat(other_pid)) is not None
+    ]
+    return [Process(other_pid, int(stat[19])) for other_pid, stat in stats if int(stat[1]) == pid]
 
 
 @contextlib.contextmanager
-def _requests_interrupt() -> Iterator[None]:
+def _termination_as_interrupt() -> Iterator[None]:
     """Turn SIGTERM and SIGHUP into KeyboardInterrupt; this works in the main thread only.
 
     A signal that is ignored stays ignored, as ``nohup`` needs it.
@@ -185,33 +192,35 @@ def _requests_interrupt() -> Iterator[None]:
     def interrupt(*_: object) -> NoReturn:
         raise KeyboardInterrupt
 
-    handled = [number for number in _REQUESTS if signal.getsignal(number) != signal.SIG_IGN]
-    former = {number: signal.signal(number, interrupt) for number in handled}
+    handled_signals = [
+        signum for signum in _TERMINATION_SIGNALS if signal.getsignal(signum) != signal.SIG_IGN
+    ]
+    former_handlers = {signum: signal.signal(signum, interrupt) for signum in handled_signals}
     try:
         yield
     finally:
-        for number, handler in former.items():
-            signal.signal(number, handler)
+        for signum, handler in former_handlers.items():
+            signal.signal(signum, handler)
 
 
 @contextlib.contextmanager
-def _interrupts_held() -> Iterator[None]:
+def _interrupts_blocked() -> Iterator[None]:
     """Block Ctrl-C, SIGTERM and SIGHUP: a second one must not interrupt the cleanup."""
-    former = signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGINT, *_REQUESTS})
+    former_mask = signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGINT, *_TERMINATION_SIGNALS})
     try:
         yield
     finally:
-        signal.pthread_sigmask(signal.SIG_SETMASK, former)
+        signal.pthread_sigmask(signal.SIG_SETMASK, former_mask)
 
 
 def _prctl(option: int, value: int) -> None:
     libc = ctypes.CDLL(None, use_errno=True)
-    if libc.prctl(option, *(ctypes.c_ulong(word) for word in (value, 0, 0, 0))):
-        number = ctypes.get_errno()
-        raise OSError(number, f"prctl: {os.strerror(number)}")
+    if libc.prctl(option, *(ctypes.c_ulong(argument) for argument in (value, 0, 0, 0))):
+        error_code = ctypes.get_errno()
+        raise OSError(error_code, f"prctl: {os.strerror(error_code)}")
 
 
-def _stat(pid: int) -> list[str] | None:
+def _read_proc_stat(pid: int) -> list[str] | None:
     """Return the fields of /proc/PID/stat from the state (field 3) on."""
     try:
         with open(f"/proc/{pid}/stat", "rb", buffering=0) as file:  # noqa: PTH123 - read for every process, and Path doubles the time

@@ -1,4 +1,4 @@
-"""Create ssh keys: for the logins and hosts of a lab, and for the test machine of a cloud."""
+"""Create ssh keys, for a lab's logins and hosts, and for a cloud's test VM."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ class KeyPair:
 
 
 def new_key(comment: str) -> KeyPair:
-    """Return a new key."""
+    """Generate an unencrypted Ed25519 key pair, with ``comment`` on the public key."""
     key = Ed25519PrivateKey.generate()
     private = key.private_bytes(Encoding.PEM, PrivateFormat.OpenSSH, NoEncryption()).decode()
     public = key.public_key().public_bytes(Encoding.OpenSSH, PublicFormat.OpenSSH).decode()

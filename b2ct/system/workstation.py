@@ -1,4 +1,4 @@
-"""What kind of workstation this is, and the locale for the programs that b2ct starts on it."""
+"""Detect the workstation's OS, and choose the locale for the programs that b2ct starts."""
 
 from __future__ import annotations
 
@@ -12,14 +12,14 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
-#: Older releases of macOS lack the first.
+#: Older releases of macOS lack C.UTF-8.
 _UTF8_LOCALES: Final = ("C.UTF-8", "en_US.UTF-8")
-#: The longest folder for sockets: a socket's path has at most 107 characters, with all names.
-_LONGEST_PLACE: Final = 55
+#: A whole socket path is limited to 107 characters, so its parent directory must be short.
+_MAX_SOCKET_DIR_LENGTH: Final = 55
 
 
 def is_linux() -> bool:
-    """Whether this is Linux, as WSL is, too."""
+    """Return whether the workstation runs Linux; WSL counts as Linux."""
     return sys.platform == "linux"
 
 
@@ -35,49 +35,50 @@ def processors() -> int:
     return os.cpu_count() or 1
 
 
-def socket_place() -> str:
+def socket_parent_dir() -> str:
     """Return the folder in which to create a temporary folder for sockets."""
-    place = tempfile.gettempdir()
-    # ssh splits the value of an option at blanks, and expands % and $ in it.
-    if len(place) > _LONGEST_PLACE or not re.fullmatch(r"[\w/.+-]+", place):
+    temp_dir = tempfile.gettempdir()
+    # ssh splits an option's value at spaces, and expands % and $ in it.
+    if len(temp_dir) > _MAX_SOCKET_DIR_LENGTH or not re.fullmatch(r"[\w/.+-]+", temp_dir):
         return "/tmp"  # noqa: S108 - the caller creates a folder of its own in it
-    return place
+    return temp_dir
 
 
 def ansible_locale() -> dict[str, str]:
-    """Return what Ansible needs in its environment: a locale that is installed, with UTF-8."""
+    """Return the environment variables, if any, that give Ansible an installed UTF-8 locale."""
     return {} if _is_utf8("") else {"LC_ALL": _utf8_locale()}
 
 
 @contextlib.contextmanager
 def neutral_locale() -> Iterator[None]:
-    """Give the programs that start meanwhile a locale that every node has.
+    """Set LC_ALL, within the block, to a locale that every node has.
 
-    ssh sends the locale along. A node may lack it, or answer in its language.
+    ssh forwards the locale. A node may lack the admin's locale, or answer in its language.
     """
-    former = os.environ.get("LC_ALL")
+    former_locale = os.environ.get("LC_ALL")
     os.environ["LC_ALL"] = _utf8_locale()
     try:
         yield
     finally:
-        if former is None:
+        if former_locale is None:
             del os.environ["LC_ALL"]
         else:
-            os.environ["LC_ALL"] = former
+            os.environ["LC_ALL"] = former_locale
 
 
 def _utf8_locale() -> str:
+    """Return the first installed locale of ``_UTF8_LOCALES``; C.UTF-8 if there is none."""
     return next(filter(_is_utf8, _UTF8_LOCALES), _UTF8_LOCALES[0])
 
 
 def _is_utf8(name: str) -> bool:
-    """Try a locale as Ansible does at its start; the empty name is that of the environment."""
-    former = locale.setlocale(locale.LC_ALL)
+    """Test a locale for UTF-8 as Ansible does at startup; "" means the environment's locale."""
+    former_locale = locale.setlocale(locale.LC_ALL)
     try:
         locale.setlocale(locale.LC_ALL, name)
         encoding = locale.getlocale()[1] or ""
     except (locale.Error, ValueError):
         return False
     finally:
-        locale.setlocale(locale.LC_ALL, former)
+        locale.setlocale(locale.LC_ALL, former_locale)
     return encoding.lower() in {"utf-8", "utf8"}

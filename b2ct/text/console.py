@@ -1,9 +1,9 @@
 """Output for terminals, logs and programs: text in any encoding, sizes, times and progress.
 
-Progress at a terminal is one line that is updated, with rate and remaining time. In a log
-it is a line at every tenth of the work, and none for work that takes less than two seconds.
-With ``--json`` it is one JSON object a line, about one a second. All of it goes to standard
-error, so that standard output has results only.
+On a terminal, progress is one line that is updated in place, with rate and remaining time. In a log
+it is one line per tenth of the work, and nothing for work that takes less than two seconds. With
+``--json`` it is one JSON object per line, about once a second. All progress goes to stderr, so that
+stdout has only results.
 """
 
 from __future__ import annotations
@@ -19,40 +19,52 @@ from typing import TextIO
 
 _TTY_INTERVAL_S = 0.2
 _JSON_INTERVAL_S = 1.0
-_LOG_PATIENCE_S = 2.0
-_WIDTH = 79
-#: Blanks between the columns of a table.
+_LOG_DELAY_S = 2.0
+_PROGRESS_WIDTH = 79
+#: The number of spaces between the columns of a table.
 GAP = 2
-#: For terminals that have no lines and dashes; what is left out here becomes a plain letter or "?".
-_PLAIN = {"─": "-", "│": "|", "┼": "+", "●": "*", "–": "-", "−": "-", "’": "'", "“": '"', "”": '"'}
+#: For terminals without box drawing and dashes. Other characters become a plain letter or "?".
+_ASCII_REPLACEMENTS = {
+    "─": "-",
+    "│": "|",
+    "┼": "+",
+    "●": "*",
+    "–": "-",
+    "−": "-",
+    "’": "'",
+    "“": '"',
+    "”": '"',
+}
 
 
 def say(text: str) -> None:
-    """Tell the user something that is not a result."""
+    """Print a status message to stderr, so that stdout has only results."""
     print(text, file=sys.stderr, flush=True)
 
 
 def replace_unencodable_text() -> None:
-    """Write characters that standard output or error cannot encode as similar plain ones."""
-    codecs.register_error("b2ct-plain", _plainer)
+    """Make stdout and stderr replace characters they cannot encode with similar ASCII ones."""
+    codecs.register_error("b2ct-plain", _replace_with_ascii)
     for stream in (sys.stdout, sys.stderr):
         if isinstance(stream, io.TextIOWrapper):
             stream.reconfigure(errors="b2ct-plain")
 
 
-def _plainer(error: UnicodeError) -> tuple[str | bytes, int]:
-    """Return the replacement of one character; see :func:`codecs.register_error`."""
+def _replace_with_ascii(error: UnicodeError) -> tuple[str | bytes, int]:
+    """Return an ASCII replacement for an unencodable character, as a codec error handler."""
     if not isinstance(error, UnicodeEncodeError):
         raise error
-    letter = error.object[error.start]
-    if "\udc80" <= letter <= "\udcff":  # a byte of a file's name that is not UTF-8
-        return bytes([ord(letter) - 0xDC00]), error.start + 1
-    parts = unicodedata.normalize("NFKD", letter).encode("ascii", "ignore").decode("ascii")
-    return _PLAIN.get(letter) or parts or "?", error.start + 1
+    character = error.object[error.start]
+    if "\udc80" <= character <= "\udcff":  # a non-UTF-8 byte of a file name
+        return bytes([ord(character) - 0xDC00]), error.start + 1
+    base_letters = (
+        unicodedata.normalize("NFKD", character).encode("ascii", "ignore").decode("ascii")
+    )
+    return _ASCII_REPLACEMENTS.get(character) or base_letters or "?", error.start + 1
 
 
 def human_size(count: float) -> str:
-    """Return a number of bytes as an admin reads it: ``790 MB``, ``1.4 GB`` (powers of ten)."""
+    """Format a number of bytes in decimal units: ``790 MB``, ``1.4 GB``."""
     for unit in ("B", "kB", "MB", "GB"):
         if count < 1000:
             return f"{count:.0f} {unit}" if count >= 10 or unit == "B" else f"{count:.1f} {unit}"
@@ -62,12 +74,12 @@ def human_size(count: float) -> str:
 
 def human_time(seconds: float) -> str:
     """Return a span of time as ``45 s``, ``3:20`` or ``1:02:00``."""
-    whole = round(seconds)
-    if whole < 60:
-        return f"{whole} s"
-    minutes, rest = divmod(whole, 60)
+    total_s = round(seconds)
+    if total_s < 60:
+        return f"{total_s} s"
+    minutes, secs = divmod(total_s, 60)
     hours, minutes = divmod(minutes, 60)
-    return f"{hours}:{minutes:02d}:{rest:02d}" if hours else f"{minutes}:{rest:02d}"
+    return f"{hours}:{minutes:02d}:{secs:02d}" if hours else f"{minutes}:{secs:02d}"
 
 
 def human_count(number: int, noun: str) -> str:
@@ -76,7 +88,7 @@ def human_count(number: int, noun: str) -> str:
 
 
 def table(head: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
-    """Return an indented table with aligned columns and a headline in capitals."""
+    """Return an indented table with aligned columns and an upper-case header row."""
     lines = aligned([[cell.upper() for cell in head], *rows])
     return "\n".join(f"  {line}" for line in lines)
 
@@ -101,7 +113,7 @@ def text_width(text: str) -> int:
 class ProgressPrinter:
     """A :data:`iso_builder.progress.Progress` that prints; use it in a ``with``.
 
-    ``unit`` names what is counted where it is not bytes; with ``%`` only the share is told.
+    ``unit`` names what is counted, if not bytes; with ``%`` only the percentage is shown.
     """
 
     def __init__(
@@ -111,10 +123,10 @@ class ProgressPrinter:
         self._stream = stream or sys.stderr
         self._json = as_json
         self._tty = self._stream.isatty() and not as_json
-        self._what = ""
-        self._begun = self._printed = 0.0
-        self._first = self._tenth = 0
-        self._open_line = False
+        self._activity = ""
+        self._started_at = self._printed_at = 0.0
+        self._initial_done = self._logged_tenth = 0
+        self._is_line_open = False
 
     def __enter__(self) -> ProgressPrinter:
         return self
@@ -123,59 +135,63 @@ class ProgressPrinter:
         self._close_line()
 
     def __call__(self, what: str, done: int, total: int) -> None:
-        """Report ``done`` of ``total`` bytes of ``what``; total 0 means unknown."""
+        """Report that ``done`` of ``total`` units of ``what`` are done; total 0 means unknown."""
         now = time.monotonic()
-        begins = what != self._what
-        if begins:
+        is_new_activity = what != self._activity
+        if is_new_activity:
             self._close_line()
-            self._what = what
-            self._begun = now
-            self._first = done
-            self._tenth = -1
-        ends = bool(total) and done >= total
+            self._activity = what
+            self._started_at = now
+            self._initial_done = done
+            self._logged_tenth = -1
+        is_finished = bool(total) and done >= total
         if self._json:
-            if begins or ends or now - self._printed >= _JSON_INTERVAL_S:
-                self._printed = now
+            if is_new_activity or is_finished or now - self._printed_at >= _JSON_INTERVAL_S:
+                self._printed_at = now
                 event = {"event": "progress", "what": what, "done": done, "total": total}
-                self._line(json.dumps(event))
+                self._write_line(json.dumps(event))
         elif self._tty:
-            if begins or ends or now - self._printed >= _TTY_INTERVAL_S:
-                self._printed = now
-                self._stream.write(f"\r{self._text(now, done, total)[:_WIDTH]:<{_WIDTH}}")
+            if is_new_activity or is_finished or now - self._printed_at >= _TTY_INTERVAL_S:
+                self._printed_at = now
+                self._stream.write(
+                    f"\r{self._format_progress(now, done, total)[:_PROGRESS_WIDTH]:<{_PROGRESS_WIDTH}}"
+                )
                 self._stream.flush()
-                self._open_line = True
+                self._is_line_open = True
         else:
             tenth = 10 * done // total if total else 0
-            if now - self._begun >= _LOG_PATIENCE_S and tenth > self._tenth:
-                self._tenth = tenth
-                self._line(self._text(now, done, total))
+            if now - self._started_at >= _LOG_DELAY_S and tenth > self._logged_tenth:
+                self._logged_tenth = tenth
+                self._write_line(self._format_progress(now, done, total))
 
-    def _text(self, now: float, done: int, total: int) -> str:
-        text = self._what
+    def _format_progress(self, now: float, done: int, total: int) -> str:
+        """Return the progress line: activity, percentage or amount, rate and remaining time."""
+        text = self._activity
         if total:
             text += f": {100 * done // total} %"
-            text += f" of {self._amount(total)}" if self._unit != "%" else ""
+            text += f" of {self._format_amount(total)}" if self._unit != "%" else ""
         elif done:
-            text += f": {self._amount(done)}"
-        seconds = now - self._begun
-        moved = done - self._first
-        if seconds >= 1 and moved > 0:
-            rate = moved / seconds
+            text += f": {self._format_amount(done)}"
+        elapsed_s = now - self._started_at
+        progress_made = done - self._initial_done
+        if elapsed_s >= 1 and progress_made > 0:
+            rate = progress_made / elapsed_s
             if not self._unit or (rate >= 1 and self._unit not in {"%", "s"}):
-                text += f", {self._amount(rate)}/s"
+                text += f", {self._format_amount(rate)}/s"
             if total > done:
                 text += f", {human_time((total - done) / rate)} left"
         return text
 
-    def _amount(self, count: float) -> str:
+    def _format_amount(self, count: float) -> str:
         return f"{count:.0f} {self._unit}" if self._unit else human_size(count)
 
-    def _line(self, text: str) -> None:
+    def _write_line(self, text: str) -> None:
         self._stream.write(text + "\n")
         self._stream.flush()
 
     def _close_line(self) -> None:
-        if self._open_line:
+        """End the progress line on the terminal with a newline, if one is open."""
+        if self._is_line_open:
             self._stream.write("\n")
             self._stream.flush()
-            self._open_line = False
+            self._is_line_open = False

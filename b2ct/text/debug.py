@@ -1,6 +1,6 @@
 """The log of ``b2ct --debug``: one line for each remote command and API call, when it ends.
 
-Callers pass no input, output or API arguments. Known secrets are removed from the rest.
+Callers must not pass stdin, output or API arguments. Known secrets are removed from what they pass.
 """
 
 from __future__ import annotations
@@ -19,28 +19,28 @@ from typing import Final, TextIO
 from b2ct.node.user_text import printable
 from b2ct.text.redact import HIDDEN, Redactor
 
-#: Of a long command, such as one that holds a program, so many characters of each end are shown.
+#: A long command, such as one that embeds a program, is cut to this many characters at each end.
 _END_LENGTH: Final = 150
-_URL_LOGIN: Final = re.compile(r"(?<=://)[^/\s]+(?=@)")
+_URL_CREDENTIALS: Final = re.compile(r"(?<=://)[^/\s]+(?=@)")
 _URL_QUERY: Final = re.compile(r"(://[^\s?]+\?)\S+")
-#: What :mod:`b2ct.node.client` reports. Ansible may have masked a part of it as a secret.
+#: A call as :mod:`b2ct.node.client` reports it. Ansible may have masked part of it as a secret.
 _ONED_CALL: Final = re.compile(r"b2ct-call (\S+) (?:(\d+\.\d+)|\S+) (\S+).*\n?")
 
 
-class _Log:
-    """Where the lines go, if anywhere, and what they must not contain."""
+class _LogState:
+    """The debug log's stream (None if it is disabled), and the secrets to keep out of it."""
 
     def __init__(self) -> None:
         self.stream: TextIO | None = None
         self.secrets: set[str] = set()
 
 
-_LOG: Final = _Log()
+_LOG: Final = _LogState()
 
 
 @dataclass
 class Call:
-    """A call in progress. Set ``outcome`` if there is more to say, such as an exit code."""
+    """A call in progress. The caller may set ``outcome`` to a detail such as an exit code."""
 
     outcome: str = "done"
 
@@ -63,12 +63,12 @@ def enabled() -> Iterator[None]:
 
 
 def is_enabled() -> bool:
-    """Return whether the log is written."""
+    """Return whether the debug log is enabled."""
     return _LOG.stream is not None
 
 
 def hide(secrets: Iterable[str]) -> None:
-    """Keep secrets out of the log, also where they are quoted for a shell, or for two."""
+    """Keep secrets out of the debug log, also when they are shell-quoted once or twice."""
     if not is_enabled():
         return
     quoted_apostrophe = shlex.quote("'")[1:-1]
@@ -77,12 +77,12 @@ def hide(secrets: Iterable[str]) -> None:
         _LOG.secrets.update([secret, quoted, quoted.replace("'", quoted_apostrophe)])
 
 
-def log(kind: str, place: str, what: str, seconds: float, outcome: str) -> None:
-    """Write the line of a call that has ended."""
+def log(kind: str, host: str, action: str, seconds: float, outcome: str) -> None:
+    """Log a finished call with its duration and outcome, without secrets or URL credentials."""
     if _LOG.stream is None:
         return
-    text = Redactor(_LOG.secrets.copy())(f"{kind} {place}: {what} -> {outcome}")
-    text = _URL_LOGIN.sub(HIDDEN, text)
+    text = Redactor(_LOG.secrets.copy())(f"{kind} {host}: {action} -> {outcome}")
+    text = _URL_CREDENTIALS.sub(HIDDEN, text)
     text = _URL_QUERY.sub(rf"\1{HIDDEN}", text)
     text = " ".join(text.split())
     if len(text) > 2 * _END_LENGTH:
@@ -100,7 +100,7 @@ def log_oned_calls(host: str, output: str) -> str:
 
 
 @contextlib.contextmanager
-def timed(kind: str, place: str, what: str) -> Iterator[Call]:
+def timed(kind: str, host: str, action: str) -> Iterator[Call]:
     """Log the block as one call. An error is logged by its type: its text may hold a secret."""
     call = Call()
     start = time.monotonic()
@@ -110,4 +110,4 @@ def timed(kind: str, place: str, what: str) -> Iterator[Call]:
         call.outcome = type(error).__name__
         raise
     finally:
-        log(kind, place, what, time.monotonic() - start, call.outcome)
+        log(kind, host, action, time.monotonic() - start, call.outcome)

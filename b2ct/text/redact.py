@@ -6,17 +6,17 @@ import json
 import re
 from collections.abc import Iterable
 
-#: What stands where a secret stood.
+#: The text that replaces a secret.
 HIDDEN = "[secret]"
-#: Shorter texts would hide half of the words; such a password is refused elsewhere.
-_SHORTEST = 4
+#: Shorter secrets would match inside many words; such short passwords are refused elsewhere.
+_MIN_SECRET_LENGTH = 4
 
 
 class Redactor:
     """Replaces secrets in a text, also where JSON, YAML or repr escaped them."""
 
     def __init__(self, secrets: Iterable[str]) -> None:
-        forms = {form for secret in secrets for form in _forms(secret)}
+        forms = {form for secret in secrets for form in _escaped_forms(secret)}
         longest_first = sorted(forms, key=lambda form: (-len(form), form))
         self._pattern = re.compile("|".join(map(re.escape, longest_first))) if forms else None
 
@@ -27,16 +27,17 @@ class Redactor:
 
 def forms_of(secret: str) -> set[str]:
     """Return the texts that :class:`Redactor` replaces for a secret."""
-    return set(_forms(secret))
+    return set(_escaped_forms(secret))
 
 
-def _forms(secret: str) -> Iterable[str]:
-    # A secret of several lines (a key) shows up line by line.
-    # Files of apt and dnf have the password of user:password on a line of its own.
+def _escaped_forms(secret: str) -> Iterable[str]:
+    """Yield a secret and its parts, each plain and as JSON and ``repr`` would escape it."""
+    # A multi-line secret, such as a key, may be logged line by line. The files of apt and dnf have
+    # the password of user:password on a separate line.
     for line in (secret, *secret.splitlines(), *re.findall(r"\A[^\s:]+:(\S{8,})\Z", secret)):
-        bare = line.strip()
-        if len(bare) >= _SHORTEST and not bare.startswith("-----"):
-            yield bare
-            yield json.dumps(bare)[1:-1]
-            yield json.dumps(bare, ensure_ascii=False)[1:-1]
-            yield repr(bare)[1:-1]
+        stripped = line.strip()
+        if len(stripped) >= _MIN_SECRET_LENGTH and not stripped.startswith("-----"):
+            yield stripped
+            yield json.dumps(stripped)[1:-1]
+            yield json.dumps(stripped, ensure_ascii=False)[1:-1]
+            yield repr(stripped)[1:-1]

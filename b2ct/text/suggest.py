@@ -9,73 +9,84 @@ import unicodedata
 from collections.abc import Iterable
 from pathlib import Path
 
-#: Words that people add to a key without meaning another one.
-_FILLERS = frozenset({"id", "name", "number", "list", "address", "default", "public"})
+#: Words that people add to a key without meaning a different key.
+_FILLER_WORDS = frozenset({"id", "name", "number", "list", "address", "default", "public"})
 
 
 def nearest(word: str, known: Iterable[str], *, likeness: float = 0.6) -> str | None:
     """Return the known name that ``word`` was probably meant to be; None if none is similar.
 
-    ``likeness`` is between 0 (anything) and 1 (the same but for capitals and hyphens). A number is
-    seldom mistyped: where some names have that of ``word``, the others are not meant.
+    ``likeness`` is the required similarity, from 0 (anything) to 1 (equal except for case and
+    hyphens). Numbers are seldom mistyped, so if some names have the same number as ``word``, only
+    those are considered.
     """
-    known = _with_its_number(word, list(known))
-    by_plain: dict[str, str] = {}
+    known = _names_with_same_number(word, list(known))
+    names_by_normal_form: dict[str, str] = {}
     for name in known:
-        by_plain.setdefault(_plain(name), name)
-    found = difflib.get_close_matches(_plain(word[:64]), by_plain, n=1, cutoff=likeness)
-    return by_plain[found[0]] if found else None
+        names_by_normal_form.setdefault(_normalise(name), name)
+    matches = difflib.get_close_matches(
+        _normalise(word[:64]), names_by_normal_form, n=1, cutoff=likeness
+    )
+    return names_by_normal_form[matches[0]] if matches else None
 
 
 def misspelt(word: str, known: Iterable[str]) -> str | None:
-    """Return the key that ``word`` is a slip or a short form of; None if it only looks similar.
+    """Return the key of which ``word`` is a typo or a short form; None if it is only similar.
 
-    Stricter than :func:`nearest`: ``netmask`` is not ``networks``, nor ``vlans`` ``lvs``.
+    This is stricter than :func:`nearest`: ``netmask`` does not match ``networks``, nor ``vlans``
+    ``lvs``.
     """
     names = list(known)
-    plain = _plain(word[:64])
-    slips = {name: distance(plain, _plain(name)) for name in names}
-    allowed = 0 if len(plain) < 3 else 1 if len(plain) < 7 else 2
-    best = min(names, key=slips.__getitem__, default=None)
-    if best is not None and slips[best] <= allowed:
-        return best
-    # A part of a key, or a key with one more word: keys for ssh_keys, vlan_id for vlan.
-    words = _words(plain)
-    parts = [name for name in names if words < _words(name) or words - _FILLERS == _words(name)]
-    return parts[0] if len(parts) == 1 else None
+    normalised = _normalise(word[:64])
+    distances = {name: edit_distance(normalised, _normalise(name)) for name in names}
+    max_distance = 0 if len(normalised) < 3 else 1 if len(normalised) < 7 else 2
+    closest = min(names, key=distances.__getitem__, default=None)
+    if closest is not None and distances[closest] <= max_distance:
+        return closest
+    # Accept a part of a key, or a key with a filler word: keys for ssh_keys, vlan_id for vlan.
+    given_parts = _singular_parts(normalised)
+    partial_matches = [
+        name
+        for name in names
+        if given_parts < _singular_parts(name)
+        or given_parts - _FILLER_WORDS == _singular_parts(name)
+    ]
+    return partial_matches[0] if len(partial_matches) == 1 else None
 
 
-def _words(name: str) -> set[str]:
+def _singular_parts(name: str) -> set[str]:
+    """Split a key at underscores, and remove the plural ending of each part."""
     return set(re.sub(r"(?:(?<=ss)es|(?<!s)s)(?=_|$)", "", name).split("_"))
 
 
-def distance(one: str, other: str) -> int:
-    """Return how many letters are added, missing, wrong or swapped with their neighbour."""
-    rows = [list(range(len(other) + 1))]
-    for i, letter in enumerate(one, 1):
+def edit_distance(first: str, second: str) -> int:
+    """Return the number of insertions, deletions, substitutions and adjacent swaps needed."""
+    rows = [list(range(len(second) + 1))]
+    for i, letter in enumerate(first, 1):
         row = [i]
-        for j, theirs in enumerate(other, 1):
-            cost = min(rows[-1][j] + 1, row[-1] + 1, rows[-1][j - 1] + (letter != theirs))
-            if i > 1 and j > 1 and (letter, one[i - 2]) == (other[j - 2], theirs):
+        for j, other_letter in enumerate(second, 1):
+            cost = min(rows[-1][j] + 1, row[-1] + 1, rows[-1][j - 1] + (letter != other_letter))
+            if i > 1 and j > 1 and (letter, first[i - 2]) == (second[j - 2], other_letter):
                 cost = min(cost, rows[-2][j - 2] + 1)
             row.append(cost)
         rows.append(row)
     return rows[-1][-1]
 
 
-def _with_its_number(word: str, known: list[str]) -> list[str]:
-    number = re.search(r"\d+", word)
-    if number is None:
+def _names_with_same_number(word: str, known: list[str]) -> list[str]:
+    """Return the names whose first number is the same as in ``word``; if none is, all names."""
+    digits = re.search(r"\d+", word)
+    if digits is None:
         return known
-    return [name for name in known if re.findall(r"\d+", name)[:1] == [number[0]]] or known
+    return [name for name in known if re.findall(r"\d+", name)[:1] == [digits[0]]] or known
 
 
 def did_you_mean(word: str, known: Iterable[str], *, at_most: int = 12) -> str:
-    """Return a hint: the most similar known name, else all of them if they are few."""
+    """Return a hint with the most similar known name, or else with all names if they are few."""
     names = list(known)
-    near = nearest(word, names)
-    if near is not None:
-        return f"did you mean {near!r}?"
+    suggestion = nearest(word, names)
+    if suggestion is not None:
+        return f"did you mean {suggestion!r}?"
     if not names:
         return "none is defined here"
     if len(names) <= at_most:
@@ -84,9 +95,10 @@ def did_you_mean(word: str, known: Iterable[str], *, at_most: int = 12) -> str:
 
 
 def quoted(path: Path | str) -> str:
-    """Return a path for a suggested command, which the admin can paste into a shell."""
+    """Shell-quote a path for a suggested command, so that the admin can paste it."""
     return shlex.quote(str(path))
 
 
-def _plain(name: str) -> str:
+def _normalise(name: str) -> str:
+    """Normalise a name for comparison: lower case, with underscores for hyphens and spaces."""
     return unicodedata.normalize("NFKC", name).lower().replace("-", "_").replace(" ", "_")

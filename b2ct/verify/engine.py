@@ -22,7 +22,7 @@ from b2ct.errors import B2ctError
 from b2ct.model import Site
 from b2ct.remote.connection import NodeBackend, SessionBackend, socket_folder
 from b2ct.remote.fleet import Fleet, Target
-from b2ct.remote.hosts import AT_ONCE
+from b2ct.remote.hosts import MAX_CONNECTIONS
 from b2ct.system.process import contained, lead_group
 from b2ct.verify import plain, reach, worker
 from b2ct.verify.areas import BUILTIN_CHECKS, SITE_CHECKS, Area, areas, select_areas
@@ -129,7 +129,7 @@ def run_areas(
     epoch = time.time()
     # The owner of shared connections ends leftover processes: it may have started other programs.
     cleaning = nullcontext() if shared else contained()
-    shared = shared if len(fleet.targets) <= AT_ONCE else None
+    shared = shared if len(fleet.targets) <= MAX_CONNECTIONS else None
     with nullcontext(shared) if shared else socket_folder() as sockets:
         runs = []
         parts = Counter(target.name for target, _ in plan)

@@ -26,7 +26,7 @@ from b2ct.node.causes import Cause
 from b2ct.node.client import OneError
 from b2ct.node.user_text import printable
 from b2ct.opennebula.trial.report import Step
-from b2ct.remote.connection import NotReachableError, TooSlowError
+from b2ct.remote.connection import CommandTimeoutError, NotReachableError
 from b2ct.text.redact import Redactor
 from b2ct.verify.areas import BUILTIN_CHECKS, Area
 from b2ct.verify.failure import CheckError
@@ -41,7 +41,13 @@ _JOURNAL_LINES: Final = 25
 _DETAIL_LINES: Final = 20
 _WIDTH: Final = 400
 #: Errors whose text is written for the admin. Others are faults of the check, and show their place.
-_IN_WORDS: Final = (B2ctError, OneError, NotReachableError, TooSlowError, pytest.fail.Exception)
+_IN_WORDS: Final = (
+    B2ctError,
+    OneError,
+    NotReachableError,
+    CommandTimeoutError,
+    pytest.fail.Exception,
+)
 #: How testinfra prints the result of a command.
 _TEXT = r"""(?:'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*")"""
 _COMMAND = re.compile(
@@ -138,7 +144,7 @@ def _reachable(job: Job, writer: _Writer) -> bool:
         answer = job.host.run("id -u")
         if answer.failed or (job.target.connection.become and answer.stdout.strip() != "0"):
             problem = f"id -u gave {answer.stdout.strip() or answer.stderr!r} instead of 0"
-    except (NotReachableError, TooSlowError, OSError) as error:
+    except (NotReachableError, CommandTimeoutError, OSError) as error:
         problem = str(error)
     outcome = Outcome.FAILED if problem else Outcome.PASSED
     seconds = time.perf_counter() - begun
@@ -294,7 +300,7 @@ class _Plugin:
         error = call.excinfo.value
         if isinstance(error, NotReachableError):
             self._lost = str(error)
-        elif isinstance(error, TooSlowError):
+        elif isinstance(error, CommandTimeoutError):
             self._lost = self._lost or self._probe()
         # When a command of testinfra's own fails, the error can be of several types.
         command = command_failure(str(error))
@@ -321,7 +327,7 @@ class _Plugin:
         """Return why the host no longer answers; an empty text if it does."""
         try:
             self._job.host.run("true")
-        except (NotReachableError, TooSlowError) as error:
+        except (NotReachableError, CommandTimeoutError) as error:
             return str(error)
         return ""
 
@@ -337,7 +343,7 @@ def cause_of(area: Area, check: str, error: BaseException) -> Cause:
     """Return what the failure of a check means. A bug in the check is nobody else's fault."""
     if isinstance(error, CheckError):
         return error.cause
-    is_verdict = isinstance(error, AssertionError | pytest.fail.Exception | TooSlowError)
+    is_verdict = isinstance(error, AssertionError | pytest.fail.Exception | CommandTimeoutError)
     return area.cause(check) if is_verdict else Cause.SITE
 
 
@@ -347,7 +353,7 @@ def _tail(job: Job, units: tuple[str, ...]) -> str:
         journal = job.host.run(
             f"journalctl -q --no-pager -o short-iso -n {_JOURNAL_LINES} {options}"
         )
-    except (NotReachableError, TooSlowError) as error:
+    except (NotReachableError, CommandTimeoutError) as error:
         return f"the journal cannot be read: {error}"
     if journal.failed:
         return f"the journal cannot be read: {journal.stderr.strip()}"

@@ -85,7 +85,7 @@ def network_files(
     except ValueError as error:
         raise AnsibleFilterError(f"network_interfaces of {host}: {error}") from None
     if backend == "NetworkManager":
-        files = [*el.keyfiles(interfaces), el.UNUSED_CARDS_DOWN]
+        files = [*el.keyfiles(interfaces), el.UNUSED_NICS_DOWN]
     elif any(interface.infiniband == "connected" for interface in interfaces):
         raise AnsibleFilterError(
             f"network_interfaces of {host}: systemd-networkd cannot set the mode connected"

@@ -10,7 +10,7 @@ from b2ct.model import Site, VolumePurpose
 from b2ct.render import NoHashes, render_node
 from b2ct.render.el.facts import FACTS
 from b2ct.render.el.storage import needed_mib
-from b2ct.render.parts import LEAST_REST, MIB, disk_rows, size_mib
+from b2ct.render.parts import MIB, MIN_REST_MIB, disk_rows, size_mib
 from tests.blivet.environment import ENVIRONMENTS
 from tests.blivet.layouts import Disk, layout
 from tests.support.doubles.fake_server import Machine, script
@@ -101,7 +101,7 @@ def volumes_fit(plan, group, disks):
     planned = {one["name"]: one for one in plan["volumes"]}
     free = plan["groups"][group.name]
     for name, volume in group.volumes.items():
-        least = (size_mib(volume) or LEAST_REST) * MIB
+        least = (size_mib(volume) or MIN_REST_MIB) * MIB
         if volume.purpose is VolumePurpose.DRBD:
             free -= least
             continue

@@ -13,11 +13,11 @@ import pytest
 
 from b2ct.model import Site, Volume, VolumePurpose
 from b2ct.render import NoHashes, render_node
-from b2ct.render.el.facts import FACTS, Facts
+from b2ct.render.el.facts import FACTS, ReleaseFacts
 from b2ct.render.el.storage import needed_mib
 from b2ct.render.environment import raw
 from b2ct.render.fragments import fragment_sets, kept_lines
-from b2ct.render.parts import LEAST_REST, MIB, size_mib
+from b2ct.render.parts import MIB, MIN_REST_MIB, size_mib
 from tests.blivet.environment import ENVIRONMENTS
 from tests.blivet.layouts import Disk, layout
 from tests.support.doubles.fake_server import GIB, Machine, script
@@ -81,7 +81,7 @@ class Case:
     """One machine with its release and firmware, and what site.yml says of its volumes."""
 
     name: str
-    facts: Facts
+    facts: ReleaseFacts
     efi: bool
     hardware: Hardware
     volumes: dict[str, Volume]
@@ -173,7 +173,7 @@ def volume_differences(case: Case, plan: dict) -> list[str]:
     free = plan["group_bytes"] // extent
     found = []
     for name, volume in case.volumes.items():
-        least = (size_mib(volume) or LEAST_REST) * MIB
+        least = (size_mib(volume) or MIN_REST_MIB) * MIB
         if volume.purpose is VolumePurpose.DRBD:
             free -= math.ceil(least / extent)
             continue

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 import vermin
 
-from b2ct.opennebula.objects import probe
+from b2ct.opennebula.objects import pools_script
 
 pytestmark = pytest.mark.integration
 
@@ -34,7 +34,7 @@ def role_scripts() -> Iterator[tuple[str, str, tuple[int, int]]]:
 
 def sent_programs() -> Iterator[tuple[str, str, tuple[int, int]]]:
     """Yield what b2ct gives to ``python3 -c``: its constants that are Python, and some files."""
-    yield "b2ct/opennebula/objects.py", probe(), SYSTEM
+    yield "b2ct/opennebula/objects.py", pools_script(), SYSTEM
     for file in sorted(ROOT.glob("b2ct/**/*.py")):
         name = str(file.relative_to(ROOT))
         text = file.read_text()

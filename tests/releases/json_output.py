@@ -48,20 +48,20 @@ from b2ct.opennebula.accounts import AccountList
 from b2ct.opennebula.desktop.report import Exported, Imported
 from b2ct.opennebula.endorse import Endorsed
 from b2ct.opennebula.staging import Staged
-from b2ct.opennebula.trial.report import MachineReport
+from b2ct.opennebula.trial.report import TrialReport
 from b2ct.opennebula.usage.report import KEYS, Amount, UsageReport
 from b2ct.opennebula.workers.grid_handover import grid_facts
 from b2ct.opennebula.workers.handover import Handover, Handovers
 from b2ct.opennebula.workers.probe import Probes
-from b2ct.opennebula.workers.send_image import Sent
+from b2ct.opennebula.workers.send_image import SentImage
 from b2ct.opennebula.workers.software import SoftwareChecks
 from b2ct.raid.replace import Replacement
 from b2ct.remote.record import Entry
-from b2ct.remote.unreachable import Silence
+from b2ct.remote.unreachable import SiteUnreachable
 from b2ct.show import vpn
 from b2ct.support.archive import Bundle
 from b2ct.text.console import ProgressPrinter
-from b2ct.vendor.manage import Listing
+from b2ct.vendor.manage import ListRow
 from b2ct.vendor.store import Record
 from b2ct.verify import formats
 from b2ct.verify.model import Report
@@ -147,7 +147,7 @@ def media_commands() -> dict[str, list[Any]]:
         "base add": [record],
         "base fetch": [[record]],
         "base verify": [[record]],
-        "base list": [[base._listing_as_json(example(Listing))]],
+        "base list": [[base._listing_as_json(example(ListRow))]],
         "image build": [images, literal_keys(_image.build_rocci_system)],
         "image capture": [images],
         "image import": [images],
@@ -217,7 +217,7 @@ def operation_commands() -> dict[str, list[Any]]:
         "ha switch": [example(SwitchReport).as_json()],
         "san status": [example(SanStatus).as_json()],
         "support-bundle": [example(Bundle).as_json()],
-        "vpn handover": [example(vpn.Handover, entry=literal_keys(vpn.handover)).as_json()],
+        "vpn handover": [example(vpn.VpnHandover, entry=literal_keys(vpn.handover)).as_json()],
     }
 
 
@@ -230,7 +230,7 @@ def cloud_commands() -> dict[str, list[Any]]:
         "user list": [example(AccountList).as_json()],
         "vm export": [example(Exported).as_json()],
         "vm import": [example(Imported).as_json()],
-        "vm try": [example(MachineReport).as_json()],
+        "vm try": [example(TrialReport).as_json()],
         "workers check": [example(SoftwareChecks).as_json()],
         "workers handover": [
             Handovers((handover,)).as_json(),
@@ -238,7 +238,7 @@ def cloud_commands() -> dict[str, list[Any]]:
             {"workers": [{"grid": literal_keys(grid_facts)}]},
         ],
         "workers probe": [example(Probes).as_json()],
-        "workers send-image": [example(Sent, image="worker").as_json()],
+        "workers send-image": [example(SentImage, image="worker").as_json()],
     }
 
 
@@ -251,7 +251,7 @@ def json_outputs() -> dict[str, list[Any]]:
         **operation_commands(),
         **cloud_commands(),
         "(progress)": [literal_keys(ProgressPrinter.__call__)],
-        "(unreachable site)": [example(Silence).as_json()],
+        "(unreachable site)": [example(SiteUnreachable).as_json()],
     }
 
 

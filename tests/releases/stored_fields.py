@@ -46,7 +46,7 @@ from b2ct.remote.record import Entry
 from b2ct.support.gather import Gathered
 from b2ct.system.process import Process
 from b2ct.vendor.catalogue import FileEntry, NetbootEntry
-from b2ct.vendor.download import _Resume
+from b2ct.vendor.download import _ResumeInfo
 from b2ct.vendor.store import Documents
 from b2ct.vendor.store import Record as MediaRecord
 from tests.releases.examples import ANY_TEXT, example, pin_text
@@ -128,7 +128,7 @@ def stored_files() -> dict[str, list[Any]]:
         "media manifest.json": [json.loads(example(MediaManifest).text())],
         "publishers.json": [{ANY_TEXT: fields_of(PublisherState)}],
         "quarantine document": [quarantine_record()],
-        "resumable download": [fields_of(_Resume)],
+        "resumable download": [fields_of(_ResumeInfo)],
         "role declaration": [fields_of(Declaration)],
         "unfinished.json": [{"work": [fields_of(Entry)]}],
         "unfinished.json, upgrade facts": [

@@ -29,8 +29,8 @@ def _only_the_last_backup(patch):
 
 def _only_named_workers(patch):
     """With --remove-workers, let only the workers go that the plan has named."""
-    real = Consents.preempts
-    patch.setattr(Consents, "preempts", lambda it, vm: not it.remove_workers and real(it, vm))
+    real = Consents.may_preempt
+    patch.setattr(Consents, "may_preempt", lambda it, vm: not it.remove_workers and real(it, vm))
 
 
 GUARDS = {
@@ -40,7 +40,9 @@ GUARDS = {
     "give-up-hint": lambda patch: patch.setattr(unfinished, "can_give_up", lambda *_: True),
     "quorum": _blind(spare, "_pacemaker_blockers"),
     "pair": _blind(spare, "_ha_pair_blockers"),
-    "signs-of-life": lambda patch: patch.setattr(liveness, "_SIGNS_OF_LIFE", re.compile("(?!)")),
+    "signs-of-life": lambda patch: patch.setattr(
+        liveness, "_ERRORS_OF_LIVE_NODE", re.compile("(?!)")
+    ),
     "unfinished-in-status": _blind(status, "_collect_unfinished"),
     "backup-waits": lambda patch: patch.setitem(unfinished.ALLOWED_DURING, "upgrade", {"backup"}),
     "retention": _only_the_last_backup,

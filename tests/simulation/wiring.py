@@ -195,7 +195,7 @@ class Wiring:
         self.life.contact(method, world.nodes[oned.name])
         node = world.nodes[oned.name]
         if world.no_route or node.silence:
-            oned._reach()
+            oned._require_reachable()
         if "opennebula" not in node.active:
             raise B2ctError(f"{oned.name}: Connection refused", "look there: systemctl status")
         good, value = world.cloud.call(method, *arguments)

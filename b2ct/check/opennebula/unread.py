@@ -20,7 +20,7 @@ from b2ct.model import Site
 from b2ct.model.opennebula.cloud import DatastoreType
 from b2ct.model.opennebula.lines import is_newer_than_table
 from b2ct.model.vault_values import vault_variable
-from b2ct.text.suggest import distance, nearest
+from b2ct.text.suggest import edit_distance, nearest
 
 _OPENNEBULA_SECTION: Final = "opennebula"
 _DOCS_PAGE: Final = "docs/reference/opennebula-objects.md, Attributes without effect"
@@ -338,7 +338,7 @@ def _is_typo_of(name: str, known_name: str) -> bool:
         max_distance = 2
     is_near = (
         abs(len(name) - len(known_name)) <= max_distance
-        and distance(name, known_name) <= max_distance
+        and edit_distance(name, known_name) <= max_distance
     )
     same_letters = name.replace("_", "").rstrip("S") == known_name.replace("_", "").rstrip("S")
     return same_letters or (is_near and not name[-1].isdecimal())

@@ -18,9 +18,9 @@ from b2ct.model import DEBIAN_RELEASES, Release, Site
 from b2ct.model.services.clouds import CloudKind
 from b2ct.render.debian.facts import SSHD
 from b2ct.render.debian.sources import debian_source
-from b2ct.render.logins import refuse_logins
+from b2ct.render.logins import refuse_url_credentials
 from b2ct.render.parts import TargetFile
-from b2ct.render.quoting import shell_words
+from b2ct.render.quoting import shell_quote_all
 from iso_builder.progress import Progress
 
 #: Debian's newest release has the drivers for every kind of VM that OpenNebula offers.
@@ -97,7 +97,7 @@ def _write_file_hook(file: TargetFile) -> str:
     path = f'"$1"{file.path}'
     return (
         f"--customize-hook=mkdir -p {path.rpartition('/')[0]}"
-        f" && printf '%s\\n' {shell_words(file.lines)} >{path} && chmod {file.mode} {path}"
+        f" && printf '%s\\n' {shell_quote_all(file.lines)} >{path} && chmod {file.mode} {path}"
     )
 
 
@@ -153,7 +153,7 @@ def build_worker(
     if ``site.yml`` names no package repository for it and the upstream repository is unreachable.
     """
     recipe = worker_recipe(site, release)
-    refuse_logins("\n".join(line for file in recipe.files for line in file.lines))
+    refuse_url_credentials("\n".join(line for file in recipe.files for line in file.lines))
     archive = read_archive(release, mirror)
     reason = ""
     try:

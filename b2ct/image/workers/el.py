@@ -13,7 +13,7 @@ from b2ct.render import Rendered, el
 from b2ct.render.el.facts import FACTS
 from b2ct.render.el.view import source_lines, system_lines, trust_lines
 from b2ct.render.environment import render_template
-from b2ct.render.logins import refuse_logins
+from b2ct.render.logins import refuse_url_credentials
 from b2ct.render.package_access import access_lines
 from b2ct.render.parts import TargetFile
 
@@ -73,7 +73,7 @@ def worker_kickstart(site: Site, release: Release) -> Rendered:
             *cvmfs.config_files(site),
         ),
     )
-    refuse_logins(text)
+    refuse_url_credentials(text)
     rendered = Rendered("worker", None, release, f"worker.{el.SUFFIX}", text)
     if problems := el.problems(rendered):
         raise ProblemsError(problems)

@@ -24,7 +24,7 @@ from b2ct.node.user_text import number_of, printable
 from b2ct.opennebula.accounts import Account, read_account, read_accounts
 from b2ct.opennebula.objects import compare
 from b2ct.opennebula.oned import BadAnswerError, Oned, RefusedError
-from b2ct.opennebula.vms.state import Machine, State, read_machines
+from b2ct.opennebula.vms.state import PlacedVm, VmState, read_vms
 from b2ct.text.console import human_count, say
 from b2ct.text.suggest import did_you_mean
 
@@ -79,7 +79,7 @@ def ban(
         vm_lines.extend(
             f"{vm}: a worker, which is removed" if vm.is_worker else f"{vm}" for vm in vms
         )
-        running_count = sum(vm.state is State.RUNNING or vm.too_large for vm in vms)
+        running_count = sum(vm.state is VmState.RUNNING or vm.too_large for vm in vms)
         if running_count and stop_within_s is None:
             work.notes.append(
                 f"{human_count(running_count, 'VM')} still running; see --stop-machines"
@@ -228,13 +228,13 @@ def _lift_ban(running: RunningSite, name: str) -> None:
         Keeper(oned, B2ctError, say).lift(read_accounts(oned)[name].element)
 
 
-def _vms_of_users(oned: Oned, users: Sequence[Account]) -> list[Machine]:
+def _vms_of_users(oned: Oned, users: Sequence[Account]) -> list[PlacedVm]:
     """Return all VMs that the users own."""
     vm_ids = set[int]()
     for user in users:
         pool = oned.pool("one.vmpool.info", lambda vm_id, _: vm_ids.add(vm_id), owner=user.number)
         vm_ids.update([number_of(element, "ID") for element in pool])
-    return list(read_machines(oned, vm_ids))
+    return list(read_vms(oned, vm_ids))
 
 
 def _stop_vms(running: RunningSite, users: Sequence[Account], timeout_s: float) -> list[str]:
@@ -251,7 +251,7 @@ def _stop_vms(running: RunningSite, users: Sequence[Account], timeout_s: float) 
         return wait_until_ok(stop_round, timeout_s)
 
 
-def _stop_vm(oned: Oned, vm: Machine) -> str:
+def _stop_vm(oned: Oned, vm: PlacedVm) -> str:
     """Hold or power off a VM and drop its scheduled starts; return why it may still run."""
     vm_id = vm.number
     try:
@@ -269,7 +269,7 @@ def _stop_vm(oned: Oned, vm: Machine) -> str:
             calls.append((f"removing its scheduled {action}", "one.vm.scheddelete", ids))
     if details.state == vm_model.PENDING:
         calls.append(("putting it on hold", "one.vm.action", ("hold", vm_id)))
-    elif vm.state in {State.RUNNING, State.UNKNOWN}:
+    elif vm.state in {VmState.RUNNING, VmState.UNKNOWN}:
         calls.append(("switching it off", "one.vm.action", (_POWEROFF_ACTION, vm_id)))
     # An owner's lock also blocks oneadmin.
     if calls and vm.locked:
@@ -285,6 +285,6 @@ def _stop_vm(oned: Oned, vm: Machine) -> str:
         return f"cannot be stopped: {refusals[-1]}"
     # The VM may have been placed on a host since the list was read.
     is_starting = details.state in {_STATE_INIT, _STATE_CLONING} or (
-        details.lcm > 0 and vm.state is not State.FAILED
+        details.lcm > 0 and vm.state is not VmState.FAILED
     )
     return "is not off yet" if calls or is_starting else ""

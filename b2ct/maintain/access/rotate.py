@@ -285,10 +285,10 @@ def finish_interrupted_keys(running: RunningSite, present: Collection[str]) -> l
     """
     site = running.site
     notes = []
-    if site.cluster and running.job("rotate", "cluster").is_begun:
+    if site.cluster and running.job("rotate", "cluster").is_started:
         members = [name for name in site.cluster_nodes if name in present]
         notes += _finish_corosync(running, members)
-    if site.ha and running.job("rotate", "pair").is_begun:
+    if site.ha and running.job("rotate", "pair").is_started:
         nodes = [name for name in site.ha_nodes if name in present]
         if site.ha.engine is HaEngine.PACEMAKER:
             notes += _finish_corosync(running, nodes)

@@ -28,7 +28,7 @@ from b2ct.maintain.site import RunningSite, role_script_command, wait_until_ok
 from b2ct.maintain.work import Step, Work
 from b2ct.model import Role
 from b2ct.node.ssh_errors import HINT
-from b2ct.remote.connection import NodeBackend, NotReachableError, TooSlowError
+from b2ct.remote.connection import CommandTimeoutError, NodeBackend, NotReachableError
 from b2ct.remote.hosts import ANSWER_S
 
 _RELOAD_S: Final = 30.0
@@ -261,7 +261,7 @@ class _HostKeyRotation:
             )
             try:
                 NodeBackend(replace(connection, options=options), None, ANSWER_S).run("true")
-            except (NotReachableError, TooSlowError) as error:
+            except (NotReachableError, CommandTimeoutError) as error:
                 # Drop the error's hint: it is about the admin's known_hosts, which this login does
                 # not use.
                 problems.append(f"{name}: {str(error).partition(HINT)[0]}")

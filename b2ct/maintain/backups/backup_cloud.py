@@ -19,7 +19,7 @@ from b2ct.model.paths import ONEADMIN_HOME
 from b2ct.node.user_text import printable
 from b2ct.node.vms import ANY_STATE, NOT_DONE
 from b2ct.opennebula.oned import Oned
-from b2ct.remote.hosts import in_sections, sections
+from b2ct.remote.hosts import in_sections, parse_sections
 
 #: Key files by backup part. A cloud's ID is a hash of the first of them that exists. oned creates
 #: one_key at its first start, and never again (OpenNebulaTemplate::load_key).
@@ -47,7 +47,7 @@ def describe_cloud(running: RunningSite, *, counting: bool = True) -> BackupMeta
     }
     script = in_sections(hash_commands | {"release": f"cat {_VERSION_FILE} 2>/dev/null"})
     results = running.hosts.run_each(dict.fromkeys(control_nodes, script))
-    outputs = [sections(result.text) for result in results.values()]
+    outputs = [parse_sections(result.text) for result in results.values()]
     key_hashes = [
         output[part] for part in _IDENTITY_KEY_FILES for output in outputs if output.get(part)
     ]

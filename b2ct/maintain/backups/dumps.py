@@ -15,7 +15,7 @@ from b2ct.node.packing import script
 from b2ct.remote.connection import socket_folder
 from b2ct.remote.fleet import Login, fleet
 from b2ct.remote.hosts import RemoteHosts
-from b2ct.remote.liveness import no_answer
+from b2ct.remote.liveness import unreachable_error
 from b2ct.text.suggest import did_you_mean
 
 #: Long, because listing reads each dump to its end.
@@ -74,7 +74,7 @@ def list_dumps(loaded: LoadedSite, vault: VaultOptions, login: Login) -> Dumps:
         )
         results = hosts.run_each(commands, _READ_TIMEOUT_S)
     if results and all(result.error for result in results.values()):
-        raise no_answer(hosts, servers[0].name, results[servers[0].name].error)
+        raise unreachable_error(hosts, servers[0].name, results[servers[0].name].error)
     by_node = {}
     problems = {}
     for name, result in results.items():

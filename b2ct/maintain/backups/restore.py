@@ -35,9 +35,9 @@ from b2ct.maintain.switching.power_vms import is_shut_down, reenable_zone
 from b2ct.maintain.work import Step, Work
 from b2ct.model import HaEngine, Role
 from b2ct.model.paths import ONEADMIN_HOME, RESTORE_NOTES
-from b2ct.opennebula.vms.measured import MEASURED_S, Measurements
+from b2ct.opennebula.vms.measured import MONITORING_TIMEOUT_S, MonitoringWatch
 from b2ct.opennebula.vms.state import read_hosts
-from b2ct.remote.liveness import against_off
+from b2ct.remote.liveness import evidence_not_off
 from b2ct.remote.record import Job
 from iso_builder.progress import Progress
 
@@ -73,7 +73,7 @@ def restore(
         restore_choice.check_not_lost_again(running, restic, all_stores, options, check_only)
         return check_only
     work.obstacles += [
-        f"--is-off is refused: {reason}" for reason in against_off(running.hosts, options.lost)
+        f"--is-off is refused: {reason}" for reason in evidence_not_off(running.hosts, options.lost)
     ]
     nodes = tuple(name for name in site.nodes if name not in options.lost)
     node_reports = restore_choice.query_nodes(running, nodes, all_stores, work)
@@ -130,7 +130,7 @@ def _job_with_options(job: Job, options: RestoreOptions) -> Job:
         for value in sorted(option_values):
             if value:
                 argv += [option, value]
-    return Job(job.record, job.command, words=argv)
+    return Job(job.record, job.command, arguments=argv)
 
 
 def give_up(running: RunningSite, job: Job) -> Work:
@@ -255,7 +255,7 @@ class _RestoreSteps(RestorePlan):
         """Return a problem for each node named with --is-off that is not really off."""
         return [
             f"{reason}; leave out --is-off"
-            for reason in against_off(self.running.hosts, self.choice.lost)
+            for reason in evidence_not_off(self.running.hosts, self.choice.lost)
         ]
 
     def _space_shortages(self) -> Iterator[str]:
@@ -280,7 +280,7 @@ class _RestoreSteps(RestorePlan):
         self.job.note(
             choice=backup_and_parts, withdrawn=" ".join(self.rotated_key_parts), **new_facts
         )
-        if dump_job.is_begun:
+        if dump_job.is_started:
             self._record_part(DATABASE, "written")
             restore_dump.remove_note(self.running)
             dump_job.end()
@@ -448,14 +448,14 @@ class _RestoreSteps(RestorePlan):
         Until then, OpenNebula shows the hosts as they were at the time of the backup.
         """
         with self.running.oned() as oned:
-            measurements = Measurements()
+            measurements = MonitoringWatch()
 
             def unmonitored_hosts() -> list[str]:
                 hosts = [host for host in read_hosts(oned).values() if host.state != "offline"]
                 deployed_hosts = [host for host in hosts if host.name in self._nodes_to_deploy]
                 return [*measurements.missing(oned, deployed_hosts).values()]
 
-            problems = wait_until_ok(unmonitored_hosts, MEASURED_S)
+            problems = wait_until_ok(unmonitored_hosts, MONITORING_TIMEOUT_S)
         if not problems:
             return []
         return [*problems, "the restore is complete; the same command only checks the site"]

@@ -20,7 +20,7 @@ from b2ct.maintain.site import RunningSite
 from b2ct.maintain.work import Work
 from b2ct.model import Role
 from b2ct.model.opennebula.lines import line_name, major_minor
-from b2ct.remote.hosts import in_sections, sections
+from b2ct.remote.hosts import in_sections, parse_sections
 from b2ct.text.suggest import did_you_mean
 
 DATABASE: Final = "database"
@@ -71,7 +71,7 @@ def query_nodes(
     node_reports = {}
     for name, result in running.hosts.run_each(scripts, QUERY_TIMEOUT_S).items():
         if result.code == 0:
-            node_reports[name] = sections(result.text)
+            node_reports[name] = parse_sections(result.text)
         else:
             work.obstacles.append(unreachable_message(running, name, result))
     return node_reports
@@ -226,7 +226,7 @@ def hypervisors_in_update(running: RunningSite, work: Work) -> list[str]:
     They may be held out of their cluster until OpenNebula is back.
     """
     names = [
-        name for name in expendable_nodes(running.site) if running.job("update", name).is_begun
+        name for name in expendable_nodes(running.site) if running.job("update", name).is_started
     ]
     work.notes += [f"{name} is not deployed, because its update is not finished" for name in names]
     return names

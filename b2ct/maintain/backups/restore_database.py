@@ -14,12 +14,12 @@ from b2ct.maintain.site import RunningSite, role_script_command
 from b2ct.model import Role
 from b2ct.model.paths import ONEADMIN_HOME
 from b2ct.remote.hosts import CommandResult
-from b2ct.remote.liveness import not_asked
+from b2ct.remote.liveness import query_failure_message
 
 
 def unreachable_message(running: RunningSite, name: str, result: CommandResult) -> str:
     """Return the message for a node that cannot be queried, with --is-off where allowed."""
-    return not_asked(
+    return query_failure_message(
         name, result, f"--is-off {name}" if name in expendable_nodes(running.site) else ""
     )
 

@@ -17,7 +17,7 @@ from b2ct.maintain.site import RunningSite
 from b2ct.maintain.work import Step, Work
 from b2ct.model import Role
 from b2ct.model.paths import DUMP_NOTE
-from b2ct.remote.liveness import against_off
+from b2ct.remote.liveness import evidence_not_off
 from b2ct.remote.record import Job
 
 JOB_NAME: Final = "database restore"
@@ -26,7 +26,7 @@ JOB_NAME: Final = "database restore"
 @contextlib.contextmanager
 def recorded(running: RunningSite, file: str, lost: Collection[str]) -> Iterator[None]:
     """Record the job while the block runs the playbook; keep it while the note file exists."""
-    if signs_of_activity := against_off(running.hosts, lost):
+    if signs_of_activity := evidence_not_off(running.hosts, lost):
         raise B2ctError(
             f"--is-off is refused: {'; '.join(signs_of_activity)}", "it is for a node that is off"
         )

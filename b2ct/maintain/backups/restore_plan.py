@@ -112,7 +112,7 @@ class RestorePlan:
                     )
         database_incomplete = DATABASE in parts_in(facts, "written") and "loaded" not in facts
         if (
-            database_incomplete or running.job(restore_dump.JOB_NAME).is_begun
+            database_incomplete or running.job(restore_dump.JOB_NAME).is_started
         ) and DATABASE not in self._stores_by_part:
             work.obstacles.append(
                 f"a restore has left the database unfinished: add --only {DATABASE}"

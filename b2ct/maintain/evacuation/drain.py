@@ -12,11 +12,18 @@ from b2ct.errors import B2ctError
 from b2ct.maintain.site import RunningSite, wait_until_ok
 from b2ct.maintain.work import Step, Work
 from b2ct.model import Role
-from b2ct.opennebula.vms.drain import Mover, away_from, back_to, monitor, put_back, take_out
-from b2ct.opennebula.vms.guests import Witnesses, ask_guests
-from b2ct.opennebula.vms.measured import MEASURED_S, Measurements
-from b2ct.opennebula.vms.placement import Consents, Goal, Move, plan
-from b2ct.opennebula.vms.state import Cloud, Machine, read_cloud, read_hosts
+from b2ct.opennebula.vms.drain import (
+    VmMigrator,
+    disable_hosts,
+    evacuation_goal,
+    restore_host_status,
+    resume_monitoring,
+    return_goal,
+)
+from b2ct.opennebula.vms.guests import DuplicateVmCheck, list_guests
+from b2ct.opennebula.vms.measured import MONITORING_TIMEOUT_S, MonitoringWatch
+from b2ct.opennebula.vms.placement import Consents, Goal, Move, plan_migrations
+from b2ct.opennebula.vms.state import CloudSnapshot, PlacedVm, read_cloud, read_hosts
 from b2ct.remote import liveness
 from b2ct.remote.record import Job
 from b2ct.text.console import human_count
@@ -33,7 +40,7 @@ class MigrationOptions:
     consents: Consents
     jobs: int
     limit_s: float
-    may_stay: Callable[[Machine], bool] = lambda _: False
+    may_stay: Callable[[PlacedVm], bool] = lambda _: False
     #: Never remove a worker, not even an opportunistic one; used to move VMs back after a drain.
     keeps_workers: bool = False
 
@@ -43,19 +50,19 @@ class MigrationOptions:
             return replace(self.consents, remove_workers=False)
         return replace(self.consents, opportunistic=opportunistic_workers(running.site))
 
-    def _blocked_by_workers(self, cloud: Cloud, goal: Goal, consents: Consents) -> set[int]:
+    def _blocked_by_workers(self, cloud: CloudSnapshot, goal: Goal, consents: Consents) -> set[int]:
         """Return the IDs of the VMs that are stuck only because workers may not be removed."""
-        if self.keeps_workers or not any(vm.is_worker for vm in cloud.machines.values()):
+        if self.keeps_workers or not any(vm.is_worker for vm in cloud.vms.values()):
             return set()
         with_removal = replace(consents, remove_workers=True, named=None)
-        stuck_ids = plan(cloud, goal, consents).stuck.keys()
-        stuck_anyway = plan(cloud, goal, with_removal).stuck.keys()
+        stuck_ids = plan_migrations(cloud, goal, consents).stuck.keys()
+        stuck_anyway = plan_migrations(cloud, goal, with_removal).stuck.keys()
         return stuck_ids - stuck_anyway
 
     def move(
         self,
         running: RunningSite,
-        goal: Callable[[Cloud], Goal],
+        goal: Callable[[CloudSnapshot], Goal],
         announced: Iterable[Move | str] = (),
     ) -> list[str]:
         """Migrate VMs to reach a goal; return a reason for each VM that stays.
@@ -67,8 +74,8 @@ class MigrationOptions:
         announced_workers = {worker.number for move in moves for worker in move.removed}
         consents = replace(self.site_consents(running), named=announced_workers)
         with running.oned() as oned:
-            duplicate_check = Witnesses(running.hosts, oned, consents.fenced)
-            mover = Mover(
+            duplicate_check = DuplicateVmCheck(running.hosts, oned, consents.fenced)
+            mover = VmMigrator(
                 oned, goal, consents, self.jobs, self.limit_s, duplicate_check, self.may_stay
             )
             if stuck := mover.run():
@@ -78,31 +85,31 @@ class MigrationOptions:
             return stuck
 
     def step(
-        self, running: RunningSite, cloud: Cloud, goal: Callable[[Cloud], Goal]
+        self, running: RunningSite, cloud: CloudSnapshot, goal: Callable[[CloudSnapshot], Goal]
     ) -> tuple[Step, list[str]]:
         """Return the step that migrates VMs to reach a goal, and why some VMs would stay."""
         targets_by_vm = goal(cloud)
         with running.oned() as oned:
-            duplicate_check = Witnesses(running.hosts, oned, self.consents.fenced)
-            doubts = duplicate_check.doubts(cloud, targets_by_vm)
+            duplicate_check = DuplicateVmCheck(running.hosts, oned, self.consents.fenced)
+            doubts = duplicate_check.duplicate_risks(cloud, targets_by_vm)
         safe_targets = {vm_id: targets_by_vm[vm_id] for vm_id in targets_by_vm.keys() - doubts}
         consents = self.site_consents(running)
-        planned = plan(cloud, safe_targets, consents)
+        planned = plan_migrations(cloud, safe_targets, consents)
         if planned.stuck:
             for vm_id in self._blocked_by_workers(cloud, safe_targets, consents):
                 planned.stuck[vm_id] += f"; {_WORKERS_IN_THE_WAY}"
         waiting = [f"{vm}: is busy, and moves when that has ended" for vm in planned.busy]
         title = f"Move {human_count(len(planned.moves) + len(waiting), 'VM')}"
         stuck = [
-            f"{cloud.machines[vm_id]}: {reason}"
+            f"{cloud.vms[vm_id]}: {reason}"
             for vm_id, reason in (doubts | planned.stuck).items()
-            if vm_id in duplicate_check.found or not self.may_stay(cloud.machines[vm_id])
+            if vm_id in duplicate_check.misplaced_ids or not self.may_stay(cloud.vms[vm_id])
         ]
         move = partial(self.move, running, goal, planned.moves)
         return Step(title, move, [*planned.moves, *waiting]), stuck
 
 
-def read_cloud_state(running: RunningSite) -> Cloud:
+def read_cloud_state(running: RunningSite) -> CloudSnapshot:
     """Return the current hosts and VMs from oned."""
     with running.oned() as oned:
         return read_cloud(oned)
@@ -166,7 +173,7 @@ def release_from_jobs(
 def disable(running: RunningSite, names: Sequence[str]) -> None:
     """Disable hosts in OpenNebula, all before any migration, so no VM moves among them."""
     with running.oned() as oned:
-        take_out(oned, names)
+        disable_hosts(oned, names)
     # Keep an unfinished update from re-enabling a host that the admin has drained since.
     for name in names:
         update_job = running.job("update", name)
@@ -177,7 +184,7 @@ def disable(running: RunningSite, names: Sequence[str]) -> None:
 def enable(running: RunningSite, names: Sequence[str]) -> None:
     """Restore the status that drained hosts had before."""
     with running.oned() as oned:
-        put_back(oned, names)
+        restore_host_status(oned, names)
 
 
 def check_empty(running: RunningSite, names: Sequence[str]) -> list[str]:
@@ -186,9 +193,9 @@ def check_empty(running: RunningSite, names: Sequence[str]) -> list[str]:
     This asks libvirt, which also sees the VMs that OpenNebula has lost or never known.
     """
     problems = []
-    for name, result in ask_guests(running.hosts, names).items():
+    for name, result in list_guests(running.hosts, names).items():
         if result.code != 0:
-            problems.append(liveness.not_asked(name, result))
+            problems.append(liveness.query_failure_message(name, result))
         elif result.text:
             guests = short_list(result.text.split())
             problems.append(f"{name} still runs {guests}; see: onehost show {name}")
@@ -197,9 +204,9 @@ def check_empty(running: RunningSite, names: Sequence[str]) -> list[str]:
 
 def wait_for_monitoring(running: RunningSite, names: Sequence[str], limit_s: float) -> list[str]:
     """Wait until OpenNebula has monitored some hosts again; return a problem for the rest."""
-    measurements = Measurements()
+    measurements = MonitoringWatch()
     with running.oned() as oned:
-        monitor(oned, names)
+        resume_monitoring(oned, names)
 
         def unmonitored_hosts() -> list[str]:
             hosts = [
@@ -209,7 +216,7 @@ def wait_for_monitoring(running: RunningSite, names: Sequence[str], limit_s: flo
             ]
             return list(measurements.missing(oned, hosts).values())
 
-        return wait_until_ok(unmonitored_hosts, min(limit_s, MEASURED_S))
+        return wait_until_ok(unmonitored_hosts, min(limit_s, MONITORING_TIMEOUT_S))
 
 
 def _hosts_in_error(running: RunningSite, names: Sequence[str]) -> list[str]:
@@ -224,7 +231,7 @@ def drain(
 ) -> Work:
     """Plan to drain hypervisors. Unless ``partly``, a VM that cannot move is an obstacle."""
     cloud = read_cloud_state(running)
-    move_step, stuck = migration.step(running, cloud, partial(away_from, names))
+    move_step, stuck = migration.step(running, cloud, partial(evacuation_goal, names))
     work = Work([Step(f"Disable {short_list(names)}", partial(disable, running, names)), move_step])
     work.steps.append(Step("Check that no VM is left", partial(check_empty, running, names)))
     # A host that OpenNebula knows by another name would not be disabled, and would still get VMs.
@@ -255,14 +262,14 @@ def resume(
     work.notes = [
         f"{host.name} is {host.state}, but b2ct has not drained it"
         for host in hosts
-        if not host.before and host.state != "on"
+        if not host.former_status and host.state != "on"
     ]
     work.notes += [
-        f"{host.name} stays {host.before}, as it was before the drain"
+        f"{host.name} stays {host.former_status}, as it was before the drain"
         for host in hosts
-        if host.drained and host.before != "enabled"
+        if host.drained and host.former_status != "enabled"
     ]
-    names = [host.name for host in hosts if host.before]
+    names = [host.name for host in hosts if host.former_status]
     if not names:
         return work
     if checked:
@@ -271,7 +278,7 @@ def resume(
         work.steps.append(Step(f"Check {short_list(names)}", check, read_only=True))
     awaits_monitoring = any(host.awaits_monitoring for host in hosts)
     if awaited_hosts := [
-        host.name for host in hosts if host.before == "enabled" or host.awaits_monitoring
+        host.name for host in hosts if host.former_status == "enabled" or host.awaits_monitoring
     ]:
         wait = partial(wait_for_monitoring, running, awaited_hosts, migration.limit_s)
         work.steps.append(
@@ -280,7 +287,7 @@ def resume(
     if bring_back:
         # While the hosts are disabled, the scheduler cannot give their capacity to other VMs.
         migration = replace(migration, keeps_workers=True)
-        move_step, stuck = migration.step(running, cloud, partial(back_to, names))
+        move_step, stuck = migration.step(running, cloud, partial(return_goal, names))
         if awaits_monitoring:
             move_step = Step("Move the VMs back", move_step.do)
             stuck = []

@@ -15,9 +15,9 @@ from b2ct.maintain.evacuation import drain
 from b2ct.maintain.site import RunningSite, role_script_command
 from b2ct.maintain.work import Step, Work
 from b2ct.model import Role, SanDriver, Site
-from b2ct.opennebula.vms.drain import away_from
+from b2ct.opennebula.vms.drain import evacuation_goal
 from b2ct.opennebula.vms.placement import Consents, Goal
-from b2ct.opennebula.vms.state import AT_REST, Cloud
+from b2ct.opennebula.vms.state import AT_REST, CloudSnapshot
 from b2ct.remote import liveness
 from b2ct.text.suggest import did_you_mean
 from iso_builder.progress import silent
@@ -106,7 +106,7 @@ def recover_building(
     cloud = drain.read_cloud_state(running)
     hosts = [host for host in cloud.hosts.values() if host.name in names]
     work = Work(remedy="wait some minutes; if the building is not lost, leave out --lost")
-    work.obstacles = liveness.against_off(running.hosts, names, power=False)
+    work.obstacles = liveness.evidence_not_off(running.hosts, names, power=False)
     work.obstacles += [f"OpenNebula still uses {host.name}" for host in hosts if host.state == "on"]
     if not hosts:
         return work
@@ -131,19 +131,21 @@ def recover_building(
         work.steps.insert(
             1, Step(title, partial(confirm_fencing, running, lost_members, survivors))
         )
-    untagged_ids = sorted(away_from(names, cloud).keys() - _relaunch_goal(names, cloud).keys())
+    untagged_ids = sorted(
+        evacuation_goal(names, cloud).keys() - _relaunch_goal(names, cloud).keys()
+    )
     work.notes = [f"it stays: {line}" for line in stuck]
     work.notes += [
-        f"it stays: {cloud.machines[vm_id]}: it lacks B2CT_RELAUNCH" for vm_id in untagged_ids
+        f"it stays: {cloud.vms[vm_id]}: it lacks B2CT_RELAUNCH" for vm_id in untagged_ids
     ]
     return work
 
 
-def _relaunch_goal(names: Collection[str], cloud: Cloud) -> Goal:
+def _relaunch_goal(names: Collection[str], cloud: CloudSnapshot) -> Goal:
     """Return the target hosts for the active VMs on some hosts that have B2CT_RELAUNCH."""
     goal = {}
-    for vm_id, target_ids in away_from(names, cloud).items():
-        vm = cloud.machines[vm_id]
+    for vm_id, target_ids in evacuation_goal(names, cloud).items():
+        vm = cloud.vms[vm_id]
         if vm.relaunch and vm.state not in AT_REST:
             goal[vm_id] = target_ids
     return goal
@@ -158,8 +160,8 @@ def fence(running: RunningSite, names: Sequence[str], *, is_off: bool) -> list[s
     failed = liveness.fence(running.hosts, running.frontend().name, names)
     # Check successfully fenced hosts too: the fence device may belong to another server.
     fenced = [name for name in names if name not in failed]
-    signs_of_activity = liveness.against_off(running.hosts, failed)
-    signs_of_activity += liveness.against_off(running.hosts, fenced, power=False)
+    signs_of_activity = liveness.evidence_not_off(running.hosts, failed)
+    signs_of_activity += liveness.evidence_not_off(running.hosts, fenced, power=False)
     if not signs_of_activity and (is_off or not failed):
         return []
     hint = "if you have seen that they are off, and that they stay off, add --is-off"
@@ -172,7 +174,7 @@ def confirm_fencing(
 ) -> list[str]:
     """Tell Pacemaker that members are off; until then, GFS2 stays frozen on the survivors."""
     # Check again: the admin's confirmation may be outdated if an earlier run did the fencing.
-    if signs_of_activity := liveness.against_off(running.hosts, names, power=False):
+    if signs_of_activity := liveness.evidence_not_off(running.hosts, names, power=False):
         return signs_of_activity
     for member in survivors:
         quorum = running.hosts.run(member, "crm_node --quorum")

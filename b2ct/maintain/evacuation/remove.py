@@ -28,12 +28,12 @@ from b2ct.maintain.site import BOOT_ID, RunningSite, is_workstation, open_site, 
 from b2ct.maintain.spare import reasons_node_is_needed
 from b2ct.maintain.work import Step, Work
 from b2ct.model import DatabaseMode, Role, Site
-from b2ct.opennebula.vms.drain import away_from
-from b2ct.opennebula.vms.guests import GUESTS
+from b2ct.opennebula.vms.drain import evacuation_goal
+from b2ct.opennebula.vms.guests import LIST_GUESTS
 from b2ct.opennebula.vms.state import read_hosts
 from b2ct.remote import liveness
 from b2ct.remote.fleet import Fleet
-from b2ct.remote.hosts import in_sections, sections
+from b2ct.remote.hosts import in_sections, parse_sections
 from b2ct.remote.record import Job
 from b2ct.text.suggest import did_you_mean
 
@@ -163,16 +163,16 @@ class _NodeRemoval:
             }
             if self.dead:
                 # The node may still have power, because the removal fences it first.
-                signs_of_activity = liveness.against_off(running.hosts, [name], power=False)
+                signs_of_activity = liveness.evidence_not_off(running.hosts, [name], power=False)
                 work.obstacles += [f"{reason}, so it is not dead" for reason in signs_of_activity]
             elif node_result.code:
-                work.obstacles.append(liveness.not_asked(name, node_result, "--is-off"))
-            elif is_workstation(sections(node_result.text)["boot"]):
+                work.obstacles.append(liveness.query_failure_message(name, node_result, "--is-off"))
+            elif is_workstation(parse_sections(node_result.text)["boot"]):
                 work.obstacles.append(f"{name} is this workstation")
         for other, result in results.items():
             if result.code == 0:
                 self.reachable_nodes.append(other)
-                self.aliases.update(sections(result.text)["names"].split())
+                self.aliases.update(parse_sections(result.text)["names"].split())
             else:
                 # For a dead node this is only a note; otherwise two dead nodes would block each
                 # other's removal.
@@ -254,12 +254,12 @@ class _NodeRemoval:
                 work.obstacles.append(f"OpenNebula still uses {host.name}")
             consents = replace(self.migration.consents, fenced={host.number})
             self.migration = replace(self.migration, consents=consents)
-        if self.dead and (work.steps or (host and host.machines)):
+        if self.dead and (work.steps or (host and host.vm_ids)):
             # Fence even before telling Pacemaker, which then gives the node's locks to the others.
             fence = partial(evacuate.fence, running, names, is_off=True)
             work.steps.insert(0, Step(f"Fence {self.name}, if that is still possible", fence))
         if host:
-            move_step, stuck = self.migration.step(running, cloud, partial(away_from, names))
+            move_step, stuck = self.migration.step(running, cloud, partial(evacuation_goal, names))
             work.obstacles += stuck
             if stuck and not (self._is_in_site_yml or self.dead):
                 # A restored database lists the host again, but b2ct no longer knows how to reach
@@ -270,7 +270,7 @@ class _NodeRemoval:
         if self._is_reachable and self.name in running.site.with_role(Role.HYPERVISOR):
             # A node that was never deployed has no libvirt to ask.
             lacks_libvirt = (
-                not host and running.hosts.run(self.name, GUESTS).code == _EXIT_NOT_FOUND
+                not host and running.hosts.run(self.name, LIST_GUESTS).code == _EXIT_NOT_FOUND
             )
             self.guest_hosts = [] if lacks_libvirt else names
             check = partial(drain.check_empty, running, self.guest_hosts)

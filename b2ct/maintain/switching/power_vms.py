@@ -15,11 +15,11 @@ from typing import Final, NamedTuple
 
 from b2ct.errors import B2ctError
 from b2ct.maintain.site import wait_until_ok
-from b2ct.opennebula.accounts import keeps_memory_off_disks
+from b2ct.opennebula.accounts import is_suspend_forbidden
 from b2ct.opennebula.oned import Oned, RefusedError
 from b2ct.opennebula.vms import locks
-from b2ct.opennebula.vms.measured import MEASURED_S, Measurements
-from b2ct.opennebula.vms.state import AT_REST, Host, Machine, State, read_hosts, read_machines
+from b2ct.opennebula.vms.measured import MONITORING_TIMEOUT_S, MonitoringWatch
+from b2ct.opennebula.vms.state import AT_REST, Host, PlacedVm, VmState, read_hosts, read_vms
 from b2ct.text.console import human_count, human_time, say
 
 NOTE_ATTRIBUTE: Final = "B2CT_SHUTDOWN"
@@ -31,7 +31,7 @@ _DISABLED = 1
 _MERGE = 1
 #: The only zone: b2ct sets up no federations.
 _ZONE_ID: Final = 0
-_ACTIVE_STATES: Final = (State.RUNNING, State.BUSY)
+_ACTIVE_STATES: Final = (VmState.RUNNING, VmState.BUSY)
 
 
 class ShutdownNote(NamedTuple):
@@ -66,23 +66,23 @@ def is_zone_disabled(oned: Oned) -> bool:
     return oned.info("one.zonepool.info").findtext(f"ZONE[ID='{_ZONE_ID}']/STATE") == "1"
 
 
-def read_hosts_and_vms(oned: Oned) -> tuple[dict[int, Host], list[Machine]]:
+def read_hosts_and_vms(oned: Oned) -> tuple[dict[int, Host], list[PlacedVm]]:
     """Return the hosts by ID, and the VMs that are on them."""
     hosts = read_hosts(oned)
-    vm_ids = {vm_id for host in hosts.values() for vm_id in host.machines}
-    return hosts, list(read_machines(oned, vm_ids))
+    vm_ids = {vm_id for host in hosts.values() for vm_id in host.vm_ids}
+    return hosts, list(read_vms(oned, vm_ids))
 
 
-def is_disposable_worker(vm: Machine) -> bool:
+def is_disposable_worker(vm: PlacedVm) -> bool:
     """Return whether a VM is an unlocked worker, which the hook terminates once it is off."""
     return vm.is_worker and not vm.locked
 
 
-def locked_vm_notes(vms: Iterable[Machine]) -> list[str]:
+def locked_vm_notes(vms: Iterable[PlacedVm]) -> list[str]:
     """Return a note for each locked VM that the shutdown will stop despite its lock."""
     notes = []
     for vm in vms:
-        if vm.locked and vm.state is State.RUNNING:
+        if vm.locked and vm.state is VmState.RUNNING:
             if vm.own_lock:
                 outcome = "startup starts it, and locks it again as oneadmin"
             else:
@@ -132,10 +132,10 @@ class VmShutdown:
                 for candidate in read_hosts(self.oned).values()
                 if candidate.name == host_name
             )
-            vms = read_machines(self.oned, host.machines & set(vm_ids))
+            vms = read_vms(self.oned, host.vm_ids & set(vm_ids))
             active_vms = [vm for vm in vms if vm.state in _ACTIVE_STATES]
             guests_to_press: list[str] = []
-            if running_vms := [vm for vm in active_vms if vm.state is State.RUNNING]:
+            if running_vms := [vm for vm in active_vms if vm.state is VmState.RUNNING]:
                 action, noted_ids = shutdown_note(host)
                 _write_shutdown_note(
                     self.oned, host, action or _KEEP, noted_ids | {vm.number for vm in running_vms}
@@ -159,8 +159,8 @@ class VmShutdown:
             return []
         if zone_disabled:
             self.oned.call("one.zone.enable", _ZONE_ID, True)
-        locks.set_again(self.oned, hosts.values())
-        running_vms = [vm for vm in active_vms if vm.state is State.RUNNING]
+        locks.restore_lifted_locks(self.oned, hosts.values())
+        running_vms = [vm for vm in active_vms if vm.state is VmState.RUNNING]
         self._record_and_disable_hosts(hosts.values(), enabled_hosts, running_vms)
         if not active_vms:
             self.oned.call("one.zone.enable", _ZONE_ID, False)
@@ -183,7 +183,7 @@ class VmShutdown:
         return [f"{human_count(len(active_vms), 'VM')} not off yet", *map(str, active_vms)]
 
     def _record_and_disable_hosts(
-        self, hosts: Iterable[Host], enabled_hosts: Sequence[Host], running_vms: Sequence[Machine]
+        self, hosts: Iterable[Host], enabled_hosts: Sequence[Host], running_vms: Sequence[PlacedVm]
     ) -> None:
         """Record on each host what the next startup must restore, then disable the host."""
         for host in hosts:
@@ -199,7 +199,7 @@ class VmShutdown:
             else:
                 _write_shutdown_note(self.oned, host, action or _KEEP, vm_ids)
 
-    def _stop_vm(self, vm: Machine, guests_to_press: list[str]) -> bool:
+    def _stop_vm(self, vm: PlacedVm, guests_to_press: list[str]) -> bool:
         """Take the next measure to stop a VM; return False if none is left.
 
         A guest whose power button is to be pressed is appended to ``guests_to_press``.
@@ -220,19 +220,19 @@ class VmShutdown:
             guests_to_press.append(f"one-{vm_id}")
         return True
 
-    def _try(self, vm: Machine, actions: Iterable[str]) -> bool:
+    def _try(self, vm: PlacedVm, actions: Iterable[str]) -> bool:
         """Apply the first of the oned actions not yet tried on a VM; return False if none."""
         tried = self._tried_actions[vm.number]
         for action in actions:
             if action in tried:
                 continue
             tried.append(action)
-            if action == "suspend" and keeps_memory_off_disks(self.oned, vm.owner):
+            if action == "suspend" and is_suspend_forbidden(self.oned, vm.owner):
                 say(f"  {vm}: is not suspended, because it may have secrets in its memory")
                 continue
             say(f"  {vm}: {action}")
             try:
-                locks.act(self.oned, vm, action)
+                locks.act_despite_lock(self.oned, vm, action)
             except RefusedError as error:
                 say(f"  {vm}: {error.message}")
             return True
@@ -257,8 +257,8 @@ def start_noted_vms(
 
     ``nodes`` are the nodes of site.yml. Any other host is awaited only if it has recorded VMs.
     """
-    locks.set_again(oned, read_hosts(oned).values())
-    startup = _VmStartup(oned, skipped_hosts, nodes, time.monotonic() + MEASURED_S)
+    locks.restore_lifted_locks(oned, read_hosts(oned).values())
+    startup = _VmStartup(oned, skipped_hosts, nodes, time.monotonic() + MONITORING_TIMEOUT_S)
     waiting = wait_until_ok(startup.advance, limit_s)
     # The first line is only the progress summary.
     return [*waiting[1:], *startup.failed]
@@ -274,7 +274,7 @@ class _VmStartup:
     #: The monotonic time until which unmonitored hosts are awaited.
     host_deadline: float
     failed: list[str] = field(default_factory=list)
-    _measurements: Measurements = field(default_factory=Measurements)
+    _measurements: MonitoringWatch = field(default_factory=MonitoringWatch)
     #: For each VM that a resume was tried on: why oned refused it, or "".
     _resume_errors: dict[int, str] = field(default_factory=dict)
 
@@ -288,8 +288,8 @@ class _VmStartup:
         ]
         ready_hosts, waiting = self._check_hosts(noted_hosts)
         noted_ids = {vm_id for host in ready_hosts for vm_id in shutdown_note(host).vm_ids}
-        vms = read_machines(self.oned, noted_ids)
-        pending_vms = [vm for vm in vms if vm.state not in {State.RUNNING, State.GONE}]
+        vms = read_vms(self.oned, noted_ids)
+        pending_vms = [vm for vm in vms if vm.state not in {VmState.RUNNING, VmState.GONE}]
         for host in ready_hosts:
             if is_shut_down(host):
                 self.oned.call("one.host.status", host.number, _ENABLED)
@@ -336,13 +336,13 @@ class _VmStartup:
         ]
         return ready_hosts, waiting
 
-    def _start_vm(self, vm: Machine, host: Host) -> bool:
+    def _start_vm(self, vm: PlacedVm, host: Host) -> bool:
         """Resume a VM, unless that was tried before; return whether it is still starting."""
         is_off = vm.state in AT_REST
         if is_off and vm.number not in self._resume_errors and host.name not in self.skipped_hosts:
             self._resume_errors[vm.number] = ""
             try:
-                locks.act(self.oned, vm, "resume")
+                locks.act_despite_lock(self.oned, vm, "resume")
             except RefusedError as error:
                 locked_by_restore = vm.locked and not vm.own_lock
                 lock_message = (
@@ -351,7 +351,7 @@ class _VmStartup:
                 self._resume_errors[vm.number] = (
                     lock_message if locked_by_restore else error.message
                 )
-        elif vm.state is not State.BUSY:
+        elif vm.state is not VmState.BUSY:
             reason = (
                 self._resume_errors.get(vm.number) or vm.error or f"see: onevm show {vm.number}"
             )

@@ -21,10 +21,10 @@ from b2ct.maintain.switching.power_vms import (
 )
 from b2ct.maintain.work import Step, Work
 from b2ct.model import Role
-from b2ct.opennebula.vms.guests import GUESTS
-from b2ct.opennebula.vms.state import State
-from b2ct.remote.hosts import in_sections, sections
-from b2ct.remote.liveness import Life, against_off, life_of, not_asked
+from b2ct.opennebula.vms.guests import LIST_GUESTS
+from b2ct.opennebula.vms.state import VmState
+from b2ct.remote.hosts import in_sections, parse_sections
+from b2ct.remote.liveness import Liveness, evidence_not_off, liveness_of, query_failure_message
 from b2ct.text.console import human_count
 
 
@@ -34,7 +34,7 @@ def shutdown(
     """Plan to shut down the site and power off its nodes; ``off_nodes`` are already off."""
     site = running.site
     job = running.job("shutdown")
-    work = Work(job=job, keeps_job_open=True, obstacles=against_off(running.hosts, off_nodes))
+    work = Work(job=job, keeps_job_open=True, obstacles=evidence_not_off(running.hosts, off_nodes))
     node_reports = _query_nodes(
         running, [name for name in site.nodes if name not in off_nodes], work
     )
@@ -89,18 +89,22 @@ def _query_nodes(
     """
     queries = {
         "boot": f"cat {BOOT_ID}",
-        "guests": f"{GUESTS} 2>/dev/null",
+        "guests": f"{LIST_GUESTS} 2>/dev/null",
     }
     results = running.hosts.run_each(dict.fromkeys(names, in_sections(queries)))
     node_reports = {
-        name: sections(result.text) for name, result in results.items() if result.code == 0
+        name: parse_sections(result.text) for name, result in results.items() if result.code == 0
     }
     expected_off = running.job("shutdown").facts.get("off", "").split() if node_reports else names
     for name, result in results.items():
         if name in node_reports:
             continue
-        if name not in expected_off or life_of(result) is Life.ALIVE or "resolve" in result.error:
-            work.obstacles.append(not_asked(name, result, f"--is-off {name}"))
+        if (
+            name not in expected_off
+            or liveness_of(result) is Liveness.ALIVE
+            or "resolve" in result.error
+        ):
+            work.obstacles.append(query_failure_message(name, result, f"--is-off {name}"))
     return node_reports
 
 
@@ -127,14 +131,16 @@ def _plan_vm_shutdown(
         upgrade = power.running.job("upgrade").entry
         explanation = f"{upgrade}" if upgrade else "enable it: onezone enable 0"
         work.obstacles.append(f"OpenNebula's zone is disabled; {explanation}")
-    expected_guests = {f"one-{vm.number}" for vm in vms if vm.state in {State.RUNNING, State.BUSY}}
+    expected_guests = {
+        f"one-{vm.number}" for vm in vms if vm.state in {VmState.RUNNING, VmState.BUSY}
+    }
     work.obstacles += [
         f"{name} runs {guest}, which does not run for OpenNebula; shut it down yourself"
         for name, guests in guests_by_host.items()
         for guest in guests
         if guest not in expected_guests
     ]
-    running_vms = [vm for vm in vms if vm.state is State.RUNNING]
+    running_vms = [vm for vm in vms if vm.state is VmState.RUNNING]
     work.obstacles += [
         f"{vm} runs on {hosts[vm.host].name}, which cannot be asked"
         for vm in running_vms
@@ -143,7 +149,7 @@ def _plan_vm_shutdown(
     work.notes += [
         f"{vm} is left as it is ({vm.state}), and will not be started"
         for vm in vms
-        if vm.state in {State.UNKNOWN, State.FAILED}
+        if vm.state in {VmState.UNKNOWN, VmState.FAILED}
     ]
     work.notes += [
         f"{vm} has a TPM, so OpenNebula shuts it down, and destroys it if that takes 3 minutes"
@@ -195,6 +201,8 @@ def _power_off(power: PowerControl, names: Sequence[str], unreachable: list[str]
 
     def still_answering() -> list[str]:
         probes = hosts.run_each(dict.fromkeys(names, "true"))
-        return [f"{name} still answers" for name in names if life_of(probes[name]) is Life.ALIVE]
+        return [
+            f"{name} still answers" for name in names if liveness_of(probes[name]) is Liveness.ALIVE
+        ]
 
     return wait_until_ok(still_answering, power.limit_s)

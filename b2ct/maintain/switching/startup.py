@@ -20,7 +20,7 @@ from b2ct.maintain.switching.power_vms import reenable_zone, start_noted_vms
 from b2ct.maintain.switching.volumes import activate_volumes
 from b2ct.maintain.work import Step, Work
 from b2ct.model import Role
-from b2ct.remote.liveness import against_off
+from b2ct.remote.liveness import evidence_not_off
 from b2ct.text.console import say
 
 #: The areas of checks that must pass with half an HA pair. Failures in the others become notes.
@@ -39,7 +39,7 @@ def startup(
     work = Work(remedy="switch it off, or leave out --is-off")
     # A node that is wrongly declared off could run its database, and a second Galera cluster would
     # be bootstrapped beside it.
-    work.obstacles = against_off(running.hosts, off_nodes, power=False)
+    work.obstacles = evidence_not_off(running.hosts, off_nodes, power=False)
     unreachable = list(_unreachable_nodes(running, names))
     bmc_nodes = [
         name for name in unreachable if (bmc := running.site.resolved[name].board) and bmc.url
@@ -162,7 +162,7 @@ def _start_startup_job(power: PowerControl) -> list[str]:
     for name in running.site.nodes:
         if name not in off_nodes:
             running.job("startup", name).end()
-        elif shutdown_job.is_begun:
+        elif shutdown_job.is_started:
             running.job("startup", name, words=()).note()
     # A workstation that is a node may be about to switch itself off.
     stopped_nodes = power.nodes if "stopped" in shutdown_job.facts else ()

@@ -11,9 +11,9 @@ from dataclasses import dataclass
 from b2ct.maintain.switching.power import PowerControl
 from b2ct.maintain.switching.power_vms import ShutdownPolicy, VmShutdown, start_noted_vms
 from b2ct.maintain.switching.volumes import activate_volumes
-from b2ct.opennebula.vms.drain import away_from
-from b2ct.opennebula.vms.placement import Consents, plan
-from b2ct.opennebula.vms.state import AT_REST, Cloud, Machine, State, read_hosts
+from b2ct.opennebula.vms.drain import evacuation_goal
+from b2ct.opennebula.vms.placement import Consents, plan_migrations
+from b2ct.opennebula.vms.state import AT_REST, CloudSnapshot, PlacedVm, VmState, read_hosts
 
 
 @dataclass(frozen=True)
@@ -21,16 +21,16 @@ class StayingVms:
     """The VMs that the plan leaves on the host ``name``."""
 
     name: str
-    vms: Collection[Machine] = ()
+    vms: Collection[PlacedVm] = ()
 
     @classmethod
-    def on_host(cls, name: str, cloud: Cloud, consents: Consents) -> StayingVms:
+    def on_host(cls, name: str, cloud: CloudSnapshot, consents: Consents) -> StayingVms:
         """Find the VMs that cannot leave a host, and are off or may be restarted.
 
         Running workers are excluded: they are terminated once off, which needs a separate consent.
         """
-        stuck_ids = plan(cloud, away_from([name], cloud), consents).stuck
-        stuck_vms = [cloud.machines[vm_id] for vm_id in stuck_ids]
+        stuck_ids = plan_migrations(cloud, evacuation_goal([name], cloud), consents).stuck
+        stuck_vms = [cloud.vms[vm_id] for vm_id in stuck_ids]
         staying_vms = [
             vm
             for vm in stuck_vms
@@ -41,7 +41,7 @@ class StayingVms:
     @property
     def running(self) -> set[int]:
         """The IDs of the running VMs, which must be shut down."""
-        return {vm.number for vm in self.vms if vm.state is State.RUNNING}
+        return {vm.number for vm in self.vms if vm.state is VmState.RUNNING}
 
     @property
     def plan_lines(self) -> list[str]:
@@ -52,7 +52,7 @@ class StayingVms:
             for vm in self.vms
         ]
 
-    def allows(self, vm: Machine) -> bool:
+    def allows(self, vm: PlacedVm) -> bool:
         """Return whether a VM may stay on the host."""
         return vm.state in AT_REST or vm.number in self.running
 
@@ -74,6 +74,6 @@ class StayingVms:
             return volume_problems + start_noted_vms(oned, other_hosts, power.limit_s, [self.name])
 
 
-def can_restart(vm: Machine) -> bool:
+def can_restart(vm: PlacedVm) -> bool:
     """Return whether --interrupt may restart a VM: it runs, is unlocked, and is no worker."""
-    return vm.state is State.RUNNING and not (vm.locked or vm.is_worker)
+    return vm.state is VmState.RUNNING and not (vm.locked or vm.is_worker)

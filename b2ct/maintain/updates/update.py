@@ -25,10 +25,10 @@ from b2ct.maintain.switching.power import BEFORE_VMS, HELD_QUERY, PowerControl
 from b2ct.maintain.updates.staying import StayingVms, can_restart
 from b2ct.maintain.work import Step, Work
 from b2ct.model import Role
-from b2ct.opennebula.vms.drain import away_from, back_to, take_out
+from b2ct.opennebula.vms.drain import disable_hosts, evacuation_goal, return_goal
 from b2ct.opennebula.vms.placement import Consents, Move
-from b2ct.remote.hosts import in_sections, sections
-from b2ct.remote.liveness import not_asked
+from b2ct.remote.hosts import in_sections, parse_sections
+from b2ct.remote.liveness import query_failure_message
 from b2ct.remote.record import Job
 from b2ct.text.console import human_count, say
 
@@ -61,7 +61,7 @@ def update(running: RunningSite, names: Sequence[str], migration: drain.Migratio
     site = running.site
     work = Work()
     nodes = _query_nodes(running, tuple(site.nodes), names, work)
-    unfinished = [node.name for node in nodes if node.job.is_begun]
+    unfinished = [node.name for node in nodes if node.job.is_started]
     due_nodes = [
         node for node in nodes if node.name in names and (node.packages or node.needs_restart)
     ]
@@ -73,7 +73,7 @@ def update(running: RunningSite, names: Sequence[str], migration: drain.Migratio
     # Unfinished updates come first, and the front-end last; otherwise HA nodes go ahead.
     due_nodes.sort(
         key=lambda node: (
-            not node.job.is_begun,
+            not node.job.is_started,
             node.name in frontends,
             node.name not in site.ha_nodes,
         )
@@ -88,7 +88,7 @@ def update(running: RunningSite, names: Sequence[str], migration: drain.Migratio
     # Full redundancy is needed before a node is taken out. A node that is already out would fail
     # the checks.
     for node in due_nodes:
-        if not node.job.is_begun:
+        if not node.job.is_started:
             nodes_to_check = tuple(site.nodes)
         elif node.held or node.has_restarted:
             nodes_to_check = ()
@@ -126,7 +126,7 @@ def _plan_vm_moves(
 
     Obstacles are added to ``work``, and moves that remove workers to ``removals``.
     """
-    not_started = [name for name in names if not running.job("update", name).is_begun]
+    not_started = [name for name in names if not running.job("update", name).is_started]
     consents = migration.site_consents(running)
     staying = {}
     hosts_to_plan = names if consents.remove_workers or consents.interrupt else not_started
@@ -135,7 +135,7 @@ def _plan_vm_moves(
         for name in hosts_to_plan:
             staying[name] = StayingVms.on_host(name, cloud, consents)
             host_migration = replace(migration, may_stay=staying[name].allows)
-            move_step, stuck = host_migration.step(running, cloud, partial(away_from, [name]))
+            move_step, stuck = host_migration.step(running, cloud, partial(evacuation_goal, [name]))
             removals += [
                 detail
                 for detail in move_step.details
@@ -143,7 +143,7 @@ def _plan_vm_moves(
             ]
             if name in not_started:
                 work.obstacles += stuck
-            host_vms = (cloud.machines[vm_id] for vm_id in away_from([name], cloud))
+            host_vms = (cloud.vms[vm_id] for vm_id in evacuation_goal([name], cloud))
             if stuck and not consents.interrupt and any(map(can_restart, host_vms)):
                 work.remedy = "remove the causes; or add --interrupt, to restart what cannot move"
     return staying
@@ -190,9 +190,9 @@ def _query_nodes(
     nodes = []
     for name, result in running.hosts.run_each(scripts, _PACKAGES_TIMEOUT_S).items():
         if result.code != 0:
-            work.obstacles.append(not_asked(name, result))
+            work.obstacles.append(query_failure_message(name, result))
             continue
-        outputs = {"packages": "", "restart": ""} | sections(result.text)
+        outputs = {"packages": "", "restart": ""} | parse_sections(result.text)
         packages = outputs["packages"].split()
         needs_restart = bool(outputs["restart"])
         job = running.job("update", name)
@@ -290,9 +290,9 @@ class _NodeUpdate:
         if not drain.is_drained(self.running, name):
             job.note(resume="yes")
         with self.running.oned() as oned:
-            take_out(oned, [name])
+            disable_hosts(oned, [name])
         migration = replace(self.migration, may_stay=self.staying.allows)
-        return migration.move(self.running, partial(away_from, [name]), self.removals)
+        return migration.move(self.running, partial(evacuation_goal, [name]), self.removals)
 
     def _reasons_not_to_stop(self) -> list[str]:
         """Wait for running transfers; then return why the node must not stop now."""
@@ -364,7 +364,7 @@ class _NodeUpdate:
         start_failures = self.staying.start(self._power)
         if was_drained_by_us:
             return_options = replace(self.migration, keeps_workers=True)
-            not_returned = return_options.move(self.running, partial(back_to, names))
+            not_returned = return_options.move(self.running, partial(return_goal, names))
             self.work.notes += [f"it stays away: {line}" for line in not_returned]
             drain.enable(self.running, names)
         if strict:

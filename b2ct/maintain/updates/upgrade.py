@@ -23,7 +23,7 @@ from b2ct.maintain.work import Step, Work
 from b2ct.model import Role
 from b2ct.model.opennebula.lines import major_minor
 from b2ct.opennebula.vms.state import read_hosts
-from b2ct.remote.hosts import in_sections, sections
+from b2ct.remote.hosts import in_sections, parse_sections
 from b2ct.remote.record import Job
 from b2ct.text.console import say
 
@@ -114,7 +114,7 @@ def _query_installations(live_site: RunningSite) -> tuple[dict[str, str], dict[s
         if result.code != 0:
             unreachable[name] = f"{name} cannot be asked: {result.reason.splitlines()[-1]}"
             continue
-        outputs = sections(result.text)
+        outputs = parse_sections(result.text)
         if outputs["version"]:
             versions[name] = outputs["version"]
         if outputs["migration"]:

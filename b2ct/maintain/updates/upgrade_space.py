@@ -10,7 +10,7 @@ from typing import Final
 
 from b2ct.maintain.site import RunningSite
 from b2ct.model import HaService, Role
-from b2ct.remote.liveness import not_asked
+from b2ct.remote.liveness import query_failure_message
 from b2ct.text.console import human_size
 
 #: Kept free on each file system, for logs, state files and the package database.
@@ -55,7 +55,7 @@ def upgrade_space_problems(
     joined = {name: "\n".join(parts) for name, parts in scripts.items()}
     for name, result in running.hosts.run_each(joined).items():
         if result.code != 0:
-            yield not_asked(name, result)
+            yield query_failure_message(name, result)
         else:
             yield from _space_shortages(name, result.text)
 

@@ -1,1 +1,1 @@
-"""Move virtual machines between desktops and the cloud."""
+"""Import VMs from desktop hypervisors into the cloud, and export VMs for them."""

@@ -1,4 +1,4 @@
-"""Write a machine of the cloud to a file for a desktop. The machine stays as it is."""
+"""Export a cloud VM to a file for a desktop hypervisor, leaving the VM unchanged."""
 
 from __future__ import annotations
 
@@ -19,14 +19,14 @@ from b2ct.opennebula.desktop.report import CopiedDisk, Exported
 from b2ct.opennebula.desktop.transfer import READY, Transfer
 from iso_builder.atomic import atomic_output
 
-#: POWEROFF and UNDEPLOYED. A suspended or stopped machine has a part of its data in its memory.
-_OFF: Final = ("8", "9")
-#: For one.vm.disksaveas: the type of the original image, and no snapshot.
-_AS_IT_IS: Final = ("", -1)
+#: POWEROFF and UNDEPLOYED. A suspended or stopped VM still has some of its data in memory.
+_OFF_STATES: Final = ("8", "9")
+#: Arguments of one.vm.disksaveas: keep the original image's type, and use no snapshot.
+_SAME_TYPE_NO_SNAPSHOT: Final = ("", -1)
 
 
 def check_target(target: Path, *, replace: bool) -> None:
-    """Raise :class:`B2ctError` unless a machine can be written to this file."""
+    """Raise :class:`B2ctError` unless a VM can be exported to this file."""
     if target.suffix.lower()[1:] not in {"ova", *FORMATS}:
         raise B2ctError(
             f"the name {target} does not tell the format",
@@ -37,108 +37,127 @@ def check_target(target: Path, *, replace: bool) -> None:
     require_qemu_img()
 
 
-def export_machine(
-    transfer: Transfer, number: int, target: Path, only: Sequence[int] = ()
+def export_vm(
+    transfer: Transfer, vm_id: int, target: Path, only_disk_ids: Sequence[int] = ()
 ) -> Exported:
-    """Write the disks of a machine that is off: all, or ``only`` those with these IDs.
+    """Export the disks of a powered-off VM: all, or those in ``only_disk_ids``.
 
-    :raises B2ctError: it is not off, its disks do not fit the format, or OpenNebula fails.
+    :raises B2ctError: the VM is not off, its disks do not fit the format, or OpenNebula fails.
     """
-    machine = transfer.oned.info("one.vm.info", number)
-    if machine.findtext("STATE") not in _OFF:
+    vm = transfer.oned.info("one.vm.info", vm_id)
+    if vm.findtext("STATE") not in _OFF_STATES:
         raise B2ctError(
-            f"VM {number} is not switched off, so its disks may lack data",
-            f"shut it down: onevm poweroff {number}; resume it first if it is suspended or stopped",
+            f"VM {vm_id} is not switched off, so its disks may lack data",
+            f"shut it down: onevm poweroff {vm_id}; resume it first if it is suspended or stopped",
         )
-    chosen, notes = _choose(machine, only)
+    image_names, notes = _select_disks(vm, only_disk_ids)
     is_ova = target.suffix.lower() == ".ova"
-    if len(chosen) > 1 and not is_ova:
-        id_list = ", ".join(map(str, chosen))
+    if len(image_names) > 1 and not is_ova:
+        id_list = ", ".join(map(str, image_names))
         raise B2ctError(
             f"a {target.suffix} file holds one disk, not the disks {id_list}",
             "write an .ova file, or choose one with --disk ID",
         )
-    name = Machine(machine).name
-    hardware = _hardware(machine)
+    name = Machine(vm).name
+    hardware = _hardware_of(vm)
     with (
-        atomic_output(target, mode=0o600) as part,
-        part.open("r+b") as file,
+        atomic_output(target, mode=0o600) as partial_file,
+        partial_file.open("r+b") as file,
         scratch_files() as scratch,
     ):
-        images = {one: _save(transfer, machine, one) for one in chosen}
-        disks = {one: _download(transfer, images[one], f"disk {one}", scratch) for one in chosen}
-        every = list(disks.values())
+        images = {disk_id: _save_disk_as_image(transfer, vm, disk_id) for disk_id in image_names}
+        disks = {
+            disk_id: _download_disk(transfer, images[disk_id], f"disk {disk_id}", scratch)
+            for disk_id in image_names
+        }
+        disk_list = list(disks.values())
         if is_ova:
-            write_ova(file, name, hardware, every, scratch=scratch, progress=transfer.progress)
+            write_ova(file, name, hardware, disk_list, scratch=scratch, progress=transfer.progress)
         else:
-            every[0].convert(file, target.name, transfer.progress)
-        copied = [CopiedDisk(one, chosen[one], disk.size()) for one, disk in disks.items()]
-    return Exported(number, name, hardware, copied, notes, str(target))
+            disk_list[0].convert(file, target.name, transfer.progress)
+        copied = [
+            CopiedDisk(disk_id, image_names[disk_id], disk.size())
+            for disk_id, disk in disks.items()
+        ]
+    return Exported(vm_id, name, hardware, copied, notes, str(target))
 
 
-def _choose(machine: Element, only: Sequence[int]) -> tuple[dict[int, str], list[str]]:
-    """Return the names of the disks' images by the disks' IDs, in boot order, and notes."""
-    disks = {number_of(one, "DISK_ID"): one for one in machine.findall("TEMPLATE/DISK")}
-    boot = machine.findtext("TEMPLATE/OS/BOOT", "").replace(" ", "").split(",")
-    places = {name: place for place, name in enumerate(dict.fromkeys(boot))}
-    ordered = sorted(disks, key=lambda one: places.get(f"disk{one}", len(places)))
-    hint = f"choose with --disk ID; to list the disks: onevm show {machine.findtext('ID')}"
-    chosen = {}
+def _select_disks(vm: Element, only_disk_ids: Sequence[int]) -> tuple[dict[int, str], list[str]]:
+    """Return the image name of each disk to export, by ID in boot order, and notes on the rest."""
+    disks = {number_of(disk, "DISK_ID"): disk for disk in vm.findall("TEMPLATE/DISK")}
+    boot_order = vm.findtext("TEMPLATE/OS/BOOT", "").replace(" ", "").split(",")
+    boot_positions = {device: position for position, device in enumerate(dict.fromkeys(boot_order))}
+    ids_in_boot_order = sorted(
+        disks, key=lambda disk_id: boot_positions.get(f"disk{disk_id}", len(boot_positions))
+    )
+    hint = f"choose with --disk ID; to list the disks: onevm show {vm.findtext('ID')}"
+    image_names = {}
     notes = []
-    for number in only or ordered:
-        if number not in disks:
-            raise B2ctError(f"the VM has no disk {number}", hint)
-        kind = disks[number].findtext("TYPE", "").upper()
-        if kind.endswith("CDROM") or kind in {"SWAP", "FILESYSTEM"}:
-            notes.append(f"disk {number} has the type {printable(kind, 40)}, and is left out")
-        elif disks[number].find("IMAGE_ID") is None:
-            raise B2ctError(f"disk {number} is volatile, and OpenNebula cannot copy it", hint)
+    for disk_id in only_disk_ids or ids_in_boot_order:
+        if disk_id not in disks:
+            raise B2ctError(f"the VM has no disk {disk_id}", hint)
+        disk_type = disks[disk_id].findtext("TYPE", "").upper()
+        if disk_type.endswith("CDROM") or disk_type in {"SWAP", "FILESYSTEM"}:
+            notes.append(f"disk {disk_id} has the type {printable(disk_type, 40)}, and is left out")
+        elif disks[disk_id].find("IMAGE_ID") is None:
+            raise B2ctError(f"disk {disk_id} is volatile, and OpenNebula cannot copy it", hint)
         else:
-            chosen[number] = printable(disks[number].findtext("IMAGE", ""))
-    if not chosen:
+            image_names[disk_id] = printable(disks[disk_id].findtext("IMAGE", ""))
+    if not image_names:
         raise B2ctError("; ".join(["there is no disk to export", *notes]), hint)
-    for path, what in (("TPM", "its TPM"), ("OS/KERNEL", "the kernel from which it boots")):
-        if machine.find(f"TEMPLATE/{path}") is not None:
-            notes.append(f"{what} is not on a disk, and is left out")
-    return chosen, notes
+    for path, description in (("TPM", "its TPM"), ("OS/KERNEL", "the kernel from which it boots")):
+        if vm.find(f"TEMPLATE/{path}") is not None:
+            notes.append(f"{description} is not on a disk, and is left out")
+    return image_names, notes
 
 
-def _hardware(machine: Element) -> Hardware:
+def _hardware_of(vm: Element) -> Hardware:
     return Hardware(
-        cpus=size_of(machine, "TEMPLATE/VCPU") or 1,
-        memory=Machine(machine).memory,
-        uefi=machine.findtext("TEMPLATE/OS/FIRMWARE", "").upper() not in {"", "BIOS"},
-        local_time=machine.findtext("TEMPLATE/FEATURES/LOCALTIME", "").upper() == "YES",
-        cards=len(machine.findall("TEMPLATE/NIC")),
+        cpus=size_of(vm, "TEMPLATE/VCPU") or 1,
+        memory=Machine(vm).memory,
+        uefi=vm.findtext("TEMPLATE/OS/FIRMWARE", "").upper() not in {"", "BIOS"},
+        local_time=vm.findtext("TEMPLATE/FEATURES/LOCALTIME", "").upper() == "YES",
+        cards=len(vm.findall("TEMPLATE/NIC")),
     )
 
 
-def _save(transfer: Transfer, before: Element, disk: int) -> Element:
-    """Let OpenNebula copy a disk to a temporary image: its drivers know where the disk is."""
+def _save_disk_as_image(transfer: Transfer, vm_before: Element, disk_id: int) -> Element:
+    """Have OpenNebula copy a VM's disk to a temporary image, and return that image.
+
+    OpenNebula's drivers know where the disk is stored. The copy is rejected if the VM was started
+    in the meantime.
+    """
     oned = transfer.oned
-    number = int(before.findtext("ID", ""))
-    new = oned.call("one.vm.disksaveas", number, disk, transfer.image_name(disk), *_AS_IT_IS)
-    image = transfer.finished(int(new), f"disk {disk}")
-    after = oned.info("one.vm.info", number)
+    vm_id = int(vm_before.findtext("ID", ""))
+    image_id = oned.call(
+        "one.vm.disksaveas", vm_id, disk_id, transfer.image_name(disk_id), *_SAME_TYPE_NO_SNAPSHOT
+    )
+    image = transfer.wait_for_image(int(image_id), f"disk {disk_id}")
+    vm_after = oned.info("one.vm.info", vm_id)
     if image.findtext("STATE") != READY:
-        reason = image.findtext("TEMPLATE/ERROR", "") or after.findtext("USER_TEMPLATE/ERROR", "")
-        raise B2ctError(
-            f"OpenNebula cannot copy disk {disk}: {printable(' '.join(reason.split()))}",
-            f"see /var/log/one/{number}.log on {oned.name}",
+        reason = image.findtext("TEMPLATE/ERROR", "") or vm_after.findtext(
+            "USER_TEMPLATE/ERROR", ""
         )
-    # Each start adds a record to the history.
-    last = "HISTORY_RECORDS/HISTORY[last()]/SEQ"
-    if after.findtext("STATE") not in _OFF or after.findtext(last) != before.findtext(last):
         raise B2ctError(
-            f"VM {number} was started or changed while its disks were copied",
+            f"OpenNebula cannot copy disk {disk_id}: {printable(' '.join(reason.split()))}",
+            f"see /var/log/one/{vm_id}.log on {oned.name}",
+        )
+    # Each start of the VM adds a history record.
+    last_seq_path = "HISTORY_RECORDS/HISTORY[last()]/SEQ"
+    if vm_after.findtext("STATE") not in _OFF_STATES or vm_after.findtext(
+        last_seq_path
+    ) != vm_before.findtext(last_seq_path):
+        raise B2ctError(
+            f"VM {vm_id} was started or changed while its disks were copied",
             "switch it off, and run the command again",
         )
     return image
 
 
-def _download(transfer: Transfer, image: Element, name: str, scratch: ScratchFactory) -> Disk:
+def _download_disk(transfer: Transfer, image: Element, name: str, scratch: ScratchFactory) -> Disk:
+    """Download an image to a scratch file, and return it as a disk."""
     file = write_sparse(scratch(), transfer.download(image, name))
-    # The guest has written all of a raw disk, also what may look like the header of a format.
+    # Do not probe a raw disk: the guest wrote all of it, and could have faked a format header.
     if image.findtext("FORMAT", "").lower() == "raw":
         return Disk(file, "raw", name)
     return Disk.checked(file, name)

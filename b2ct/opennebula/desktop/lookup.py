@@ -1,4 +1,4 @@
-"""Find an object of OpenNebula by what the admin has typed."""
+"""Find an OpenNebula object by the name or ID that the admin entered."""
 
 from __future__ import annotations
 
@@ -11,24 +11,26 @@ from b2ct.text.suggest import did_you_mean
 
 
 def id_of(element: Element) -> int:
-    """Return the ID of an object."""
+    """Return the ID in the XML of an OpenNebula object."""
     return int(element.findtext("ID", ""))
 
 
-def find(pool: Iterable[Element], word: str, noun: str) -> Element:
-    """Return the object with a name; a number is an ID, as in OpenNebula's own commands.
+def find(pool: Iterable[Element], name_or_id: str, kind: str) -> Element:
+    """Return the object with this name or ID. Digits mean an ID, as in OpenNebula's CLI.
 
-    :raises B2ctError: there is none, or there are several.
+    :raises B2ctError: no object matches, or several do.
     """
-    every = list(pool)
-    tag = "ID" if word.isdecimal() else "NAME"
-    matches = [element for element in every if element.findtext(tag) == word]
+    elements = list(pool)
+    tag = "ID" if name_or_id.isdecimal() else "NAME"
+    matches = [element for element in elements if element.findtext(tag) == name_or_id]
     if not matches:
-        names = [printable(one.findtext("NAME", "")) for one in every]
-        raise B2ctError(f"OpenNebula has no {noun} {word!r}", did_you_mean(word, names))
+        names = [printable(element.findtext("NAME", "")) for element in elements]
+        raise B2ctError(f"OpenNebula has no {kind} {name_or_id!r}", did_you_mean(name_or_id, names))
     if len(matches) > 1:
-        choices = ", ".join(f"{id_of(one)} (of {one.findtext('UNAME')})" for one in matches)
+        choices = ", ".join(
+            f"{id_of(element)} (of {element.findtext('UNAME')})" for element in matches
+        )
         raise B2ctError(
-            f"more than one {noun} has the name {word!r}", f"use its ID: {printable(choices)}"
+            f"more than one {kind} has the name {name_or_id!r}", f"use its ID: {printable(choices)}"
         )
     return matches[0]

@@ -1,10 +1,10 @@
-"""Receive files for oned to import, and send the content of its images.
+"""Receive files for oned to import, and send the content of oned's images.
 
-This program runs on the front-end, as the owner of oned's login file. While it runs, no second one
-with the same name does. When its input ends, it removes what it has received.
+This program runs on the front-end, as the owner of oned's auth file. A lock prevents a second run
+with the same transfer name. When stdin ends, the program deletes the files that it received.
 
-Requests and answers are lines of JSON. A file is a series of blocks, each after a line with its
-length; a negative length stands for so many zeros, and 0 ends the file.
+Requests and responses are JSON lines. A file is a series of blocks, each preceded by a line with
+its length. A negative length stands for that many zero bytes, and 0 ends the file.
 """
 
 import base64
@@ -21,20 +21,20 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import IO
 
-#: What comes before this line is a password that sudo has not asked for.
+#: Marks the start of the requests. Any earlier input is a password that sudo did not ask for.
 BEGIN = b"b2ct-begin\n"
-_BLOCK = 1 << 20
+_BLOCK_BYTES = 1 << 20
 
 
 def send(stream: IO[bytes], value: object, data: bytes = b"") -> None:
-    """Write a line, and the data that follows it."""
+    """Write ``value`` as a JSON line, followed by the raw ``data``."""
     stream.write(json.dumps(value).encode() + b"\n")
     stream.write(data)
     stream.flush()
 
 
 def send_file(stream: IO[bytes], blocks: "Iterable[bytes]") -> None:
-    """Write the blocks of a file."""
+    """Send a file block by block; for an all-zero block, send only its negated length."""
     for block in blocks:
         if block == bytes(len(block)):
             send(stream, -len(block))
@@ -49,33 +49,40 @@ def receive_file(stream: IO[bytes]) -> "Iterator[bytes]":
         yield bytes(-length) if length < 0 else stream.read(length)
 
 
-def _image(source: str, driver: str, number: str, description: str) -> "Iterator[bytes]":
-    if not driver or os.path.isfile(source):  # noqa: PTH113 - pathlib raises if a folder is closed
+def _read_image(
+    source: str, driver_folder: str, image_id: str, action_xml: str
+) -> "Iterator[bytes]":
+    """Yield an image's content, from its file or else through the datastore's export driver."""
+    if not driver_folder or os.path.isfile(source):  # noqa: PTH113 - pathlib raises if a folder is closed
         with Path(source).open("rb") as file:
-            yield from iter(lambda: file.read(_BLOCK), b"")
+            yield from iter(lambda: file.read(_BLOCK_BYTES), b"")
         return
-    # In Ceph, in LVM or on another host: fetch it as OpenNebula does for a marketplace.
-    answer = subprocess.check_output(
-        [f"{driver}/export", number], input=base64.b64encode(description.encode())
+    # The image is in Ceph, in LVM or on another host: fetch it as a marketplace export does.
+    export_output = subprocess.check_output(
+        [f"{driver_folder}/export", image_id], input=base64.b64encode(action_xml.encode())
     )
-    values = dict(re.findall(r"<(\w+)><!\[CDATA\[(.*?)\]\]>", answer.decode()))
-    argv = [f"{driver}/../downloader.sh", "--nodecomp", values["IMPORT_SOURCE"], "-"]
+    export_info = dict(re.findall(r"<(\w+)><!\[CDATA\[(.*?)\]\]>", export_output.decode()))
+    argv = [f"{driver_folder}/../downloader.sh", "--nodecomp", export_info["IMPORT_SOURCE"], "-"]
     with subprocess.Popen(argv, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE) as process:
         output = process.stdout
         assert output is not None
         digest = hashlib.md5()  # noqa: S324 - the drivers offer no other
-        for block in iter(lambda: output.read(_BLOCK), b""):
+        for block in iter(lambda: output.read(_BLOCK_BYTES), b""):
             digest.update(block)
             yield block
-    # The downloader's exit code does not tell whether its source has failed.
-    if digest.hexdigest() != values["MD5"]:
-        raise OSError(f"OpenNebula's downloader.sh has not delivered all of image {number}")
+    # The downloader's exit code does not show whether reading the source failed.
+    if digest.hexdigest() != export_info["MD5"]:
+        raise OSError(f"OpenNebula's downloader.sh has not delivered all of image {image_id}")
 
 
-def _serve(auth_file: str, place: str, name: str) -> None:
-    """Answer whether this is the only run of that name, and then the requests."""
+def _serve(auth_file: str, temp_parent: str, transfer_name: str) -> None:
+    """Switch to the auth file's owner, take the transfer's lock, and serve requests.
+
+    The first response says whether the lock was free. Then ``get`` sends an image, and any other
+    request receives a file and returns its path.
+    """
     requests = sys.stdin.buffer
-    answers = sys.stdout.buffer
+    responses = sys.stdout.buffer
     while requests.readline() not in {BEGIN, b""}:
         pass
     owner = pwd.getpwuid(Path(auth_file).stat().st_uid)
@@ -87,29 +94,31 @@ def _serve(auth_file: str, place: str, name: str) -> None:
         os.environ.update(HOME=owner.pw_dir, USER=owner.pw_name, LOGNAME=owner.pw_name)
     with socket.socket(socket.AF_UNIX) as lock:
         try:
-            # An abstract name is a lock without a file. Nothing listens on it.
-            lock.bind("\0b2ct-" + hashlib.sha256(os.fsencode(auth_file + name)).hexdigest())
+            # An abstract socket name is a lock that needs no file. Nothing listens on it.
+            lock.bind(
+                "\0b2ct-" + hashlib.sha256(os.fsencode(auth_file + transfer_name)).hexdigest()
+            )
         except OSError:
-            send(answers, False)
+            send(responses, False)
             return
-        with tempfile.TemporaryDirectory(prefix="b2ct-image.", dir=place) as folder:
-            send(answers, True)
-            for verb, *words in map(json.loads, requests):
+        with tempfile.TemporaryDirectory(prefix="b2ct-image.", dir=temp_parent) as folder:
+            send(responses, True)
+            for verb, *arguments in map(json.loads, requests):
                 if verb == "get":
-                    send_file(answers, _image(*words))
+                    send_file(responses, _read_image(*arguments))
                     continue
                 with Path(folder, "disk").open("wb") as file:
                     file.writelines(receive_file(requests))
-                send(answers, f"{folder}/disk")
+                send(responses, f"{folder}/disk")
 
 
-def _explain(_: object, error: BaseException, __: object) -> None:
-    """Write an error as one line, with the output of a driver that has failed."""
+def _print_error(_: object, error: BaseException, __: object) -> None:
+    """Print an exception on one line, with the output of the driver that failed, if any."""
     output = getattr(error, "output", b"").decode(errors="replace")
     print(error, *output.split(), file=sys.stderr)
 
 
 def main() -> None:
     """Serve requests, and report an error as one line."""
-    sys.excepthook = _explain
+    sys.excepthook = _print_error
     _serve(*sys.argv[1:])

@@ -1,4 +1,4 @@
-"""What an import or an export has made."""
+"""The reports that a VM import or export prints."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from b2ct.text.console import aligned, human_count, human_size
 
 @dataclass(frozen=True)
 class CopiedDisk:
-    """An image that was made, or a disk that was exported; ``size`` is what the guest sees."""
+    """An imported image or an exported disk; ``size`` is the virtual size that the guest sees."""
 
     id: int
     name: str
@@ -31,28 +31,31 @@ class _Report:
     def as_json(self) -> dict[str, Any]:
         return asdict(self)
 
-    def _details(self, noun: str) -> str:
-        one = self.hardware
+    def _details(self, disk_label: str) -> str:
+        """Return indented lines about the hardware and the disks, followed by the notes."""
+        hardware = self.hardware
         parts = [
-            human_count(one.cpus or 0, "processor"),
-            f"{one.memory} MiB",
-            "UEFI" if one.uefi else "BIOS",
-            human_count(one.cards or 0, "NIC"),
-            "clock in local time" if one.local_time else "clock in UTC",
+            human_count(hardware.cpus or 0, "processor"),
+            f"{hardware.memory} MiB",
+            "UEFI" if hardware.uefi else "BIOS",
+            human_count(hardware.cards or 0, "NIC"),
+            "clock in local time" if hardware.local_time else "clock in UTC",
         ]
-        rows = [(f"{noun} {disk.id}", disk.name, human_size(disk.size)) for disk in self.disks]
+        rows = [
+            (f"{disk_label} {disk.id}", disk.name, human_size(disk.size)) for disk in self.disks
+        ]
         lines = [f"  {line}\n" for line in (", ".join(parts), *aligned(rows))]
         return "".join([*lines, *(f"note: {note}\n" for note in self.notes)])
 
 
 @dataclass(frozen=True)
 class Imported(_Report):
-    """A new template, and its images."""
+    """The result of an import: the new template and its images."""
 
     owner: str
 
     def as_text(self) -> str:
-        """Return what was made, and how to start it."""
+        """Describe the new template, and say how to instantiate it."""
         return (
             f"Created template {self.id}, {self.name}, for {self.owner}:\n{self._details('image')}"
             f"Start it in the web interface, or with: onetemplate instantiate {self.id}\n"
@@ -61,11 +64,11 @@ class Imported(_Report):
 
 @dataclass(frozen=True)
 class Exported(_Report):
-    """A machine, and the file with its disks."""
+    """The result of an export: the VM and the file that holds its disks."""
 
     file: str
 
     def as_text(self) -> str:
-        """Return what the file contains."""
+        """Describe the exported file and its disks."""
         head = f"Wrote VM {self.id}, {self.name}, to {shlex.quote(self.file)}:"
         return f"{head}\n{self._details('disk')}"

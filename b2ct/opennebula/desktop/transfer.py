@@ -1,7 +1,7 @@
 """Copy disks between the workstation and OpenNebula's datastores, by way of temporary images.
 
-The name of a temporary image says which import or export has made it. Each of these runs only once
-at a time, so it can remove the images that a killed run has left.
+A temporary image is named after the import or export that created it. A transfer of a given name
+never runs twice at once, so it can safely delete the images that a killed run left behind.
 """
 
 from __future__ import annotations
@@ -34,123 +34,128 @@ from b2ct.text import debug
 from b2ct.text.console import say
 from iso_builder.progress import Progress
 
-#: The name of a temporary image; its group is the name of the transfer.
-TEMPORARY: Final = re.compile(r"b2ct-((?:import|export)-.+)-part\d+")
+#: Matches the name of a temporary image; group 1 is the name of the transfer.
+TEMPORARY_IMAGE_NAME: Final = re.compile(r"b2ct-((?:import|export)-.+)-part\d+")
 #: States of an image (include/Image.h).
 READY = "1"
 LOCKED = "4"
 ERROR = "5"
 DELETE = "7"
 DRIVERS: Final = f"{ONEADMIN_HOME}/remotes/datastore"
-_PAUSE_S: Final = 0.5
-_END_S: Final = 30.0
+_POLL_INTERVAL_S: Final = 0.5
+_EXIT_TIMEOUT_S: Final = 30.0
 
 
 @dataclass(frozen=True)
 class Transfer:
-    """One import or export. ``limit_s`` is how long OpenNebula may work on one image."""
+    """A running import or export. ``limit_s`` is the timeout for OpenNebula's work on one image."""
 
     oned: Oned
     name: str
     limit_s: float
     progress: Progress
     _requests: IO[bytes]
-    _answers: IO[bytes]
+    _responses: IO[bytes]
     _errors: IO[bytes]
 
-    def image_name(self, number: int) -> str:
-        """Return a name for a temporary image."""
-        return f"b2ct-{self.name}-part{number}"
+    def image_name(self, part_number: int) -> str:
+        """Return the name of this transfer's temporary image with the given part number."""
+        return f"b2ct-{self.name}-part{part_number}"
 
-    def upload(self, file: IO[bytes], what: str) -> str:
-        """Copy a file to the front-end, in place of the previous one, and return its path."""
-        with self._talking():
+    def upload(self, file: IO[bytes], label: str) -> str:
+        """Copy a file to the front-end, replacing the previous upload, and return its path."""
+        with self._reporting_remote_errors():
             on_frontend.send(self._requests, ["put"])
-            content = read_blocks(file, f"uploading {what}", size_of(file), self.progress)
+            content = read_blocks(file, f"uploading {label}", size_of(file), self.progress)
             on_frontend.send_file(self._requests, content)
-            return str(json.loads(self._answers.readline()))
+            return str(json.loads(self._responses.readline()))
 
-    def download(self, image: Element, what: str) -> Iterator[bytes]:
-        """Yield the content of an image."""
-        store = self.oned.info("one.datastore.info", int(image.findtext("DATASTORE_ID", "")))
-        both = Element("DS_DRIVER_ACTION_DATA")
-        both.extend([image, store])
+    def download(self, image: Element, label: str) -> Iterator[bytes]:
+        """Yield the content of an image, block by block."""
+        datastore = self.oned.info("one.datastore.info", int(image.findtext("DATASTORE_ID", "")))
+        action_data = Element("DS_DRIVER_ACTION_DATA")
+        action_data.extend([image, datastore])
         source = image.findtext("SOURCE")
-        driver_folder = f"{DRIVERS}/{store.findtext('DS_MAD')}"
-        request = ["get", source, driver_folder, image.findtext("ID"), write_xml(both)]
-        return self._receive(request, what)
+        driver_folder = f"{DRIVERS}/{datastore.findtext('DS_MAD')}"
+        request = ["get", source, driver_folder, image.findtext("ID"), write_xml(action_data)]
+        return self._receive(request, label)
 
-    def read(self, path: str, what: str) -> Iterator[bytes]:
+    def read(self, path: str, label: str) -> Iterator[bytes]:
         """Yield the content of a file on the front-end."""
-        return self._receive(["get", path, "", "", ""], what)
+        return self._receive(["get", path, "", "", ""], label)
 
-    def _receive(self, request: list[str | None], what: str) -> Iterator[bytes]:
-        done = 0
-        with self._talking():
+    def _receive(self, request: list[str | None], label: str) -> Iterator[bytes]:
+        """Send a ``get`` request and yield the blocks of the response, reporting progress."""
+        received_bytes = 0
+        with self._reporting_remote_errors():
             on_frontend.send(self._requests, request)
-            for block in on_frontend.receive_file(self._answers):
-                done += len(block)
-                self.progress(f"downloading {what}", done, 0)
+            for block in on_frontend.receive_file(self._responses):
+                received_bytes += len(block)
+                self.progress(f"downloading {label}", received_bytes, 0)
                 yield block
 
-    def finished(self, number: int, what: str) -> Element:
-        """Wait until OpenNebula has written an image or has failed, and return the image."""
-        pauses = self._pauses(f"copying {what}")
-        while (image := self.oned.info("one.image.info", number)).findtext("STATE") == LOCKED:
-            next(pauses)
+    def wait_for_image(self, image_id: int, label: str) -> Element:
+        """Wait until an image leaves the state LOCKED, ready or failed, and return it."""
+        polls = self._poll_until_timeout(f"copying {label}")
+        while (image := self.oned.info("one.image.info", image_id)).findtext("STATE") == LOCKED:
+            next(polls)
         return image
 
     def begin(self) -> None:
-        """Refuse a second run, and remove what a killed one has left."""
-        with self._talking():
+        """Fail if this transfer is already running; delete the images of a killed run."""
+        with self._reporting_remote_errors():
             self._requests.write(on_frontend.BEGIN)
             self._requests.flush()
-            alone = json.loads(self._answers.readline())
-        if not alone:
+            has_lock = json.loads(self._responses.readline())
+        if not has_lock:
             raise B2ctError(
                 f"another {self.name.replace('-', ' of ', 1)} is running", "wait until it has ended"
             )
-        for number in self._temporary():
-            with contextlib.suppress(RefusedError):  # it was being removed
-                self.finished(number, f"image {number} of an earlier run")
+        for image_id in self._temporary_image_states():
+            with contextlib.suppress(RefusedError):  # the image was already being deleted
+                self.wait_for_image(image_id, f"image {image_id} of an earlier run")
         self.remove_images()
-        pauses = self._pauses("removing the images of an earlier run")
-        while DELETE in self._temporary().values():
-            next(pauses)
+        polls = self._poll_until_timeout("removing the images of an earlier run")
+        while DELETE in self._temporary_image_states().values():
+            next(polls)
 
     def remove_images(self) -> None:
-        """Remove the temporary images. Oned refuses that for one that it is still writing."""
-        for number, state in self._temporary().items():
+        """Delete the temporary images. Oned refuses to delete one that it is still writing."""
+        for image_id, state in self._temporary_image_states().items():
             if state != DELETE:
-                self.oned.call("one.image.delete", number)
+                self.oned.call("one.image.delete", image_id)
 
-    def _temporary(self) -> dict[int, str]:
+    def _temporary_image_states(self) -> dict[int, str]:
+        """Return the state of each of this transfer's temporary images, by image ID."""
         states = {}
         for image in self.oned.pool("one.imagepool.info", owner=MINE):
-            match = TEMPORARY.fullmatch(image.findtext("NAME", ""))
+            match = TEMPORARY_IMAGE_NAME.fullmatch(image.findtext("NAME", ""))
             if match and match[1] == self.name:
                 states[int(image.findtext("ID", ""))] = image.findtext("STATE", "")
         return states
 
-    def _pauses(self, what: str) -> Iterator[None]:
-        end = time.monotonic() + self.limit_s
-        while time.monotonic() < end:
-            self.progress(f"OpenNebula is {what}", 0, 0)
-            time.sleep(_PAUSE_S)
+    def _poll_until_timeout(self, activity: str) -> Iterator[None]:
+        """Sleep for one poll interval per iteration; raise B2ctError after ``limit_s``."""
+        deadline = time.monotonic() + self.limit_s
+        while time.monotonic() < deadline:
+            self.progress(f"OpenNebula is {activity}", 0, 0)
+            time.sleep(_POLL_INTERVAL_S)
             yield
         raise B2ctError(
-            f"OpenNebula is still {what} after {self.limit_s:.0f} s",
+            f"OpenNebula is still {activity} after {self.limit_s:.0f} s",
             f"see /var/log/one/oned.log on {self.oned.name}, or give it more time with --timeout",
         )
 
     @contextlib.contextmanager
-    def _talking(self) -> Iterator[None]:
+    def _reporting_remote_errors(self) -> Iterator[None]:
+        """Turn a broken connection into a B2ctError with the remote program's last error."""
         try:
             yield
         except (BrokenPipeError, ValueError):
             with contextlib.suppress(BrokenPipeError):
                 self._requests.close()
-            while self._answers.read(1 << 20):  # until it has ended, and said why
+            # wait until the program has exited and written its error
+            while self._responses.read(1 << 20):
                 pass
             self._errors.seek(0)
             lines = self._errors.read().decode(errors="replace").strip().splitlines()
@@ -163,26 +168,28 @@ class Transfer:
 
 @contextlib.contextmanager
 def open_transfer(
-    hosts: RemoteHosts, front: Frontend, name: str, limit_s: float, progress: Progress
+    hosts: RemoteHosts, frontend: Frontend, name: str, limit_s: float, progress: Progress
 ) -> Iterator[Transfer]:
     """Begin the transfer ``import-NAME`` or ``export-ID``; remove its temporary images afterwards.
 
-    :raises B2ctError: it is running already.
+    :raises B2ctError: a transfer of this name is already running.
     """
-    # With a wrong password, sudo would wait for another one on the program's input.
-    if (login := hosts.run(front.name, "true")).code:
-        raise B2ctError(f"{front.name}: {login.reason}")
+    # Test the login first: with a wrong password, sudo would wait for another on the program's
+    # stdin.
+    if (login_check := hosts.run(frontend.name, "true")).code:
+        raise B2ctError(f"{frontend.name}: {login_check.reason}")
     source = script_of(Path(on_frontend.__file__))
-    words = ["python3", "-c", source, front.auth_file, front.copy_folder]
-    backend = NodeBackend(hosts.connections[front.name], hosts.sockets, 0)
-    argv, typed = backend.call(f"exec {shlex.join([*words, name])}")
+    remote_argv = ["python3", "-c", source, frontend.auth_file, frontend.copy_folder]
+    backend = NodeBackend(hosts.connections[frontend.name], hosts.sockets, 0)
+    argv, initial_stdin = backend.call(f"exec {shlex.join([*remote_argv, name])}")
     with (
-        debug.timed("ssh", front.name, f"transfer {name}"),
+        debug.timed("ssh", frontend.name, f"transfer {name}"),
         tempfile.TemporaryFile() as errors,
-        open_oned(hosts, front) as oned,
+        open_oned(hosts, frontend) as oned,
     ):
         pipe = subprocess.PIPE
-        # In its own session it keeps the lock after Ctrl-C, until the images are removed.
+        # In its own session the program survives Ctrl-C, and keeps the lock until the images are
+        # deleted.
         program = subprocess.Popen(
             argv, stdin=pipe, stdout=pipe, stderr=errors, start_new_session=True
         )
@@ -190,26 +197,28 @@ def open_transfer(
         assert program.stdout is not None
         transfer = Transfer(oned, name, limit_s, progress, program.stdin, program.stdout, errors)
         try:
-            program.stdin.write(typed or b"")
+            program.stdin.write(initial_stdin or b"")
             transfer.begin()
             try:
                 yield transfer
             finally:
-                _clean_up(hosts, front, transfer)
+                _remove_temporary_images(hosts, frontend, transfer)
         finally:
             program.stdout.close()
             with contextlib.suppress(BrokenPipeError):
                 program.stdin.close()
             with contextlib.suppress(subprocess.TimeoutExpired):
-                program.wait(_END_S)
+                program.wait(_EXIT_TIMEOUT_S)
             program.kill()
             program.wait()
 
 
-def _clean_up(hosts: RemoteHosts, front: Frontend, transfer: Transfer) -> None:
+def _remove_temporary_images(hosts: RemoteHosts, frontend: Frontend, transfer: Transfer) -> None:
+    """Delete the transfer's temporary images; only warn if that fails."""
     try:
-        # After Ctrl-C, the first client may still have the answer to an interrupted call.
-        with open_oned(hosts, front) as oned:
+        # Use a new client: after Ctrl-C, the first may still hold the response to an interrupted
+        # call.
+        with open_oned(hosts, frontend) as oned:
             replace(transfer, oned=oned).remove_images()
     except B2ctError as error:
         say(f"Images b2ct-{transfer.name}-part* are left until the next run: {error.message}")

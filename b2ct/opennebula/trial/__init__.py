@@ -1,1 +1,1 @@
-"""The trial machine of `b2ct vm try`: it is started, reached and removed again."""
+"""The test VM of `b2ct vm try`: start it, log in over ssh, and remove it."""

@@ -1,4 +1,4 @@
-"""The result of starting a test machine: its steps with their times, and what went wrong."""
+"""The report on a test VM: the duration of each step, and what went wrong."""
 
 from __future__ import annotations
 
@@ -8,25 +8,26 @@ from typing import Any, Final
 
 from b2ct.text.console import aligned, human_time
 
-#: The most columns of a bar.
-_BAR: Final = 30
+#: The width of the longest bar, in columns.
+_MAX_BAR_WIDTH: Final = 30
 
 
 @dataclass(frozen=True)
 class Step:
-    """A step of the machine's start, and how long it took."""
+    """A step of the VM's startup, and how long it took."""
 
     title: str
     seconds: float
 
 
 @dataclass(frozen=True)
-class MachineReport:
-    """The result. ``problem`` says which step failed, ``hint`` what to look at.
+class TrialReport:
+    """The result of a test VM. ``problem`` says which step failed, ``hint`` where to look.
 
-    ``client`` is the node from which ssh was tried; ``leftovers`` are machines of killed runs that
-    were removed. ``closed_port`` is the port that the security groups were seen to drop;
-    ``filtering`` says so, or why it was not seen. ``output`` is that of the caller's script.
+    ``client`` is the node from which ssh was tried. ``leftovers`` are the IDs of VMs from killed
+    runs that were removed. ``closed_port`` is the port that the security groups were seen to drop;
+    ``filtering`` says so, or why that was not tested. ``output`` is the output of the caller's
+    script.
     """
 
     template: str
@@ -55,14 +56,14 @@ class MachineReport:
         return round(sum(step.seconds for step in self.steps), 2)
 
     def as_json(self) -> dict[str, Any]:
-        """Return it as JSON's types."""
+        """Return the report for ``--json``, without the script's output."""
         fields = {key: value for key, value in asdict(self).items() if key != "output"}
         return fields | {"good": self.good, "seconds": self.seconds}
 
     def as_text(self) -> str:
         """Return the steps with their times, and the problem."""
-        where = f" on {self.host}" if self.host else ""
-        lines = [f"VM {self.number} from the template {self.template}{where}:"]
+        host_suffix = f" on {self.host}" if self.host else ""
+        lines = [f"VM {self.number} from the template {self.template}{host_suffix}:"]
         lines += [f"  {line}" for line in step_lines(self.steps)]
         if self.good:
             lines.append(f"Reachable over ssh at {self.address} after {human_time(self.seconds)}.")
@@ -71,14 +72,14 @@ class MachineReport:
         else:
             lines.append(f"FAILED: {self.explanation}")
         if self.kept:
-            remove = f"sudo -u oneadmin onevm terminate --hard {self.number}"
-            lines.append(f"It was kept. To remove it, run on the control node: {remove}")
-        lines += [f"Removed VM {one}, which a killed run had left." for one in self.leftovers]
+            remove_command = f"sudo -u oneadmin onevm terminate --hard {self.number}"
+            lines.append(f"It was kept. To remove it, run on the control node: {remove_command}")
+        lines += [f"Removed VM {vm_id}, which a killed run had left." for vm_id in self.leftovers]
         return "\n".join(lines) + "\n"
 
     @property
     def explanation(self) -> str:
-        """The problem, what to look at, and the end of the machine's log."""
+        """The problem, the hint, and the end of the VM's log."""
         log = [f"  | {line}" for line in self.log.splitlines()]
         return "\n".join([self.problem, self.hint, *log])
 
@@ -90,6 +91,6 @@ def step_lines(steps: Sequence[Step]) -> list[str]:
     longest_s = max(step.seconds for step in steps) or 1
     rows = []
     for step in steps:
-        bar = "#" * round(_BAR * step.seconds / longest_s)
+        bar = "#" * round(_MAX_BAR_WIDTH * step.seconds / longest_s)
         rows.append((step.title, f"{step.seconds:6.1f} s", bar))
     return aligned(rows)

@@ -1,1 +1,1 @@
-"""What the virtual machines of a site have used, as its front-end has counted it."""
+"""Resource usage of a site's VMs, as accounted on the front-end."""

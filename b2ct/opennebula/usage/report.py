@@ -1,4 +1,4 @@
-"""The sums of the front-end's store, grouped, as a table, JSON and CSV."""
+"""Group the usage totals from the front-end, and format them as a table, JSON or CSV."""
 
 from __future__ import annotations
 
@@ -16,23 +16,26 @@ from b2ct.errors import B2ctError
 from b2ct.model.services.usage import Prices, Rates
 from b2ct.node.user_text import printable
 from b2ct.remote.hosts import RemoteHosts
-from b2ct.remote.liveness import answer_of
+from b2ct.remote.liveness import run_on_reachable
 from b2ct.text.console import table
 
 PROGRAM: Final = "runuser -u oneadmin -- /usr/local/sbin/b2ct-usage"
-#: The timer counts every two minutes.
+#: The accounting timer runs every two minutes.
 STALE_S: Final = 900
 KEYS: Final = ("month", "organisation", "user")
-HEADS: Final = ("wall h", "core h", "CPU h", "memory GiB h", "efficiency", "measured")
+HEADINGS: Final = ("wall h", "core h", "CPU h", "memory GiB h", "efficiency", "measured")
 _CENT: Final = Decimal("0.01")
-_VALUE: Final = re.compile(
+_SPREADSHEET_VALUE: Final = re.compile(
     r"(?i)true|false|(jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)"
     r"(r?uary|ch|il|e|y|t|ust|t?ember|ober)?[ .-]?\d+"
 )
 
 
 class Amount(NamedTuple):
-    """Seconds of running; the same times cores; those of them with a known CPU time; and so on."""
+    """Accumulated usage: run time, and run time weighted by cores and by memory.
+
+    ``measured_core_s`` is the part of ``core_s`` for which the CPU time, ``cpu_s``, is known.
+    """
 
     wall_s: float = 0
     core_s: float = 0
@@ -45,7 +48,7 @@ class Amount(NamedTuple):
 
     @classmethod
     def total(cls, amounts: Iterable[Amount]) -> Amount:
-        """Add amounts."""
+        """Return the field-by-field sum of several amounts."""
         values_by_field = zip(cls(), *amounts, strict=True)
         return cls._make(map(sum, values_by_field))
 
@@ -53,11 +56,11 @@ class Amount(NamedTuple):
         """Return the amount with its cost, rounded to cents so that all sums of costs agree."""
         if rates is None:
             return self
-        # The seconds are whole numbers, so with these digits only the division is inexact.
+        # The seconds are integers, so at this precision only the division is inexact.
         with localcontext(prec=80):
-            cores = Decimal(self.core_s) * rates.core_hour
-            memory = Decimal(self.memory_mib_s) / 1024 * rates.memory_gib_hour
-            cost = ((cores + memory) / 3600).quantize(_CENT, ROUND_HALF_UP)
+            core_cost = Decimal(self.core_s) * rates.core_hour
+            memory_cost = Decimal(self.memory_mib_s) / 1024 * rates.memory_gib_hour
+            cost = ((core_cost + memory_cost) / 3600).quantize(_CENT, ROUND_HALF_UP)
         return self._replace(priced_s=self.wall_s, cost=cost)
 
     @property
@@ -66,9 +69,9 @@ class Amount(NamedTuple):
         return None if self.wall_s and not self.priced_s else self.cost
 
     def figures(self) -> dict[str, float | None]:
-        """Return the columns of a report. What was not measured is None, not zero."""
+        """Return the report's columns by name. A value that was not measured is None, not 0."""
         measured = self.measured_core_s
-        exact = {
+        unrounded = {
             "wall_hours": self.wall_s / 3600,
             "core_hours": self.core_s / 3600,
             "cpu_hours": self.cpu_s / 3600 if measured else None,
@@ -76,10 +79,10 @@ class Amount(NamedTuple):
             "efficiency": self.cpu_s / measured if measured else None,
             "measured": measured / self.core_s if self.core_s else None,
         }
-        return {key: value and round(value, 4) for key, value in exact.items()}
+        return {key: value and round(value, 4) for key, value in unrounded.items()}
 
     def cells(self) -> list[str]:
-        """Return the figures for people, in the order of ``HEADS``."""
+        """Return the figures as table cells, in the order of ``HEADINGS``."""
         cells = []
         for key, value in self.figures().items():
             number_format = ",.1f" if key.endswith("hours") else ".0%"
@@ -89,20 +92,20 @@ class Amount(NamedTuple):
 
 @dataclass(frozen=True)
 class UsageReport:
-    """The amounts by ``KEYS``, counted until a time, to be shown by some of these keys."""
+    """Usage by month, organisation and user up to ``counted``, shown grouped by the keys ``by``."""
 
     site: str
     counted: datetime
     amounts: dict[tuple[str, ...], Amount]
     by: Sequence[str] = KEYS
-    #: Started machines and hours in other clouds, by month and cloud.
+    #: The number of VMs started in other clouds and their hours, by month and cloud.
     abroad: dict[tuple[str, str], tuple[int, float]] = field(default_factory=dict)
     prices: Prices | None = None
 
     @classmethod
-    def of(cls, site: str, answer: str) -> UsageReport:
-        """Read the output of ``b2ct-usage sums``."""
-        sums = json.loads(answer)
+    def of(cls, site: str, output: str) -> UsageReport:
+        """Build a report from the output of ``b2ct-usage sums``."""
+        sums = json.loads(output)
         if sums["format"] != 1:
             raise B2ctError("a newer b2ct has deployed this site", "use that version")
         if not sums["counted"]:
@@ -115,24 +118,24 @@ class UsageReport:
     def select(
         self, by: Sequence[str], first: str, last: str, organisations: Sequence[str]
     ) -> UsageReport:
-        """Return the report of some months, and of some organisations or else all."""
-        known = sorted({organisation for _, organisation, _ in self.amounts})
+        """Limit the report to the months ``first`` to ``last``, and to any given organisations."""
+        counted_organisations = sorted({organisation for _, organisation, _ in self.amounts})
         for name in organisations:
-            if name not in known:
-                hint = f"there are: {', '.join(known) or 'none'}"
+            if name not in counted_organisations:
+                hint = f"there are: {', '.join(counted_organisations) or 'none'}"
                 raise B2ctError(f"no usage of an organisation {name!r} was counted", hint)
         amounts = {}
         for key, amount in self.amounts.items():
             month, organisation, _ = key
-            if first <= month <= last and organisation in (organisations or known):
+            if first <= month <= last and organisation in (organisations or counted_organisations):
                 amounts[key] = amount
         # Remote VMs belong to no organisation; Slurm knows whose jobs ran on them.
-        abroad = {
+        remote_usage = {
             (month, cloud): usage
             for (month, cloud), usage in self.abroad.items()
             if first <= month <= last
         }
-        return replace(self, amounts=amounts, by=by, abroad={} if organisations else abroad)
+        return replace(self, amounts=amounts, by=by, abroad={} if organisations else remote_usage)
 
     def priced(self, prices: Prices) -> UsageReport:
         """Return the report with costs, each at the prices of its month."""
@@ -144,38 +147,39 @@ class UsageReport:
 
     @property
     def unpriced(self) -> str:
-        """A sentence if the costs leave out some of the usage; otherwise empty."""
+        """A warning if the costs omit usage from months without prices; otherwise empty."""
         if self.prices is None or self.total.priced_s == self.total.wall_s:
             return ""
         return f"Usage before {min(self.prices.since)} has no price, and is not in the costs."
 
     @property
     def heads(self) -> tuple[str, ...]:
-        """The headings of ``cells``."""
-        return (*HEADS, f"cost {self.prices.currency}") if self.prices else HEADS
+        """The column headings that match ``cells``."""
+        return (*HEADINGS, f"cost {self.prices.currency}") if self.prices else HEADINGS
 
     def cells(self, amount: Amount) -> list[str]:
-        """Return an amount's figures for people, with its cost if there are prices."""
+        """Return an amount's figures as table cells, with its cost if there are prices."""
         cost = "–" if amount.known_cost is None else f"{amount.cost:,}"
         return [*amount.cells(), cost] if self.prices else amount.cells()
 
     def _figures(self, amount: Amount) -> dict[str, Any]:
+        """Return an amount's figures by name, with cost and currency if there are prices."""
         if self.prices is None:
             return amount.figures()
         return amount.figures() | {"cost": amount.known_cost, "currency": self.prices.currency}
 
     def _json_figures(self, amount: Amount) -> dict[str, Any]:
-        """Write the cost as a string: most readers of JSON would make a float of a number."""
+        """Return the figures with the cost as a string, so JSON parsers do not make it a float."""
         figures = self._figures(amount).items()
         return {key: str(value) if isinstance(value, Decimal) else value for key, value in figures}
 
     @property
     def total(self) -> Amount:
-        """The sum of all."""
+        """The sum of all amounts in the report."""
         return Amount.total(self.amounts.values())
 
     def grouped(self, *by: str) -> dict[tuple[str, ...], Amount]:
-        """Return the sums by some keys, sorted."""
+        """Return the amounts summed by the given keys, in sorted order."""
         groups: dict[tuple[str, ...], list[Amount]] = {}
         for key, amount in self.amounts.items():
             group = tuple(key[KEYS.index(column)] for column in by)
@@ -183,31 +187,38 @@ class UsageReport:
         return {key: Amount.total(groups[key]) for key in sorted(groups)}
 
     def as_json(self) -> dict[str, Any]:
-        """Return the report for programs."""
+        """Return the report for ``--json``."""
         rows = [
             dict(zip(self.by, key, strict=True)) | self._json_figures(amount)
             for key, amount in self.grouped(*self.by).items()
         ]
         counted = self.counted.isoformat()
         total = self._json_figures(self.total)
-        own = {"format": 1, "site": self.site, "counted": counted, "rows": rows, "total": total}
-        abroad = [
+        local_report = {
+            "format": 1,
+            "site": self.site,
+            "counted": counted,
+            "rows": rows,
+            "total": total,
+        }
+        remote_rows = [
             {"month": month, "cloud": cloud, "started": started, "wall_hours": round(hours, 4)}
             for (month, cloud), (started, hours) in sorted(self.abroad.items())
         ]
-        return own | ({"abroad": abroad} if abroad else {})
+        return local_report | ({"abroad": remote_rows} if remote_rows else {})
 
     def as_text(self) -> str:
-        """Return the table, and that of other clouds."""
+        """Return the site's usage table, followed by a table for other clouds if any were used."""
         rows = [
             [*key, f"{started:,}", f"{hours:,.1f}"]
             for key, (started, hours) in sorted(self.abroad.items())
         ]
-        heads = ["month", "cloud", "VMs started", HEADS[0]]
-        abroad = f"\nIn other clouds\n\n{table(heads, rows)}\n"
-        return self._own_text() + (abroad if rows else "")
+        headings = ["month", "cloud", "VMs started", HEADINGS[0]]
+        remote_table = f"\nIn other clouds\n\n{table(headings, rows)}\n"
+        return self._local_usage_text() + (remote_table if rows else "")
 
-    def _own_text(self) -> str:
+    def _local_usage_text(self) -> str:
+        """Return the title and the table of the site's own usage, with a row of totals."""
         title = f"Usage of {self.site}, counted until {self.counted:%Y-%m-%d %H:%M} UTC"
         if not self.amounts:
             return f"{title}\nNo VM ran in this period.\n"
@@ -223,29 +234,32 @@ class UsageReport:
         return f"{title}\n\n{table(headings, body)}\n"
 
     def as_csv(self) -> str:
-        """Return the rows for a spreadsheet, with the mark by which Excel knows UTF-8."""
+        """Return CSV with a UTF-8 BOM, for Excel."""
         output = io.StringIO()
         writer = csv.writer(output, quoting=csv.QUOTE_NONNUMERIC)
         writer.writerow([*self.by, *self._figures(Amount())])
         for key, amount in self.grouped(*self.by).items():
-            named = zip(self.by, key, strict=True)
-            names = [name if column == "month" else _as_text(name) for column, name in named]
+            key_columns = zip(self.by, key, strict=True)
+            names = [
+                name if column == "month" else _escape_for_spreadsheet(name)
+                for column, name in key_columns
+            ]
             writer.writerow([*names, *self._figures(amount).values()])
         return f"\ufeff{output.getvalue()}"
 
 
-def _as_text(name: str) -> str:
+def _escape_for_spreadsheet(name: str) -> str:
     """Put an apostrophe before a name that a spreadsheet would take for a formula or a value."""
-    return name if name[:1].isalpha() and not _VALUE.fullmatch(name) else f"'{name}"
+    return name if name[:1].isalpha() and not _SPREADSHEET_VALUE.fullmatch(name) else f"'{name}"
 
 
-def fetch(hosts: RemoteHosts, frontend: str) -> UsageReport:
-    """Ask the active front-end; oned need not run."""
-    site = hosts.site.site.name
-    answer = answer_of(hosts, frontend, f"{PROGRAM} sums", timeout_s=300)
-    if answer.code:
+def fetch_usage(hosts: RemoteHosts, frontend: str) -> UsageReport:
+    """Fetch the usage totals from the active front-end; oned need not be running."""
+    site_name = hosts.site.site.name
+    result = run_on_reachable(hosts, frontend, f"{PROGRAM} sums", timeout_s=300)
+    if result.code:
         raise B2ctError(
-            f"{frontend} cannot tell the usage: {answer.reason}",
-            f"if the section usage is new, run: b2ct deploy {site}",
+            f"{frontend} cannot tell the usage: {result.reason}",
+            f"if the section usage is new, run: b2ct deploy {site_name}",
         )
-    return UsageReport.of(site, answer.text)
+    return UsageReport.of(site_name, result.text)

@@ -1,1 +1,1 @@
-"""Where the virtual machines run, and how they move."""
+"""VM placement and migration."""

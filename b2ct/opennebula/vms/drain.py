@@ -1,7 +1,7 @@
-"""Take hosts out of service, move their machines, and bring them back.
+"""Drain hosts by migrating their VMs away, and return the hosts to service.
 
-All that a later run must know is in OpenNebula: a drained host has an attribute with its former
-status and its machines. So after an interruption, any admin can go on from any workstation.
+All state is kept in OpenNebula: a drained host has an attribute with its former status and its VM
+IDs. So after an interruption, any admin can continue from any workstation.
 """
 
 from __future__ import annotations
@@ -13,268 +13,297 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from b2ct.errors import B2ctError
-from b2ct.opennebula.accounts import keeps_memory_off_disks
+from b2ct.opennebula.accounts import is_suspend_forbidden
 from b2ct.opennebula.oned import Oned, RefusedError
-from b2ct.opennebula.vms.guests import Witnesses
-from b2ct.opennebula.vms.placement import Consents, Goal, How, Move, Plan, plan
+from b2ct.opennebula.vms.guests import DuplicateVmCheck
+from b2ct.opennebula.vms.placement import (
+    Consents,
+    Goal,
+    MigrationPlan,
+    Move,
+    MoveKind,
+    plan_migrations,
+)
 from b2ct.opennebula.vms.state import (
     DRAINED,
-    Cloud,
+    CloudSnapshot,
     Host,
-    Machine,
-    State,
+    PlacedVm,
+    VmState,
     is_moving,
     read_cloud,
     read_hosts,
-    read_machines,
+    read_vms,
 )
 from b2ct.text.console import human_time, say
 
 PAUSE_S: float = 2.0
 #: Arguments of one.host.status, one.*.update and one.vm.recover.
-_STATUS: Final = {"enabled": 0, "disabled": 1, "offline": 2}
+_STATUS_CODES: Final = {"enabled": 0, "disabled": 1, "offline": 2}
 _MERGE: Final = 1
 _RETRY: Final = 2
-#: After so many failed moves a machine stays, each with another target.
-_ATTEMPTS: Final = 2
+#: A VM stays on its host after this many failed moves, each to a different target.
+_MAX_MOVE_ATTEMPTS: Final = 2
 
 
-def away_from(names: Collection[str], cloud: Cloud) -> Goal:
-    """Return the goal that empties some hosts.
+def evacuation_goal(names: Collection[str], cloud: CloudSnapshot) -> Goal:
+    """Return the goal that empties the named hosts: the possible targets of each of their VMs.
 
-    A machine that is off leaves its host's list before its disks are copied. So the goal also has
-    those that the hosts had, while they move or if that has failed.
+    A powered-off VM leaves its host's VM list before its disks are copied. So the goal also
+    includes the hosts' former VMs while they are moving, or if the move has failed.
     """
-    leaving = [host for host in cloud.hosts.values() if host.name in names]
-    targets = {one.number for one in cloud.hosts.values() if one.state == "on"}
-    targets -= {host.number for host in leaving}
-    on = {number for host in leaving for number in host.machines}
-    had = {number for host in leaving if host.drained for number in host.had}
+    source_hosts = [host for host in cloud.hosts.values() if host.name in names]
+    target_ids = {host.number for host in cloud.hosts.values() if host.state == "on"}
+    target_ids -= {host.number for host in source_hosts}
+    current_vm_ids = {vm_id for host in source_hosts for vm_id in host.vm_ids}
+    former_vm_ids = {vm_id for host in source_hosts if host.drained for vm_id in host.former_vm_ids}
     return {
-        number: targets
-        for number, one in cloud.machines.items()
-        if (number in on and one.state is not State.GONE)
-        or (number in had and one.state in {State.BUSY, State.FAILED})
+        vm_id: target_ids
+        for vm_id, vm in cloud.vms.items()
+        if (vm_id in current_vm_ids and vm.state is not VmState.GONE)
+        or (vm_id in former_vm_ids and vm.state in {VmState.BUSY, VmState.FAILED})
     }
 
 
-def back_to(names: Collection[str], cloud: Cloud) -> Goal:
-    """Return the goal that gives drained hosts their machines again."""
+def return_goal(names: Collection[str], cloud: CloudSnapshot) -> Goal:
+    """Return the goal that moves the former VMs of the named drained hosts back to them."""
     goal = {}
     for host in cloud.hosts.values():
         if host.name not in names:
             continue
-        for vm_id in host.had & cloud.machines.keys():
-            vm = cloud.machines[vm_id]
-            if vm.state is State.GONE:
+        for vm_id in host.former_vm_ids & cloud.vms.keys():
+            vm = cloud.vms[vm_id]
+            if vm.state is VmState.GONE:
                 continue
             if vm.host != host.number or is_moving(vm, cloud.hosts.values()):
                 goal[vm_id] = {host.number}
     return goal
 
 
-def take_out(oned: Oned, names: Collection[str]) -> None:
-    """Let the scheduler place nothing on these hosts any more."""
+def disable_hosts(oned: Oned, names: Collection[str]) -> None:
+    """Disable the named hosts for the scheduler, and record their former status and VMs."""
     for host in read_hosts(oned).values():
         if host.name in names:
             if not host.drained:
-                before = host.state if host.state in _STATUS else "enabled"
-                _note(oned, host, before, host.machines)
-            if host.state not in _STATUS:
-                oned.call("one.host.status", host.number, _STATUS["disabled"])
+                former_status = host.state if host.state in _STATUS_CODES else "enabled"
+                _write_drain_record(oned, host, former_status, host.vm_ids)
+            if host.state not in _STATUS_CODES:
+                oned.call("one.host.status", host.number, _STATUS_CODES["disabled"])
 
 
-def monitor(oned: Oned, names: Collection[str]) -> None:
-    """Let OpenNebula monitor drained hosts again that were set offline meanwhile."""
+def resume_monitoring(oned: Oned, names: Collection[str]) -> None:
+    """Change drained hosts from offline to disabled, so that OpenNebula monitors them again."""
     for host in read_hosts(oned).values():
         if host.name in names and host.awaits_monitoring and host.state == "offline":
-            oned.call("one.host.status", host.number, _STATUS["disabled"])
+            oned.call("one.host.status", host.number, _STATUS_CODES["disabled"])
 
 
-def put_back(oned: Oned, names: Collection[str]) -> None:
-    """Restore the status that drained hosts had before."""
+def restore_host_status(oned: Oned, names: Collection[str]) -> None:
+    """Restore the former status of the named drained hosts, and clear their drain record."""
     for host in read_hosts(oned).values():
-        if host.name in names and host.before:
-            if host.drained and host.before == "enabled":
-                oned.call("one.host.status", host.number, _STATUS["enabled"])
-            _note(oned, host, "", ())
+        if host.name in names and host.former_status:
+            if host.drained and host.former_status == "enabled":
+                oned.call("one.host.status", host.number, _STATUS_CODES["enabled"])
+            _write_drain_record(oned, host, "", ())
 
 
-def _note(oned: Oned, host: Host, before: str, machines: Iterable[int]) -> None:
-    words = " ".join([before, *map(str, sorted(machines))])
-    oned.call("one.host.update", host.number, f'{DRAINED}="{words}"', _MERGE)
+def _write_drain_record(oned: Oned, host: Host, former_status: str, vm_ids: Iterable[int]) -> None:
+    """Store a host's former status and VM IDs in an attribute of the host."""
+    record = " ".join([former_status, *map(str, sorted(vm_ids))])
+    oned.call("one.host.update", host.number, f'{DRAINED}="{record}"', _MERGE)
 
 
 @dataclass
-class Mover:
-    """Moves machines, ``jobs`` at a time. It plans anew each time, because users go on working.
+class VmMigrator:
+    """Migrates VMs, ``jobs`` at a time. It replans each round, because users keep working.
 
-    ``limit_s`` is how long it waits while no machine gets anywhere. A machine that cannot move
-    is no problem if it ``may_stay``.
+    ``limit_s`` is how long it waits while no VM makes progress. A VM that cannot move is not
+    reported if ``may_stay`` accepts it.
     """
 
     oned: Oned
-    goal: Callable[[Cloud], Goal]
+    goal: Callable[[CloudSnapshot], Goal]
     consents: Consents
     jobs: int
     limit_s: float
-    witnesses: Witnesses
-    may_stay: Callable[[Machine], bool] = lambda _: False
-    #: Why machines stay that may run where OpenNebula does not expect them, and their state then.
-    _doubts: dict[int, tuple[State, str]] = field(default_factory=dict)
-    _moving: dict[int, Move] = field(default_factory=dict)
-    #: By machine and target, why a move has failed.
-    _failed: dict[int, dict[int, str]] = field(default_factory=lambda: defaultdict(dict))
-    _retried: set[int] = field(default_factory=set)
+    duplicate_check: DuplicateVmCheck
+    may_stay: Callable[[PlacedVm], bool] = lambda _: False
+    #: For each VM that may run where OpenNebula does not expect it: its state then, and the reason.
+    _duplicate_risks: dict[int, tuple[VmState, str]] = field(default_factory=dict)
+    _active_moves: dict[int, Move] = field(default_factory=dict)
+    #: The reason for each failed move, by VM ID and target host ID.
+    _failures: dict[int, dict[int, str]] = field(default_factory=lambda: defaultdict(dict))
+    _retried_ids: set[int] = field(default_factory=set)
 
     def run(self) -> list[str]:
-        """Move all that can be moved, and return a line for each machine that stays.
+        """Migrate every VM that can move, and return a message for each VM that stays.
 
-        :raises B2ctError: the time limit is over, oned does not answer, or a machine runs on a
-            host where it should not.
+        :raises B2ctError: the timeout expires, oned does not answer, or a VM runs on a host where
+        it should not.
         """
-        calm = False
+        was_idle = False
         cloud = read_cloud(self.oned)
-        self._is_in_doubt(cloud, self.goal(cloud))
+        self._check_duplicate_risk(cloud, self.goal(cloud))
         while True:
             cloud = read_cloud(self.oned)
-            self._judge(cloud)
-            planned = plan(cloud, self._goal(cloud), self.consents)
-            due = planned.moves[: self.jobs - len(self._moving)]
-            cold_ids = [move.machine.number for move in due if move.how is not How.LIVE]
-            if self._is_in_doubt(cloud, cold_ids):
+            self._handle_ended_moves(cloud)
+            current_plan = plan_migrations(cloud, self._remaining_goal(cloud), self.consents)
+            next_moves = current_plan.moves[: self.jobs - len(self._active_moves)]
+            cold_ids = [
+                move.machine.number for move in next_moves if move.kind is not MoveKind.LIVE
+            ]
+            if self._check_duplicate_risk(cloud, cold_ids):
                 continue
-            for move in due:
-                self._begin(move)
-            if awaited := {*self._moving, *(one.number for one in planned.busy)}:
-                self._await(awaited, is_moving)
-            elif not planned.moves:
-                # Hosts and machines are not read at the same moment.
-                if calm:
-                    return self._stuck(cloud, planned)
+            for move in next_moves:
+                self._start_move(move)
+            if awaited_ids := {*self._active_moves, *(vm.number for vm in current_plan.busy)}:
+                self._wait_for_any(awaited_ids, is_moving)
+            elif not current_plan.moves:
+                # Hosts and VMs are not read atomically, so confirm with a second idle round.
+                if was_idle:
+                    return self._report_stuck(cloud, current_plan)
                 time.sleep(PAUSE_S)
-            calm = not (awaited or planned.moves)
+            was_idle = not (awaited_ids or current_plan.moves)
 
-    def _goal(self, cloud: Cloud) -> Goal:
+    def _remaining_goal(self, cloud: CloudSnapshot) -> Goal:
+        """Return the goal without moving or risky VMs, and without targets that have failed."""
         remaining: dict[int, Collection[int]] = {}
         for vm_id, target_ids in self.goal(cloud).items():
-            if vm_id in self._moving or self._doubt(cloud.machines[vm_id]):
+            if vm_id in self._active_moves or self._duplicate_risk(cloud.vms[vm_id]):
                 continue
-            failed_targets = self._failed[vm_id].keys()
-            if len(failed_targets) < _ATTEMPTS:
+            failed_targets = self._failures[vm_id].keys()
+            if len(failed_targets) < _MAX_MOVE_ATTEMPTS:
                 remaining[vm_id] = set(target_ids) - failed_targets
             else:
                 remaining[vm_id] = ()
         return remaining
 
-    def _is_in_doubt(self, cloud: Cloud, numbers: Collection[int]) -> bool:
-        """Ask the hypervisors about some machines, and return whether one must stay."""
-        failed = [number for number in numbers if self._failed[number]]
-        doubts = self.witnesses.doubts(cloud, numbers, failed)
-        self._doubts |= {one: (cloud.machines[one].state, why) for one, why in doubts.items()}
-        return bool(doubts)
+    def _check_duplicate_risk(self, cloud: CloudSnapshot, vm_ids: Collection[int]) -> bool:
+        """Ask the hypervisors whether moving any of these VMs could make it run twice."""
+        failed_ids = [vm_id for vm_id in vm_ids if self._failures[vm_id]]
+        risks = self.duplicate_check.duplicate_risks(cloud, vm_ids, failed_ids)
+        self._duplicate_risks |= {
+            vm_id: (cloud.vms[vm_id].state, reason) for vm_id, reason in risks.items()
+        }
+        return bool(risks)
 
-    def _doubt(self, machine: Machine) -> str:
-        # Its owner may have started it while the hypervisors were asked.
-        state, why = self._doubts.get(machine.number, (State.GONE, ""))
-        has_started_since = state is not State.RUNNING and machine.state is State.RUNNING
-        return "" if has_started_since else why
+    def _duplicate_risk(self, vm: PlacedVm) -> str:
+        """Return the recorded reason why moving a VM could duplicate it; empty if there is none."""
+        # The owner may have started the VM while the hypervisors were being queried.
+        state, reason = self._duplicate_risks.get(vm.number, (VmState.GONE, ""))
+        has_started_since = state is not VmState.RUNNING and vm.state is VmState.RUNNING
+        return "" if has_started_since else reason
 
-    def _stuck(self, cloud: Cloud, planned: Plan) -> list[str]:
-        doubts = {it: why for it in self.goal(cloud) if (why := self._doubt(cloud.machines[it]))}
+    def _report_stuck(self, cloud: CloudSnapshot, current_plan: MigrationPlan) -> list[str]:
+        """Return why each VM stays; raise B2ctError if a VM runs on an unexpected host."""
+        risks = {
+            vm_id: reason
+            for vm_id in self.goal(cloud)
+            if (reason := self._duplicate_risk(cloud.vms[vm_id]))
+        }
         stuck = {
-            it: "; ".join(self._failed[it].values()) or why for it, why in planned.stuck.items()
+            vm_id: "; ".join(self._failures[vm_id].values()) or reason
+            for vm_id, reason in current_plan.stuck.items()
         }
         lines = [
-            f"{cloud.machines[number]}: {why}"
-            for number, why in (doubts | stuck).items()
-            if number in self.witnesses.found or not self.may_stay(cloud.machines[number])
+            f"{cloud.vms[vm_id]}: {reason}"
+            for vm_id, reason in (risks | stuck).items()
+            if vm_id in self.duplicate_check.misplaced_ids or not self.may_stay(cloud.vms[vm_id])
         ]
-        if self.witnesses.found & doubts.keys():
+        if self.duplicate_check.misplaced_ids & risks.keys():
             raise B2ctError("; ".join(lines))
         return lines
 
-    def _begin(self, move: Move) -> None:
-        number = move.machine.number
+    def _start_move(self, move: Move) -> None:
+        """Start a planned move: terminate the workers that it removes, then migrate the VM."""
+        vm_id = move.machine.number
         source = read_hosts(self.oned)[move.source.number]
-        # The scheduler may have placed it just before the host was disabled.
-        if source.drained and number not in source.had:
-            _note(self.oned, source, source.before, {number, *source.had})
+        # The scheduler may have placed the VM just before the host was disabled.
+        if source.drained and vm_id not in source.former_vm_ids:
+            _write_drain_record(
+                self.oned, source, source.former_status, {vm_id, *source.former_vm_ids}
+            )
         say(f"  {move}")
         if move.target is None:
-            self._remove([move.machine])
+            self._terminate_workers([move.machine])
             return
-        self._remove(move.displaces)
-        live = move.how is How.LIVE
+        self._terminate_workers(move.displaces)
+        live = move.kind is MoveKind.LIVE
         needs_poweroff = move.machine.devices or move.machine.has_folders
-        off = 1 if needs_poweroff else 0  # 1 powers the VM off, 0 saves its memory
-        if move.how is How.PAUSED and keeps_memory_off_disks(self.oned, move.machine.owner):
-            self._fail(
+        migration_type = 1 if needs_poweroff else 0  # 1 powers the VM off, 0 saves its memory
+        if move.kind is MoveKind.PAUSED and is_suspend_forbidden(self.oned, move.machine.owner):
+            self._record_failure(
                 move,
                 "it may have secrets in its memory, which would be written to a disk;"
                 " let its owner switch it off",
             )
             return
         try:
-            self.oned.call("one.vm.migrate", number, move.target.number, live, True, -1, off)
+            self.oned.call(
+                "one.vm.migrate", vm_id, move.target.number, live, True, -1, migration_type
+            )
         except RefusedError as error:
-            self._fail(move, error.message)
+            self._record_failure(move, error.message)
         else:
-            self._moving[number] = move
+            self._active_moves[vm_id] = move
 
-    def _remove(self, workers: Collection[Machine]) -> None:
+    def _terminate_workers(self, workers: Collection[PlacedVm]) -> None:
+        """Hard-terminate the worker VMs, and wait until each is gone or has failed."""
         for worker in workers:
-            self._await([worker.number], is_moving)
-            # Read it again: it may have been terminated meanwhile.
-            for current in read_machines(self.oned, [worker.number]):
+            self._wait_for_any([worker.number], is_moving)
+            # Read the VM again: it may have been terminated meanwhile.
+            for current in read_vms(self.oned, [worker.number]):
                 self.oned.call("one.vm.action", "terminate-hard", current.number)
         for worker in workers:
-            self._await([worker.number], lambda vm, _: vm.state is not State.FAILED)
+            self._wait_for_any([worker.number], lambda vm, _: vm.state is not VmState.FAILED)
 
-    def _fail(self, move: Move, why: str) -> None:
+    def _record_failure(self, move: Move, reason: str) -> None:
+        """Print why a move failed, and remember not to try that target again for the VM."""
         assert move.target is not None
-        why = f"its move to {move.target.name} has failed: {why}"
-        self._failed[move.machine.number][move.target.number] = why
-        say(f"  {move.machine}: {why}")
+        reason = f"its move to {move.target.name} has failed: {reason}"
+        self._failures[move.machine.number][move.target.number] = reason
+        say(f"  {move.machine}: {reason}")
 
-    def _judge(self, cloud: Cloud) -> None:
-        """Look at the moves that have ended.
+    def _handle_ended_moves(self, cloud: CloudSnapshot) -> None:
+        """Process the moves that have ended: retry a failed VM once, and record failures.
 
-        After a failed live one, oned has the machine on its former host. But the driver also fails
-        after the guest has arrived (vmm_mad/remotes/kvm/migrate).
+        After a failed live migration, oned lists the VM on its former host. But the driver can also
+        fail after the guest has arrived on the target (vmm_mad/remotes/kvm/migrate).
         """
-        for number, move in list(self._moving.items()):
-            one = cloud.machines.get(number)
-            if one and is_moving(one, cloud.hosts.values()):
+        for vm_id, move in list(self._active_moves.items()):
+            vm = cloud.vms.get(vm_id)
+            if vm and is_moving(vm, cloud.hosts.values()):
                 continue
-            is_retried = one and one.state is State.FAILED and number not in self._retried
-            if one and is_retried and not self._is_in_doubt(cloud, [number]):
-                self._retried.add(number)
-                say(f"  {one} has failed ({one.error}); it is tried again")
-                self.oned.call("one.vm.recover", number, _RETRY)
+            should_retry = vm and vm.state is VmState.FAILED and vm_id not in self._retried_ids
+            if vm and should_retry and not self._check_duplicate_risk(cloud, [vm_id]):
+                self._retried_ids.add(vm_id)
+                say(f"  {vm} has failed ({vm.error}); it is tried again")
+                self.oned.call("one.vm.recover", vm_id, _RETRY)
                 continue
-            del self._moving[number]
-            if one and one.live_risk and move.how is How.LIVE:
-                continue  # the storage guard has refused it; the next plan has a cold migration
-            if one and one.state is not State.GONE and one.host == move.source.number:
-                new = one.error if one.error != move.machine.error else ""
-                self._fail(move, new or f"see /var/log/one/{number}.log on the front-end")
-                self._is_in_doubt(cloud, [number])
+            del self._active_moves[vm_id]
+            if vm and vm.live_risk and move.kind is MoveKind.LIVE:
+                continue  # refused by the storage guard; the next plan migrates it cold
+            if vm and vm.state is not VmState.GONE and vm.host == move.source.number:
+                new_error = vm.error if vm.error != move.machine.error else ""
+                self._record_failure(
+                    move, new_error or f"see /var/log/one/{vm_id}.log on the front-end"
+                )
+                self._check_duplicate_risk(cloud, [vm_id])
 
-    def _await(
-        self, numbers: Collection[int], is_busy: Callable[[Machine, Iterable[Host]], bool]
+    def _wait_for_any(
+        self, vm_ids: Collection[int], is_busy: Callable[[PlacedVm, Iterable[Host]], bool]
     ) -> None:
-        """Wait until one of these machines is terminated, or no longer busy."""
-        end = time.monotonic() + self.limit_s
+        """Wait until at least one of these VMs is terminated or no longer busy."""
+        deadline = time.monotonic() + self.limit_s
         while True:
             hosts = read_hosts(self.oned).values()
-            machines = (one for number in numbers for one in read_machines(self.oned, [number]))
-            busy = [one for one in machines if is_busy(one, hosts)]
-            if len(busy) < len(numbers):
+            vms = (vm for vm_id in vm_ids for vm in read_vms(self.oned, [vm_id]))
+            busy_vms = [vm for vm in vms if is_busy(vm, hosts)]
+            if len(busy_vms) < len(vm_ids):
                 return
-            if time.monotonic() > end:
+            if time.monotonic() > deadline:
                 raise B2ctError(
-                    f"{busy[0]} is still busy after {human_time(self.limit_s)}",
-                    f"look at: onevm show {busy[0].number}",
+                    f"{busy_vms[0]} is still busy after {human_time(self.limit_s)}",
+                    f"look at: onevm show {busy_vms[0].number}",
                 )
             time.sleep(PAUSE_S)

@@ -1,4 +1,4 @@
-"""What the hypervisors really run. OpenNebula may have lost a guest, or never have known it."""
+"""Compare libvirt's guests with OpenNebula's VMs, to find zombie, wild and duplicate guests."""
 
 from __future__ import annotations
 
@@ -11,112 +11,139 @@ from b2ct.check.report import short_list
 from b2ct.node.user_text import number_of, printable
 from b2ct.opennebula.oned import Oned
 from b2ct.opennebula.vms.placement import DEAD_HOST_HELP
-from b2ct.opennebula.vms.state import AT_REST, Cloud, Host, Machine, State, is_moving
+from b2ct.opennebula.vms.state import AT_REST, CloudSnapshot, Host, PlacedVm, VmState, is_moving
 from b2ct.remote import liveness
 from b2ct.remote.hosts import CommandResult, RemoteHosts
 
-GUESTS: Final = "virsh --connect qemu:///system list --name"
+LIST_GUESTS: Final = "virsh --connect qemu:///system list --name"
 
 
-def ask_guests(hosts: RemoteHosts, names: Iterable[str]) -> dict[str, CommandResult]:
-    """Ask libvirt on some hosts; an answer has a guest's name in each line."""
-    return hosts.run_each(dict.fromkeys(names, GUESTS))
+def list_guests(hosts: RemoteHosts, names: Iterable[str]) -> dict[str, CommandResult]:
+    """Run ``virsh list`` on the named hosts; each output has one guest name per line."""
+    return hosts.run_each(dict.fromkeys(names, LIST_GUESTS))
 
 
-def unmanaged(hosts: RemoteHosts, read: Callable[[], Iterable[Host]]) -> tuple[list[str], ...]:
-    """Return lines about lost machines, foreign guests, and hosts whose libvirt does not answer.
+def unmanaged_guests(
+    hosts: RemoteHosts, read_hosts: Callable[[], Iterable[Host]]
+) -> tuple[list[str], ...]:
+    """Return three lists of messages: zombie VMs, wild guests, and hosts where virsh failed.
 
-    :param read: returns OpenNebula's hosts. It is called twice: machines come and go meanwhile.
+    :param read_hosts: returns OpenNebula's hosts. It is called before and after libvirt is queried,
+    because VMs come and go meanwhile.
     """
-    before = {host.name: host.machines for host in read()}
-    answers = ask_guests(hosts, [name for name in before if name in hosts.connections])
-    lost: list[str] = []
-    foreign: list[str] = []
-    for host in read():
-        # oned lists a foreign guest as the zombie -1.
+    vm_ids_before = {host.name: host.vm_ids for host in read_hosts()}
+    results = list_guests(hosts, [name for name in vm_ids_before if name in hosts.connections])
+    zombie_lines: list[str] = []
+    wild_lines: list[str] = []
+    for host in read_hosts():
+        # oned lists a wild guest as a zombie with the ID -1.
         zombies = host.element.findtext("TEMPLATE/ZOMBIES", "").split(", ")
         wilds = host.element.findtext("TEMPLATE/WILDS", "").split(", ")
         guests = {*wilds, *(f"one-{vm_id}" for vm_id in zombies if vm_id.isdecimal())}
-        if (answer := answers.get(host.name)) and answer.code == 0:
-            guests.update(answer.text.splitlines())
-        managed_ids = host.machines.union(before.get(host.name, ()))
+        if (result := results.get(host.name)) and result.code == 0:
+            guests.update(result.text.splitlines())
+        managed_ids = host.vm_ids.union(vm_ids_before.get(host.name, ()))
         guests -= {"", *(f"one-{vm_id}" for vm_id in managed_ids)}
-        numbered = {guest for guest in guests if re.fullmatch(r"one-\d+", guest)}
-        for lines, guest_names in ((lost, numbered), (foreign, guests - numbered)):
+        opennebula_guests = {guest for guest in guests if re.fullmatch(r"one-\d+", guest)}
+        for lines, guest_names in (
+            (zombie_lines, opennebula_guests),
+            (wild_lines, guests - opennebula_guests),
+        ):
             if guest_names:
                 listing = printable(", ".join(sorted(guest_names)), 2000)
                 lines.append(f"{host.name} runs {listing}, which OpenNebula does not manage there")
-    failed = [
-        liveness.not_asked(name, it) for name, it in answers.items() if it.code and not it.error
+    failure_lines = [
+        liveness.query_failure_message(name, result)
+        for name, result in results.items()
+        if result.code and not result.error
     ]
-    return lost, foreign, failed
+    return zombie_lines, wild_lines, failure_lines
 
 
 @dataclass
-class Witnesses:
-    """Asks the hypervisors whether machines may be moved without running twice afterwards.
+class DuplicateVmCheck:
+    """Asks the hypervisors whether VMs can be moved without running twice afterwards.
 
-    ``fenced`` are the IDs of hosts that are off. ``found`` are the machines that were last seen
-    where they should not run.
+    ``fenced`` has the IDs of the hosts that are off. ``misplaced_ids`` has the IDs of the VMs that
+    were last seen on a host where they should not run.
     """
 
     hosts: RemoteHosts
     oned: Oned
     fenced: Collection[int]
-    found: set[int] = field(default_factory=set)
+    misplaced_ids: set[int] = field(default_factory=set)
 
-    def doubts(
-        self, cloud: Cloud, numbers: Collection[int], failed: Collection[int] = ()
+    def duplicate_risks(
+        self, cloud: CloudSnapshot, vm_ids: Collection[int], failed_ids: Collection[int] = ()
     ) -> dict[int, str]:
-        """Return why some of these machines must stay. A move of those ``failed`` has failed."""
-        known = [cloud.machines[vm_id] for vm_id in numbers]
-        machines = [vm for vm in known if not is_moving(vm, cloud.hosts.values())]
-        if not machines:
+        """Return, by VM ID, why it is unsafe to move some of these VMs.
+
+        ``failed_ids`` are the VMs for which an earlier move has failed.
+        """
+        requested_vms = [cloud.vms[vm_id] for vm_id in vm_ids]
+        settled_vms = [vm for vm in requested_vms if not is_moving(vm, cloud.hosts.values())]
+        if not settled_vms:
             return {}
-        asked = {
+        queried_hosts = {
             host.name: host
             for host in cloud.hosts.values()
             if host.name in self.hosts.connections and host.number not in self.fenced
         }
-        answers = ask_guests(self.hosts, asked)
-        guests = {name: set(it.text.split()) for name, it in answers.items() if it.code == 0}
-        unasked = {name: it for name, it in answers.items() if name not in guests}
-        doubts = {}
-        for one in machines:
-            source = cloud.hosts[one.host].name
-            home = "" if one.state in AT_REST else source
-            guest = f"one-{one.number}"
-            self.found.discard(one.number)
-            if places := [name for name, own in guests.items() if guest in own and name != home]:
-                self.found.add(one.number)
-                doubts[one.number] = (
-                    f"{short_list(places)} runs it, unknown to OpenNebula; before it is moved"
-                    f" or resumed, end that guest there: virsh shutdown {guest}"
+        results = list_guests(self.hosts, queried_hosts)
+        guests_by_host = {
+            name: set(result.text.split()) for name, result in results.items() if result.code == 0
+        }
+        failed_queries = {
+            name: result for name, result in results.items() if name not in guests_by_host
+        }
+        risks = {}
+        for vm in settled_vms:
+            source = cloud.hosts[vm.host].name
+            expected_host = "" if vm.state in AT_REST else source
+            guest = f"one-{vm.number}"
+            self.misplaced_ids.discard(vm.number)
+            if unexpected_hosts := [
+                name
+                for name, host_guests in guests_by_host.items()
+                if guest in host_guests and name != expected_host
+            ]:
+                self.misplaced_ids.add(vm.number)
+                risks[vm.number] = (
+                    f"{short_list(unexpected_hosts)} runs it, unknown to OpenNebula; before it is"
+                    f" moved or resumed, end that guest there: virsh shutdown {guest}"
                 )
-            elif one.state in AT_REST and source in unasked and not one.moves_without_host:
-                cause = liveness.not_asked(source, unasked[source])
-                doubts[one.number] = f"its move needs its host: {cause}; {DEAD_HOST_HELP}"
-            elif one.state is not State.RUNNING or one.number in failed:
-                others = {name: it for name, it in unasked.items() if name != home}
-                if why := self._may_run(one, asked, others):
-                    doubts[one.number] = f"it may run elsewhere: {why}"
-        return doubts
+            elif vm.state in AT_REST and source in failed_queries and not vm.moves_without_host:
+                cause = liveness.query_failure_message(source, failed_queries[source])
+                risks[vm.number] = f"its move needs its host: {cause}; {DEAD_HOST_HELP}"
+            elif vm.state is not VmState.RUNNING or vm.number in failed_ids:
+                other_failures = {
+                    name: result for name, result in failed_queries.items() if name != expected_host
+                }
+                if reason := self._why_may_run_elsewhere(vm, queried_hosts, other_failures):
+                    risks[vm.number] = f"it may run elsewhere: {reason}"
+        return risks
 
-    def _may_run(
-        self, machine: Machine, hosts: Mapping[str, Host], unasked: Mapping[str, CommandResult]
+    def _why_may_run_elsewhere(
+        self, vm: PlacedVm, hosts: Mapping[str, Host], failed_queries: Mapping[str, CommandResult]
     ) -> str:
-        """Name a host that cannot be asked. A dead one must not hold back what it has never had."""
-        for name, answer in unasked.items():
-            if liveness.life_of(answer) is liveness.Life.ALIVE or hosts[name].state == "on":
-                return liveness.not_asked(name, answer)
-            records = self.oned.info("one.vm.info", machine.number, False).iter("HISTORY")
-            had = any(number_of(one, "HID") == hosts[name].number for one in records)
-            if not had:
+        """Name a host that could not be queried and may run the VM; empty if there is none.
+
+        A dead host that has never had the VM does not block its move.
+        """
+        for name, result in failed_queries.items():
+            if liveness.liveness_of(result) is liveness.Liveness.ALIVE or hosts[name].state == "on":
+                return liveness.query_failure_message(name, result)
+            records = self.oned.info("one.vm.info", vm.number, False).iter("HISTORY")
+            has_hosted_vm = any(
+                number_of(record, "HID") == hosts[name].number for record in records
+            )
+            if not has_hosted_vm:
                 continue
-            liveness_state, _ = liveness.ask(self.hosts, [name])[name]
-            if liveness_state is not liveness.Life.FENCED:
+            liveness_state, _ = liveness.check_liveness(self.hosts, [name])[name]
+            if liveness_state is not liveness.Liveness.FENCED:
                 remedy = f"if {name} is off, move it with onevm migrate"
-                if machine.state is State.UNKNOWN:  # that would move it without its folder
+                # onevm migrate would leave the VM's directory behind
+                if vm.state is VmState.UNKNOWN:
                     remedy = DEAD_HOST_HELP
-                return f"{liveness.not_asked(name, answer)}; {remedy}"
+                return f"{liveness.query_failure_message(name, result)}; {remedy}"
         return ""

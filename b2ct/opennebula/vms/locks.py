@@ -1,7 +1,7 @@
-"""Act on a machine that its owner has locked. A lock holds back oneadmin, too (AclManager.cc).
+"""Act on a VM that its owner has locked. A lock also blocks oneadmin (AclManager.cc).
 
-While the lock is lifted, the machine's host notes it in an attribute, so that a later run sets it
-again if this one is killed.
+While the lock is lifted, an attribute of the VM's host records it, so that a later run can restore
+the lock if this run is killed.
 """
 
 from __future__ import annotations
@@ -11,49 +11,51 @@ from collections.abc import Iterable
 from typing import Final
 
 from b2ct.opennebula.oned import Oned, RefusedError
-from b2ct.opennebula.vms.state import Host, Machine
+from b2ct.opennebula.vms.state import Host, PlacedVm
 from b2ct.text.console import say
 
-_LIFTED: Final = "B2CT_UNLOCKED"
-#: The levels "use" and "manage"; "admin" does not keep a machine from starting or stopping.
-_IN_THE_WAY: Final = (1, 2)
+_LIFTED_LOCK_ATTRIBUTE: Final = "B2CT_UNLOCKED"
+#: The lock levels "use" and "manage". The level "admin" does not block starting or stopping a VM.
+_BLOCKING_LEVELS: Final = (1, 2)
 _MERGE: Final = 1
 
 
-def act(oned: Oned, machine: Machine, action: str) -> None:
-    """Do an action of one.vm.action. The lock of a restore is not lifted.
+def act_despite_lock(oned: Oned, vm: PlacedVm, action: str) -> None:
+    """Call one.vm.action, lifting the owner's lock for the call. A restore's lock stays.
 
-    :raises RefusedError: oned refuses it.
+    :raises RefusedError: oned refuses the action.
     """
-    if machine.own_lock not in _IN_THE_WAY:
-        oned.call("one.vm.action", action, machine.number)
+    if vm.own_lock not in _BLOCKING_LEVELS:
+        oned.call("one.vm.action", action, vm.number)
         return
-    _note(oned, machine.host, f"{machine.number} {machine.own_lock}")
-    oned.call("one.vm.unlock", machine.number)
+    _write_lock_record(oned, vm.host, f"{vm.number} {vm.own_lock}")
+    oned.call("one.vm.unlock", vm.number)
     try:
-        oned.call("one.vm.action", action, machine.number)
+        oned.call("one.vm.action", action, vm.number)
     except RefusedError:
-        _lock(oned, machine.host, machine.number, machine.own_lock)
+        _restore_lock(oned, vm.host, vm.number, vm.own_lock)
         raise
-    _lock(oned, machine.host, machine.number, machine.own_lock)
-    say(f"  {machine}: its lock was lifted and set again; now only an admin can unlock it")
+    _restore_lock(oned, vm.host, vm.number, vm.own_lock)
+    say(f"  {vm}: its lock was lifted and set again; now only an admin can unlock it")
 
 
-def set_again(oned: Oned, hosts: Iterable[Host]) -> None:
-    """Set the locks that an interrupted run has lifted."""
+def restore_lifted_locks(oned: Oned, hosts: Iterable[Host]) -> None:
+    """Restore the VM locks that an interrupted run lifted and recorded on these hosts."""
     for host in hosts:
-        words = host.element.findtext(f"TEMPLATE/{_LIFTED}", "").split()
-        if len(words) == 2 and all(word.isdecimal() for word in words):
-            vm_id, level = map(int, words)
-            _lock(oned, host.number, vm_id, level)
+        fields = host.element.findtext(f"TEMPLATE/{_LIFTED_LOCK_ATTRIBUTE}", "").split()
+        if len(fields) == 2 and all(value.isdecimal() for value in fields):
+            vm_id, level = map(int, fields)
+            _restore_lock(oned, host.number, vm_id, level)
 
 
-def _lock(oned: Oned, host: int, machine: int, level: int) -> None:
-    # With the last argument, oned refuses to replace a lock that somebody has set since.
+def _restore_lock(oned: Oned, host_id: int, vm_id: int, level: int) -> None:
+    """Lock a VM again, and clear the host's record of the lifted lock."""
+    # The last argument makes oned refuse to replace a lock that somebody has set since.
     with contextlib.suppress(RefusedError):
-        oned.call("one.vm.lock", machine, level, True)
-    _note(oned, host, "")
+        oned.call("one.vm.lock", vm_id, level, True)
+    _write_lock_record(oned, host_id, "")
 
 
-def _note(oned: Oned, host: int, text: str) -> None:
-    oned.call("one.host.update", host, f'{_LIFTED}="{text}"', _MERGE)
+def _write_lock_record(oned: Oned, host_id: int, record: str) -> None:
+    """Store the ID and lock level of an unlocked VM on its host; an empty record clears it."""
+    oned.call("one.host.update", host_id, f'{_LIFTED_LOCK_ATTRIBUTE}="{record}"', _MERGE)

@@ -1,7 +1,7 @@
-"""Whether oned reaches a host. Only a new measurement shows that.
+"""Check that oned reaches a host, by waiting for new monitoring data.
 
-Its state does not: a disabled host never shows an error, and counts as monitored as soon as it is
-enabled (Host::enable).
+The host's state does not show that: a disabled host never shows an error, and counts as monitored
+as soon as it is enabled (Host::enable).
 """
 
 from __future__ import annotations
@@ -14,29 +14,33 @@ from b2ct.node.user_text import number_of
 from b2ct.opennebula.oned import Oned
 from b2ct.opennebula.vms.state import Host
 
-#: A host reports every two minutes, and monitord tries a silent one every three (monitord.conf).
-MEASURED_S: Final = 600.0
+#: A host reports every two minutes; monitord retries an unreachable host every three
+#: (monitord.conf).
+MONITORING_TIMEOUT_S: Final = 600.0
 
 
 @dataclass
-class Measurements:
-    """Compares the times of measurements with those at its first call; clocks may differ."""
+class MonitoringWatch:
+    """Detects new monitoring data by comparing timestamps with those seen at the first call.
 
-    _first: dict[int, int] | None = None
+    It does not use the current time, because the clocks may differ.
+    """
+
+    _first_timestamps: dict[int, int] | None = None
 
     def missing(self, oned: Oned, hosts: Iterable[Host]) -> dict[str, str]:
-        """Return a line for each of these hosts that has not been measured since, by name."""
-        last = {
-            number_of(one, "ID"): number_of(one, "TIMESTAMP")
-            for one in oned.info("one.hostpool.monitoring", 0)
-            # Those of an offline host have no values.
-            if one.find("CAPACITY/FREE_CPU") is not None
+        """Return a message, by name, for each host with no monitoring data since the first call."""
+        timestamps = {
+            number_of(record, "ID"): number_of(record, "TIMESTAMP")
+            for record in oned.info("one.hostpool.monitoring", 0)
+            # The records of an offline host have no values.
+            if record.find("CAPACITY/FREE_CPU") is not None
         }
-        if self._first is None:
-            self._first = last
+        if self._first_timestamps is None:
+            self._first_timestamps = timestamps
         return {
             host.name: f"OpenNebula has not measured {host.name}; see: onehost show {host.name}"
             for host in hosts
-            if last.get(host.number) in {None, self._first.get(host.number)}
+            if timestamps.get(host.number) in {None, self._first_timestamps.get(host.number)}
             or not host.share("TOTAL_CPU")
         }

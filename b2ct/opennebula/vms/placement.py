@@ -1,7 +1,7 @@
-"""Plan where machines go. Nothing is changed here.
+"""Plan the target hosts of VM migrations. This module changes nothing.
 
-OpenNebula's migration checks the room of a host, but neither requirements, nor groups, nor whether
-the host is disabled. Its scheduler checks these, but does not move machines live.
+OpenNebula's migration checks a host's capacity, but not the VM's requirements, its VM groups, or
+whether the host is disabled. The scheduler checks those, but does not migrate VMs live.
 """
 
 from __future__ import annotations
@@ -16,15 +16,15 @@ from b2ct.node.capacity import Room
 from b2ct.node.requirements import requirement
 from b2ct.node.user_text import printable
 from b2ct.node.vm_groups import Affinities
-from b2ct.opennebula.vms.state import AT_REST, Cloud, Host, Machine, State, is_moving
+from b2ct.opennebula.vms.state import AT_REST, CloudSnapshot, Host, PlacedVm, VmState, is_moving
 
-#: By machine, the hosts to which it may go.
+#: For each VM ID, the IDs of the hosts to which the VM may move.
 Goal = Mapping[int, Collection[int]]
 DEAD_HOST_HELP = "see docs/guides/replace-and-remove-nodes.md, Recover the VMs of a dead host"
 
 
-class How(StrEnum):
-    """What a move means for the machine."""
+class MoveKind(StrEnum):
+    """How a move affects the VM."""
 
     LIVE = "live"
     OFF = "off"
@@ -35,10 +35,10 @@ class How(StrEnum):
 
 @dataclass(frozen=True)
 class Consents:
-    """What may be done. ``fenced`` are hosts that are known to be off.
+    """The disruptions that the admin has allowed. ``fenced`` are hosts known to be off.
 
-    Once a plan has been shown, ``named`` are the only workers that may be removed. Those of the
-    ``opportunistic`` users need no consent: their dispatcher refills free capacity at any time.
+    Once a plan has been shown, only the workers in ``named`` may be removed. Workers of the
+    ``opportunistic`` users need no consent: their dispatcher backfills free capacity at any time.
     """
 
     interrupt: bool = False
@@ -47,252 +47,303 @@ class Consents:
     named: Collection[int] | None = None
     opportunistic: Collection[str] = ()
 
-    def preempts(self, machine: Machine) -> bool:
-        """Whether a machine is an opportunistic worker."""
-        return machine.is_worker and machine.owner in self.opportunistic
+    def may_preempt(self, vm: PlacedVm) -> bool:
+        """Return whether a VM is an opportunistic worker, which needs no consent to be removed."""
+        return vm.is_worker and vm.owner in self.opportunistic
 
-    def removes(self, machine: Machine) -> bool:
-        """Whether a machine may be removed."""
-        is_named = self.named is None or machine.number in self.named
-        return self.preempts(machine) or (self.remove_workers and machine.is_worker and is_named)
+    def may_remove(self, vm: PlacedVm) -> bool:
+        """Return whether a VM is a worker that may be terminated."""
+        is_named = self.named is None or vm.number in self.named
+        return self.may_preempt(vm) or (self.remove_workers and vm.is_worker and is_named)
 
 
 @dataclass(frozen=True)
 class Move:
-    """A machine, and where it goes. A worker that is removed has no target."""
+    """A VM's planned move from one host to another. A worker that is removed has no target."""
 
-    machine: Machine
+    machine: PlacedVm
     source: Host
     target: Host | None
-    how: How
-    #: Workers on the target that are removed first.
-    displaces: tuple[Machine, ...] = ()
+    kind: MoveKind
+    #: Workers on the target host that are terminated first.
+    displaces: tuple[PlacedVm, ...] = ()
 
     @property
-    def removed(self) -> tuple[Machine, ...]:
-        """The workers that it removes."""
+    def removed(self) -> tuple[PlacedVm, ...]:
+        """The workers that this move terminates."""
         return self.displaces if self.target else (self.machine,)
 
     def __str__(self) -> str:
         if self.target is None:
             return f"{self.machine}: a worker that fits nowhere is removed from {self.source.name}"
-        how = "while it does not run" if self.how is How.OFF else self.how.value
-        workers = ", ".join(str(one.number) for one in self.displaces)
-        first = f"; these workers are removed there: {workers}" if workers else ""
-        return f"{self.machine}: {self.source.name} -> {self.target.name}, {how}{first}"
+        kind_text = "while it does not run" if self.kind is MoveKind.OFF else self.kind.value
+        worker_ids = ", ".join(str(worker.number) for worker in self.displaces)
+        removal_note = f"; these workers are removed there: {worker_ids}" if worker_ids else ""
+        return (
+            f"{self.machine}: {self.source.name} -> {self.target.name}, {kind_text}{removal_note}"
+        )
 
     def as_json(self) -> dict[str, object]:
-        """Return it for programs."""
+        """Return the move for ``--json``."""
         return {
             "machine": self.machine.number,
             "name": self.machine.name,
             "from": self.source.name,
             "to": self.target and self.target.name,
-            "how": self.how.value,
-            "removes": [one.number for one in self.displaces],
+            "how": self.kind.value,
+            "removes": [worker.number for worker in self.displaces],
         }
 
 
 @dataclass
-class Plan:
-    """The moves in their order, why other machines stay, and those to wait for."""
+class MigrationPlan:
+    """The moves in order, the reason why each stuck VM stays, and the busy VMs to wait for."""
 
     moves: list[Move] = field(default_factory=list)
     stuck: dict[int, str] = field(default_factory=dict)
-    busy: list[Machine] = field(default_factory=list)
+    busy: list[PlacedVm] = field(default_factory=list)
 
 
-def plan(cloud: Cloud, goal: Goal, consents: Consents) -> Plan:
-    """Spread the machines over the hosts; if then some stay, fill one host after the other."""
-    spread = _Planner(cloud, goal, consents, tight=False).plan()
-    if not _losses(spread):
-        return spread
-    tight = _Planner(cloud, goal, consents, tight=True).plan()
-    return min(spread, tight, key=lambda one: (len(one.stuck), _losses(one)))
+def plan_migrations(cloud: CloudSnapshot, goal: Goal, consents: Consents) -> MigrationPlan:
+    """Plan the moves that reach a goal, spreading the VMs over the hosts.
+
+    If that leaves VMs stuck or removes workers, also try packing the hosts one by one, and return
+    the better plan.
+    """
+    spread_plan = _Planner(cloud, goal, consents, pack=False).plan()
+    if not _count_losses(spread_plan):
+        return spread_plan
+    packed_plan = _Planner(cloud, goal, consents, pack=True).plan()
+    return min(
+        spread_plan,
+        packed_plan,
+        key=lambda candidate: (len(candidate.stuck), _count_losses(candidate)),
+    )
 
 
-def _losses(one: Plan) -> int:
-    return len(one.stuck) + sum(len(move.removed) for move in one.moves)
+def _count_losses(candidate: MigrationPlan) -> int:
+    """Return how many VMs a plan leaves stuck or terminates."""
+    return len(candidate.stuck) + sum(len(move.removed) for move in candidate.moves)
 
 
-class _Room(Room):
-    """The room on a host, and its workers."""
+class _TargetCapacity(Room):
+    """The free capacity of a host, and its removable workers in order of removal."""
 
-    def __init__(self, host: Host, machines: Collection[Machine]) -> None:
-        super().__init__(host.element, (one.number for one in machines))
+    def __init__(self, host: Host, vms: Collection[PlacedVm]) -> None:
+        super().__init__(host.element, (vm.number for vm in vms))
         self.host = host
-        sound = (one for one in machines if one.state not in {State.FAILED, State.UNKNOWN})
-        workers = (one for one in sound if one.is_worker and not one.locked)
-        # First those that may be ending anyway, then the youngest: they lose the least work.
-        self.workers = sorted(workers, key=lambda one: (one.state is State.RUNNING, -one.number))
+        healthy_vms = (vm for vm in vms if vm.state not in {VmState.FAILED, VmState.UNKNOWN})
+        workers = (vm for vm in healthy_vms if vm.is_worker and not vm.locked)
+        # First the workers that may be ending anyway, then the youngest, which lose the least work.
+        self.workers = sorted(workers, key=lambda vm: (vm.state is VmState.RUNNING, -vm.number))
 
 
 class _Planner:
-    def __init__(self, cloud: Cloud, goal: Goal, consents: Consents, *, tight: bool) -> None:
+    """Builds one plan. With ``pack`` it prefers the fullest host, otherwise the emptiest."""
+
+    def __init__(self, cloud: CloudSnapshot, goal: Goal, consents: Consents, *, pack: bool) -> None:
         self.cloud = cloud
         self.goal = goal
         self.consents = consents
-        self.tight = tight
-        self.rules = Affinities(cloud.groups)
-        self.result = Plan()
-        on = defaultdict(list)
-        for one in cloud.machines.values():
-            if one.state is not State.GONE:
-                on[one.host].append(one)
-        self.rooms = {number: _Room(host, on[number]) for number, host in cloud.hosts.items()}
+        self.pack = pack
+        self.affinities = Affinities(cloud.groups)
+        self.result = MigrationPlan()
+        vms_by_host = defaultdict(list)
+        for vm in cloud.vms.values():
+            if vm.state is not VmState.GONE:
+                vms_by_host[vm.host].append(vm)
+        self.capacities = {
+            host_id: _TargetCapacity(host, vms_by_host[host_id])
+            for host_id, host in cloud.hosts.items()
+        }
 
-    def plan(self) -> Plan:
-        units = defaultdict(list)
-        for one in (self.cloud.machines[number] for number in sorted(self.goal)):
-            if one.too_large:
-                self.result.stuck[one.number] = "its description is too large; see onevm migrate"
-            elif is_moving(one, self.cloud.hosts.values()):
-                self.result.busy.append(one)
-            elif one.datastore not in self.cloud.datastores:
-                self.result.stuck[one.number] = f"its datastore {one.datastore} does not exist"
-            elif why := self._obstacle(one):
-                self._stays([one], why)
+    def plan(self) -> MigrationPlan:
+        """Sort the goal's VMs into busy, stuck and movable ones, and place the movable ones."""
+        vm_sets = defaultdict(list)
+        for vm in (self.cloud.vms[vm_id] for vm_id in sorted(self.goal)):
+            if vm.too_large:
+                self.result.stuck[vm.number] = "its description is too large; see onevm migrate"
+            elif is_moving(vm, self.cloud.hosts.values()):
+                self.result.busy.append(vm)
+            elif vm.datastore not in self.cloud.datastores:
+                self.result.stuck[vm.number] = f"its datastore {vm.datastore} does not exist"
+            elif reason := self._why_immovable(vm):
+                self._remove_or_mark_stuck([vm], reason)
             else:
                 # The VMs that an affinity rule keeps together are placed as one set.
-                set_ids = self.rules.together.get(one.number) or frozenset({one.number})
-                units[set_ids].append(one)
-        for unit in sorted(units.values(), key=self._order):
-            self._place(unit)
+                set_ids = self.affinities.together.get(vm.number) or frozenset({vm.number})
+                vm_sets[set_ids].append(vm)
+        for vms in sorted(vm_sets.values(), key=self._placement_order):
+            self._place(vms)
         return self.result
 
-    def _order(self, unit: Sequence[Machine]) -> tuple[float, ...]:
-        """Important machines come first, then those with few possible hosts, then large ones."""
-        possible_hosts = [room for room in self._targets(unit) if not self._objection(unit, room)]
-        priority = max(one.priority for one in unit)
-        memory = sum(one.memory for one in unit)
-        only_workers = all(one.is_worker for one in unit)
+    def _placement_order(self, vms: Sequence[PlacedVm]) -> tuple[float, ...]:
+        """Return a sort key: workers last; high priority, few possible hosts, large RAM first."""
+        possible_hosts = [
+            capacity
+            for capacity in self._allowed_targets(vms)
+            if not self._rejection(vms, capacity)
+        ]
+        priority = max(vm.priority for vm in vms)
+        memory = sum(vm.memory for vm in vms)
+        only_workers = all(vm.is_worker for vm in vms)
         return only_workers, -priority, len(possible_hosts), -memory
 
-    def _targets(self, unit: Sequence[Machine]) -> list[_Room]:
-        allowed = set.intersection(*(set(self.goal[one.number]) for one in unit))
-        return [self.rooms[number] for number in sorted(allowed)]
+    def _allowed_targets(self, vms: Sequence[PlacedVm]) -> list[_TargetCapacity]:
+        """Return the capacity of each host that the goal allows for all of these VMs."""
+        allowed_ids = set.intersection(*(set(self.goal[vm.number]) for vm in vms))
+        return [self.capacities[host_id] for host_id in sorted(allowed_ids)]
 
-    def _stays(self, unit: Sequence[Machine], why: str) -> None:
-        for one in unit:
-            spared = self._untouchable(one) or one.host in self.consents.fenced
-            if self.consents.removes(one) and not spared:
-                self.result.moves.append(Move(one, self.cloud.hosts[one.host], None, How.REMOVED))
+    def _remove_or_mark_stuck(self, vms: Sequence[PlacedVm], reason: str) -> None:
+        """Handle VMs that cannot move: remove workers where allowed, and mark the rest stuck."""
+        for vm in vms:
+            is_protected = self._why_untouchable(vm) or vm.host in self.consents.fenced
+            if self.consents.may_remove(vm) and not is_protected:
+                self.result.moves.append(
+                    Move(vm, self.cloud.hosts[vm.host], None, MoveKind.REMOVED)
+                )
             else:
-                self.result.stuck[one.number] = why
+                self.result.stuck[vm.number] = reason
 
-    def _untouchable(self, one: Machine) -> str:
-        if one.locked:
-            return f"it is locked; unlock it with: onevm unlock {one.number}"
-        if one.state is State.FAILED:
+    def _why_untouchable(self, vm: PlacedVm) -> str:
+        """Return why a VM may be neither moved nor removed; empty if it may."""
+        if vm.locked:
+            return f"it is locked; unlock it with: onevm unlock {vm.number}"
+        if vm.state is VmState.FAILED:
             return (
-                f"it has failed ({one.error or 'no reason is given'}); fix the cause, and run:"
-                f" onevm recover --retry {one.number}"
+                f"it has failed ({vm.error or 'no reason is given'}); fix the cause, and run:"
+                f" onevm recover --retry {vm.number}"
                 " (terminate, recover --recreate and recover --delete erase its disks)"
             )
-        if one.state is State.UNKNOWN and one.host not in self.consents.fenced:
+        if vm.state is VmState.UNKNOWN and vm.host not in self.consents.fenced:
             return "OpenNebula does not know whether it runs, and a move could start it twice"
         return ""
 
-    def _obstacle(self, one: Machine) -> str:
-        """Say why a machine cannot move, wherever there is room."""
-        if why := self._untouchable(one):
-            return why
-        if one.host in self.consents.fenced:
-            if why := self._needs_dead_host(one):
-                return why
-        elif _how(one) in {How.PAUSED, How.RESTARTED} and not self.consents.interrupt:
-            cause = "a PCI device" if one.devices else one.live_risk
+    def _why_immovable(self, vm: PlacedVm) -> str:
+        """Return why a VM cannot move, whatever capacity is free; empty if it can."""
+        if reason := self._why_untouchable(vm):
+            return reason
+        if vm.host in self.consents.fenced:
+            if reason := self._why_needs_dead_host(vm):
+                return reason
+        elif (
+            _move_kind(vm) in {MoveKind.PAUSED, MoveKind.RESTARTED} and not self.consents.interrupt
+        ):
+            cause = "a PCI device" if vm.devices else vm.live_risk
             cause = cause or "pinned processors or a shared folder"
-            return f"it has {cause}, and would be {_how(one)}; allow that with --interrupt"
+            return f"it has {cause}, and would be {_move_kind(vm)}; allow that with --interrupt"
         try:
-            for text in one.requirements:
-                requirement(text)
+            for expression in vm.requirements:
+                requirement(expression)
         except ValueError:
-            shown = printable(text, 200)
-            return f"b2ct cannot read its requirements: {shown!r}; move it with onevm migrate"
+            printable_expression = printable(expression, 200)
+            return (
+                f"b2ct cannot read its requirements: {printable_expression!r}; move it with"
+                " onevm migrate"
+            )
         return ""
 
-    def _needs_dead_host(self, vm: Machine) -> str:
-        """Say why a VM cannot leave a host that is off."""
+    def _why_needs_dead_host(self, vm: PlacedVm) -> str:
+        """Return why a VM cannot leave its powered-off host; empty if it can."""
         if not self.cloud.is_shared(vm):
             return f"its disks are on its host, which is off; {DEAD_HOST_HELP}"
         if vm.local_disks:
             return f"its disk {vm.local_disks[0]} is on its host, which is off; {DEAD_HOST_HELP}"
-        if vm.state is State.UNKNOWN or (vm.state in AT_REST and vm.moves_without_host):
+        if vm.state is VmState.UNKNOWN or (vm.state in AT_REST and vm.moves_without_host):
             return ""
         return (
             f"OpenNebula takes it for {vm.state}, and its host is off; its disks are intact, so do"
             f" not delete it; {DEAD_HOST_HELP}"
         )
 
-    def _objections(self, one: Machine, room: _Room) -> Iterator[str]:
-        host = room.host
-        store = self.cloud.datastores[one.datastore]
-        source = self.cloud.hosts[one.host]
+    def _vm_rejections(self, vm: PlacedVm, capacity: _TargetCapacity) -> Iterator[str]:
+        """Yield the reasons why a host cannot take a VM. The caller appends the host's name."""
+        host = capacity.host
+        datastore = self.cloud.datastores[vm.datastore]
+        source = self.cloud.hosts[vm.host]
         if host.element.findtext("VM_MAD") != source.element.findtext("VM_MAD"):
             yield "another kind of hypervisor on"
-        if str(host.cluster) not in (cluster.text for cluster in store.findall("CLUSTERS/ID")):
+        if str(host.cluster) not in (cluster.text for cluster in datastore.findall("CLUSTERS/ID")):
             yield "its system datastore is not in the cluster of"
-        yield from room.objections(one, self.rules)
+        yield from capacity.objections(vm, self.affinities)
 
-    def _objection(self, unit: Sequence[Machine], room: _Room) -> str:
-        """Say why a host is not possible, even if its workers are removed."""
-        together = self.rules.together.get(unit[0].number, frozenset())
-        together -= {one.number for one in unit}
-        others = (self.cloud.machines[one] for one in together & self.cloud.machines.keys())
-        places = {one.host for one in others if one.state in {State.RUNNING, State.BUSY}}
-        if places and room.host.number not in places:
+    def _rejection(self, vms: Sequence[PlacedVm], capacity: _TargetCapacity) -> str:
+        """Return why a host cannot take these VMs even without its workers; empty if it can."""
+        partner_ids = self.affinities.together.get(vms[0].number, frozenset())
+        partner_ids -= {vm.number for vm in vms}
+        partners = (self.cloud.vms[vm_id] for vm_id in partner_ids & self.cloud.vms.keys())
+        partner_host_ids = {
+            vm.host for vm in partners if vm.state in {VmState.RUNNING, VmState.BUSY}
+        }
+        if partner_host_ids and capacity.host.number not in partner_host_ids:
             return "its VM group excludes"
-        for vm in unit:
-            if first_reason := next(self._objections(vm, room), ""):
+        for vm in vms:
+            if first_reason := next(self._vm_rejections(vm, capacity), ""):
                 return first_reason
-        if room.devices_after(unit) is None:
+        if capacity.devices_after(vms) is None:
             return "no free PCI device of its kind on"
-        if self._disk(unit) > room.free_disk(unit[0].datastore):
+        if self._local_disk_size(vms) > capacity.free_disk(vms[0].datastore):
             return "too little disk on"
         return ""
 
-    def _disk(self, unit: Sequence[Machine]) -> int:
-        return sum(one.disk for one in unit if not self.cloud.is_shared(one))
+    def _local_disk_size(self, vms: Sequence[PlacedVm]) -> int:
+        """Return the disk space that these VMs need in an unshared system datastore."""
+        return sum(vm.disk for vm in vms if not self.cloud.is_shared(vm))
 
-    def _displaced(self, unit: Sequence[Machine], room: _Room) -> list[Machine]:
-        """Return the workers that must go, or all that may."""
-        if all(one.is_worker for one in unit):
+    def _workers_to_displace(
+        self, vms: Sequence[PlacedVm], capacity: _TargetCapacity
+    ) -> list[PlacedVm]:
+        """Return the workers to terminate so that these VMs fit; if none do, all removable ones."""
+        if all(vm.is_worker for vm in vms):
             return []
-        workers = filter(self.consents.removes, room.workers)
-        return room.displaced(unit, sorted(workers, key=lambda it: not self.consents.preempts(it)))
+        workers = filter(self.consents.may_remove, capacity.workers)
+        return capacity.displaced(
+            vms, sorted(workers, key=lambda vm: not self.consents.may_preempt(vm))
+        )
 
-    def _place(self, unit: Sequence[Machine]) -> None:
-        possible = []
-        reasons = defaultdict(list)
-        for room in self._targets(unit):
-            gone = self._displaced(unit, room)
-            if why := self._objection(unit, room) or room.lack(unit, gone):
-                reasons[why].append(room.host.name)
+    def _place(self, vms: Sequence[PlacedVm]) -> None:
+        """Plan the move of a set of VMs to the cheapest host, or record why no host fits.
+
+        The cost counts displaced regular workers first, then all displaced workers, then a change
+        of cluster, then free memory.
+        """
+        candidates = []
+        hosts_by_reason = defaultdict(list)
+        for capacity in self._allowed_targets(vms):
+            displaced = self._workers_to_displace(vms, capacity)
+            if reason := self._rejection(vms, capacity) or capacity.lack(vms, displaced):
+                hosts_by_reason[reason].append(capacity.host.name)
             else:
-                abroad = room.host.cluster != self.cloud.hosts[unit[0].host].cluster
-                memory = room.memory if self.tight else -room.memory
-                regular_workers = [worker for worker in gone if not self.consents.preempts(worker)]
-                cost = (len(regular_workers), len(gone), abroad, memory)
-                possible.append((cost, room, gone))
-        if not possible:
-            why = "; ".join(f"{why} {short_list(names)}" for why, names in reasons.items())
-            group = f"its VM group keeps {len(unit)} VMs together: " if len(unit) > 1 else ""
-            self._stays(unit, group + (why or "no other host is enabled and monitored"))
+                is_other_cluster = capacity.host.cluster != self.cloud.hosts[vms[0].host].cluster
+                memory_rank = capacity.memory if self.pack else -capacity.memory
+                regular_workers = [
+                    worker for worker in displaced if not self.consents.may_preempt(worker)
+                ]
+                cost = (len(regular_workers), len(displaced), is_other_cluster, memory_rank)
+                candidates.append((cost, capacity, displaced))
+        if not candidates:
+            reason = "; ".join(
+                f"{reason} {short_list(names)}" for reason, names in hosts_by_reason.items()
+            )
+            group_note = f"its VM group keeps {len(vms)} VMs together: " if len(vms) > 1 else ""
+            self._remove_or_mark_stuck(
+                vms, group_note + (reason or "no other host is enabled and monitored")
+            )
             return
         # The first item of a candidate is its cost.
-        _, room, gone = min(possible, key=lambda one: one[0])
-        room.take(unit, gone, self._disk(unit))
-        room.workers = [one for one in room.workers if one not in gone]
-        for one in unit:
-            source = self.cloud.hosts[one.host]
-            displaces = tuple(gone) if one is unit[0] else ()
-            self.result.moves.append(Move(one, source, room.host, _how(one), displaces))
+        _, capacity, displaced = min(candidates, key=lambda candidate: candidate[0])
+        capacity.take(vms, displaced, self._local_disk_size(vms))
+        capacity.workers = [worker for worker in capacity.workers if worker not in displaced]
+        for vm in vms:
+            source = self.cloud.hosts[vm.host]
+            displaces = tuple(displaced) if vm is vms[0] else ()
+            self.result.moves.append(Move(vm, source, capacity.host, _move_kind(vm), displaces))
 
 
-def _how(one: Machine) -> How:
-    if one.state in AT_REST:
-        return How.OFF
-    if one.devices or one.has_folders or one.state is State.UNKNOWN:
-        return How.RESTARTED
-    return How.PAUSED if one.pinned or one.live_risk else How.LIVE
+def _move_kind(vm: PlacedVm) -> MoveKind:
+    """Return how a VM has to be migrated, given its state and its devices."""
+    if vm.state in AT_REST:
+        return MoveKind.OFF
+    if vm.devices or vm.has_folders or vm.state is VmState.UNKNOWN:
+        return MoveKind.RESTARTED
+    return MoveKind.PAUSED if vm.pinned or vm.live_risk else MoveKind.LIVE

@@ -1,4 +1,4 @@
-"""The hosts of a running OpenNebula and the machines on them, as far as placing them needs it."""
+"""Read the hosts and VMs of a running OpenNebula, with the details that VM placement needs."""
 
 from __future__ import annotations
 
@@ -9,23 +9,23 @@ from enum import StrEnum
 from typing import Final
 from xml.etree.ElementTree import Element
 
-from b2ct.node import vms as vm
+from b2ct.node import vms as node_vms
 from b2ct.node.capacity import add_measurements, needs_of
 from b2ct.node.storage_drivers import disks_left_behind, live_migration_risk, moves_without_host
 from b2ct.node.user_text import amount_of, number_of, printable, text_of
 from b2ct.opennebula.oned import Oned
 from b2ct.text.console import say
 
-DRAINED: Final = vm.DRAINED
-#: States of a host (include/Host.h). The others are those before the first monitoring.
+DRAINED: Final = node_vms.DRAINED
+#: Host states (include/Host.h). The states not listed come before the first monitoring.
 _HOST_STATES: Final = {1: "on", 2: "on", 3: "error", 5: "error", 4: "disabled", 7: "disabled"}
 _OFFLINE: Final = 8
-#: How many machines are read with one call.
-_PAGE: Final = 200
+#: How many VMs are read per call.
+_PAGE_SIZE: Final = 200
 
 
-class State(StrEnum):
-    """What a machine does. One that is ``GONE`` has no place on a host."""
+class VmState(StrEnum):
+    """The simplified state of a VM. A ``GONE`` VM is not assigned to any host."""
 
     RUNNING = "running"
     OFF = "off"
@@ -36,64 +36,65 @@ class State(StrEnum):
     GONE = "gone"
 
 
-_STATES: Final = {vm.SUSPENDED: State.SUSPENDED, vm.POWEROFF: State.OFF}
-_LCM_STATES: Final[dict[int, State]] = {
-    vm.RUNNING: State.RUNNING,
-    vm.UNKNOWN: State.UNKNOWN,
-    **dict.fromkeys(vm.FAILURES, State.FAILED),
+_STATES: Final = {node_vms.SUSPENDED: VmState.SUSPENDED, node_vms.POWEROFF: VmState.OFF}
+_LCM_STATES: Final[dict[int, VmState]] = {
+    node_vms.RUNNING: VmState.RUNNING,
+    node_vms.UNKNOWN: VmState.UNKNOWN,
+    **dict.fromkeys(node_vms.FAILURES, VmState.FAILED),
 }
-#: ``STATE`` of stopped and undeployed machines, whose disks are on the front-end.
-STORED: Final = (vm.STOPPED, vm.UNDEPLOYED)
+#: ``STATE`` of stopped and undeployed VMs, whose disks are on the front-end.
+STORED: Final = (node_vms.STOPPED, node_vms.UNDEPLOYED)
 
 
 @dataclass(frozen=True)
 class Host:
-    """A host. ``state`` is on, error, disabled, offline or new.
+    """An OpenNebula host. ``state`` is on, error, disabled, offline or new.
 
-    While it is drained, ``before`` is its status before that, and ``had`` are its machines.
+    While the host is drained, ``former_status`` and ``former_vm_ids`` are its status and its VMs
+    before the drain.
     """
 
     number: int
     name: str
     state: str
-    machines: frozenset[int]
-    before: str
-    had: frozenset[int]
+    vm_ids: frozenset[int]
+    former_status: str
+    former_vm_ids: frozenset[int]
     element: Element
 
     @property
     def cluster(self) -> int:
-        """The ID of its cluster."""
-        return _number(self.element, "CLUSTER_ID")
+        """The ID of the host's cluster."""
+        return _int_at(self.element, "CLUSTER_ID")
 
     @property
     def drained(self) -> bool:
-        """Whether b2ct has taken it out of service, and nobody has enabled it since."""
-        return bool(self.before) and self.state in {"disabled", "offline"}
+        """Whether b2ct has drained the host, and nobody has enabled it since."""
+        return bool(self.former_status) and self.state in {"disabled", "offline"}
 
     @property
     def awaits_monitoring(self) -> bool:
-        """Whether it returns from a drain without room: oned forgets that of an offline host."""
-        return self.drained and self.before != "offline" and not self.share("TOTAL_CPU")
+        """Whether a drained host lacks capacity data, which oned drops for an offline host."""
+        return self.drained and self.former_status != "offline" and not self.share("TOTAL_CPU")
 
     def share(self, path: str) -> int:
-        """Return a number of its capacity or its load."""
-        return _number(self.element, f"HOST_SHARE/{path}")
+        """Return a capacity or usage figure from the host's ``HOST_SHARE``."""
+        return _int_at(self.element, f"HOST_SHARE/{path}")
 
 
 @dataclass(frozen=True)
-class Machine:
-    """A virtual machine; sizes are in hundredths of a processor, KiB and MiB, as those of hosts.
+class PlacedVm:
+    """A VM. As for hosts, ``cpu`` is in 1/100 CPU, ``memory`` in KiB and ``disk`` in MiB.
 
-    While it moves, ``host`` is the target. ``disk`` is the size of its files in the system
-    datastore. ``devices`` are its PCI devices. ``error`` may be that of a failure long ago.
-    Of one that is ``too_large`` to be read, at most names, state and host are known.
+    During a migration, ``host`` is the target. ``disk`` is the size of the VM's files in the system
+    datastore. ``devices`` are its PCI devices. ``error`` may come from a failure long ago. If the
+    VM's XML is ``too_large`` to read, at most its name, owner, state and host are known.
     """
 
     number: int
     name: str
     owner: str
-    state: State
+    state: VmState
     host: int
     cpu: int
     memory: int
@@ -110,13 +111,13 @@ class Machine:
     error: str
     has_tpm: bool = False
     too_large: bool = False
-    #: The level of a lock that a person has set; 0 also for the lock of a restore.
+    #: The level of a lock that a user has set; 0 if there is no lock, or only that of a restore.
     own_lock: int = 0
-    #: What it has that a live migration would damage.
+    #: The feature of the VM that a live migration would damage; empty if there is none.
     live_risk: str = ""
     #: The IDs of the disks that no other host can open.
     local_disks: tuple[str, ...] = ()
-    #: Whether it can be migrated at rest while its host is down.
+    #: Whether the VM, if powered off or suspended, can be migrated while its host is down.
     moves_without_host: bool = False
 
     def __str__(self) -> str:
@@ -126,32 +127,32 @@ class Machine:
 
 
 @dataclass(frozen=True)
-class Cloud:
-    """Hosts and machines by ID, and oned's descriptions of datastores and groups of machines."""
+class CloudSnapshot:
+    """The hosts and VMs by ID, with oned's XML for the datastores and VM groups."""
 
     hosts: Mapping[int, Host]
-    machines: Mapping[int, Machine]
+    vms: Mapping[int, PlacedVm]
     datastores: Mapping[int, Element]
     groups: tuple[Element, ...]
 
-    def is_shared(self, machine: Machine) -> bool:
+    def is_shared(self, vm: PlacedVm) -> bool:
         """Whether a VM's system datastore is shared. The VM can still have ``local_disks``."""
-        return self.datastores[machine.datastore].findtext("TEMPLATE/SHARED", "").upper() == "YES"
+        return self.datastores[vm.datastore].findtext("TEMPLATE/SHARED", "").upper() == "YES"
 
 
-#: A machine in these states has its place on a host, and no guest there.
-AT_REST: Final = (State.OFF, State.SUSPENDED)
+#: A VM in these states is assigned to a host, but has no running guest there.
+AT_REST: Final = (VmState.OFF, VmState.SUSPENDED)
 
 
-def is_moving(machine: Machine, hosts: Iterable[Host]) -> bool:
-    """Whether a machine is between two states, or two hosts.
+def is_moving(vm: PlacedVm, hosts: Iterable[Host]) -> bool:
+    """Return whether a VM is between two states, or between two hosts.
 
-    For a moment after the call that migrates it, it is still running, and names its target.
+    For a moment after the migrate call, the VM is still running but already names its target host.
     """
-    if machine.state in {State.GONE, State.FAILED}:
+    if vm.state in {VmState.GONE, VmState.FAILED}:
         return False
-    places = [host.number for host in hosts if machine.number in host.machines]
-    return machine.state is State.BUSY or places != [machine.host]
+    host_ids = [host.number for host in hosts if vm.number in host.vm_ids]
+    return vm.state is VmState.BUSY or host_ids != [vm.host]
 
 
 def read_hosts(oned: Oned) -> dict[int, Host]:
@@ -160,108 +161,121 @@ def read_hosts(oned: Oned) -> dict[int, Host]:
     return {host.number: host for host in hosts}
 
 
-def read_machines(oned: Oned, numbers: Collection[int]) -> Iterator[Machine]:
-    """Return the machines with these IDs, except for terminated ones."""
-    ordered = sorted(numbers)
-    large = set[int]()
+def read_vms(oned: Oned, vm_ids: Collection[int]) -> Iterator[PlacedVm]:
+    """Yield the VMs with these IDs, except for terminated ones."""
+    sorted_ids = sorted(vm_ids)
+    oversized_ids = set[int]()
 
-    def read(method: str, first: int, last: int) -> Iterator[Machine]:
-        def ask(*ids: int) -> Element:
-            return oned.info(method, vm.ALL, *ids, vm.NOT_DONE)
+    def read_range(method: str, first_id: int, last_id: int) -> Iterator[PlacedVm]:
+        """Return the requested VMs in a range of IDs, and record those too large to read."""
 
-        found = vm.in_parts("machine", ask, lambda number, _: large.add(number), first, last)
-        return (_machine(one) for one in map(vm.Machine, found) if one.number in numbers)
+        def query_pool(*ids: int) -> Element:
+            return oned.info(method, node_vms.ALL, *ids, node_vms.NOT_DONE)
 
-    for start in range(0, len(ordered), _PAGE):
-        page = ordered[start : start + _PAGE]
-        yield from read("one.vmpool.infoextended", page[0], page[-1])
-    for number in sorted(large.intersection(numbers)):
-        # As long as nothing is known, it must not count as off or gone.
-        unknown = replace(_machine(vm.Machine(Element("VM"))), number=number, state=State.BUSY)
-        brief_vm = next(read("one.vmpool.info", number, number), unknown)
+        elements = node_vms.in_parts(
+            "machine", query_pool, lambda vm_id, _: oversized_ids.add(vm_id), first_id, last_id
+        )
+        return (
+            _build_placed_vm(vm) for vm in map(node_vms.Machine, elements) if vm.number in vm_ids
+        )
+
+    for start in range(0, len(sorted_ids), _PAGE_SIZE):
+        page = sorted_ids[start : start + _PAGE_SIZE]
+        yield from read_range("one.vmpool.infoextended", page[0], page[-1])
+    for vm_id in sorted(oversized_ids.intersection(vm_ids)):
+        # A VM about which nothing is known must not count as off or gone.
+        placeholder = replace(
+            _build_placed_vm(node_vms.Machine(Element("VM"))), number=vm_id, state=VmState.BUSY
+        )
+        brief_vm = next(read_range("one.vmpool.info", vm_id, vm_id), placeholder)
         yield replace(brief_vm, too_large=True)
 
 
-def count_machines(oned: Oned) -> Counter[str]:
-    """Return how many machines are in each state; those without a host are waiting or stored."""
+def count_vms(oned: Oned) -> Counter[str]:
+    """Count the VMs in each state. A VM without a host counts as waiting or stored."""
     counts: Counter[str] = Counter()
 
-    def leave_out(_number: int, why: str) -> None:
-        say(f"note: {why}")
-        counts[State.UNKNOWN.value] += 1
+    def count_unreadable(_vm_id: int, reason: str) -> None:
+        say(f"note: {reason}")
+        counts[VmState.UNKNOWN.value] += 1
 
-    for one in map(vm.Machine, oned.pool("one.vmpool.info", leave_out)):
-        state = _state(one)
-        if state is not State.GONE:
+    for vm in map(node_vms.Machine, oned.pool("one.vmpool.info", count_unreadable)):
+        state = _vm_state(vm)
+        if state is not VmState.GONE:
             counts[state.value] += 1
-        elif one.state in STORED:
+        elif vm.state in STORED:
             counts["stored"] += 1
         else:
             counts["waiting"] += 1
     return counts
 
 
-def read_cloud(oned: Oned) -> Cloud:
-    """Return all hosts, with the machines that they have, or had before they were drained."""
+def read_cloud(oned: Oned) -> CloudSnapshot:
+    """Read all hosts, and the VMs that they have now or had before they were drained."""
     hosts = read_hosts(oned)
-    numbers = {number for host in hosts.values() for number in host.machines | host.had}
-    machines = {one.number: one for one in read_machines(oned, numbers)}
+    vm_ids = {vm_id for host in hosts.values() for vm_id in host.vm_ids | host.former_vm_ids}
+    vms = {vm.number: vm for vm in read_vms(oned, vm_ids)}
     # The second item is the owner's SCHED_REQUIREMENTS, which may refer to monitoring data.
-    if any(one.requirements[1] for one in machines.values()):
+    if any(vm.requirements[1] for vm in vms.values()):
         add_measurements((host.element for host in hosts.values()), oned.info)
-    datastores = {_number(one, "ID"): one for one in oned.info("one.datastorepool.info")}
-    return Cloud(hosts, machines, datastores, tuple(oned.pool("one.vmgrouppool.info")))
+    datastores = {
+        _int_at(datastore, "ID"): datastore for datastore in oned.info("one.datastorepool.info")
+    }
+    return CloudSnapshot(hosts, vms, datastores, tuple(oned.pool("one.vmgrouppool.info")))
 
 
-def _number(element: Element, path: str) -> int:
+def _int_at(element: Element, path: str) -> int:
+    """Return the integer at an XML path, or 0 if there is none."""
     return number_of(element, path, 0)
 
 
 def host_of(element: Element) -> Host:
-    """Return a host from oned's description of it."""
-    before, *had = element.findtext(f"TEMPLATE/{DRAINED}", "").split() or [""]
-    state = _number(element, "STATE")
+    """Build a Host from oned's HOST element."""
+    former_status, *former_ids = element.findtext(f"TEMPLATE/{DRAINED}", "").split() or [""]
+    state = _int_at(element, "STATE")
     return Host(
-        number=_number(element, "ID"),
+        number=_int_at(element, "ID"),
         name=element.findtext("NAME", ""),
         state="offline" if state == _OFFLINE else _HOST_STATES.get(state, "new"),
-        machines=frozenset(number_of(one, ".") for one in element.findall("VMS/ID")),
-        before=before,
-        had=frozenset(int(word) for word in had if word.isdecimal()),
+        vm_ids=frozenset(number_of(id_element, ".") for id_element in element.findall("VMS/ID")),
+        former_status=former_status,
+        former_vm_ids=frozenset(int(vm_id) for vm_id in former_ids if vm_id.isdecimal()),
         element=element,
     )
 
 
-def _state(machine: vm.Machine) -> State:
-    if machine.state == vm.ACTIVE:
-        return _LCM_STATES.get(machine.lcm, State.BUSY)
-    return _STATES.get(machine.state, State.GONE)
+def _vm_state(vm: node_vms.Machine) -> VmState:
+    """Reduce a VM's ``STATE`` and ``LCM_STATE`` to a VmState."""
+    if vm.state == node_vms.ACTIVE:
+        return _LCM_STATES.get(vm.lcm, VmState.BUSY)
+    return _STATES.get(vm.state, VmState.GONE)
 
 
-def _machine(machine: vm.Machine) -> Machine:
-    element = machine.element
-    last = machine.last
-    policy = text_of(element, "TEMPLATE/TOPOLOGY/PIN_POLICY").strip().upper()
-    return Machine(
-        **needs_of(machine)._asdict(),
-        name=machine.name,
-        owner=machine.owner_name,
-        state=_state(machine),
-        host=_number(last, "HID"),
-        datastore=_number(last, "DS_ID"),
-        pinned=policy in {"CORE", "THREAD", "SHARED"},
+def _build_placed_vm(vm: node_vms.Machine) -> PlacedVm:
+    """Extract the details that placement needs from oned's description of a VM."""
+    element = vm.element
+    last_history = vm.last
+    pin_policy = text_of(element, "TEMPLATE/TOPOLOGY/PIN_POLICY").strip().upper()
+    return PlacedVm(
+        **needs_of(vm)._asdict(),
+        name=vm.name,
+        owner=vm.owner_name,
+        state=_vm_state(vm),
+        host=_int_at(last_history, "HID"),
+        datastore=_int_at(last_history, "DS_ID"),
+        pinned=pin_policy in {"CORE", "THREAD", "SHARED"},
         has_folders=any(
-            one.findtext("TYPE") == "FILESYSTEM" for one in element.findall("TEMPLATE/DISK")
+            disk.findtext("TYPE") == "FILESYSTEM" for disk in element.findall("TEMPLATE/DISK")
         ),
-        locked=machine.locked,
+        locked=vm.locked,
         priority=amount_of(element, "USER_TEMPLATE/USER_PRIORITY", signed=True),
-        is_worker=machine.flag(vm.EPHEMERAL),
-        relaunch=machine.flag(vm.RELAUNCH),
-        error=printable(" ".join(machine.attribute("ERROR").split())),
-        # Only a restore, which writes to the database, sets a lock without a request.
-        own_lock=0 if element.findtext("LOCK/REQ_ID") == "-1" else _number(element, "LOCK/LOCKED"),
-        live_risk=live_migration_risk(machine),
-        local_disks=tuple(disks_left_behind(machine)),
-        moves_without_host=moves_without_host(machine),
+        is_worker=vm.flag(node_vms.EPHEMERAL),
+        relaunch=vm.flag(node_vms.RELAUNCH),
+        error=printable(" ".join(vm.attribute("ERROR").split())),
+        # Only a restore, which writes to the database directly, sets a lock with no request ID.
+        own_lock=0 if element.findtext("LOCK/REQ_ID") == "-1" else _int_at(element, "LOCK/LOCKED"),
+        live_risk=live_migration_risk(vm),
+        local_disks=tuple(disks_left_behind(vm)),
+        moves_without_host=moves_without_host(vm),
         has_tpm=element.find("TEMPLATE/TPM") is not None,
     )

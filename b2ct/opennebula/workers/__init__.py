@@ -1,1 +1,1 @@
-"""The cloud as an organisation meets it when it starts workers."""
+"""The cloud from the viewpoint of an organisation that starts worker VMs in it."""

@@ -1,4 +1,4 @@
-"""How an organisation reaches the cloud in which its workers run."""
+"""The endpoints, CA certificates and credentials with which an organisation reaches the cloud."""
 
 from __future__ import annotations
 
@@ -19,19 +19,19 @@ from b2ct.model.services.workers import Workers
 from b2ct.remote.connection import socket_folder
 from b2ct.remote.fleet import Login, fleet
 from b2ct.remote.hosts import RemoteHosts
-from b2ct.remote.liveness import answer_of
+from b2ct.remote.liveness import run_on_reachable
 from b2ct.text.suggest import did_you_mean
 
-#: Where every node keeps the certificate of the site's authority.
-_AUTHORITY: Final = f"{TLS_FOLDER}/ca.pem"
+#: Where every node keeps the certificate of the site CA.
+_CA_FILE: Final = f"{TLS_FOLDER}/ca.pem"
 
 
 @dataclass(frozen=True)
-class Access:
-    """The way to oned's XML-RPC interface.
+class CloudAccess:
+    """The address, CA and credentials for oned's XML-RPC interface.
 
-    ``authority`` is the certificate that signed that of the front-end, as PEM text; empty if it is
-    one of a public authority. ``passwords`` are those of the workers' users.
+    ``authority`` is the PEM certificate of the CA that signed the front-end's certificate; empty
+    for a public CA. ``passwords`` are those of the workers' OpenNebula users.
     """
 
     host: str
@@ -39,7 +39,7 @@ class Access:
     authority: str
     passwords: dict[str, str] = field(repr=False)
     ec2_secrets: dict[str, str] = field(default_factory=dict, repr=False)
-    #: Like ``authority``, for the grid CE.
+    #: Like ``authority``, but for the certificate of the grid CE.
     grid_authority: str = ""
 
     @property
@@ -58,19 +58,19 @@ class Access:
 
         :raises B2ctError: the vault is locked.
         """
-        known = self.ec2_secrets if ec2 else self.passwords
-        if user not in known:
+        secrets_by_user = self.ec2_secrets if ec2 else self.passwords
+        if user not in secrets_by_user:
             raise B2ctError(
                 f"the password of {user!r} is unknown",
                 "give the password of the vault, for example with --ask-vault-pass",
             )
-        return known[user]
+        return secrets_by_user[user]
 
 
-def chosen(site: Site, names: Sequence[str]) -> dict[str, Workers]:
-    """Return the workers of these names, by default all.
+def select_workers(site: Site, names: Sequence[str]) -> dict[str, Workers]:
+    """Return the named entries of ``workers`` in site.yml, or all if no name is given.
 
-    :raises B2ctError: there are none of such a name, or none at all.
+    :raises B2ctError: a name is unknown, or the site has no workers.
     """
     if not site.workers:
         raise B2ctError(
@@ -79,7 +79,7 @@ def chosen(site: Site, names: Sequence[str]) -> dict[str, Workers]:
     for name in names:
         if name not in site.workers:
             raise B2ctError(f"unknown workers {name!r}", did_you_mean(name, site.workers))
-    return {name: one for name, one in site.workers.items() if not names or name in names}
+    return {name: workers for name, workers in site.workers.items() if not names or name in names}
 
 
 def public_name(site: Site) -> str:
@@ -89,40 +89,40 @@ def public_name(site: Site) -> str:
     for service in balanced_services(site):
         if service.section.kind is LvsKind.FIREEDGE:
             return str(service.address)
-    if found := resolve_ha_pair(site):
-        return str(found.address.ip)
+    if ha_pair := resolve_ha_pair(site):
+        return str(ha_pair.address.ip)
     return site.resolved[site.with_role(Role.CONTROL)[0]].fqdn
 
 
-def read_access(loaded: LoadedSite, vault: VaultOptions, login: Login) -> Access:
-    """Read the certificate of the site's authority from the first control node.
+def read_access(loaded: LoadedSite, vault: VaultOptions, login: Login) -> CloudAccess:
+    """Read the workers' credentials, and the site CA's certificate from the first control node.
 
-    :raises B2ctError: it does not answer, or has no certificate yet.
+    :raises B2ctError: the node does not answer, or has no certificate yet.
     """
     site = loaded.site
     if not site.with_role(Role.CONTROL):
         raise B2ctError("the site has no control node", "give a node the role control")
     (control,) = fleet(loaded.path, site.with_role(Role.CONTROL)[:1], vault, login).targets
-    authority = ""
-    signs_front_end = "opennebula" not in site.tls.certificates
-    signs_grid = site.grid is not None and GRID_CERTIFICATE not in site.tls.certificates
-    if signs_front_end or signs_grid:
+    ca_pem = ""
+    ca_signs_frontend = "opennebula" not in site.tls.certificates
+    ca_signs_grid = site.grid is not None and GRID_CERTIFICATE not in site.tls.certificates
+    if ca_signs_frontend or ca_signs_grid:
         with socket_folder() as sockets:
             hosts = RemoteHosts(site, {control.name: control.connection}, sockets)
-            done = answer_of(hosts, control.name, f"cat {shlex.quote(_AUTHORITY)}")
-        if done.code != 0:
+            result = run_on_reachable(hosts, control.name, f"cat {shlex.quote(_CA_FILE)}")
+        if result.code != 0:
             raise B2ctError(
-                f"{control.name}: the certificate of the site CA cannot be read: {done.reason}",
+                f"{control.name}: the certificate of the site CA cannot be read: {result.reason}",
                 "deploy the site first: b2ct deploy",
             )
-        authority = f"{done.text}\n"
+        ca_pem = f"{result.text}\n"
     passwords = control.variables.get("opennebula_objects_user_passwords") or {}
     secrets = control.variables.get("ec2_secrets") or {}
-    return Access(
+    return CloudAccess(
         host=public_name(site),
         port=HTTPS_PORT,
-        authority=authority if signs_front_end else "",
+        authority=ca_pem if ca_signs_frontend else "",
         passwords=dict(passwords),
         ec2_secrets=dict(secrets),
-        grid_authority=authority if signs_grid else "",
+        grid_authority=ca_pem if ca_signs_grid else "",
     )

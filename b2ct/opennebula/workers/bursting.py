@@ -1,4 +1,4 @@
-"""The site's machines and hours in other clouds, as the controller has counted them."""
+"""The site's VMs and hours in other clouds, as counted by the bursting controller."""
 
 from __future__ import annotations
 
@@ -12,12 +12,12 @@ from b2ct.node.user_text import printable
 from b2ct.remote.hosts import Hosts
 from b2ct.text.console import human_count
 
-REPORT: Final = "/usr/local/sbin/b2ct-overflow report"
+REPORT_COMMAND: Final = "/usr/local/sbin/b2ct-overflow report"
 
 
 @dataclass(frozen=True)
-class Abroad:
-    """A cloud in this month. ``paused`` is why no machine is started there now."""
+class RemoteCloudUsage:
+    """This month's use of a remote cloud. ``paused`` says why no VM is started there now."""
 
     machines: int
     hours: float
@@ -30,34 +30,37 @@ class Abroad:
         return f"{text}; left alone: {self.paused}" if self.paused else text
 
 
-def _report(hosts: Hosts) -> dict[str, Any]:
+def _fetch_report(hosts: Hosts) -> dict[str, Any]:
+    """Run the bursting controller's ``report`` command, and return its parsed output."""
     node = workers_vpn_node(hosts.site) or ""
-    answer = hosts.run(node, REPORT)
-    if answer.code != 0:
+    result = hosts.run(node, REPORT_COMMAND)
+    if result.code != 0:
         raise B2ctError(
-            f"{node} cannot tell the hours in other clouds: {answer.reason}",
+            f"{node} cannot tell the hours in other clouds: {result.reason}",
             f"if the section clouds is new, run: b2ct deploy {hosts.site.site.name}",
         )
-    return dict(json.loads(answer.text))
+    return dict(json.loads(result.text))
 
 
-def read_abroad(hosts: Hosts) -> dict[str, Abroad]:
-    """Return the clouds of site.yml, and former ones with machines or hours in this month."""
-    report = _report(hosts)
-    found = {}
-    for name, one in report["clouds"].items():
-        hours = one["hours"].get(report["month"], 0)
+def read_remote_usage(hosts: Hosts) -> dict[str, RemoteCloudUsage]:
+    """Return this month's use of each cloud in site.yml, and of former clouds still in use."""
+    report = _fetch_report(hosts)
+    usage_by_cloud = {}
+    for name, counters in report["clouds"].items():
+        hours = counters["hours"].get(report["month"], 0)
         cloud = hosts.site.clouds.get(name)
-        if cloud or hours or one["machines"]:
-            limit = cloud.hours_per_month if cloud else None
-            found[name] = Abroad(one["machines"], round(hours, 2), limit, printable(one["paused"]))
-    return found
+        if cloud or hours or counters["machines"]:
+            hours_limit = cloud.hours_per_month if cloud else None
+            usage_by_cloud[name] = RemoteCloudUsage(
+                counters["machines"], round(hours, 2), hours_limit, printable(counters["paused"])
+            )
+    return usage_by_cloud
 
 
-def use_by_month(hosts: Hosts) -> dict[tuple[str, str], tuple[int, float]]:
-    """Return the machines that were started, and the hours, by month and cloud."""
+def remote_usage_by_month(hosts: Hosts) -> dict[tuple[str, str], tuple[int, float]]:
+    """Return the number of VMs started and their hours, by month and remote cloud."""
     usage = {}
-    for name, counters in _report(hosts)["clouds"].items():
+    for name, counters in _fetch_report(hosts)["clouds"].items():
         for month, hours in counters["hours"].items():
             started_count = counters.get("started", {}).get(month, 0)
             usage[month, name] = (started_count, hours)

@@ -1,4 +1,4 @@
-"""What an organisation needs to send grid jobs to a partition of the batch queue."""
+"""The details that an organisation needs to submit grid jobs to a partition of the batch queue."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from b2ct.inventory.roles import grid
 from b2ct.model import Site, format_size
 
 _CLAIMS: Final = {"issuer": "iss", "audience": "aud", "group": "wlcg.groups", "scope": "scope"}
-_TEXT: Final = """\
+_HANDOVER_TEMPLATE: Final = """\
 Grid jobs for {workers.organisation} at the site {site.name} ({site.domain})
 
   ARC-CE 7:    {endpoint} (REST, tokens only)
@@ -29,8 +29,8 @@ With a token in BEARER_TOKEN:
 """
 
 
-def grid_facts(site: Site, partition: str, authority: str) -> dict[str, Any] | None:
-    """Return the facts as JSON's types; None if the partition takes no grid jobs."""
+def grid_facts(site: Site, partition: str, ca_pem: str) -> dict[str, Any] | None:
+    """Return a partition's CE endpoint, limits and token claims; None if it takes no grid jobs."""
     tokens = []
     for account in grid.accounts(site):
         if account["partition"] == partition:
@@ -43,17 +43,17 @@ def grid_facts(site: Site, partition: str, authority: str) -> dict[str, Any] | N
         "queue": partition,
         "wall_minutes": site.workers[partition].lifetime_hours * 60 // 2,
         "tokens": tokens,
-        "authority": authority,
+        "authority": ca_pem,
     }
 
 
 def grid_text(site: Site, facts: dict[str, Any]) -> str:
-    """Return the text for the organisation's administrators."""
+    """Format the result of :func:`grid_facts` for the organisation's administrators."""
     workers = site.workers[facts["queue"]]
     claims = []
     for token in facts["tokens"]:
         claims.append("".join(f"  {claim}={value}" for claim, value in token.items()))
-    text = _TEXT.format(
+    text = _HANDOVER_TEMPLATE.format(
         site=site.site,
         workers=workers,
         memory=format_size(workers.size.memory),

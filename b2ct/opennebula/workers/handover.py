@@ -8,16 +8,18 @@ from typing import Any, Final
 from b2ct.model import Site, format_size
 from b2ct.model.services.workers import StartedBy, Workers
 from b2ct.node.programs.ec2.catalogue import image_id
-from b2ct.opennebula.workers.access import Access
+from b2ct.opennebula.workers.access import CloudAccess
 from b2ct.opennebula.workers.grid_handover import grid_facts, grid_text
 
 #: The driver of DIRAC's CloudComputingElement for OpenNebula.
-_DRIVER: Final = "DIRAC.Resources.Computing.CloudProviders.OpenNebula.OpenNebula_6_0_NodeDriver"
+_DIRAC_DRIVER: Final = (
+    "DIRAC.Resources.Computing.CloudProviders.OpenNebula.OpenNebula_6_0_NodeDriver"
+)
 #: Pilots that DIRAC starts in one cycle: more would copy their images at the same time.
-_AT_ONCE: Final = 10
-#: Hours of a worker's life for starting it, and for uploading results.
+_MAX_WAITING_PILOTS: Final = 10
+#: Hours of a worker's lifetime that are reserved for booting and for uploading results.
 _MARGIN_H: Final = 1
-_EC2: Final = """\
+_EC2_INSTRUCTIONS: Final = """\
 HTCondor: write the access key into the file access-key, the secret key into secret-key, and submit:
 
 universe = grid
@@ -47,12 +49,12 @@ ec2.run_instances(ImageId="{image_id}", InstanceType="{instance_type}", MinCount
 
 @dataclass(frozen=True)
 class Handover:
-    """What the administrators need for one kind of workers."""
+    """The instructions for an organisation's admins, for one entry of ``workers`` in site.yml."""
 
     site: Site
     name: str
     workers: Workers
-    access: Access
+    access: CloudAccess
     with_password: bool = False
 
     @property
@@ -62,71 +64,71 @@ class Handover:
 
     @property
     def password(self) -> str | None:
-        """The user's password, or the secret key for EC2, if it was asked for."""
-        return self.access.password(self.name, ec2=self._by_ec2) if self.with_password else None
+        """The user's password or EC2 secret key; None unless ``with_password`` is set."""
+        return self.access.password(self.name, ec2=self._uses_ec2) if self.with_password else None
 
     @property
-    def _by_ec2(self) -> bool:
+    def _uses_ec2(self) -> bool:
         return self.workers.started_by is StartedBy.EC2
 
     @property
-    def _grid(self) -> dict[str, Any] | None:
+    def _grid_facts(self) -> dict[str, Any] | None:
         return grid_facts(self.site, self.name, self.access.grid_authority)
 
     def as_json(self) -> dict[str, Any]:
-        """Return it as JSON's types."""
-        one = self.workers
+        """Return the connection details and the workers' limits, for ``--json``."""
+        workers = self.workers
         return {
             "name": self.name,
-            "organisation": one.organisation,
+            "organisation": workers.organisation,
             "site": self.site.site.name,
             "domain": self.site.site.domain,
-            "started_by": one.started_by.value,
+            "started_by": workers.started_by.value,
             "release": self._release,
             "endpoint": self.access.endpoint,
             "authority": self.access.authority,
             "user": self.name,
             **({"password": self.password} if self.with_password else {}),
             "template": self.name,
-            "image": one.image,
-            "number": one.number,
-            "cpu": one.size.cpu,
-            "memory": one.size.memory,
-            "disk": one.size.disk,
-            "lifetime_hours": one.lifetime_hours,
-            "repositories": list(one.needed_repositories),
-            "dirac": self.configuration() if one.started_by is StartedBy.DIRAC else None,
-            "element": self.element if one.started_by is StartedBy.DIRAC else None,
-            **({"ec2": self._ec2_facts()} if self._by_ec2 else {}),
-            **({"grid": self._grid} if self._grid else {}),
+            "image": workers.image,
+            "number": workers.number,
+            "cpu": workers.size.cpu,
+            "memory": workers.size.memory,
+            "disk": workers.size.disk,
+            "lifetime_hours": workers.lifetime_hours,
+            "repositories": list(workers.needed_repositories),
+            "dirac": self.configuration() if workers.started_by is StartedBy.DIRAC else None,
+            "element": self.element if workers.started_by is StartedBy.DIRAC else None,
+            **({"ec2": self._ec2_facts()} if self._uses_ec2 else {}),
+            **({"grid": self._grid_facts} if self._grid_facts else {}),
         }
 
     def as_text(self) -> str:
-        """Return the text for the administrators."""
-        if self._grid:
-            return grid_text(self.site, self._grid)
-        one = self.workers
-        general = self.site.site
-        size = one.size
-        login = {
+        """Return the instructions as text to send to the organisation's administrators."""
+        if self._grid_facts:
+            return grid_text(self.site, self._grid_facts)
+        workers = self.workers
+        site_info = self.site.site
+        size = workers.size
+        login_facts = {
             "OpenNebula": f"{self.access.endpoint} (XML-RPC, release {self._release})",
-            "user": f"{self.name}, of the group {one.organisation}",
+            "user": f"{self.name}, of the group {workers.organisation}",
         }
-        if self._by_ec2:
-            login = {"EC2": self.access.ec2_endpoint, "access key": self.name}
-        lifetime = f"{one.lifetime_hours} hours; then a worker is removed, whatever it does"
-        facts = login | {
-            "secret key" if self._by_ec2 else "password": self.password or "comes separately",
+        if self._uses_ec2:
+            login_facts = {"EC2": self.access.ec2_endpoint, "access key": self.name}
+        lifetime = f"{workers.lifetime_hours} hours; then a worker is removed, whatever it does"
+        facts = login_facts | {
+            "secret key" if self._uses_ec2 else "password": self.password or "comes separately",
             "template": self.name,
-            "image": one.image,
+            "image": workers.image,
             "one worker": f"{size.cpu} processors, {format_size(size.memory)} of memory,"
             f" {format_size(size.disk)} of disk",
-            "limit": f"{one.number} workers at a time",
+            "limit": f"{workers.number} workers at a time",
             "lifetime": lifetime,
-            "CVMFS": ", ".join(one.needed_repositories) or "no repositories",
+            "CVMFS": ", ".join(workers.needed_repositories) or "no repositories",
         }
         lines = [
-            f"Workers for {one.organisation} at the site {general.name} ({general.domain})",
+            f"Workers for {workers.organisation} at the site {site_info.name} ({site_info.domain})",
             "",
             *(f"  {key + ':':<12} {text}" for key, text in facts.items()),
             "",
@@ -139,10 +141,13 @@ class Handover:
                 "",
                 self.access.authority.rstrip(),
             ]
-        if one.started_by is StartedBy.DIRAC:
-            lines += ["", *self._dirac()]
-        if self._by_ec2:
-            lines += ["", _EC2.format(**self._ec2_facts(), **self._trust())]
+        if workers.started_by is StartedBy.DIRAC:
+            lines += ["", *self._dirac_instructions()]
+        if self._uses_ec2:
+            lines += [
+                "",
+                _EC2_INSTRUCTIONS.format(**self._ec2_facts(), **self._ca_trust_snippets()),
+            ]
         return "\n".join(lines) + "\n"
 
     @property
@@ -150,6 +155,7 @@ class Handover:
         return self.site.opennebula.version
 
     def _ec2_facts(self) -> dict[str, str]:
+        """Return the values that an EC2 client needs to start one of these workers."""
         return {
             "endpoint": self.access.ec2_endpoint,
             "access_key": self.name,
@@ -157,7 +163,8 @@ class Handover:
             "image_id": image_id(self.workers.image),
         }
 
-    def _trust(self) -> dict[str, str]:
+    def _ca_trust_snippets(self) -> dict[str, str]:
+        """Return the snippets that make HTCondor and boto3 trust the site CA, if they need to."""
         if not self.access.authority:
             return {"condor_trust": "", "verify": ""}
         return {
@@ -166,7 +173,8 @@ class Handover:
             "verify": '    verify="ca.pem",\n',
         }
 
-    def _dirac(self) -> list[str]:
+    def _dirac_instructions(self) -> list[str]:
+        """Return the lines that explain how to add this cloud to DIRAC's configuration."""
         lines = [
             "DIRAC: add this to the section of the site below /Resources/Sites:",
             "",
@@ -188,36 +196,37 @@ class Handover:
 
     def configuration(self) -> str:
         """Return the computing element in the syntax of DIRAC's configuration."""
-        one = self.workers
+        workers = self.workers
         element = {
             "CEType": "Cloud",
-            "CloudType": _DRIVER,
+            "CloudType": _DIRAC_DRIVER,
             "Driver_host": self.access.host,
             "Driver_port": self.access.port,
             "Driver_secure": True,
-            "Instance_Image": f"name:{one.image}",
+            "Instance_Image": f"name:{workers.image}",
             "Instance_Flavor": f"name:{self.name}",
             "Queues": {
                 self.name: {
-                    "VO": one.organisation,
-                    "NumberOfProcessors": one.size.cpu,
-                    "MaxRAM": one.size.memory >> 20,
-                    "MaxTotalJobs": one.number,
-                    "MaxWaitingJobs": min(one.number, _AT_ONCE),
-                    # In minutes, of a processor of this power.
-                    "maxCPUTime": (one.lifetime_hours - _MARGIN_H) * 60,
+                    "VO": workers.organisation,
+                    "NumberOfProcessors": workers.size.cpu,
+                    "MaxRAM": workers.size.memory >> 20,
+                    "MaxTotalJobs": workers.number,
+                    "MaxWaitingJobs": min(workers.number, _MAX_WAITING_PILOTS),
+                    # In minutes, on a CPU with the SI00 rating below.
+                    "maxCPUTime": (workers.lifetime_hours - _MARGIN_H) * 60,
                     "SI00": 2500,
                 }
             },
         }
-        return "\n".join(_section("CEs", {self.element: element}, "")) + "\n"
+        return "\n".join(_dirac_section("CEs", {self.element: element}, "")) + "\n"
 
 
-def _section(name: str, values: dict[str, Any], indent: str) -> list[str]:
+def _dirac_section(name: str, values: dict[str, Any], indent: str) -> list[str]:
+    """Return a nested dictionary as the lines of a section in DIRAC's configuration syntax."""
     lines = [f"{indent}{name}", f"{indent}{{"]
     for key, value in values.items():
         if isinstance(value, dict):
-            lines += _section(key, value, f"{indent}  ")
+            lines += _dirac_section(key, value, f"{indent}  ")
         else:
             lines.append(f"{indent}  {key} = {value}")
     return [*lines, f"{indent}}}"]
@@ -225,14 +234,14 @@ def _section(name: str, values: dict[str, Any], indent: str) -> list[str]:
 
 @dataclass(frozen=True)
 class Handovers:
-    """The texts for several kinds of workers."""
+    """The instructions for several entries of ``workers``."""
 
     texts: tuple[Handover, ...]
 
     def as_json(self) -> dict[str, Any]:
-        """Return them as JSON's types."""
-        return {"workers": [one.as_json() for one in self.texts]}
+        """Return all handovers for ``--json``."""
+        return {"workers": [handover.as_json() for handover in self.texts]}
 
     def as_text(self) -> str:
-        """Return them one after the other."""
-        return "\n\n".join(one.as_text() for one in self.texts)
+        """Return the text of all handovers, separated by blank lines."""
+        return "\n\n".join(handover.as_text() for handover in self.texts)

@@ -1,7 +1,8 @@
-"""Ask the cloud what DIRAC asks it, as the same user, and find what would stop DIRAC.
+"""Query the cloud as DIRAC does, as the same user, and find what would stop DIRAC.
 
 The calls are those of ``DIRAC.Resources.Computing.CloudProviders.OpenNebula`` (releases 8 and 9).
-Workers that are started through EC2 are asked for there. Nothing is started or changed.
+For workers that are started through EC2, the EC2 interface is queried instead. Nothing is started
+or changed.
 """
 
 from __future__ import annotations
@@ -22,107 +23,116 @@ from b2ct.node.pools import read_pool
 from b2ct.node.programs.ec2.client import ask
 from b2ct.node.programs.ec2.errors import Ec2Error
 from b2ct.node.user_text import printable, text_of
-from b2ct.opennebula.workers.access import Access
-from b2ct.opennebula.workers.capacity import HostSize, too_many
+from b2ct.opennebula.workers.access import CloudAccess
+from b2ct.opennebula.workers.capacity import HostSize, capacity_problem
 from b2ct.text import debug
 from b2ct.text.console import human_count
 
-#: DIRAC counts the machines whose names begin like this.
-PREFIX: Final = "VMDIRAC3_"
+#: DIRAC counts the VMs whose names have this prefix.
+DIRAC_VM_PREFIX: Final = "VMDIRAC3_"
 _POWEROFF: Final = "8"
-_ANSWER_S: Final = 30.0
+_RESPONSE_TIMEOUT_S: Final = 30.0
 
 
 @dataclass(frozen=True)
-class Probe:
-    """What DIRAC sees, and what would stop it. ``machines`` are its workers that exist."""
+class ProbeResult:
+    """The result of a probe: ``vm_count`` workers exist, and ``limit`` are allowed."""
 
     name: str
     endpoint: str
-    machines: int
-    number: int
+    vm_count: int
+    limit: int
     problems: tuple[str, ...]
 
     def as_json(self) -> dict[str, Any]:
-        """Return it as JSON's types."""
+        """Return the result for ``--json``."""
         return {
             "name": self.name,
             "endpoint": self.endpoint,
-            "machines": self.machines,
-            "number": self.number,
+            "machines": self.vm_count,
+            "number": self.limit,
             "problems": list(self.problems),
         }
 
     def as_text(self) -> str:
-        """Return it in words."""
-        free = max(self.number - self.machines, 0)
-        answer = f"{human_count(self.machines, 'worker')}, capacity for {free} more"
-        lines = [f"{self.name}: {self.endpoint} answers: {answer}"]
+        """Return a line with the worker count and the free capacity, and one per problem."""
+        free_slots = max(self.limit - self.vm_count, 0)
+        summary = f"{human_count(self.vm_count, 'worker')}, capacity for {free_slots} more"
+        lines = [f"{self.name}: {self.endpoint} answers: {summary}"]
         lines += [f"problem: {problem}" for problem in self.problems]
         return "\n".join(lines) + "\n"
 
 
 @dataclass(frozen=True)
 class Probes:
-    """The results for several kinds of workers."""
+    """The probe results for several entries of ``workers`` in site.yml."""
 
-    found: tuple[Probe, ...]
+    found: tuple[ProbeResult, ...]
 
     @property
     def good(self) -> bool:
         """Whether nothing would stop DIRAC."""
-        return not any(one.problems for one in self.found)
+        return not any(result.problems for result in self.found)
 
     def as_json(self) -> dict[str, Any]:
-        """Return them as JSON's types."""
-        return {"good": self.good, "workers": [one.as_json() for one in self.found]}
+        """Return all results for ``--json``."""
+        return {"good": self.good, "workers": [result.as_json() for result in self.found]}
 
     def as_text(self) -> str:
-        """Return them one after the other."""
-        return "".join(one.as_text() for one in self.found)
+        """Return the text of all results."""
+        return "".join(result.as_text() for result in self.found)
 
 
-def probe(access: Access, name: str, workers: Workers, hosts: Sequence[HostSize] = ()) -> Probe:
+def probe(
+    access: CloudAccess, name: str, workers: Workers, hosts: Sequence[HostSize] = ()
+) -> ProbeResult:
     """Make the calls that DIRAC makes before it starts a worker.
 
     :param hosts: the sizes of the hypervisors, if they are known.
     :raises B2ctError: the cloud does not answer, or refuses the user.
     """
     if workers.started_by is StartedBy.EC2:
-        return _by_ec2(access, name, workers, hosts)
-    oned = partial(_ask, access, name)
-    large: dict[str, None] = {}
+        return _probe_ec2(access, name, workers, hosts)
+    query = partial(_query_as_user, access, name)
+    oversize_messages: dict[str, None] = {}
 
     def read_objects(kind: str) -> list[ElementTree.Element]:
         method = f"one.{kind}pool.info"
-        return list(read_pool(oned, method, lambda _, reason: large.setdefault(reason)))
+        return list(
+            read_pool(query, method, lambda _, reason: oversize_messages.setdefault(reason))
+        )
 
     images = read_objects("image")
     templates = read_objects("template")
     all_vms = read_objects("vm")
-    machines = [vm for vm in all_vms if text_of(vm, "NAME").startswith(PREFIX)]
-    own = find_own(templates, name, BUILTIN_USERS[0])
-    image_owner = "" if own is None else text_of(own, "TEMPLATE/DISK/IMAGE_UNAME")
+    dirac_vms = [vm for vm in all_vms if text_of(vm, "NAME").startswith(DIRAC_VM_PREFIX)]
+    site_template = find_own(templates, name, BUILTIN_USERS[0])
+    image_owner = (
+        "" if site_template is None else text_of(site_template, "TEMPLATE/DISK/IMAGE_UNAME")
+    )
     problems = [
-        *large,
-        *_named("image", images, workers.image, image_owner or BUILTIN_USERS[0]),
-        *_named("template", templates, name, BUILTIN_USERS[0]),
-        *_templates(templates),
-        *_machines(machines, workers),
+        *oversize_messages,
+        *_name_problems("image", images, workers.image, image_owner or BUILTIN_USERS[0]),
+        *_name_problems("template", templates, name, BUILTIN_USERS[0]),
+        *_template_problems(templates),
+        *_worker_vm_problems(dirac_vms, workers),
     ]
-    if problem := too_many(workers, hosts):
+    if problem := capacity_problem(workers, hosts):
         problems.append(problem)
-    return Probe(name, access.endpoint, len(machines), workers.number, tuple(problems))
+    return ProbeResult(name, access.endpoint, len(dirac_vms), workers.number, tuple(problems))
 
 
-def _by_ec2(access: Access, name: str, workers: Workers, hosts: Sequence[HostSize]) -> Probe:
+def _probe_ec2(
+    access: CloudAccess, name: str, workers: Workers, hosts: Sequence[HostSize]
+) -> ProbeResult:
+    """Check through EC2 that the user sees the image and instance type, and count its VMs."""
     url = access.ec2_endpoint
     secret = access.password(name, ec2=True)
-    trust = ssl.create_default_context(cadata=access.authority or None)
+    tls_context = ssl.create_default_context(cadata=access.authority or None)
     try:
-        images = ask(url, name, secret, "DescribeImages", trust)
-        types = ask(url, name, secret, "DescribeInstanceTypes", trust)
-        instances = ask(url, name, secret, "DescribeInstances", trust)
+        images = ask(url, name, secret, "DescribeImages", tls_context)
+        types = ask(url, name, secret, "DescribeInstanceTypes", tls_context)
+        instances = ask(url, name, secret, "DescribeInstances", tls_context)
     except Ec2Error as error:
         hint = "run the stage opennebula again; on the front-end: journalctl -u b2ct-ec2"
         raise B2ctError(f"EC2 for {name!r}: {printable(error)}", hint) from None
@@ -134,60 +144,70 @@ def _by_ec2(access: Access, name: str, workers: Workers, hosts: Sequence[HostSiz
         )
         if needed_name not in {element.text for element in visible_names}
     ]
-    if problem := too_many(workers, hosts):
+    if problem := capacity_problem(workers, hosts):
         problems.append(problem)
     states = [element.text for element in instances.findall(".//instanceState/name")]
     vm_count = len(states) - states.count("terminated")
-    return Probe(name, url, vm_count, workers.number, tuple(problems))
+    return ProbeResult(name, url, vm_count, workers.number, tuple(problems))
 
 
-def _named(kind: str, pool: list[ElementTree.Element], name: str, owner: str) -> Iterator[str]:
-    own = find_own(pool, name, owner)
-    if own is None:
+def _name_problems(
+    kind: str, pool: list[ElementTree.Element], name: str, owner: str
+) -> Iterator[str]:
+    """Yield a problem if the site's object is invisible, or another object has the same name."""
+    site_object = find_own(pool, name, owner)
+    if site_object is None:
         yield f"the user cannot see the {kind} {name!r}; run the stage opennebula again"
-    for one in pool:
-        if one is not own and text_of(one, "NAME") == name:
+    for element in pool:
+        if element is not site_object and text_of(element, "NAME") == name:
             yield (
-                f"{printable(text_of(one, 'UNAME'))} shares another {kind} named {name!r}, which"
-                f" DIRAC may take for the site's; hide it: one{kind} chmod {text_of(one, 'ID')} 600"
+                f"{printable(text_of(element, 'UNAME'))} shares another {kind} named {name!r},"
+                f" which DIRAC may take for the site's; hide it: one{kind} chmod"
+                f" {text_of(element, 'ID')} 600"
             )
 
 
-def _templates(templates: list[ElementTree.Element]) -> Iterator[str]:
-    for one in templates:
+def _template_problems(templates: list[ElementTree.Element]) -> Iterator[str]:
+    """Yield a problem for each template whose CPU or MEMORY is not an integer."""
+    for template in templates:
         for key in ("CPU", "MEMORY"):
-            value = one.findtext(f"TEMPLATE/{key}")
-            # DIRAC reads those of all templates as whole numbers, also of those that it never uses.
+            value = template.findtext(f"TEMPLATE/{key}")
+            # DIRAC parses these values as integers in all templates, even in those that it never
+            # uses.
             if value is not None and not value.strip().isdecimal():
                 yield (
-                    f"the template {one.findtext('NAME')!r} has {key} = {printable(value, 40)},"
-                    " which DIRAC cannot read, so it starts no workers at all; write a whole"
-                    f" number, or hide the template: onetemplate chmod {one.findtext('ID')} 600"
+                    f"the template {template.findtext('NAME')!r} has {key} ="
+                    f" {printable(value, 40)}, which DIRAC cannot read, so it starts no workers"
+                    " at all; write a whole number, or hide the template: onetemplate chmod"
+                    f" {template.findtext('ID')} 600"
                 )
 
 
-def _machines(machines: list[ElementTree.Element], workers: Workers) -> Iterator[str]:
-    finished = [one for one in machines if one.findtext("STATE") == _POWEROFF]
+def _worker_vm_problems(vms: list[ElementTree.Element], workers: Workers) -> Iterator[str]:
+    """Yield a problem if finished workers still exist, or there are more workers than allowed."""
+    finished = [vm for vm in vms if vm.findtext("STATE") == _POWEROFF]
     if finished:
-        numbers = ", ".join(one.findtext("ID") or "" for one in finished[:9])
+        id_list = ", ".join(vm.findtext("ID") or "" for vm in finished[:9])
         yield (
-            f"{human_count(len(finished), 'finished worker')} still count as running ({numbers});"
+            f"{human_count(len(finished), 'finished worker')} still count as running ({id_list});"
             " the hook removes them within seconds: if they stay, read journalctl -t"
             " b2ct-finished-workers on the front-end"
         )
-    if len(machines) > workers.number:
+    if len(vms) > workers.number:
         yield (
-            f"there are {len(machines)} workers, more than the {workers.number} of site.yml: DIRAC"
+            f"there are {len(vms)} workers, more than the {workers.number} of site.yml: DIRAC"
             " starts no others before some have finished"
         )
 
 
-def _ask(access: Access, user: str, method: str, *arguments: int) -> ElementTree.Element:
-    """Call a method that answers with XML as DIRAC does, and return the root element."""
+def _query_as_user(
+    access: CloudAccess, user: str, method: str, *arguments: int
+) -> ElementTree.Element:
+    """Call oned with a worker user's credentials, as DIRAC does, and return the XML root."""
     try:
         login = f"{user}:{access.password(user)}"
         oned = client.Client(
-            access.endpoint, timeout=_ANSWER_S, login=login, authority=access.authority
+            access.endpoint, timeout=_RESPONSE_TIMEOUT_S, login=login, authority=access.authority
         )
         with debug.timed("oned", access.endpoint, method):
             return oned.info(method, *arguments)

@@ -1,4 +1,4 @@
-"""Bring the workers' image into another OpenNebula, whose interface can only download one."""
+"""Send the worker image to another OpenNebula cloud, whose API can only import from a URL."""
 
 from __future__ import annotations
 
@@ -31,14 +31,14 @@ from b2ct.remote.fleet import Login, fleet
 from b2ct.text.suggest import did_you_mean
 from iso_builder.progress import Progress
 
-_PORT: Final = 8080
-_PAUSE_S: Final = 1.0
-_PAGE: Final = "docs/optional/connect-to-other-clouds.md, Set up cloud bursting"
+_DEFAULT_PORT: Final = 8080
+_POLL_INTERVAL_S: Final = 1.0
+_DOCS_PAGE: Final = "docs/optional/connect-to-other-clouds.md, Set up cloud bursting"
 
 
 @dataclass(frozen=True)
-class Source:
-    """Where the cloud gets the image from, and where it puts it; None is the default."""
+class SendOptions:
+    """Where the cloud downloads the image from, and where it stores it; None means the default."""
 
     url: str | None
     listen: str | None
@@ -47,38 +47,38 @@ class Source:
 
 
 @dataclass(frozen=True)
-class Sent:
-    """The image in the cloud, and the earlier ones that were removed."""
+class SentImage:
+    """The image that the remote cloud now has, and the old images that were removed."""
 
     cloud: str
     image: str
     changed: bool
     removed: list[str]
-    #: Why some new workers do not get it.
+    #: Why some new workers will not get this image.
     warnings: list[str]
 
     def as_json(self) -> dict[str, Any]:
-        """Return it for programs."""
+        """Return the result for ``--json``, with the image's EC2 ID."""
         return asdict(self) | {"ec2_id": image_id(self.image)}
 
     def as_text(self) -> str:
-        """Return it for people."""
+        """Return the removed images, the current image and any warnings, one per line."""
         lines = [f"removed {name}" for name in self.removed]
-        has = "now has" if self.changed else "already has"
-        lines.append(f"{self.cloud} {has} the image {self.image}")
+        verb = "now has" if self.changed else "already has"
+        lines.append(f"{self.cloud} {verb} the image {self.image}")
         lines.append(f"through the EC2 interface of a site of b2ct, it is {image_id(self.image)}")
-        return "\n".join([*lines, *(f"warning: {one}" for one in self.warnings), ""])
+        return "\n".join([*lines, *(f"warning: {warning}" for warning in self.warnings), ""])
 
 
-def open_other(loaded: LoadedSite, name: str, vault: VaultOptions) -> OpenNebula:
-    """Return the site's account in a cloud of site.yml."""
+def open_remote_cloud(loaded: LoadedSite, name: str, vault: VaultOptions) -> OpenNebula:
+    """Return a client for a remote OpenNebula cloud in site.yml, with the site's credentials."""
     site = loaded.site
     node = workers_vpn_node(loaded.site)
     if name not in site.clouds or node is None:
         hint = did_you_mean(name, site.clouds) or "describe it in clouds: of site.yml"
         raise B2ctError(f"unknown cloud {name!r}", hint)
     if site.clouds[name].kind is not CloudKind.OPENNEBULA:
-        raise B2ctError(f"{name} is reached through EC2", f"follow the steps in {_PAGE}")
+        raise B2ctError(f"{name} is reached through EC2", f"follow the steps in {_DOCS_PAGE}")
     (controller,) = fleet(loaded.path, [node], vault, Login()).targets
     passwords = controller.variables.get("batch_cloud_passwords")
     if not isinstance(passwords, dict) or name not in passwords:
@@ -89,122 +89,143 @@ def open_other(loaded: LoadedSite, name: str, vault: VaultOptions) -> OpenNebula
     return OpenNebula(cloud_settings(site, name) | {"password": passwords[name]})
 
 
-def send(site: Site, cloud: OpenNebula, source: Source, limit_s: float, progress: Progress) -> Sent:
-    """Let the cloud download the image, unless it has it; then remove the earlier ones."""
+def send_worker_image(
+    site: Site, cloud: OpenNebula, options: SendOptions, limit_s: float, progress: Progress
+) -> SentImage:
+    """Have the remote cloud download the worker image if it lacks it; remove the old ones."""
     image = worker_image(site)
-    where = cloud.settings["name"]
+    cloud_name = cloud.settings["name"]
     name = f"{cloud.mark}-{image.sha256[:12]}"
     try:
-        same = [one for one in cloud.sent_images() if text_of(one, "NAME") == name]
-        for one in same:
-            if text_of(one, "STATE") in (ERROR, LOCKED):
-                cloud.oned.call("one.image.delete", number_of(one, "ID"))
-        changed = all(text_of(one, "STATE") in (ERROR, LOCKED) for one in same)
+        existing_copies = [copy for copy in cloud.sent_images() if text_of(copy, "NAME") == name]
+        for copy in existing_copies:
+            if text_of(copy, "STATE") in (ERROR, LOCKED):
+                cloud.oned.call("one.image.delete", number_of(copy, "ID"))
+        changed = all(text_of(copy, "STATE") in (ERROR, LOCKED) for copy in existing_copies)
         if changed:
-            _download(cloud, name, image.system, source, limit_s, progress=progress)
-        removed, warnings = _remove_others(site, cloud, name)
-        return Sent(where, name, changed, removed, warnings)
+            _import_from_url(cloud, name, image.system, options, limit_s, progress=progress)
+        removed, warnings = _remove_old_images(site, cloud, name)
+        return SentImage(cloud_name, name, changed, removed, warnings)
     except OneError as error:
-        hint = f"for what its operator must allow, see {_PAGE}"
-        raise B2ctError(f"{where}: {error.reason}", hint) from None
+        hint = f"for what its operator must allow, see {_DOCS_PAGE}"
+        raise B2ctError(f"{cloud_name}: {error.reason}", hint) from None
 
 
-def _remove_others(site: Site, cloud: OpenNebula, name: str) -> tuple[list[str], list[str]]:
-    """Remove the sent images that no machine and no cloud has; return them, and warnings."""
+def _remove_old_images(site: Site, cloud: OpenNebula, new_name: str) -> tuple[list[str], list[str]]:
+    """Delete old images that no VM uses and site.yml does not name; return them, and warnings."""
     removed = []
     kept = []
-    behind: dict[str, str] = {}
-    for one in cloud.sent_images():
-        other = text_of(one, "NAME")
-        if other != name:
-            newer = {other: name, image_id(other): image_id(name)}
-            users = {
-                cloud_name: newer[section.image]
-                for cloud_name, section in site.clouds.items()
-                if section.image in newer
+    outdated_clouds: dict[str, str] = {}
+    for image in cloud.sent_images():
+        image_name = text_of(image, "NAME")
+        if image_name != new_name:
+            replacements = {image_name: new_name, image_id(image_name): image_id(new_name)}
+            referring_clouds = {
+                cloud_name: replacements[cloud_config.image]
+                for cloud_name, cloud_config in site.clouds.items()
+                if cloud_config.image in replacements
             }
-            behind |= users
-            if not users and text_of(one, "STATE") in (READY, ERROR):
-                with contextlib.suppress(RefusedError):  # a machine has just begun to use it
-                    cloud.oned.call("one.image.delete", number_of(one, "ID"))
-                    removed.append(other)
+            outdated_clouds |= referring_clouds
+            if not referring_clouds and text_of(image, "STATE") in (READY, ERROR):
+                with contextlib.suppress(RefusedError):  # a VM has just started to use the image
+                    cloud.oned.call("one.image.delete", number_of(image, "ID"))
+                    removed.append(image_name)
                     continue
-        kept.append(other)
+        kept.append(image_name)
     # If site.yml names no image, workers get the image that was sent last.
-    effective_image = cloud.settings["image"] or next(iter(kept), name)
-    if effective_image != name:
-        behind[cloud.settings["name"]] = name
+    effective_image = cloud.settings["image"] or next(iter(kept), new_name)
+    if effective_image != new_name:
+        outdated_clouds[cloud.settings["name"]] = new_name
     warnings = [
-        f"new workers of {key} get another image; set clouds.{key}.image to {new_image}, and deploy"
-        for key, new_image in behind.items()
+        f"new workers of {cloud_name} get another image; set clouds.{cloud_name}.image to"
+        f" {new_image}, and deploy"
+        for cloud_name, new_image in outdated_clouds.items()
     ]
     return removed, warnings
 
 
-def _datastore(cloud: OpenNebula, wanted: str | None) -> int:
+def _datastore_id(cloud: OpenNebula, name: str | None) -> int:
+    """Return the ID of the named image datastore, or of the only one if no name is given."""
     pool = cloud.oned.info("one.datastorepool.info").findall("DATASTORE[TYPE='0']")
-    stores = {printable(text_of(one, "NAME")): number_of(one, "ID") for one in pool}
-    if not wanted:
-        wanted = next(iter(stores)) if len(stores) == 1 else ""
-    if wanted not in stores:
+    ids_by_name = {
+        printable(text_of(datastore, "NAME")): number_of(datastore, "ID") for datastore in pool
+    }
+    if not name:
+        name = next(iter(ids_by_name)) if len(ids_by_name) == 1 else ""
+    if name not in ids_by_name:
         raise B2ctError(
-            f"{cloud.oned.user} may use these datastores there: {', '.join(stores) or 'none'}",
-            "name one with --datastore" if stores else "ask the operator for one",
+            f"{cloud.oned.user} may use these datastores there: {', '.join(ids_by_name) or 'none'}",
+            "name one with --datastore" if ids_by_name else "ask the operator for one",
         )
-    return stores[wanted]
+    return ids_by_name[name]
 
 
-def _download(
-    cloud: OpenNebula, name: str, file: Path, source: Source, limit_s: float, *, progress: Progress
+def _import_from_url(
+    cloud: OpenNebula,
+    name: str,
+    file: Path,
+    options: SendOptions,
+    limit_s: float,
+    *,
+    progress: Progress,
 ) -> None:
-    store = _datastore(cloud, source.datastore)
-    end = time.monotonic() + limit_s
+    """Create an image from a URL, serving the file locally if needed, and wait for it."""
+    datastore_id = _datastore_id(cloud, options.datastore)
+    deadline = time.monotonic() + limit_s
     with file.open("rb") as stream:
-        # The strongest hash that OpenNebula checks. It gets there with TLS.
+        # SHA-1 is the strongest hash that OpenNebula checks. The hash itself is sent over TLS.
         sha1 = hashlib.file_digest(stream, "sha1").hexdigest()
     with contextlib.ExitStack() as stack:
-        url = source.url or stack.enter_context(_served(file, _address(cloud, source.listen)))
-        values = {"NAME": name, "TYPE": "OS", "PATH": url, "SHA1": sha1}
-        while any(text_of(one, "NAME") == name for one in cloud.sent_images()):
-            _wait(end, "the cloud removes an unfinished copy", progress)
+        url = options.url or stack.enter_context(
+            _serve_file(file, _listen_address(cloud, options.listen))
+        )
+        attributes = {"NAME": name, "TYPE": "OS", "PATH": url, "SHA1": sha1}
+        while any(text_of(element, "NAME") == name for element in cloud.sent_images()):
+            _sleep_or_time_out(deadline, "the cloud removes an unfinished copy", progress)
         try:
-            number = _allocate(cloud, values, store, source)
+            new_image_id = _allocate_image(cloud, attributes, datastore_id, options)
         except RefusedError as error:
-            hint = f"its front-end must reach {url}; see --listen and --url, and {_PAGE}"
+            hint = f"its front-end must reach {url}; see --listen and --url, and {_DOCS_PAGE}"
             raise B2ctError(f"the cloud does not take the image: {error.reason}", hint) from None
-        while text_of(made := cloud.oned.info("one.image.info", number), "STATE") == LOCKED:
-            _wait(end, "the cloud downloads the image", progress)
-    if text_of(made, "STATE") == ERROR:
+        while text_of(image := cloud.oned.info("one.image.info", new_image_id), "STATE") == LOCKED:
+            _sleep_or_time_out(deadline, "the cloud downloads the image", progress)
+    if text_of(image, "STATE") == ERROR:
         raise B2ctError(
-            f"the cloud could not download the image: {printable(text_of(made, 'TEMPLATE/ERROR'))}",
+            "the cloud could not download the image:"
+            f" {printable(text_of(image, 'TEMPLATE/ERROR'))}",
             f"{url} must be the file {file}; run this again",
         )
 
 
-def _allocate(cloud: OpenNebula, values: dict[str, str], store: int, source: Source) -> int:
+def _allocate_image(
+    cloud: OpenNebula, attributes: dict[str, str], datastore_id: int, options: SendOptions
+) -> int:
+    """Allocate the image and return its ID; omit a restricted SHA1 only with consent."""
     try:
-        return int(cloud.oned.call("one.image.allocate", write_template(values), store))
+        return int(cloud.oned.call("one.image.allocate", write_template(attributes), datastore_id))
     except RefusedError as error:
         if "restricted attribute SHA1" not in error.reason:
             raise
-    if not source.may_go_unchecked:
+    if not options.may_go_unchecked:
         raise B2ctError(
             "the cloud lets only its admins name a hash, so somebody on the way could change the"
             " image, and later read the key of the queue",
-            f"if you trust the network between you, add --consent; else see {_PAGE}",
+            f"if you trust the network between you, add --consent; else see {_DOCS_PAGE}",
         )
-    del values["SHA1"]
-    return int(cloud.oned.call("one.image.allocate", write_template(values), store))
+    del attributes["SHA1"]
+    return int(cloud.oned.call("one.image.allocate", write_template(attributes), datastore_id))
 
 
-def _wait(end: float, what: str, progress: Progress) -> None:
-    if time.monotonic() > end:
-        raise B2ctError(f"the time is over while {what}", "give it more with --timeout")
-    progress(what, 0, 0)
-    time.sleep(_PAUSE_S)
+def _sleep_or_time_out(deadline: float, activity: str, progress: Progress) -> None:
+    """Report progress and sleep for one poll interval; raise B2ctError after the deadline."""
+    if time.monotonic() > deadline:
+        raise B2ctError(f"the time is over while {activity}", "give it more with --timeout")
+    progress(activity, 0, 0)
+    time.sleep(_POLL_INTERVAL_S)
 
 
-def _address(cloud: OpenNebula, listen: str | None) -> tuple[str, int]:
+def _listen_address(cloud: OpenNebula, listen: str | None) -> tuple[str, int]:
+    """Return the host and port of ``--listen``, or else the local address that faces the cloud."""
     if listen:
         host, _, port = listen.rpartition(":")
         if not (host and port.isdecimal() and int(port) < 1 << 16):
@@ -212,18 +233,19 @@ def _address(cloud: OpenNebula, listen: str | None) -> tuple[str, int]:
         return host, int(port)
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
         try:
-            probe.connect((urlsplit(cloud.settings["endpoint"]).hostname, 1))  # it sends nothing
+            # a UDP connect sends nothing
+            probe.connect((urlsplit(cloud.settings["endpoint"]).hostname, 1))
         except OSError:
             raise B2ctError("the cloud has no IPv4 address", "use --listen or --url") from None
-        return probe.getsockname()[0], _PORT
+        return probe.getsockname()[0], _DEFAULT_PORT
 
 
 @contextlib.contextmanager
-def _served(file: Path, address: tuple[str, int]) -> Iterator[str]:
-    """Serve one file under a name that nobody can guess, and yield its address."""
+def _serve_file(file: Path, address: tuple[str, int]) -> Iterator[str]:
+    """Serve one file over HTTP at an unguessable path, and yield its URL."""
     path = f"/{secrets.token_hex(16)}"
 
-    class OneFile(BaseHTTPRequestHandler):
+    class SingleFileHandler(BaseHTTPRequestHandler):
         timeout = 60
 
         def do_HEAD(self) -> None:
@@ -236,7 +258,7 @@ def _served(file: Path, address: tuple[str, int]) -> Iterator[str]:
         def do_GET(self) -> None:
             self.do_HEAD()
             if self.path == path:
-                # At first, OpenNebula reads only the beginning.
+                # OpenNebula's first request reads only the start of the file, and then disconnects.
                 with file.open("rb") as stream, contextlib.suppress(OSError):
                     self.connection.sendfile(stream)
 
@@ -244,10 +266,12 @@ def _served(file: Path, address: tuple[str, int]) -> Iterator[str]:
             """Log nothing."""
 
     try:
-        server = ThreadingHTTPServer(address, OneFile)
+        server = ThreadingHTTPServer(address, SingleFileHandler)
     except OSError as error:
-        where = ":".join(map(str, address))
-        raise B2ctError(f"cannot listen on {where}: {error}", "use --listen or --url") from None
+        host_and_port = ":".join(map(str, address))
+        raise B2ctError(
+            f"cannot listen on {host_and_port}: {error}", "use --listen or --url"
+        ) from None
     with server:
         threading.Thread(target=server.serve_forever, daemon=True).start()
         try:

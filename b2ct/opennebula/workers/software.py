@@ -1,7 +1,7 @@
-"""Whether fresh workers get their software through the site's caches.
+"""Check that new workers get their CVMFS software through the site's caches.
 
-Two workers are started, one after the other. Each gets DIRAC's settings if DIRAC starts such
-workers, and reads from its repositories. The caches' logs must show hits for the second one.
+Two workers are started, one after the other. Each reads from its repositories, with DIRAC's
+settings if DIRAC starts such workers. The caches' logs must show hits for the second worker.
 """
 
 from __future__ import annotations
@@ -21,8 +21,8 @@ from b2ct.model.services.workers import StartedBy, Workers
 from b2ct.node.packing import script
 from b2ct.node.user_text import printable
 from b2ct.opennebula.frontend import Frontend
-from b2ct.opennebula.trial.report import MachineReport
-from b2ct.opennebula.trial.vm import try_machine
+from b2ct.opennebula.trial.report import TrialReport
+from b2ct.opennebula.trial.vm import try_vm
 from b2ct.remote.hosts import RemoteHosts
 from b2ct.text.console import human_count
 from iso_builder.progress import Progress
@@ -34,7 +34,7 @@ CVMFS_HTTP_PROXY="auto;DIRECT"
 CVMFS_PAC_URLS="http://grid-wpad/wpad.dat;http://wpad/wpad.dat;\
 http://cernvm-wpad.cern.ch/wpad.dat;http://cernvm-wpad.fnal.gov/wpad.dat"
 """
-_NO_CLIENT: Final = (
+_NO_CLIENT_MESSAGE: Final = (
     "its image has no CVMFS client:"
     " see docs/optional/run-workers-and-batch-jobs.md, Build a worker image"
 )
@@ -42,7 +42,7 @@ _NO_CLIENT: Final = (
 
 @dataclass(frozen=True)
 class WorkerUse:
-    """One worker, and what the caches logged of its requests for CVMFS."""
+    """One test worker (``machine`` is its VM ID), and its CVMFS requests in the caches' logs."""
 
     machine: int
     address: str
@@ -53,45 +53,49 @@ class WorkerUse:
 
 @dataclass(frozen=True)
 class SoftwareChecks:
-    """The workers that were tried, by the name of their kind."""
+    """The test workers' results, by the name of their entry in ``workers``."""
 
     found: dict[str, tuple[WorkerUse, ...]]
 
     @property
     def good(self) -> bool:
-        """Whether all of them read their repositories, and none went past the caches."""
-        return not any(one.problems for tried in self.found.values() for one in tried)
+        """Whether all test workers read their repositories, and none bypassed the caches."""
+        return not any(
+            worker.problems for test_workers in self.found.values() for worker in test_workers
+        )
 
     def as_json(self) -> dict[str, Any]:
-        """Return them as JSON's types."""
+        """Return the results for ``--json``."""
         workers = [
-            {"name": name, "machines": list(map(asdict, tried))}
-            for name, tried in self.found.items()
+            {"name": name, "machines": list(map(asdict, test_workers))}
+            for name, test_workers in self.found.items()
         ]
         return {"good": self.good, "workers": workers}
 
     def as_text(self) -> str:
         """Return a line for each worker, and its problems."""
         lines = []
-        for name, tried in self.found.items():
-            if not tried:
+        for name, test_workers in self.found.items():
+            if not test_workers:
                 lines.append(f"{name}: has no repositories, so nothing was tried")
-            for one in tried:
-                asked = f"{human_count(one.requests, 'request')} to the caches"
-                lines.append(f"{name}: VM {one.machine}: {asked}, {one.hits} of them hits")
-                lines += [f"problem: {problem}" for problem in one.problems]
+            for worker in test_workers:
+                request_text = f"{human_count(worker.requests, 'request')} to the caches"
+                lines.append(
+                    f"{name}: VM {worker.machine}: {request_text}, {worker.hits} of them hits"
+                )
+                lines += [f"problem: {problem}" for problem in worker.problems]
         return "\n".join(lines) + "\n"
 
 
 def worker_script(site: Site, workers: Workers) -> str:
-    """Return the shell script for root on a fresh worker; it prints lines of JSON."""
-    lacking = shlex.quote(json.dumps({"problems": [_NO_CLIENT], "failovers": {}}))
-    lines = ["set -e", f"command -v cvmfs_config >/dev/null || {{ echo {lacking}; exit; }}"]
+    """Return the shell script that tests CVMFS as root on a new worker; it prints JSON lines."""
+    no_client_json = shlex.quote(json.dumps({"problems": [_NO_CLIENT_MESSAGE], "failovers": {}}))
+    lines = ["set -e", f"command -v cvmfs_config >/dev/null || {{ echo {no_client_json}; exit; }}"]
     if workers.started_by is StartedBy.DIRAC:
         lines.append(f"printf %s {shlex.quote(DIRAC_SETTINGS)} >/etc/cvmfs/default.local")
-    urls = ",".join(f"http://{proxy}" for proxy in proxies(site))
-    for what in ("mounts", "servers"):
-        program = ["python3", "-Ic", script("cvmfs_use"), what, urls]
+    proxy_urls = ",".join(f"http://{proxy}" for proxy in proxies(site))
+    for subcommand in ("mounts", "servers"):
+        program = ["python3", "-Ic", script("cvmfs_use"), subcommand, proxy_urls]
         lines.append(shlex.join([*program, *workers.needed_repositories]))
     return "\n".join(lines) + "\n"
 
@@ -99,11 +103,11 @@ def worker_script(site: Site, workers: Workers) -> str:
 def worker_problems(output: str) -> list[str]:
     """Return the problems in the output of :func:`worker_script`."""
     try:
-        answers = [json.loads(line) for line in output.splitlines() or [""]]
+        records = [json.loads(line) for line in output.splitlines() or [""]]
         problems: list[str] = []
-        for record in answers:
+        for record in records:
             problems += map(str, record["problems"])
-        for record in answers:
+        for record in records:
             for repository, count in record["failovers"].items():
                 times = human_count(int(count), "time")
                 problems.append(f"{repository} has left its proxy {times}")
@@ -113,37 +117,38 @@ def worker_problems(output: str) -> list[str]:
 
 
 def cache_problems(logs: dict[str, dict[str, Any]], *, warm: bool) -> Iterator[str]:
-    """Judge what the program ``cache_log`` says of one worker, on each cache.
+    """Yield the problems that each cache's ``cache_log`` summary shows for one worker.
 
-    :param warm: another worker has read the same before.
+    :param warm: another worker has already read the same files, so hits are expected.
     """
     for name, log in logs.items():
         if "error" in log:
             yield f"the log of {name} is unknown: {log['error']}"
         elif log["cvmfs"]["refusals"]:
             yield f"{name} has refused it {', '.join(log['refused'])}"
-    if warm and logs and not _total(logs, "hits"):
+    if warm and logs and not _sum_counter(logs, "hits"):
         yield "no cache has logged a hit for it, although another worker has read the same"
 
 
-def _total(logs: dict[str, dict[str, Any]], key: str) -> int:
+def _sum_counter(logs: dict[str, dict[str, Any]], key: str) -> int:
+    """Return the sum of a CVMFS counter over all readable cache logs."""
     return sum(log["cvmfs"][key] for log in logs.values() if "error" not in log)
 
 
 def read_logs(
     hosts: RemoteHosts, seconds: float, addresses: Sequence[str] = ()
 ) -> dict[str, dict[str, Any]]:
-    """Return the summary of each cache's log, for some clients or all; or its ``error``."""
+    """Return each cache's log summary, or its ``error``, for the given clients or for all."""
     command = shlex.join(["python3", "-Ic", script("cache_log"), f"{seconds:.0f}", *addresses])
-    answers = hosts.run_each(dict.fromkeys(cache_addresses(hosts.site), command))
+    results = hosts.run_each(dict.fromkeys(cache_addresses(hosts.site), command))
     return {
-        name: json.loads(answer.text) if answer.code == 0 else {"error": answer.reason}
-        for name, answer in answers.items()
+        name: json.loads(result.text) if result.code == 0 else {"error": result.reason}
+        for name, result in results.items()
     }
 
 
-def _senders(site: Site, workers: Workers, report: MachineReport) -> list[str]:
-    """Return the addresses under which the caches may see a worker."""
+def _client_addresses(site: Site, workers: Workers, report: TrialReport) -> list[str]:
+    """Return the addresses under which the caches may see a worker: its own, or a NAT gateway's."""
     wiring = wirings(site).get(workers.network)
     site_network = None if wiring is None else wiring.below
     behind_nat = site_network is not None and site_network == nat_network(site)
@@ -154,27 +159,31 @@ def _senders(site: Site, workers: Workers, report: MachineReport) -> list[str]:
 def check_workers(
     hosts: RemoteHosts, frontend: Frontend, name: str, limit_s: float, progress: Progress
 ) -> tuple[WorkerUse, ...]:
-    """Try two workers of a kind; the second only if the first has no problem, and a cache exists.
+    """Test CVMFS on a new worker, and on a second if the first passes and a cache exists.
 
-    :raises B2ctError: OpenNebula does not answer, or refuses to make a machine.
+    :raises B2ctError: OpenNebula does not answer, or refuses to create a VM.
     """
     site = hosts.site
     workers = hosts.site.workers[name]
     if not workers.needed_repositories:
         return ()
-    tried = []
-    text = worker_script(site, workers)
+    results = []
+    test_script = worker_script(site, workers)
     for warm in (False, True) if cache_addresses(site) else (False,):
-        begun = time.monotonic()
-        report = try_machine(hosts, frontend, name, limit_s=limit_s, progress=progress, script=text)
+        started_at = time.monotonic()
+        report = try_vm(
+            hosts, frontend, name, limit_s=limit_s, progress=progress, script=test_script
+        )
         logs: dict[str, dict[str, Any]] = {}
         problems = [f"{report.problem}. {report.hint}"]
         if report.good:
-            logs = read_logs(hosts, time.monotonic() - begun, _senders(site, workers, report))
+            logs = read_logs(
+                hosts, time.monotonic() - started_at, _client_addresses(site, workers, report)
+            )
             problems = [*worker_problems(report.output), *cache_problems(logs, warm=warm)]
-        requests = _total(logs, "requests")
-        hits = _total(logs, "hits")
-        tried.append(WorkerUse(report.number, report.address, requests, hits, tuple(problems)))
+        requests = _sum_counter(logs, "requests")
+        hits = _sum_counter(logs, "hits")
+        results.append(WorkerUse(report.number, report.address, requests, hits, tuple(problems)))
         if problems:
             break
-    return tuple(tried)
+    return tuple(results)

@@ -1,4 +1,4 @@
-"""The preseed's own answers. Those about network and disk come from the script."""
+"""The static debconf answers of a preseed. The script sets those for the network and the disk."""
 
 from __future__ import annotations
 
@@ -16,18 +16,18 @@ _Answer = tuple[str, str, str]
 
 
 def answers(site: Site, release: Release, mirror: str) -> tuple[str, ...]:
-    """Write the lines for debconf: owner, question, type, answer."""
+    """Return the preseed's debconf lines, each with owner, question, type and value."""
     lines = (
-        *_system(site),
+        *_system_answers(site),
         *mirror_answers(mirror, release),
-        *_accounts(),
-        *_packages(site, mirror, release),
-        *_end(site),
+        *_account_answers(),
+        *_package_answers(site, mirror, release),
+        *_final_answers(site),
     )
     return tuple(f"d-i {name} {kind} {value}".rstrip() for name, kind, value in lines)
 
 
-def _system(site: Site) -> tuple[_Answer, ...]:
+def _system_answers(site: Site) -> tuple[_Answer, ...]:
     return (
         ("debconf/priority", "select", "critical"),
         ("debian-installer/locale", "string", language(site)),
@@ -40,9 +40,9 @@ def _system(site: Site) -> tuple[_Answer, ...]:
     )
 
 
-def _accounts() -> tuple[_Answer, ...]:
-    # The script creates the accounts, because the installer saves its answers, and hashes among
-    # them.
+def _account_answers() -> tuple[_Answer, ...]:
+    # The script creates the accounts, because the installer saves its answers, including password
+    # hashes.
     return (
         ("passwd/root-login", "boolean", "true"),
         ("passwd/root-password-crypted", "password", "*"),
@@ -50,7 +50,7 @@ def _accounts() -> tuple[_Answer, ...]:
     )
 
 
-def _packages(site: Site, mirror: str, release: Release) -> tuple[_Answer, ...]:
+def _package_answers(site: Site, mirror: str, release: Release) -> tuple[_Answer, ...]:
     suite = release.suite
     security = security_mirror(site, release)
     return (
@@ -72,18 +72,20 @@ def _packages(site: Site, mirror: str, release: Release) -> tuple[_Answer, ...]:
     )
 
 
-def consoles(site: Site) -> str:
+def console_kernel_arguments(site: Site) -> str:
     """Return the kernel arguments that name the consoles of an installed system."""
     return " ".join(console_arguments(site.install.serial_console))
 
 
-def _end(site: Site) -> tuple[_Answer, ...]:
+def _final_answers(site: Site) -> tuple[_Answer, ...]:
+    """Return the answers for the boot loader and the end of the installation."""
     return (
         ("grub-installer/only_debian", "boolean", "true"),
         ("grub-installer/with_other_os", "boolean", "false"),
-        # A new mainboard has no boot entries, and looks for a loader in the removable path.
+        # A replacement mainboard has no boot entries, and looks for a loader in the removable media
+        # path.
         ("grub-installer/force-efi-extra-removable", "boolean", "true"),
-        ("debian-installer/add-kernel-opts", "string", consoles(site)),
+        ("debian-installer/add-kernel-opts", "string", console_kernel_arguments(site)),
         ("finish-install/keep-consoles", "boolean", "true"),
         ("finish-install/reboot_in_progress", "note", ""),
         ("cdrom-detect/eject", "boolean", "true"),

@@ -8,8 +8,8 @@ from urllib.parse import urlsplit
 from b2ct.derived.sources import distribution_packages
 from b2ct.model import Release, Role, Site
 
-#: Kernel arguments of every boot entry. The plain text frontend leaves the console to our
-#: questions while it works (newt, bterm and screen would read the keys).
+#: Kernel arguments of every boot entry. The plain text frontend leaves the console free for b2ct's
+#: prompts; newt, bterm and screen would read the keystrokes.
 INSTALLER_ARGUMENTS = "DEBIAN_FRONTEND=text TERM=dumb"
 #: Kernel arguments of the installer's rescue mode.
 RESCUE_ARGUMENTS = "rescue/enable=true"
@@ -20,7 +20,7 @@ BOOT_MIB = 1024
 EFI_MIB = 512
 FILE_SYSTEM = "ext4"
 
-_COMMON = (
+_COMMON_PACKAGES = (
     "apparmor",
     "ca-certificates",
     "chrony",
@@ -41,16 +41,16 @@ _COMMON = (
     "sudo",
     "xfsprogs",
 )
-_HYPERVISOR = (
+_HYPERVISOR_PACKAGES = (
     "bridge-utils",
     "libvirt-clients",
     "libvirt-daemon-system",
     "qemu-system-x86",
     "qemu-utils",
 )
-#: Enabled in the installed system; networking (ifupdown) keeps the loopback only.
+#: Enabled in the installed system; networking (ifupdown) manages only the loopback interface.
 SERVICES = ("chrony", "nftables", "ssh", "systemd-networkd")
-#: sshd: keys only.
+#: sshd settings that allow only key logins.
 SSHD = (
     "PasswordAuthentication no",
     "KbdInteractiveAuthentication no",
@@ -59,8 +59,8 @@ SSHD = (
 KEYRING = "/usr/share/keyrings/debian-archive-keyring.gpg"
 COMPONENTS = "main non-free-firmware"
 
-#: Layouts that keyboard-configuration/xkb-keymap offers under their own name, in both
-#: releases (console-setup-udeb.templates); any other one is set up in the installed system.
+#: The layouts that keyboard-configuration/xkb-keymap offers under their XKB name in both releases
+#: (console-setup-udeb.templates). Any other layout is set up in the installed system.
 _INSTALLER_KEYBOARDS = (
     "al ara ba bd be bg br bt by ca ch cn cz de dk ee epo es et fi gb ge gr hr hu ie il in ir is"
     " it jp kg kh kz la latam lk lt lv mk mm nl no ph pl pt ro rs ru se si sk th tj tr ua us vn"
@@ -69,16 +69,16 @@ _INSTALLER_KEYBOARDS = (
 
 def packages(site: Site, release: Release, roles: Iterable[Role]) -> tuple[str, ...]:
     """Return the packages that a node with these roles needs in addition to the base system."""
-    own = _HYPERVISOR if Role.HYPERVISOR in roles else ()
-    return tuple(sorted({*_COMMON, *own, *distribution_packages(site, release)}))
+    role_packages = _HYPERVISOR_PACKAGES if Role.HYPERVISOR in roles else ()
+    return tuple(sorted({*_COMMON_PACKAGES, *role_packages, *distribution_packages(site, release)}))
 
 
 def language(site: Site) -> str:
-    """Return the locale with its character set."""
-    name, at, modifier = site.site.language.partition("@")
+    """Return the site's locale, with UTF-8 added if it names no character set."""
+    name, separator, modifier = site.site.language.partition("@")
     if "." not in name:
         name = f"{name}.UTF-8"
-    return name + at + modifier
+    return name + separator + modifier
 
 
 def keyboard(site: Site) -> tuple[str, str]:

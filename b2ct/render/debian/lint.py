@@ -15,18 +15,22 @@ from b2ct.render.fragments import Findings, placeholders
 from b2ct.render.quoting import shell_unquote
 
 #: Questions whose answers let partman write to a disk, or GRUB to its first sectors.
-_ERASING = re.compile(r"partman(?:-[a-z]+)*/(?!early_command$)\S+|grub-installer/bootdev")
-_KERNEL_NAME = re.compile(r"/dev/(?:[shv]d[a-z]+|xvd[a-z]+|nvme\d+n\d+|mmcblk\d+)\b")
-_USB = re.compile(r"by-id/usb-|by-path/\S*usb", re.IGNORECASE)
+_DISK_WRITING_QUESTION = re.compile(
+    r"partman(?:-[a-z]+)*/(?!early_command$)\S+|grub-installer/bootdev"
+)
+_KERNEL_DISK_NAME = re.compile(r"/dev/(?:[shv]d[a-z]+|xvd[a-z]+|nvme\d+n\d+|mmcblk\d+)\b")
+_USB_DISK = re.compile(r"by-id/usb-|by-path/\S*usb", re.IGNORECASE)
 _SAMPLE_DISK = "/dev/sda"  #: the sample value of @{disk} for validation
-_STOPS = re.compile(r"\|\|\s*(?:\{\s*)?(?:reboot|poweroff|exit)\b")
-_PLAIN = re.compile(r"passwd/(?:root|user)-password(?:-again)?|network-console/password(?:-again)?")
-_STRONG = re.compile(r"\$(?:5|6|y)\$\S+")
+_STOPS_ON_FAILURE = re.compile(r"\|\|\s*(?:\{\s*)?(?:reboot|poweroff|exit)\b")
+_PLAIN_PASSWORD_QUESTION = re.compile(
+    r"passwd/(?:root|user)-password(?:-again)?|network-console/password(?:-again)?"
+)
+_STRONG_HASH = re.compile(r"\$(?:5|6|y)\$\S+")
 _SCRIPT_SECRET = re.compile(
     r"\|\s*(?:chpasswd|passwd\b.*--stdin)(?!.*--encrypted)|\bchpasswd\b(?!.*(?:--encrypted|-e\b))"
     r"|useradd\b.*\s(?:-p|--password)[\s=]+[^$\s'\"]|-----BEGIN [A-Z ]*PRIVATE KEY-----"
 )
-_UNSAFE = re.compile(
+_DISABLED_VERIFICATION = re.compile(
     r"(?P<trust>\[trusted=yes\]|^\s*'?Trusted:\s*yes|--allow-unauthenticated"
     r"|--no-check-gpg\b|AllowInsecureRepositories)"
     r"|(?P<tls>\bcurl\b[^|;]*\s(?:-k|--insecure)\b|\bwget\b[^|;]*--no-check-certificate"
@@ -34,39 +38,48 @@ _UNSAFE = re.compile(
     re.IGNORECASE,
 )
 _URIS = re.compile(r"^\s*'?URIs:\s*(\S+?)'?\s*\\?$")
-_UNAUTHENTICATED = (
+_INSECURE_QUESTIONS = (
     "debian-installer/allow_unauthenticated",
     "debian-installer/allow_unauthenticated_ssl",
 )
-_NODE_CARDS = re.compile(r"^ +NODE_CARDS=(.*)$")
-_MARKER = re.compile(r"\{\{|\{%[-+ ]|[-+ ]%\}")
-_PACKAGE = re.compile(r"[a-z0-9][a-z0-9+.-]+(?::[a-z0-9]+)?")
+_NODE_NICS_LINE = re.compile(r"^ +NODE_CARDS=(.*)$")
+_JINJA_MARKER = re.compile(r"\{\{|\{%[-+ ]|[-+ ]%\}")
+_PACKAGE_NAME = re.compile(r"[a-z0-9][a-z0-9+.-]+(?::[a-z0-9]+)?")
 #: Tasks of tasksel that are useful on a server (tasksel 3.7x of both releases).
 _TASKS = frozenset({"standard", "ssh-server", "web-server", "laptop", "desktop"})
 
 
 def problems(path: str, text: str) -> tuple[Problem, ...]:
-    """Return every problem of a preseed: of its syntax, then of its meaning."""
+    """Return all of a preseed's syntax errors, followed by its semantic problems."""
     parsed = parse(path, text, ANSWERS)
-    found = list(parsed.problems)
-    for rule in (_disks, _commands, _secrets, _sources, _cards, _packages, _system):
-        found += [Problem(path, *rest) for rest in rule(parsed)]
-    found += [
+    all_problems = list(parsed.problems)
+    for rule in (
+        _check_disks,
+        _check_commands,
+        _check_secrets,
+        _check_sources,
+        _check_nics,
+        _check_packages,
+        _check_sshd,
+    ):
+        all_problems += [Problem(path, *finding) for finding in rule(parsed)]
+    all_problems += [
         Problem(
             path,
-            number,
+            line_number,
             "a marker of the template is left in the text",
             "report it: b2ct wrote this",
         )
-        for number, line in enumerate(text.split("\n"), 1)
-        if _MARKER.search(line)
+        for line_number, line in enumerate(text.split("\n"), 1)
+        if _JINJA_MARKER.search(line)
     ]
-    return tuple(dict.fromkeys(found))
+    return tuple(dict.fromkeys(all_problems))
 
 
-def _disks(parsed: ParsedPreseed) -> Findings:
+def _check_disks(parsed: ParsedPreseed) -> Findings:
+    """Yield a finding for each answer that could erase an unchecked or wrong disk."""
     for answer in parsed.answers:
-        if not _ERASING.fullmatch(answer.question):
+        if not _DISK_WRITING_QUESTION.fullmatch(answer.question):
             continue
         if not answer.guarded:
             yield (
@@ -74,7 +87,7 @@ def _disks(parsed: ParsedPreseed) -> Findings:
                 f"{answer.question} lets the installer write to a disk that no script has checked",
                 f"let the script set it ({ANSWERS}), after it has checked the disk and its content",
             )
-        for device in _KERNEL_NAME.findall(answer.value):
+        for device in _KERNEL_DISK_NAME.findall(answer.value):
             is_placeholder = (
                 answer.guarded and device == _SAMPLE_DISK and _is_disk_placeholder(parsed, answer)
             )
@@ -84,7 +97,7 @@ def _disks(parsed: ParsedPreseed) -> Findings:
                     f"{answer.question} names {device}, which may be another disk next time",
                     "let the script choose the disk by its serial number, by-id or by-path",
                 )
-        if _USB.search(answer.value):
+        if _USB_DISK.search(answer.value):
             yield (
                 answer.number,
                 f"{answer.question} can match the USB key itself",
@@ -102,21 +115,23 @@ def _disks(parsed: ParsedPreseed) -> Findings:
 
 
 def _is_disk_placeholder(parsed: ParsedPreseed, answer: Answer) -> bool:
+    """Return whether an answer's script line uses ``@{disk}`` and no literal device name."""
     line = next(line for line in parsed.script if line.number == answer.number)
-    return "@{disk}" in line.text and not _KERNEL_NAME.search(line.text)
+    return "@{disk}" in line.text and not _KERNEL_DISK_NAME.search(line.text)
 
 
-def _commands(parsed: ParsedPreseed) -> Findings:
+def _check_commands(parsed: ParsedPreseed) -> Findings:
+    """Yield a finding if early commands are missing or ignore failure, or no scrub check runs."""
     for question in ("preseed/early_command", "partman/early_command"):
-        answer = parsed.own_answer(question)
-        if answer is not None and not _STOPS.search(answer.value):
+        answer = parsed.static_answer(question)
+        if answer is not None and not _STOPS_ON_FAILURE.search(answer.value):
             yield (
                 answer.number,
                 f"the installation continues when {question} fails",
                 "end it with: || { reboot; sleep 600; }",
             )
-    erases = any(answer.question == "partman/confirm" for answer in parsed.answers)
-    if erases and parsed.own_answer("partman/early_command") is None:
+    erases_disk = any(answer.question == "partman/confirm" for answer in parsed.answers)
+    if erases_disk and parsed.static_answer("partman/early_command") is None:
         yield 0, "nothing chooses the disk", "set partman/early_command"
     if parsed.script and not any("check-scrub" in line.text for line in parsed.script):
         yield (
@@ -126,14 +141,15 @@ def _commands(parsed: ParsedPreseed) -> Findings:
         )
 
 
-def _secrets(parsed: ParsedPreseed) -> Findings:
+def _check_secrets(parsed: ParsedPreseed) -> Findings:
+    """Yield a finding for each plaintext password or private key, and each hash in an answer."""
     hint = "store a sha512-crypt hash ($6$…), or lock the account with *"
     for answer in parsed.answers:
-        if _PLAIN.fullmatch(answer.question) and answer.value:
+        if _PLAIN_PASSWORD_QUESTION.fullmatch(answer.question) and answer.value:
             yield answer.number, f"{answer.question}: a password stands here in plaintext", hint
         elif answer.question.endswith("-password-crypted") and answer.value not in {"*", "!"}:
             kind = "a weak one" if answer.value.startswith("$") else "plain text"
-            if not _STRONG.fullmatch(answer.value):
+            if not _STRONG_HASH.fullmatch(answer.value):
                 message = f"{answer.question} is not a strong password hash but {kind}"
                 yield answer.number, message, hint
             else:
@@ -151,16 +167,19 @@ def _secrets(parsed: ParsedPreseed) -> Findings:
             )
 
 
-def _sources(parsed: ParsedPreseed) -> Findings:
-    for question in _UNAUTHENTICATED:
-        answer = parsed.own_answer(question)
+def _check_sources(parsed: ParsedPreseed) -> Findings:
+    """Yield a finding for each package source that is unencrypted or unverified."""
+    for question in _INSECURE_QUESTIONS:
+        answer = parsed.static_answer(question)
         if answer is not None and answer.value == "true":
             yield answer.number, f"{question} switches a security check off", "leave it out"
-    mirror = parsed.own_answer("mirror/http/hostname")
-    own = f"http://{mirror.value}/" if mirror else None
+    mirror = parsed.static_answer("mirror/http/hostname")
+    mirror_url = f"http://{mirror.value}/" if mirror else None
     for answer in parsed.answers:
         if re.fullmatch(r"apt-setup/local\d+/repository", answer.question):
-            yield from _address(answer.number, answer.value.removeprefix("deb "), own)
+            yield from _check_repository_url(
+                answer.number, answer.value.removeprefix("deb "), mirror_url
+            )
             if "trusted=yes" in answer.value:
                 yield answer.number, "packages of this repository are not verified", "give its key"
         if answer.question == "apt-setup/services-select" and answer.value:
@@ -169,41 +188,43 @@ def _sources(parsed: ParsedPreseed) -> Findings:
                 "the installer's own services are added without encryption",
                 "leave it empty; name them in apt-setup/local0/repository with https://",
             )
-    signed = True
-    start = 0
+    source_is_signed = True
+    source_line = 0
     for line in parsed.script:
-        if match := _UNSAFE.search(line.text):
-            what = "signatures" if match["trust"] else "certificates"
-            yield line.number, f"a script switches the check of {what} off", "leave it on"
+        if match := _DISABLED_VERIFICATION.search(line.text):
+            checked_item = "signatures" if match["trust"] else "certificates"
+            yield line.number, f"a script switches the check of {checked_item} off", "leave it on"
         if match := _URIS.match(line.text):
-            if not signed:
-                yield start, "a package source names no key", "add Signed-By:"
-            signed = False
-            start = line.number
-            yield from _address(line.number, match[1], own)
-        signed = signed or "Signed-By:" in line.text
-    if not signed:
-        yield start, "a package source names no key", "add Signed-By:"
+            if not source_is_signed:
+                yield source_line, "a package source names no key", "add Signed-By:"
+            source_is_signed = False
+            source_line = line.number
+            yield from _check_repository_url(line.number, match[1], mirror_url)
+        source_is_signed = source_is_signed or "Signed-By:" in line.text
+    if not source_is_signed:
+        yield source_line, "a package source names no key", "add Signed-By:"
 
 
-def _address(number: int, text: str, own: str | None) -> Findings:
+def _check_repository_url(line_number: int, url: str, mirror_url: str | None) -> Findings:
+    """Yield a finding if a repository other than the site's mirror uses plain HTTP."""
     # The site's mirror may use http://, because apt checks its signatures.
-    if text.startswith("http://") and not (own and f"{text}/".startswith(own)):
-        yield number, "a repository is reached without encryption", "use https://"
+    if url.startswith("http://") and not (mirror_url and f"{url}/".startswith(mirror_url)):
+        yield line_number, "a repository is reached without encryption", "use https://"
 
 
-def _cards(parsed: ParsedPreseed) -> Findings:
-    known: set[str] = set()
+def _check_nics(parsed: ParsedPreseed) -> Findings:
+    """Yield a finding for each placeholder that names a NIC which the node does not have."""
+    node_nics: set[str] = set()
     for line in parsed.script:
-        if match := _NODE_CARDS.match(line.text):
+        if match := _NODE_NICS_LINE.match(line.text):
             for nic_entry in shell_unquote(match[1]).split():
                 nic_name, _, _ = nic_entry.partition("=")
-                known.add(nic_name)
+                node_nics.add(nic_name)
     for line in parsed.script:
         if "@{" not in line.text or line.text.lstrip().startswith("#"):
             continue
         for kind, name in placeholders(line.text):
-            if kind in {"nic", "mac"} and name and name not in known:
+            if kind in {"nic", "mac"} and name and name not in node_nics:
                 yield (
                     line.number,
                     f"NIC {name} is not among those of the node",
@@ -211,11 +232,12 @@ def _cards(parsed: ParsedPreseed) -> Findings:
                 )
 
 
-def _packages(parsed: ParsedPreseed) -> Findings:
+def _check_packages(parsed: ParsedPreseed) -> Findings:
+    """Yield a finding for each invalid package name and each unknown tasksel task."""
     for answer in parsed.answers:
         if answer.question == "pkgsel/include":
             for name in re.split(r"[\s,]+", answer.value):
-                if name and not _PACKAGE.fullmatch(name):
+                if name and not _PACKAGE_NAME.fullmatch(name):
                     yield (
                         answer.number,
                         f"{name!r} is not a valid name of a Debian package",
@@ -224,15 +246,18 @@ def _packages(parsed: ParsedPreseed) -> Findings:
         if answer.question == "tasksel/first":
             for name in (part.strip() for part in answer.value.split(",")):
                 if name and name not in _TASKS:
-                    known = ", ".join(sorted(_TASKS))
-                    yield answer.number, f"task {name!r} is unknown", f"known tasks: {known}"
+                    task_list = ", ".join(sorted(_TASKS))
+                    yield answer.number, f"task {name!r} is unknown", f"known tasks: {task_list}"
 
 
-def _system(parsed: ParsedPreseed) -> Findings:
-    installs = any(
+def _check_sshd(parsed: ParsedPreseed) -> Findings:
+    """Yield a finding if sshd is installed without disabling password logins."""
+    installs_sshd = any(
         "openssh-server" in answer.value.split()
         for answer in parsed.answers
         if answer.question == "pkgsel/include"
     )
-    if installs and not any("PasswordAuthentication no" in line.text for line in parsed.script):
+    if installs_sshd and not any(
+        "PasswordAuthentication no" in line.text for line in parsed.script
+    ):
         yield 0, "sshd would accept passwords", "write PasswordAuthentication no for sshd"

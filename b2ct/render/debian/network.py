@@ -1,11 +1,11 @@
-"""The network of a node: files of systemd-networkd, and what the installation itself needs.
+"""A Debian node's network: its systemd-networkd files, and the network during installation.
 
-systemd-networkd is part of every Debian since it has systemd, knows bonds, VLANs and bridges
-without further packages, and finds a card by its MAC address whatever its name. ifupdown
-stays installed and keeps the loopback.
+systemd-networkd is part of every Debian release with systemd, supports bonds, VLANs and bridges
+without extra packages, and finds a NIC by its MAC address whatever its name. ifupdown stays
+installed and manages the loopback interface.
 
-The installer's netcfg knows neither bonds nor VLANs. Its kernel does; so our script brings up
-the service link itself, from a list of directives, and netcfg never starts:
+The installer's netcfg supports neither bonds nor VLANs, but its kernel does. So b2ct's script
+brings up the service link itself, from a list of directives, and netcfg never starts:
 
 ``card NAME`` up · ``bond NAME MODE [OPTION=VALUE…] CARD…`` · ``vlan PARENT TAG`` ·
 ``route DESTINATION ROUTER DEVICE`` ·
@@ -28,31 +28,37 @@ from b2ct.derived.interfaces import (
 from b2ct.model import Link, ResolvedNode, Site
 from b2ct.model.networks.bonding import OPTIONS, in_order, with_defaults
 from b2ct.model.networks.network import Route
-from b2ct.render.parts import TargetFile, card, card_mac, infiniband_files, vlan_device
-from b2ct.render.views import UnknownMachine
+from b2ct.render.parts import (
+    TargetFile,
+    infiniband_files,
+    mac_placeholder,
+    nic_placeholder,
+    vlan_device,
+)
+from b2ct.render.views import UnknownServer
 
-_FOLDER = "/etc/systemd/network"
-#: Devices first, then what stands on them: networkd sorts by name.
+_NETWORKD_FOLDER = "/etc/systemd/network"
+#: networkd sorts files by name: define the devices before the networks that use them.
 _NETDEV_PREFIX = "20-b2ct"
 _NETWORK_PREFIX = "30-b2ct"
 
 
 def install_directives(site: Site, node: ResolvedNode) -> tuple[str, ...]:
-    """Write what brings up the network of the installation."""
+    """Return the directives that bring up a node's network during installation."""
     (link,) = install_links(node)
     ip = link_ip_config(site, node, link)
     assert ip is not None
     lines: list[str] = []
     if bond := node.bonds.get(link.device):
         options = [
-            f"{name}={card(value) if name == 'primary' else value}"
+            f"{name}={nic_placeholder(value) if name == 'primary' else value}"
             for name, value in in_order(bond.options).items()
         ]
-        words = " ".join([*options, *map(card, bond.members)])
-        lines.append(f"bond {link.device} {bond.mode.value} {words}")
+        bond_arguments = " ".join([*options, *map(nic_placeholder, bond.members)])
+        lines.append(f"bond {link.device} {bond.mode.value} {bond_arguments}")
         device = link.device
     else:
-        device = card(link.device)
+        device = nic_placeholder(link.device)
         lines.append(f"card {device}")
     if link.vlan is not None:
         lines.append(f"vlan {device} {link.vlan}")
@@ -64,6 +70,7 @@ def install_directives(site: Site, node: ResolvedNode) -> tuple[str, ...]:
 
 
 def _address_directives(link: Link, ip: IpConfig, device: str) -> list[str]:
+    """Return the directives for a link's IPv4 and IPv6 addresses and gateways."""
     lines = []
     if ip.ipv4 == "dhcp":
         lines.append(f"dhcp {device}")
@@ -84,21 +91,21 @@ def _route_directives(routes: Iterable[Route], device: str) -> list[str]:
     return [f"route {route.to} {route.via} {device}" for route in routes]
 
 
-def profile_directives(site: Site, machine: UnknownMachine) -> tuple[str, ...]:
-    """Write the same for a machine that the site does not know, by the dialog's answers."""
+def profile_directives(site: Site, server: UnknownServer) -> tuple[str, ...]:
+    """Return the network directives for a server not in site.yml, using the dialog's answers."""
     lines = ["card @{card}"]
-    device = machine.device
-    if machine.vlan:
-        lines.append(f"vlan @{{card}} {machine.vlan}")
-    if machine.subnet:
+    device = server.device
+    if server.vlan:
+        lines.append(f"vlan @{{card}} {server.vlan}")
+    if server.subnet:
         lines += [
-            f"@static address {device} @{{address}}/{machine.subnet.prefixlen}",
+            f"@static address {device} @{{address}}/{server.subnet.prefixlen}",
             f"@static @gateway gateway @{{gateway}} {device}",
             f"@dhcp dhcp {device}",
         ]
     else:
         lines.append(f"auto {device}")
-    lines += _route_directives(machine.routes, device)
+    lines += _route_directives(server.routes, device)
     return (*lines, "dns @{dns}", f"search {' '.join(site.site.search_domains)}")
 
 
@@ -108,80 +115,100 @@ def network_files(interfaces: Sequence[Interface]) -> tuple[TargetFile, ...]:
     files: list[TargetFile] = []
     for interface in interfaces:
         if interface.layer is not Layer.NIC:
-            files.append(_file(_NETDEV_PREFIX, interface.name, "netdev", _netdev(interface)))
-        attached = [f"VLAN={other.name}" for other in interfaces if other.parent == interface.name]
+            files.append(
+                _networkd_file(_NETDEV_PREFIX, interface.name, "netdev", _netdev_lines(interface))
+            )
+        attachment_lines = [
+            f"VLAN={other.name}" for other in interfaces if other.parent == interface.name
+        ]
         if interface.controller:
             controller = devices[interface.controller]
-            attached.insert(0, f"{controller.layer.value.capitalize()}={controller.name}")
+            attachment_lines.insert(0, f"{controller.layer.value.capitalize()}={controller.name}")
             if controller.options.get("primary") == interface.name:
-                attached.append("PrimarySlave=yes")
-        lines = _network(interface, attached)
-        files.append(_file(_NETWORK_PREFIX, interface.name, "network", lines))
+                attachment_lines.append("PrimarySlave=yes")
+        lines = _network_lines(interface, attachment_lines)
+        files.append(_networkd_file(_NETWORK_PREFIX, interface.name, "network", lines))
     return (*files, *infiniband_files(interfaces))
 
 
 def resolv_conf(servers: Iterable[str], search: Sequence[str]) -> TargetFile:
-    """Return the file that names the name servers: systemd-networkd sets none."""
+    """Return /etc/resolv.conf, which systemd-networkd does not write itself."""
     lines = [f"nameserver {server}" for server in servers]
     if search:
         lines.append(f"search {' '.join(search)}")
     return TargetFile("/etc/resolv.conf", "0644", tuple(lines))
 
 
-def hosts(site: Site, name: str, addresses: Iterable[str]) -> TargetFile:
-    """Write /etc/hosts: a node's own name leads to its address, which OpenNebula relies on.
+def hosts_file(site: Site, name: str, addresses: Iterable[str]) -> TargetFile:
+    """Return /etc/hosts, where the node's name resolves to its address, as OpenNebula needs.
 
-    ``@static `` before an address keeps its line where the dialog gave one.
+    The line of an address with the prefix ``@static `` is kept only if the dialog set a static
+    address.
     """
     names = f"{name}.{site.site.domain} {name}"
-    own = [f"{address} {names}" for address in addresses]
+    node_lines = [f"{address} {names}" for address in addresses]
     return TargetFile(
         "/etc/hosts",
         "0644",
         (
             "127.0.0.1 localhost",
             "::1 localhost ip6-localhost ip6-loopback",
-            *(own or [f"127.0.1.1 {names}"]),
+            *(node_lines or [f"127.0.1.1 {names}"]),
         ),
     )
 
 
 def node_addresses(node: ResolvedNode) -> tuple[str, ...]:
-    """Give the fixed addresses that a node's name leads to."""
+    """Return the static addresses that a node's name should resolve to."""
     return node.service_link.fixed if node.service_link else ()
 
 
-def profile_network_files(machine: UnknownMachine) -> tuple[TargetFile, ...]:
-    """Write the one card of a machine that the site does not know."""
-    address = ["[Network]", "IPv6AcceptRA=yes"]
-    if machine.subnet:
-        address = [
+def profile_network_files(server: UnknownServer) -> tuple[TargetFile, ...]:
+    """Return the networkd files for the single NIC, and any VLAN, of a server not in site.yml."""
+    address_lines = ["[Network]", "IPv6AcceptRA=yes"]
+    if server.subnet:
+        address_lines = [
             "[Network]",
             "@dhcp DHCP=ipv4",
-            f"@static Address=@{{address}}/{machine.subnet.prefixlen}",
+            f"@static Address=@{{address}}/{server.subnet.prefixlen}",
             "@static @gateway Gateway=@{gateway}",
             "IPv6AcceptRA=no",
             "LinkLocalAddressing=no",
         ]
-    address += _routes(machine.routes)
-    match = ["[Match]", "PermanentMACAddress=@{mac}", "", "[Link]", f"MTUBytes={machine.mtu}", ""]
-    if not machine.vlan:
-        return (_file(_NETWORK_PREFIX, "@{card}", "network", [*match, *address]),)
-    name = machine.device
-    nothing = ["[Network]", f"VLAN={name}", "LinkLocalAddressing=no", "IPv6AcceptRA=no"]
-    netdev = ["[NetDev]", f"Name={name}", "Kind=vlan", "", "[VLAN]", f"Id={machine.vlan}"]
+    address_lines += _route_sections(server.routes)
+    match_lines = [
+        "[Match]",
+        "PermanentMACAddress=@{mac}",
+        "",
+        "[Link]",
+        f"MTUBytes={server.mtu}",
+        "",
+    ]
+    if not server.vlan:
+        return (
+            _networkd_file(_NETWORK_PREFIX, "@{card}", "network", [*match_lines, *address_lines]),
+        )
+    vlan_name = server.device
+    parent_lines = ["[Network]", f"VLAN={vlan_name}", "LinkLocalAddressing=no", "IPv6AcceptRA=no"]
+    netdev = ["[NetDev]", f"Name={vlan_name}", "Kind=vlan", "", "[VLAN]", f"Id={server.vlan}"]
     return (
-        _file(_NETWORK_PREFIX, "@{card}", "network", [*match, *nothing]),
-        _file(_NETDEV_PREFIX, name, "netdev", netdev),
-        _file(_NETWORK_PREFIX, name, "network", ["[Match]", f"Name={name}", "", *address]),
+        _networkd_file(_NETWORK_PREFIX, "@{card}", "network", [*match_lines, *parent_lines]),
+        _networkd_file(_NETDEV_PREFIX, vlan_name, "netdev", netdev),
+        _networkd_file(
+            _NETWORK_PREFIX,
+            vlan_name,
+            "network",
+            ["[Match]", f"Name={vlan_name}", "", *address_lines],
+        ),
     )
 
 
-def _file(prefix: str, name: str, kind: str, lines: Iterable[str]) -> TargetFile:
-    return TargetFile(f"{_FOLDER}/{prefix}-{name}.{kind}", "0644", tuple(lines))
+def _networkd_file(prefix: str, name: str, kind: str, lines: Iterable[str]) -> TargetFile:
+    return TargetFile(f"{_NETWORKD_FOLDER}/{prefix}-{name}.{kind}", "0644", tuple(lines))
 
 
-def _netdev(interface: Interface) -> list[str]:
+def _netdev_lines(interface: Interface) -> list[str]:
+    """Return the lines of the .netdev file of a bond, a VLAN or a bridge."""
     kind = interface.layer.value
     lines = ["[NetDev]", f"Name={interface.name}", f"Kind={kind}"]
     if interface.layer is Layer.BOND:
@@ -198,39 +225,42 @@ def _netdev(interface: Interface) -> list[str]:
     return lines
 
 
-def _network(interface: Interface, attached: list[str]) -> list[str]:
-    """Return the lines of a .network file; ``attached`` are its bond, its bridge and its VLANs."""
+def _network_lines(interface: Interface, attachment_lines: list[str]) -> list[str]:
+    """Return the lines of a .network file; ``attachment_lines`` name its bond, bridge and VLANs."""
     if interface.mac:
-        # All cards of a bond have the bond's address: only the permanent one identifies a card.
-        match = f"PermanentMACAddress={card_mac(interface.name)}"
+        # All NICs of a bond share the bond's MAC address, so only the permanent one identifies a
+        # NIC.
+        match_line = f"PermanentMACAddress={mac_placeholder(interface.name)}"
     elif interface.layer is Layer.NIC and not interface.infiniband:
-        match = f"Name={card(interface.name)}"
+        match_line = f"Name={nic_placeholder(interface.name)}"
     else:
-        match = f"Name={interface.name}"
-    # The mode stays the kernel's, datagram: networkd 252 ignores [IPoIB] here, despite its manual.
-    kind = ["Type=infiniband"] if interface.infiniband else []
-    lines = ["[Match]", match, *kind, "", "[Link]", f"MTUBytes={interface.mtu}"]
+        match_line = f"Name={interface.name}"
+    # The mode stays the kernel's default, datagram: networkd 252 ignores [IPoIB] here, despite its
+    # manual.
+    type_lines = ["Type=infiniband"] if interface.infiniband else []
+    lines = ["[Match]", match_line, *type_lines, "", "[Link]", f"MTUBytes={interface.mtu}"]
     if interface.ip is None:
         lines.append("RequiredForOnline=no")
-    lines += ["", "[Network]", *attached]
+    lines += ["", "[Network]", *attachment_lines]
     if interface.ip is None:
-        is_free = not attached or (interface.uplink and not interface.controller)
-        if is_free and interface.layer is not Layer.BRIDGE:
-            # OpenNebula puts it into a bridge; a restart of networkd would take it out again.
+        is_for_opennebula = not attachment_lines or (interface.uplink and not interface.controller)
+        if is_for_opennebula and interface.layer is not Layer.BRIDGE:
+            # OpenNebula adds this device to a bridge; a restart of networkd would remove it again.
             lines.append("KeepMaster=yes")
         lines += ["LinkLocalAddressing=no", "IPv6AcceptRA=no"]
         return lines
-    return lines + _ip(interface.ip) + _routes(interface.ip.routes)
+    return lines + _ip_lines(interface.ip) + _route_sections(interface.ip.routes)
 
 
-def _routes(routes: Iterable[Route]) -> list[str]:
+def _route_sections(routes: Iterable[Route]) -> list[str]:
     lines = []
     for route in routes:
         lines += ["", "[Route]", f"Destination={route.to}", f"Gateway={route.via}"]
     return lines
 
 
-def _ip(ip: IpConfig) -> list[str]:
+def _ip_lines(ip: IpConfig) -> list[str]:
+    """Return an interface's address, gateway, DHCP and IPv6 RA settings for a .network file."""
     lines = []
     if ip.ipv4 == "dhcp":
         lines.append("DHCP=ipv4")
@@ -238,22 +268,23 @@ def _ip(ip: IpConfig) -> list[str]:
         lines.append(f"Address={ip.ipv4}")
         if ip.gateway4:
             lines.append(f"Gateway={ip.gateway4}")
-        # Otherwise networkd removes VIPs when it restarts, and makes one the source address of all
-        # connections after a loss of carrier.
+        # Otherwise networkd removes VIPs when it restarts, and after a loss of carrier makes a VIP
+        # the source address of all connections.
         lines += ["KeepConfiguration=static", "IgnoreCarrierLoss=yes"]
-    listens = ip.ipv6 == "auto" or (ip.ipv6 is not None and not ip.gateway6 and ip.default6)
+    accepts_ra = ip.ipv6 == "auto" or (ip.ipv6 is not None and not ip.gateway6 and ip.default6)
     if ip.ipv6 and ip.ipv6 != "auto":
         lines.append(f"Address={ip.ipv6}")
         if ip.gateway6:
             lines.append(f"Gateway={ip.gateway6}")
-    lines.append(f"IPv6AcceptRA={'yes' if listens else 'no'}")
+    lines.append(f"IPv6AcceptRA={'yes' if accepts_ra else 'no'}")
     if ip.ipv6 is None:
         lines.append("LinkLocalAddressing=no")
     if ip.ipv4 == "dhcp":
-        # Name servers are the site's; a route only where the default one may run.
+        # Use the site's name servers, and DHCP's gateway only on the interface with the default
+        # route.
         lines += ["", "[DHCPv4]", "UseDNS=no"]
         if not ip.default4:
             lines.append("UseGateway=no")
-    if listens and not ip.default6:
+    if accepts_ra and not ip.default6:
         lines += ["", "[IPv6AcceptRA]", "UseGateway=no"]
     return lines

@@ -1,4 +1,4 @@
-"""Parse a preseed: its own answers, its script, and the answers that the script writes."""
+"""Parse a preseed: its static answers, its script, and the answers that the script writes."""
 
 from __future__ import annotations
 
@@ -15,12 +15,12 @@ from b2ct.errors import Problem
 from b2ct.render.environment import SCRIPT_MARK
 from b2ct.render.fragments import FragmentSet, NumberedLine, fragment_sets, kept_lines
 
-#: debconf-devel(7), "type"; and ``seen``, an addition of d-i's debconf-set-selections.
-TYPES = frozenset(
+#: The types in debconf-devel(7), plus ``seen``, which d-i's debconf-set-selections adds.
+QUESTION_TYPES = frozenset(
     {"boolean", "error", "multiselect", "note", "password", "seen", "select", "string", "text"}
 )
 #: debconf.conf(5)
-_DATABASES = """\
+_DEBCONF_CONF = """\
 Config: configdb
 Templates: templatedb
 
@@ -32,13 +32,13 @@ Name: templatedb
 Driver: File
 Filename: {folder}/templates.dat
 """
-_ANSWER = re.compile(r"(\S+)\s+(\S+)\s+(\S+)(?:\s(.*))?")
-_QUESTION = re.compile(r"[A-Za-z0-9_.+-]+(?:/[A-Za-z0-9_.+-]+)+")
+_ANSWER_LINE = re.compile(r"(\S+)\s+(\S+)\s+(\S+)(?:\s(.*))?")
+_QUESTION_NAME = re.compile(r"[A-Za-z0-9_.+-]+(?:/[A-Za-z0-9_.+-]+)+")
 
 
 @dataclass(frozen=True)
 class Answer:
-    """One line for debconf. ``guarded``: the script sets it after it has checked the disk."""
+    """A debconf line. ``guarded`` means that the script sets it, after checking the disk."""
 
     number: int
     owner: str
@@ -50,7 +50,7 @@ class Answer:
 
 @dataclass(frozen=True)
 class ParsedPreseed:
-    """A parsed preseed. The lines of ``script`` have their numbers in the preseed."""
+    """A parsed preseed. Each line of ``script`` keeps its line number in the preseed."""
 
     path: str
     answers: tuple[Answer, ...]
@@ -58,67 +58,77 @@ class ParsedPreseed:
     sets: tuple[FragmentSet, ...]
     problems: tuple[Problem, ...]
 
-    def own_answer(self, question: str) -> Answer | None:
-        """Return the last answer to a question outside of the script."""
-        answers = [a for a in self.answers if a.question == question and not a.guarded]
+    def static_answer(self, question: str) -> Answer | None:
+        """Return the last answer to a question that the script does not set; None if none."""
+        answers = [
+            answer for answer in self.answers if answer.question == question and not answer.guarded
+        ]
         return answers[-1] if answers else None
 
 
 def parse(path: str, text: str, fragment: str) -> ParsedPreseed:
-    """Parse a preseed; ``fragment`` is the name of the one with the guarded answers."""
+    """Parse a preseed; ``fragment`` names the script fragment that has the guarded answers."""
     lines = text.split("\n")
     script = tuple(
-        NumberedLine(number, line.removeprefix(SCRIPT_MARK))
-        for number, line in enumerate(lines, 1)
+        NumberedLine(line_number, line.removeprefix(SCRIPT_MARK))
+        for line_number, line in enumerate(lines, 1)
         if line.startswith(SCRIPT_MARK)
     )
     offset = script[0].number - 1 if script else 0
     sets = fragment_sets([line.text for line in script])
     problems: list[Problem] = []
     answers: list[Answer] = []
-    for number, line in _joined(lines):
-        _read(path, number, line, answers, problems, guarded=False)
-    for found in sets:
-        for numbered in found.fragments.get(fragment, ()):
-            # Lines for BIOS or UEFI only are answers, too.
+    for line_number, line in _logical_lines(lines):
+        _parse_answer(path, line_number, line, answers, problems, guarded=False)
+    for fragment_set in sets:
+        for fragment_line in fragment_set.fragments.get(fragment, ()):
+            # Lines that apply only to BIOS or only to UEFI are answers, too.
             for variant in (frozenset({"efi"}), frozenset({"bios"})):
-                for one in kept_lines([numbered], variant):
-                    _read(path, one.number + offset, one.text, answers, problems, guarded=True)
-    problems += _debconf(path, lines)
-    unique = dict.fromkeys(answers)
-    return ParsedPreseed(path, tuple(unique), script, sets, tuple(dict.fromkeys(problems)))
+                for kept_line in kept_lines([fragment_line], variant):
+                    _parse_answer(
+                        path,
+                        kept_line.number + offset,
+                        kept_line.text,
+                        answers,
+                        problems,
+                        guarded=True,
+                    )
+    problems += _debconf_problems(path, lines)
+    unique_answers = dict.fromkeys(answers)
+    return ParsedPreseed(path, tuple(unique_answers), script, sets, tuple(dict.fromkeys(problems)))
 
 
-def _joined(lines: list[str]) -> Iterator[tuple[int, str]]:
-    """Yield the lines without comments, with their numbers; continued lines are joined."""
-    start = 0
-    collected = ""
-    for number, line in enumerate(lines, 1):
-        if not collected and (not line.strip() or line.startswith("#")):
+def _logical_lines(lines: list[str]) -> Iterator[tuple[int, str]]:
+    """Yield each non-comment line with its line number, joining continuation lines."""
+    first_line_number = 0
+    pending_text = ""
+    for line_number, line in enumerate(lines, 1):
+        if not pending_text and (not line.strip() or line.startswith("#")):
             continue
-        start = start or number
+        first_line_number = first_line_number or line_number
         if line.endswith("\\"):
-            collected += line[:-1]
+            pending_text += line[:-1]
             continue
-        yield start, collected + line
-        start = 0
-        collected = ""
+        yield first_line_number, pending_text + line
+        first_line_number = 0
+        pending_text = ""
 
 
-def _read(
+def _parse_answer(
     path: str,
-    number: int,
+    line_number: int,
     line: str,
     answers: list[Answer],
     problems: list[Problem],
     *,
     guarded: bool,
 ) -> None:
-    match = _ANSWER.fullmatch(line.strip())
+    """Parse one debconf line, and append it to ``answers``, or an error to ``problems``."""
+    match = _ANSWER_LINE.fullmatch(line.strip())
     if match is None:
         hint = "write: owner question type answer"
         problems.append(
-            Problem(path, number, f"{line.strip()!r} is not a valid line for debconf", hint)
+            Problem(path, line_number, f"{line.strip()!r} is not a valid line for debconf", hint)
         )
         return
     owner = match[1]
@@ -126,46 +136,47 @@ def _read(
     kind = match[3]
     value = (match[4] or "").strip()
     message = None
-    if not _QUESTION.fullmatch(question):
+    if not _QUESTION_NAME.fullmatch(question):
         message = f"{question!r} is not a valid name of a question"
-    elif kind not in TYPES:
+    elif kind not in QUESTION_TYPES:
         message = f"{kind!r} is not a type that debconf knows"
     elif kind == "boolean" and value not in {"true", "false"}:
         message = f"{question} is answered by true or false, not by {value!r}"
     if message:
         hint = "write: owner question type answer"
-        problems.append(Problem(path, number, message, hint))
+        problems.append(Problem(path, line_number, message, hint))
         return
-    answers.append(Answer(number, owner, question, kind, value, guarded))
+    answers.append(Answer(line_number, owner, question, kind, value, guarded))
 
 
-def _debconf(path: str, lines: list[str]) -> list[Problem]:
+def _debconf_problems(path: str, lines: list[str]) -> list[Problem]:
     """Return what debconf-set-selections reports, if it is installed."""
-    own = "\n".join(line for line in lines if not line.startswith("#"))
-    messages = _checked(own + "\n")
+    answer_text = "\n".join(line for line in lines if not line.startswith("#"))
+    messages = _run_debconf_check(answer_text + "\n")
     hint = "reported by debconf-set-selections --checkonly"
     return [Problem(path, 0, line, hint) for line in messages]
 
 
 @lru_cache(maxsize=64)
-def _checked(text: str) -> tuple[str, ...]:
-    # A database of its own: the machine's may be locked, and only root can read it.
+def _run_debconf_check(text: str) -> tuple[str, ...]:
+    """Return the messages of ``debconf-set-selections --checkonly`` for a preseed's answers."""
+    # Use a private database: the workstation's may be locked, and only root can read it.
     with tempfile.TemporaryDirectory(prefix="b2ct-debconf-") as folder:
-        system = Path(folder, "debconf.conf")
-        system.write_text(_DATABASES.format(folder=folder))
+        config_file = Path(folder, "debconf.conf")
+        config_file.write_text(_DEBCONF_CONF.format(folder=folder))
         try:
-            done = subprocess.run(
+            result = subprocess.run(
                 ["debconf-set-selections", "--checkonly"],
                 input=text,
                 capture_output=True,
                 text=True,
                 check=False,
                 timeout=60,
-                env={**os.environ, "DEBCONF_SYSTEMRC": str(system), "LC_ALL": "C.UTF-8"},
+                env={**os.environ, "DEBCONF_SYSTEMRC": str(config_file), "LC_ALL": "C.UTF-8"},
             )
         except FileNotFoundError:
-            return ()  # not a Debian machine: only the checks above are done
-    messages = [line for line in (done.stdout + done.stderr).splitlines() if line.strip()]
-    if done.returncode != 0 and not messages:
-        messages = [f"debconf-set-selections ended with status {done.returncode}"]
+            return ()  # debconf is not installed: only b2ct's own checks apply
+    messages = [line for line in (result.stdout + result.stderr).splitlines() if line.strip()]
+    if result.returncode != 0 and not messages:
+        messages = [f"debconf-set-selections ended with status {result.returncode}"]
     return tuple(messages)

@@ -13,17 +13,18 @@ _FOLDER = "/etc/apt/sources.list.d"
 
 
 def debian_source(site: Site, mirror: str, release: Release) -> TargetFile:
-    """Return the source of the release, its updates and its security updates."""
+    """Return the sources file for the release, its updates and its security updates."""
     suite = release.suite
     lines = (
-        *_paragraph(mirror, f"{suite} {suite}-updates"),
+        *_debian_stanza(mirror, f"{suite} {suite}-updates"),
         "",
-        *_paragraph(security_mirror(site, release), f"{suite}-security"),
+        *_debian_stanza(security_mirror(site, release), f"{suite}-security"),
     )
     return TargetFile(f"{_FOLDER}/debian.sources", "0644", lines)
 
 
-def _paragraph(url: str, suites: str) -> tuple[str, ...]:
+def _debian_stanza(url: str, suites: str) -> tuple[str, ...]:
+    """Return a deb822 stanza for suites that the Debian archive key signs."""
     return (
         "Types: deb",
         f"URIs: {url}",
@@ -34,7 +35,7 @@ def _paragraph(url: str, suites: str) -> tuple[str, ...]:
 
 
 def repository_file(repository: PackageSource) -> TargetFile:
-    """Return the source file of a further repository."""
+    """Return the sources file of an additional repository."""
     lines = (
         "Enabled: yes",
         "Types: deb",
@@ -47,6 +48,6 @@ def repository_file(repository: PackageSource) -> TargetFile:
     return TargetFile(f"{_FOLDER}/{repository.name}.sources", "0644", lines)
 
 
-def key_addresses(found: tuple[PackageSource, ...]) -> Mapping[str, str]:
-    """Return the address of each repository's key by the repository's name."""
-    return {repository.name: repository.gpg_key for repository in found}
+def key_urls(repositories: tuple[PackageSource, ...]) -> Mapping[str, str]:
+    """Return the URL of each repository's signing key, by repository name."""
+    return {repository.name: repository.gpg_key for repository in repositories}

@@ -10,11 +10,11 @@ from b2ct.derived.sources import PackageSource, media_sources
 from b2ct.model import Release, ResolvedNode, Site
 from b2ct.render import kernel
 from b2ct.render.debian import network
-from b2ct.render.debian.answers import answers, consoles
+from b2ct.render.debian.answers import answers, console_kernel_arguments
 from b2ct.render.debian.facts import SERVICES, SSHD, keyboard, packages
 from b2ct.render.debian.sources import (
     debian_source,
-    key_addresses,
+    key_urls,
     repository_file,
 )
 from b2ct.render.debian.storage import (
@@ -31,26 +31,26 @@ from b2ct.render.views import (
     Account,
     Installation,
     InstallView,
-    UnknownMachine,
+    UnknownServer,
     install_view,
     installed_json,
 )
 
-#: The fragment with the answers that the script passes to the installer when the disk is known.
+#: The fragment with the answers that the script gives the installer once it has chosen the disk.
 ANSWERS = "answers.cfg"
-#: The fragments with the steps that bring up the network, and with the volumes without file system.
+#: The fragments with the network directives, and with the volumes that have no file system.
 NETWORK = "network"
 RAW = "raw"
-#: The fragments for an installation from a system image: the volumes of the system's group (those
-#: of another are in ``volumes.GROUP``), and their mount options.
+#: The fragments for an installation from a system image: the volumes of the system's volume group
+#: (those of other groups are in ``volumes.GROUP``), and their mount options.
 VOLUMES = "volumes"
 OPTIONS = "options"
 
-_NFTABLES = (
+_NFTABLES_CONF = (
     "#!/usr/sbin/nft -f",
     "# Written by b2ct: ssh is what comes in; roles of the site open more.",
     "flush ruleset",
-    "table inet b2ct {",  # the role base replaces the table with this name
+    "table inet b2ct {",  # the ``base`` role replaces the table of this name
     "    chain input {",
     "        type filter hook input priority filter; policy drop;",
     "        ct state established,related accept",
@@ -72,11 +72,11 @@ _NFTABLES = (
 
 @dataclass(frozen=True)
 class PreseedView(InstallView):
-    """The values of a preseed.
+    """The values for the preseed template.
 
-    ``answers`` are its own lines; ``files`` are written on every machine. ``passwords`` are pairs
-    of account and hash. ``repository_keys`` are ``NAME=ADDRESS``. ``kept`` are the names of all
-    volumes that keep their data on some node.
+    ``answers`` are the static debconf lines, and ``files`` are written on every server.
+    ``passwords`` are pairs of account and hash. ``repository_keys`` are ``NAME=URL``. ``kept`` are
+    the names of all volumes that keep their data on some node.
     """
 
     answers: tuple[str, ...]
@@ -91,57 +91,68 @@ class PreseedView(InstallView):
     services: tuple[str, ...] = SERVICES
 
 
-def preseed(site: Site, release: Release, node: ResolvedNode | None, hashes: Hashes) -> PreseedView:
-    """Return the values of one node's preseed, or of the one for every node of ``release``."""
+def preseed_view(
+    site: Site, release: Release, node: ResolvedNode | None, hashes: Hashes
+) -> PreseedView:
+    """Return the values for one node's preseed, or for that of all nodes of ``release``."""
     common = install_view(site, release, node, hashes, partial(_installation, site))
     passwords = [("root", hashes.hashed("root"))]
     passwords += [(admin.name, admin.hashed) for admin in common.admins]
     mirror = site.install.address(release)
-    further = media_sources(site, release)
+    repositories = media_sources(site, release)
     return PreseedView(
         **vars(common),
         answers=answers(site, release, mirror),
         mirror=mirror,
-        files=_common_files(site, release, mirror, common.admins, further),
+        files=_common_files(site, release, mirror, common.admins, repositories),
         passwords=tuple((name, hashed) for name, hashed in passwords if hashed),
-        repository_keys=tuple(f"{n}={url}" for n, url in key_addresses(further).items()),
+        repository_keys=tuple(f"{name}={url}" for name, url in key_urls(repositories).items()),
         access=access_lines(site, release),
         time_zone=site.site.timezone,
-        consoles=consoles(site),
-        kept=tuple(sorted({name for one in site.resolved.values() for name in one.kept})),
-    )
-
-
-def _installation(site: Site, machine: ResolvedNode | UnknownMachine) -> Installation:
-    if isinstance(machine, ResolvedNode):
-        directives = network.install_directives(site, machine)
-        files = network.network_files(interfaces(site, machine))
-        addresses = network.node_addresses(machine)
-    else:
-        directives = network.profile_directives(site, machine)
-        files = network.profile_network_files(machine)
-        addresses = ("@static @{address}", "@dhcp 127.0.1.1") if machine.subnet else ()
-    return Installation(
-        need_mib=needed_mib(machine.groups[0].volumes),
-        fragments=(Fragment(NETWORK, directives), *_disk(site, machine)),
-        files=(
-            *files,
-            network.hosts(site, machine.name, addresses),
-            installed_json(site, machine),
-            *kernel.drop_in(machine),
+        consoles=console_kernel_arguments(site),
+        kept=tuple(
+            sorted({name for site_node in site.resolved.values() for name in site_node.kept})
         ),
     )
 
 
-def _disk(site: Site, machine: ResolvedNode | UnknownMachine) -> tuple[Fragment, ...]:
-    chosen = f"d-i pkgsel/include string {' '.join(packages(site, machine.release, machine.roles))}"
-    system, *further = machine.groups
+def _installation(site: Site, server: ResolvedNode | UnknownServer) -> Installation:
+    """Return the disk size, fragments and files to install a node or an unknown server."""
+    if isinstance(server, ResolvedNode):
+        directives = network.install_directives(site, server)
+        files = network.network_files(interfaces(site, server))
+        addresses = network.node_addresses(server)
+    else:
+        directives = network.profile_directives(site, server)
+        files = network.profile_network_files(server)
+        addresses = ("@static @{address}", "@dhcp 127.0.1.1") if server.subnet else ()
+    return Installation(
+        need_mib=needed_mib(server.groups[0].volumes),
+        fragments=(Fragment(NETWORK, directives), *_disk_fragments(site, server)),
+        files=(
+            *files,
+            network.hosts_file(site, server.name, addresses),
+            installed_json(site, server),
+            *kernel.grub_drop_in(server),
+        ),
+    )
+
+
+def _disk_fragments(site: Site, server: ResolvedNode | UnknownServer) -> tuple[Fragment, ...]:
+    """Return a server's non-empty fragments: partman and package answers, and volume lists."""
+    packages_answer = (
+        f"d-i pkgsel/include string {' '.join(packages(site, server.release, server.roles))}"
+    )
+    system_group, *other_groups = server.groups
     fragments = (
-        Fragment(ANSWERS, (*storage_lines(system.volumes), chosen)),
-        Fragment(VOLUMES, volume_lines(system.volumes)),
-        *(Fragment(f"{VOLUMES}.{group.name}", volume_lines(group.volumes)) for group in further),
-        Fragment(RAW, raw_volumes(machine.volumes)),
-        Fragment(OPTIONS, option_lines(machine.volumes)),
+        Fragment(ANSWERS, (*storage_lines(system_group.volumes), packages_answer)),
+        Fragment(VOLUMES, volume_lines(system_group.volumes)),
+        *(
+            Fragment(f"{VOLUMES}.{group.name}", volume_lines(group.volumes))
+            for group in other_groups
+        ),
+        Fragment(RAW, raw_volumes(server.volumes)),
+        Fragment(OPTIONS, option_lines(server.volumes)),
     )
     return tuple(fragment for fragment in fragments if fragment.lines)
 
@@ -151,14 +162,15 @@ def _common_files(
     release: Release,
     mirror: str,
     admins: tuple[Account, ...],
-    further: tuple[PackageSource, ...],
+    repositories: tuple[PackageSource, ...],
 ) -> tuple[TargetFile, ...]:
+    """Return the files that every node gets: apt, chrony, keyboard, firewall, sshd and sudo."""
     layout, variant = keyboard(site)
-    servers = tuple(f"server {server} iburst" for server in site.site.time_servers)
+    chrony_lines = tuple(f"server {server} iburst" for server in site.site.time_servers)
     return (
         debian_source(site, mirror, release),
-        *(repository_file(repository) for repository in further),
-        TargetFile("/etc/chrony/sources.d/b2ct.sources", "0644", servers),
+        *(repository_file(repository) for repository in repositories),
+        TargetFile("/etc/chrony/sources.d/b2ct.sources", "0644", chrony_lines),
         TargetFile(
             "/etc/default/keyboard",
             "0644",
@@ -170,7 +182,7 @@ def _common_files(
                 'BACKSPACE="guess"',
             ),
         ),
-        TargetFile("/etc/nftables.conf", "0755", _NFTABLES),
+        TargetFile("/etc/nftables.conf", "0755", _NFTABLES_CONF),
         TargetFile("/etc/ssh/sshd_config.d/01-b2ct.conf", "0644", SSHD),
         *(
             TargetFile(

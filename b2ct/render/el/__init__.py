@@ -1,4 +1,4 @@
-"""Kickstart for Enterprise Linux: the text of a node or of a whole site, and its validation."""
+"""Render and validate the Enterprise Linux kickstart of a node or of a whole site."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from b2ct.errors import Problem
 from b2ct.model import Release, ResolvedNode, Site
 from b2ct.render.el import lint
 from b2ct.render.el.parse import parse
-from b2ct.render.el.view import LiveImage, kickstart
+from b2ct.render.el.view import LiveImage, kickstart_view
 from b2ct.render.environment import render_template
 from b2ct.render.rendered import Hashes, Rendered
 
@@ -20,19 +20,19 @@ def text(
     hashes: Hashes,
     image: LiveImage | None = None,
 ) -> str:
-    """Write the kickstart of one node, or the one for every node of ``release``.
+    """Render the kickstart of one node, or without ``node`` that for all nodes of ``release``.
 
     :param image: the system image to install instead of packages from a mirror.
     """
-    return render_template("kickstart.j2", view=kickstart(site, release, node, hashes, image))
+    return render_template("kickstart.j2", view=kickstart_view(site, release, node, hashes, image))
 
 
 def problems(rendered: Rendered) -> tuple[Problem, ...]:
-    """Return the problems of a kickstart: those of pykickstart, then those of its meaning."""
+    """Return a kickstart's problems: first pykickstart's, then those of b2ct's linter."""
     return text_problems(rendered.path, rendered.text, rendered.release.major)
 
 
 def text_problems(path: str, text: str, major: int) -> tuple[Problem, ...]:
-    """Return the problems of any kickstart for Enterprise Linux ``major``; they name ``path``."""
+    """Return the problems of any kickstart for EL ``major``, reported under ``path``."""
     parsed = parse(path, text, major)
     return tuple(dict.fromkeys((*parsed.problems, *lint.problems(parsed))))

@@ -21,13 +21,13 @@ class TimeStyle(StrEnum):
 
 
 class NetworkFiles(StrEnum):
-    """How an installed system describes its network."""
+    """The format of an installed system's network configuration files."""
 
     IFCFG = "ifcfg"
     KEYFILE = "keyfile"
 
 
-#: sshd: keys only. OpenSSH 8.7 renamed ChallengeResponseAuthentication.
+#: sshd settings that allow only key logins. OpenSSH 8.7 renamed ChallengeResponseAuthentication.
 _SSHD = (
     "PasswordAuthentication no",
     "KbdInteractiveAuthentication no",
@@ -41,7 +41,7 @@ _SSHD_OLD = (
 
 
 @dataclass(frozen=True)
-class Packages:
+class PackageSelection:
     """The content of %packages for one kind of node. ``environment`` is empty if there is none."""
 
     environment: str
@@ -50,7 +50,7 @@ class Packages:
 
 
 @dataclass(frozen=True)
-class Facts:
+class ReleaseFacts:
     """The properties of one major release.
 
     ``trees`` are the repositories below the release's base address, the first one being the
@@ -68,8 +68,8 @@ class Facts:
     time_style: TimeStyle
     network_files: NetworkFiles
     trees: tuple[tuple[str, str], ...]
-    control: Packages
-    hypervisor: Packages
+    control: PackageSelection
+    hypervisor: PackageSelection
     services: tuple[str, ...]
     file_system: str
     boot_mib: int
@@ -90,7 +90,7 @@ class Facts:
 
 
 #: Packages with the same name in every release.
-_COMMON = (
+_COMMON_PACKAGES = (
     "device-mapper-multipath",
     "iscsi-initiator-utils",
     "lvm2",
@@ -102,26 +102,36 @@ _COMMON = (
     "xfsprogs",
 )
 #: Packages of EL 8 and later: the firewall, time, and what Ansible needs.
-_MODERN = ("chrony", "ethtool", "firewalld", "nvme-cli", "python3-libselinux")
-_LIBVIRT = ("libvirt-client", "libvirt-daemon-kvm", "qemu-kvm")
+_MODERN_PACKAGES = ("chrony", "ethtool", "firewalld", "nvme-cli", "python3-libselinux")
+_LIBVIRT_PACKAGES = ("libvirt-client", "libvirt-daemon-kvm", "qemu-kvm")
 _SERVICES = ("chronyd", "firewalld", "sshd")
 
 
-def _packages(*names: str) -> tuple[str, ...]:
-    return tuple(sorted({*_COMMON, *names}))
+def _with_common_packages(*names: str) -> tuple[str, ...]:
+    """Return the given packages together with those of every release, sorted."""
+    return tuple(sorted({*_COMMON_PACKAGES, *names}))
 
 
-def _modern(major: int, python: str, *, boot_mib: int, time_style: TimeStyle) -> Facts:
-    own = (*_MODERN, "policycoreutils-python-utils", python)
-    return Facts(
+def _modern_facts(
+    major: int, python_package: str, *, boot_mib: int, time_style: TimeStyle
+) -> ReleaseFacts:
+    """Return the facts of EL 8 or later."""
+    release_packages = (*_MODERN_PACKAGES, "policycoreutils-python-utils", python_package)
+    return ReleaseFacts(
         major=major,
         display="text --non-interactive",
         keyboard="--vckeymap=",
         time_style=time_style,
         network_files=NetworkFiles.KEYFILE,
         trees=el_repositories(major),
-        control=Packages("minimal-environment", (), _packages(*own)),
-        hypervisor=Packages("virtualization-host-environment", (), _packages(*own, *_LIBVIRT)),
+        control=PackageSelection(
+            "minimal-environment", (), _with_common_packages(*release_packages)
+        ),
+        hypervisor=PackageSelection(
+            "virtualization-host-environment",
+            (),
+            _with_common_packages(*release_packages, *_LIBVIRT_PACKAGES),
+        ),
         services=_SERVICES,
         file_system="xfs",
         boot_mib=boot_mib,
@@ -133,25 +143,34 @@ def _modern(major: int, python: str, *, boot_mib: int, time_style: TimeStyle) ->
     )
 
 
-_EL7 = ("chrony", "ethtool", "firewalld", "libselinux-python", "policycoreutils-python", "python")
-_EL6 = ("ethtool", "libselinux-python", "ntp", "policycoreutils-python", "python")
+_EL7_PACKAGES = (
+    "chrony",
+    "ethtool",
+    "firewalld",
+    "libselinux-python",
+    "policycoreutils-python",
+    "python",
+)
+_EL6_PACKAGES = ("ethtool", "libselinux-python", "ntp", "policycoreutils-python", "python")
 
 #: Facts by major release.
-FACTS: dict[int, Facts] = {
-    # ansible-core runs on Python 3.8 and later; EL 8's own is 3.6, 8.10 offers 3.12 beside it.
-    8: _modern(8, "python3.12", boot_mib=1024, time_style=TimeStyle.TIMEZONE),
-    9: _modern(9, "python3", boot_mib=1024, time_style=TimeStyle.TIMESOURCE),
-    10: _modern(10, "python3", boot_mib=2048, time_style=TimeStyle.TIMESOURCE),
-    7: Facts(
+FACTS: dict[int, ReleaseFacts] = {
+    # ansible-core needs Python 3.8 or later. EL 8's default is 3.6; 8.10 also offers 3.12.
+    8: _modern_facts(8, "python3.12", boot_mib=1024, time_style=TimeStyle.TIMEZONE),
+    9: _modern_facts(9, "python3", boot_mib=1024, time_style=TimeStyle.TIMESOURCE),
+    10: _modern_facts(10, "python3", boot_mib=2048, time_style=TimeStyle.TIMESOURCE),
+    7: ReleaseFacts(
         major=7,
         display="cmdline",
         keyboard="--vckeymap=",
         time_style=TimeStyle.TIMEZONE,
         network_files=NetworkFiles.IFCFG,
         trees=el_repositories(7),
-        control=Packages("minimal", (), _packages(*_EL7)),
-        hypervisor=Packages(
-            "virtualization-host-environment", (), _packages(*_EL7, "libvirt-client", "qemu-kvm")
+        control=PackageSelection("minimal", (), _with_common_packages(*_EL7_PACKAGES)),
+        hypervisor=PackageSelection(
+            "virtualization-host-environment",
+            (),
+            _with_common_packages(*_EL7_PACKAGES, "libvirt-client", "qemu-kvm"),
         ),
         services=_SERVICES,
         file_system="xfs",
@@ -163,18 +182,18 @@ FACTS: dict[int, Facts] = {
         sshd_include=False,
         sshd=_SSHD_OLD,
     ),
-    6: Facts(
+    6: ReleaseFacts(
         major=6,
         display="cmdline",
         keyboard="",
         time_style=TimeStyle.SCRIPT,
         network_files=NetworkFiles.IFCFG,
         trees=el_repositories(6),
-        control=Packages("", ("core", "base"), _packages(*_EL6)),
-        hypervisor=Packages(
+        control=PackageSelection("", ("core", "base"), _with_common_packages(*_EL6_PACKAGES)),
+        hypervisor=PackageSelection(
             "",
             ("core", "base", "virtualization", "virtualization-client", "virtualization-platform"),
-            _packages(*_EL6, "bridge-utils", "libvirt-client", "qemu-kvm"),
+            _with_common_packages(*_EL6_PACKAGES, "bridge-utils", "libvirt-client", "qemu-kvm"),
         ),
         services=("network", "ntpd", "sshd"),
         file_system="ext4",
@@ -195,9 +214,9 @@ FACTS: dict[int, Facts] = {
     ),
 }
 
-#: Package groups and environments that each release has, for the linter. Not complete:
-#: those that a server of this project could sensibly name.
-_GROUPS_78910 = {
+#: The package groups and environments of each release, for the linter. The lists are not complete:
+#: they have only those that make sense on a b2ct server.
+_GROUPS_SINCE_7 = {
     "core",
     "debugging",
     "network-file-system-client",
@@ -210,7 +229,7 @@ _GROUPS_78910 = {
     "virtualization-platform",
     "virtualization-tools",
 }
-_GROUPS_8910 = {
+_GROUPS_SINCE_8 = {
     "container-management",
     "development",
     "file-server",
@@ -221,7 +240,7 @@ _GROUPS_8910 = {
     "standard",
     "system-tools",
 }
-_ENVIRONMENTS_8910 = {
+_ENVIRONMENTS_SINCE_8 = {
     "custom-environment",
     "graphical-server-environment",
     "minimal-environment",
@@ -258,10 +277,10 @@ GROUPS: dict[int, frozenset[str]] = {
             "virtualization-tools",
         }
     ),
-    7: frozenset({"base", "compat-libraries", "development", "guest-agents", *_GROUPS_78910}),
-    8: frozenset(_GROUPS_78910 | _GROUPS_8910),
-    9: frozenset(_GROUPS_78910 | _GROUPS_8910),
-    10: frozenset(_GROUPS_78910 | _GROUPS_8910),
+    7: frozenset({"base", "compat-libraries", "development", "guest-agents", *_GROUPS_SINCE_7}),
+    8: frozenset(_GROUPS_SINCE_7 | _GROUPS_SINCE_8),
+    9: frozenset(_GROUPS_SINCE_7 | _GROUPS_SINCE_8),
+    10: frozenset(_GROUPS_SINCE_7 | _GROUPS_SINCE_8),
 }
 ENVIRONMENTS: dict[int, frozenset[str]] = {
     6: frozenset(),
@@ -274,7 +293,7 @@ ENVIRONMENTS: dict[int, frozenset[str]] = {
             "virtualization-host-environment",
         }
     ),
-    8: frozenset(_ENVIRONMENTS_8910),
-    9: frozenset(_ENVIRONMENTS_8910),
-    10: frozenset(_ENVIRONMENTS_8910),
+    8: frozenset(_ENVIRONMENTS_SINCE_8),
+    9: frozenset(_ENVIRONMENTS_SINCE_8),
+    10: frozenset(_ENVIRONMENTS_SINCE_8),
 }

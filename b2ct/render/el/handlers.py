@@ -1,8 +1,8 @@
 """Cache pykickstart's handlers: each is created once per process, and reset before each use.
 
-Creating a handler takes most of the time of reading a kickstart: it has some 70 commands, each with
-an argument parser. Reading changes attributes of the commands and of the handler, but not the
-argument parsers (``op``). ``tests/unit/render/test_handlers.py`` compares the results of a used
+Creating a handler takes most of the time of parsing a kickstart: it has some 70 commands, each with
+an argument parser. Parsing changes attributes of the commands and of the handler, but not the
+argument parsers (``op``). ``tests/unit/render/test_handlers.py`` compares the results of a reused
 handler with those of a new one.
 """
 
@@ -15,26 +15,28 @@ from pykickstart.parser import Packages
 from pykickstart.version import makeVersion
 
 
-class _Handler:
-    """A handler with a copy of its initial attributes."""
+class _ReusableHandler:
+    """A pykickstart handler, with a snapshot of its initial attributes for resetting it."""
 
     def __init__(self, name: str) -> None:
         self._handler: Any = makeVersion(name)
         commands = {id(command): command for command in self._handler.commands.values()}
-        self._new = [(command, _copied(command.__dict__)) for command in commands.values()]
-        self._own = {
+        self._command_snapshots = [
+            (command, _copy_attributes(command.__dict__)) for command in commands.values()
+        ]
+        self._handler_snapshot = {
             key: value
             for key, value in self._handler.__dict__.items()
             if isinstance(value, str | int | None)
         }
 
-    def as_new(self) -> Any:  # noqa: ANN401 - pykickstart has no types
+    def reset(self) -> Any:  # noqa: ANN401 - pykickstart has no types
         """Reset the handler to its initial attributes, and return it."""
         handler = self._handler
-        for command, attributes in self._new:
+        for command, attributes in self._command_snapshots:
             command.__dict__.clear()
-            command.__dict__.update(_copied(attributes))
-        handler.__dict__.update(self._own)
+            command.__dict__.update(_copy_attributes(attributes))
+        handler.__dict__.update(self._handler_snapshot)
         handler.certificates = []
         handler.scripts = []
         handler.packages = Packages()
@@ -42,7 +44,8 @@ class _Handler:
         return handler
 
 
-def _copied(attributes: dict[str, Any]) -> dict[str, Any]:
+def _copy_attributes(attributes: dict[str, Any]) -> dict[str, Any]:
+    """Return a copy of an attribute dictionary; lists, dicts and sets in it are copied too."""
     return {
         key: value.copy() if isinstance(value, list | dict | set) else value
         for key, value in attributes.items()
@@ -50,10 +53,10 @@ def _copied(attributes: dict[str, Any]) -> dict[str, Any]:
 
 
 @cache
-def _remembered(name: str) -> _Handler:
-    return _Handler(name)
+def _cached_handler(version: str) -> _ReusableHandler:
+    return _ReusableHandler(version)
 
 
-def handler(name: str) -> Any:  # noqa: ANN401 - pykickstart has no types
-    """Return a reset handler for ``name`` (``RHEL9``). Use only one at a time in a process."""
-    return _remembered(name).as_new()
+def handler(version: str) -> Any:  # noqa: ANN401 - pykickstart has no types
+    """Return a reset handler for a version such as ``RHEL9``. Use only one at a time."""
+    return _cached_handler(version).reset()

@@ -1,10 +1,10 @@
-"""The network of an installed node as files: NetworkManager keyfiles, or ifcfg files.
+"""Build the network files of an installed node: NetworkManager keyfiles, or ifcfg files.
 
-The kickstart's ``network`` command brings up what the installation itself needs; bridges on
-VLANs on bonds are beyond it on most releases. So %post removes what the installer wrote and
-puts these files in its place: they are the same text whatever the installer can do.
+The kickstart's ``network`` command brings up only what the installation needs; on most releases it
+cannot create bridges on VLANs on bonds. So %post replaces the installer's files with these, which
+do not depend on the installer's abilities.
 
-The role ``network`` writes the same keyfiles on a host that runs (``plugins/filter``).
+The ``network`` role writes the same keyfiles on a running host (``plugins/filter``).
 """
 
 from __future__ import annotations
@@ -16,12 +16,18 @@ from b2ct.derived.interfaces import Interface, IpConfig, Layer
 from b2ct.model import BondMode
 from b2ct.model.networks.bonding import with_defaults
 from b2ct.model.networks.network import Route
-from b2ct.render.el.facts import Facts, NetworkFiles
-from b2ct.render.parts import TargetFile, card, card_mac, infiniband_files, vlan_device
+from b2ct.render.el.facts import NetworkFiles, ReleaseFacts
+from b2ct.render.parts import (
+    TargetFile,
+    infiniband_files,
+    mac_placeholder,
+    nic_placeholder,
+    vlan_device,
+)
 
-_SCRIPTS: Final = "/etc/sysconfig/network-scripts"
-#: Without it, NetworkManager would set up every further card by DHCP.
-UNUSED_CARDS_DOWN: Final = TargetFile(
+_IFCFG_FOLDER: Final = "/etc/sysconfig/network-scripts"
+#: Without this file, NetworkManager would configure every other NIC with DHCP.
+UNUSED_NICS_DOWN: Final = TargetFile(
     "/etc/NetworkManager/conf.d/10-b2ct.conf",
     "0644",
     (
@@ -36,47 +42,50 @@ UNUSED_CARDS_DOWN: Final = TargetFile(
 )
 
 
-def bond_options(mode: BondMode, own: Mapping[str, str]) -> list[str]:
+def bond_options(mode: BondMode, site_options: Mapping[str, str]) -> list[str]:
     """Return the bonding driver's options as ``NAME=VALUE``, the mode first."""
-    options = {"mode": mode.value, **with_defaults(mode, own)}
+    options = {"mode": mode.value, **with_defaults(mode, site_options)}
     if "primary" in options:
-        options["primary"] = card(options["primary"])
+        options["primary"] = nic_placeholder(options["primary"])
     return [f"{name}={value}" for name, value in options.items()]
 
 
 def route_files(device: str, routes: Sequence[Route]) -> tuple[TargetFile, ...]:
     """Return the files with the static routes of a device that has an ifcfg file."""
     files = []
-    for version, name in ((4, "route"), (6, "route6")):
-        own = (one for one in routes if one.to.version == version)
-        if lines := tuple(f"{one.to} via {one.via} dev {device}" for one in own):
-            files.append(TargetFile(f"{_SCRIPTS}/{name}-{device}", "0644", lines))
+    for version, file_prefix in ((4, "route"), (6, "route6")):
+        version_routes = (route for route in routes if route.to.version == version)
+        if lines := tuple(f"{route.to} via {route.via} dev {device}" for route in version_routes):
+            files.append(TargetFile(f"{_IFCFG_FOLDER}/{file_prefix}-{device}", "0644", lines))
     return tuple(files)
 
 
 def keyfile_routes(routes: Sequence[Route]) -> list[str]:
     """Return the lines of a keyfile for the static routes of one IP version."""
-    return [f"route{number}={one.to},{one.via}" for number, one in enumerate(routes, 1)]
+    return [f"route{number}={route.to},{route.via}" for number, route in enumerate(routes, 1)]
 
 
-def network_files(facts: Facts, interfaces: Sequence[Interface]) -> tuple[TargetFile, ...]:
-    """Return the files of every interface, as the release reads them."""
+def network_files(facts: ReleaseFacts, interfaces: Sequence[Interface]) -> tuple[TargetFile, ...]:
+    """Return the files of every interface, in the release's format: keyfile or ifcfg."""
     if facts.network_files is NetworkFiles.KEYFILE:
         return keyfiles(interfaces)
     devices = {interface.name: interface for interface in interfaces}
-    return tuple(file for interface in interfaces for file in _ifcfg(facts, interface, devices))
+    return tuple(
+        file for interface in interfaces for file in _ifcfg_files(facts, interface, devices)
+    )
 
 
 def keyfiles(interfaces: Sequence[Interface]) -> tuple[TargetFile, ...]:
-    """Return the connections of NetworkManager that set up the devices of a node."""
+    """Return the NetworkManager keyfiles that set up a node's interfaces."""
     devices = {interface.name: interface for interface in interfaces}
     connections = (_keyfile(interface, devices) for interface in interfaces)
     return (*connections, *infiniband_files(interfaces))
 
 
-def _device(interface: Interface) -> str:
+def _device_name(interface: Interface) -> str:
+    """Return an interface's device name; for an Ethernet NIC, the placeholder that %pre fills."""
     is_ethernet = interface.layer is Layer.NIC and not interface.infiniband
-    return card(interface.name) if is_ethernet else interface.name
+    return nic_placeholder(interface.name) if is_ethernet else interface.name
 
 
 _KEYFILE_TYPES = {
@@ -88,17 +97,18 @@ _KEYFILE_TYPES = {
 
 
 def _keyfile(interface: Interface, devices: Mapping[str, Interface]) -> TargetFile:
+    """Return the NetworkManager connection file of one interface."""
     lines = [
         "[connection]",
         f"id={interface.name}",
         f"uuid={interface.uuid}",
         f"type={'infiniband' if interface.infiniband else _KEYFILE_TYPES[interface.layer]}",
-        # Connections that others have made for the same device give way.
+        # Take precedence over other connections for the same device.
         "autoconnect-priority=100",
     ]
     if not interface.mac:
-        # A card that is known by its MAC address is found by it, whatever its name.
-        lines.append(f"interface-name={_device(interface)}")
+        # A NIC with a known MAC address is matched by that address instead, whatever its name.
+        lines.append(f"interface-name={_device_name(interface)}")
     if interface.controller:
         lines.append(f"master={interface.controller}")
         lines.append(f"slave-type={devices[interface.controller].layer.value}")
@@ -108,7 +118,7 @@ def _keyfile(interface: Interface, devices: Mapping[str, Interface]) -> TargetFi
         lines += ["", "[ethernet]"]
     lines.append(f"mtu={interface.mtu}")
     if interface.mac:
-        lines.append(f"mac-address={card_mac(interface.name)}")
+        lines.append(f"mac-address={mac_placeholder(interface.name)}")
     if interface.mode:
         lines += ["", "[bond]", *bond_options(interface.mode, interface.options)]
     if interface.parent:
@@ -124,6 +134,7 @@ def _keyfile(interface: Interface, devices: Mapping[str, Interface]) -> TargetFi
 
 
 def _keyfile_ipv4(ip: IpConfig | None) -> list[str]:
+    """Return the lines of a keyfile's ``[ipv4]`` section."""
     if ip is None or ip.ipv4 is None:
         return ["method=disabled"]
     servers = [str(server) for server in ip.dns if server.version == 4]
@@ -136,12 +147,13 @@ def _keyfile_ipv4(ip: IpConfig | None) -> list[str]:
 
 
 def _keyfile_ipv6(ip: IpConfig | None) -> list[str]:
+    """Return the lines of a keyfile's ``[ipv6]`` section."""
     if ip is None or ip.ipv6 is None:
         return ["method=disabled"]
     servers = [str(server) for server in ip.dns if server.version == 6]
-    # "auto" with an address keeps the address and believes router advertisements.
-    manual = ip.ipv6 != "auto" and (ip.gateway6 is not None or not ip.default6)
-    lines = [f"method={'manual' if manual else 'auto'}"]
+    # "auto" with an address keeps that address, and also accepts router advertisements.
+    is_manual = ip.ipv6 != "auto" and (ip.gateway6 is not None or not ip.default6)
+    lines = [f"method={'manual' if is_manual else 'auto'}"]
     if ip.ipv6 != "auto":
         lines.append(f"address1={ip.ipv6}")
     if ip.gateway6:
@@ -168,24 +180,26 @@ _IFCFG_TYPES = {
 }
 
 
-def _ifcfg(
-    facts: Facts, interface: Interface, devices: Mapping[str, Interface]
+def _ifcfg_files(
+    facts: ReleaseFacts, interface: Interface, devices: Mapping[str, Interface]
 ) -> tuple[TargetFile, ...]:
-    device = _device(interface)
-    parent = _device(devices[interface.parent]) if interface.parent else None
+    """Return the ifcfg file of one interface, and its route files."""
+    device = _device_name(interface)
+    parent = _device_name(devices[interface.parent]) if interface.parent else None
     if parent and interface.vlan:
-        # The network scripts demand that a VLAN is called after the kernel's name of its parent,
-        # or after its tag alone.
+        # The network scripts require a VLAN to be named after its parent's kernel name, or after
+        # its tag alone.
         device = vlan_device(parent, interface.vlan)
     lines = [f"DEVICE={device}", f"TYPE={_IFCFG_TYPES[interface.layer]}", "ONBOOT=yes"]
     if facts.systemd:
         lines += [f"NAME={interface.name}", f"UUID={interface.uuid}"]
     else:
-        # EL 6's NetworkManager knows no bridges; the network service brings up everything.
+        # EL 6's NetworkManager does not support bridges, so the network service manages all
+        # devices.
         lines.append("NM_CONTROLLED=no")
     lines.append(f"MTU={interface.mtu}")
     if interface.mac:
-        lines.append(f"HWADDR={card_mac(interface.name)}")
+        lines.append(f"HWADDR={mac_placeholder(interface.name)}")
     if interface.mode:
         options = " ".join(bond_options(interface.mode, interface.options))
         lines += ["BONDING_MASTER=yes", f'BONDING_OPTS="{options}"']
@@ -199,10 +213,11 @@ def _ifcfg(
         lines.append(f"BRIDGE={interface.controller}")
     lines += _ifcfg_ip(interface.ip)
     routes = route_files(device, interface.ip.routes if interface.ip else ())
-    return (TargetFile(f"{_SCRIPTS}/ifcfg-{device}", "0644", tuple(lines)), *routes)
+    return (TargetFile(f"{_IFCFG_FOLDER}/ifcfg-{device}", "0644", tuple(lines)), *routes)
 
 
 def _ifcfg_ip(ip: IpConfig | None) -> list[str]:
+    """Return the address, gateway and DNS lines of an ifcfg file."""
     if ip is None:
         return ["BOOTPROTO=none", "IPV6INIT=no"]
     lines = [f"BOOTPROTO={'dhcp' if ip.ipv4 == 'dhcp' else 'none'}"]
@@ -214,8 +229,8 @@ def _ifcfg_ip(ip: IpConfig | None) -> list[str]:
     if ip.ipv6 is None:
         lines.append("IPV6INIT=no")
     else:
-        auto = ip.ipv6 == "auto" or (ip.gateway6 is None and ip.default6)
-        lines += ["IPV6INIT=yes", f"IPV6_AUTOCONF={'yes' if auto else 'no'}"]
+        uses_autoconf = ip.ipv6 == "auto" or (ip.gateway6 is None and ip.default6)
+        lines += ["IPV6INIT=yes", f"IPV6_AUTOCONF={'yes' if uses_autoconf else 'no'}"]
         if ip.ipv6 != "auto":
             lines.append(f"IPV6ADDR={ip.ipv6}")
         if ip.gateway6:

@@ -1,7 +1,7 @@
 """Parse a kickstart, and validate it with pykickstart for its release, with warnings as errors.
 
-``%include`` lines are replaced by the fragments that %pre would write, so that pykickstart reads
-the text as Anaconda will. Each problem has the line number of the original file.
+``%include`` lines are replaced by the fragments that %pre would write, so that pykickstart sees the
+same text as Anaconda. Each problem has its line number in the original file.
 """
 
 from __future__ import annotations
@@ -27,8 +27,8 @@ from b2ct.render.fragments import (
     kept_lines,
 )
 
-_ON_LINE = re.compile(r"\bon line (\d+)")
-#: Each disk of a mirror needs its own BIOS boot partition; Anaconda goes on after this warning.
+_LINE_IN_MESSAGE = re.compile(r"\bon line (\d+)")
+#: Each disk of a mirror needs its own BIOS boot partition; Anaconda continues after this warning.
 _BIOS_BOOT_TWICE = "mountpoint biosboot has already been defined"
 _DEFINED_TWICE = re.compile(r"A network device with the name (\S+) has already been defined")
 _SECTIONS = frozenset(
@@ -38,36 +38,36 @@ _SECTIONS = frozenset(
 
 @dataclass(frozen=True)
 class Command:
-    """A command line outside of sections. ``in_fragment``: %pre writes it on the machine."""
+    """A kickstart command outside of sections. ``in_fragment`` means that %pre writes it."""
 
     number: int
     text: str
     in_fragment: bool
 
     @cached_property
-    def words(self) -> tuple[str, ...]:
-        """The line split at blanks. This is right for option names, but not for quoted values."""
+    def tokens(self) -> tuple[str, ...]:
+        """The line split at whitespace: correct for option names, but not for quoted values."""
         return tuple(self.text.split())
 
     @property
     def name(self) -> str:
         """The command's first word, such as ``network``."""
-        return self.words[0]
+        return self.tokens[0]
 
     def option(self, name: str) -> str | None:
-        """Return the value of ``--name=value`` or ``--name value``; None without it."""
-        for index, word in enumerate(self.words):
-            if word == name:
-                value = self.words[index + 1] if index + 1 < len(self.words) else ""
+        """Return the value of ``--name=value`` or ``--name value``; None if it is absent."""
+        for index, token in enumerate(self.tokens):
+            if token == name:
+                value = self.tokens[index + 1] if index + 1 < len(self.tokens) else ""
                 return value.strip("\"'")
-            if word.startswith(f"{name}="):
-                return word.removeprefix(f"{name}=").strip("\"'")
+            if token.startswith(f"{name}="):
+                return token.removeprefix(f"{name}=").strip("\"'")
         return None
 
 
 @dataclass(frozen=True)
 class Section:
-    """A section: its header line, and its body with the numbers of its lines."""
+    """A section such as %pre: the line number and text of its header, and its body lines."""
 
     number: int
     header: str
@@ -96,13 +96,16 @@ class ParsedKickstart:
 def parse(path: str, text: str, major: int) -> ParsedKickstart:
     """Parse ``text`` and validate it with pykickstart for Enterprise Linux ``major``."""
     lines = text.splitlines()
-    sets = fragment_sets(lines)
-    numbered, includes, in_fragment = _combine(lines, sets)
-    found = _validate(f"RHEL{major}", [line.text for line in numbered])
-    problems = [Problem(path, _original(numbered, number), message) for number, message in found]
-    for index, fragments in enumerate(sets):
-        problems += _validate_set(path, major, fragments, combined=index == 0)
-    commands, sections = _sections(numbered, in_fragment)
+    parsed_sets = fragment_sets(lines)
+    expanded_lines, includes, fragment_indices = _expand_includes(lines, parsed_sets)
+    messages = _validate(f"RHEL{major}", [line.text for line in expanded_lines])
+    problems = [
+        Problem(path, _original_line_number(expanded_lines, line_number), message)
+        for line_number, message in messages
+    ]
+    for index, fragment_set in enumerate(parsed_sets):
+        problems += _validate_fragment_set(path, major, fragment_set, first_is_validated=index == 0)
+    commands, sections = _split_sections(expanded_lines, fragment_indices)
     return ParsedKickstart(
         path=path,
         major=major,
@@ -110,142 +113,152 @@ def parse(path: str, text: str, major: int) -> ParsedKickstart:
         commands=commands,
         sections=sections,
         includes=includes,
-        sets=sets,
+        sets=parsed_sets,
         problems=tuple(dict.fromkeys(problems)),
     )
 
 
-def _original(numbered: Sequence[NumberedLine], number: int) -> int:
-    return numbered[number - 1].number if 0 < number <= len(numbered) else 0
+def _original_line_number(expanded_lines: Sequence[NumberedLine], line_number: int) -> int:
+    """Map a line number in the expanded text to that in the original file; 0 if out of range."""
+    return expanded_lines[line_number - 1].number if 0 < line_number <= len(expanded_lines) else 0
 
 
-def _combine(
+def _expand_includes(
     lines: Sequence[str], sets: Sequence[FragmentSet]
 ) -> tuple[list[NumberedLine], tuple[NumberedLine, ...], frozenset[int]]:
     """Replace the ``%include`` lines by the first node's fragments.
 
     Return all lines, the ``%include`` lines, and the indices of lines from fragments.
     """
-    first = sets[0].fragments if sets else {}
+    first_fragments = sets[0].fragments if sets else {}
     combined: list[NumberedLine] = []
     includes: list[NumberedLine] = []
-    inside: list[int] = []
-    for number, line in enumerate(lines, 1):
+    fragment_indices: list[int] = []
+    for line_number, line in enumerate(lines, 1):
         if not line.startswith("%include"):
-            combined.append(NumberedLine(number, line))
+            combined.append(NumberedLine(line_number, line))
             continue
         path = line.split()[1] if len(line.split()) > 1 else ""
-        includes.append(NumberedLine(number, path))
-        fragment = first.get(path.removeprefix(FOLDER)) if path.startswith(FOLDER) else None
-        more = kept_lines(fragment, VARIANTS[0]) if fragment else []
-        inside += range(len(combined), len(combined) + len(more))
-        combined += more
-    return combined, tuple(includes), frozenset(inside)
+        includes.append(NumberedLine(line_number, path))
+        fragment = (
+            first_fragments.get(path.removeprefix(FOLDER)) if path.startswith(FOLDER) else None
+        )
+        fragment_lines = kept_lines(fragment, VARIANTS[0]) if fragment else []
+        fragment_indices += range(len(combined), len(combined) + len(fragment_lines))
+        combined += fragment_lines
+    return combined, tuple(includes), frozenset(fragment_indices)
 
 
-def _sections(
-    numbered: Sequence[NumberedLine], in_fragment: frozenset[int]
+def _split_sections(
+    expanded_lines: Sequence[NumberedLine], fragment_indices: frozenset[int]
 ) -> tuple[tuple[Command, ...], tuple[Section, ...]]:
+    """Split a kickstart's lines into its top-level commands and its sections."""
     commands: list[Command] = []
     sections: list[Section] = []
-    start: NumberedLine | None = None
+    header: NumberedLine | None = None
     body: list[str] = []
-    for index, line in enumerate(numbered):
+    for index, line in enumerate(expanded_lines):
         text = line.text
-        if start is not None:
+        if header is not None:
             if text == "%end" or text.startswith("%end "):
-                sections.append(Section(start.number, start.text, tuple(body)))
-                start = None
+                sections.append(Section(header.number, header.text, tuple(body)))
+                header = None
                 body = []
             else:
                 body.append(text)
         elif text.startswith("%") and text.split()[0] in _SECTIONS:
-            start = line
+            header = line
         elif text and not text.isspace() and not text.lstrip().startswith("#"):
-            commands.append(Command(line.number, text, index in in_fragment))
+            commands.append(Command(line.number, text, index in fragment_indices))
     return tuple(commands), tuple(sections)
 
 
-def _validate_set(
-    path: str, major: int, fragments: FragmentSet, *, combined: bool
+def _validate_fragment_set(
+    path: str, major: int, fragment_set: FragmentSet, *, first_is_validated: bool
 ) -> list[Problem]:
     """Return the problems of one node's fragments, for every variant that %pre may write.
 
-    ``combined``: the first variant was already validated as a part of the whole text.
+    ``first_is_validated``: the first variant was already validated as part of the whole text.
     """
     problems: list[Problem] = []
-    for name, fragment in fragments.fragments.items():
+    for name, fragment in fragment_set.fragments.items():
         if name == "packages.ks" or not name.endswith(".ks"):
             continue
-        seen = {tuple(kept_lines(fragment, VARIANTS[0]))} if combined else set()
+        validated = {tuple(kept_lines(fragment, VARIANTS[0]))} if first_is_validated else set()
         for variant in VARIANTS:
             lines = tuple(kept_lines(fragment, variant))
-            if lines in seen:
+            if lines in validated:
                 continue
-            seen.add(lines)
-            found = _validate_cached(f"RHEL{major}", tuple(line.text for line in lines))
-            problems += [Problem(path, _original(lines, at), message) for at, message in found]
+            validated.add(lines)
+            messages = _validate_cached(f"RHEL{major}", tuple(line.text for line in lines))
+            problems += [
+                Problem(path, _original_line_number(lines, line_number), message)
+                for line_number, message in messages
+            ]
     return problems
 
 
 _Messages = tuple[tuple[int, str], ...]
 
 
-class _Parser(KickstartParser):  # type: ignore[misc]
-    """A parser that collects errors instead of stopping, and the line of each warning."""
+class _CollectingParser(KickstartParser):  # type: ignore[misc]
+    """A parser that collects errors instead of stopping, and records each warning's line."""
 
-    def __init__(self, handler: Any, caught: list[warnings.WarningMessage]) -> None:  # noqa: ANN401
+    def __init__(self, handler: Any, caught_warnings: list[warnings.WarningMessage]) -> None:  # noqa: ANN401
         super().__init__(handler)
-        self.found: list[tuple[int, str]] = []
-        self.caught = caught
-        self.lines: dict[int, int] = {}
+        self.error_messages: list[tuple[int, str]] = []
+        self.caught_warnings = caught_warnings
+        self.warning_lines: dict[int, int] = {}
 
     def handleCommand(self, lineno: int, args: Any) -> Any:  # noqa: ANN401, N802 - its name
-        before = len(self.caught)
+        """Handle a command, and record its line number for each warning that it causes."""
+        warning_count = len(self.caught_warnings)
         try:
             return super().handleCommand(lineno, args)
         finally:
-            for warning_index in range(before, len(self.caught)):
-                self.lines[warning_index] = lineno
+            for warning_index in range(warning_count, len(self.caught_warnings)):
+                self.warning_lines[warning_index] = lineno
 
     def _tryFunc(self, fn: Callable[[], Any]) -> None:  # noqa: N802 - pykickstart's name
+        """Run a parsing step, and collect its error instead of raising it."""
         try:
             fn()
         except KickstartError as error:
-            self.found.append((error.lineno or 0, _one_line(error.message)))
+            self.error_messages.append((error.lineno or 0, _one_line(error.message)))
 
 
 def _one_line(message: object) -> str:
     return " ".join(str(message).split())
 
 
-def _validate(handler: str, lines: Sequence[str]) -> _Messages:
-    """Return (line, message) of every error and warning of pykickstart."""
-    with warnings.catch_warnings(record=True) as caught:
+def _validate(version: str, lines: Sequence[str]) -> _Messages:
+    """Parse lines with pykickstart, and return (line, message) of every error and warning."""
+    with warnings.catch_warnings(record=True) as caught_warnings:
         warnings.simplefilter("always")
-        warnings.simplefilter("ignore", ResourceWarning)  # of any garbage that is collected now
-        parser = _Parser(handler_of(handler), caught)
+        warnings.simplefilter("ignore", ResourceWarning)  # from unrelated garbage collection
+        parser = _CollectingParser(handler_of(version), caught_warnings)
         try:
             parser.readKickstartFromString("\n".join(lines) + "\n")
         except KickstartError as error:
-            parser.found.append((error.lineno or 0, _one_line(error)))
-        except Exception as error:  # pykickstart fails with any exception on some wrong texts
-            parser.found.append((0, f"pykickstart cannot read this: {_one_line(error)}"))
-    found = list(parser.found)
-    for index, warning in enumerate(caught):
+            parser.error_messages.append((error.lineno or 0, _one_line(error)))
+        except Exception as error:  # pykickstart raises arbitrary exceptions on some bad input
+            parser.error_messages.append((0, f"pykickstart cannot read this: {_one_line(error)}"))
+    messages = list(parser.error_messages)
+    for index, warning in enumerate(caught_warnings):
         message = _one_line(warning.message)
         if _BIOS_BOOT_TWICE in message or _is_vlan_of_same_device(parser.handler, message):
             continue
-        match = _ON_LINE.search(message)
-        line_number = int(match[1]) if match else parser.lines.get(index, 0)
-        found.append((line_number, message))
-    return tuple(found)
+        match = _LINE_IN_MESSAGE.search(message)
+        line_number = int(match[1]) if match else parser.warning_lines.get(index, 0)
+        messages.append((line_number, message))
+    return tuple(messages)
 
 
 def _is_vlan_of_same_device(handler: Any, message: str) -> bool:  # noqa: ANN401
-    """Return whether a warning is wrong because pykickstart compares only ``--device``.
+    """Return whether a "device already defined" warning is false: the VLAN IDs differ.
 
-    On EL 7 and 8, a bond and a VLAN on it are two lines, both with ``--device=bond0``.
+    pykickstart compares only ``--device``. On EL 7 and 8, a bond and a VLAN on it are two lines,
+    both with ``--device=bond0``.
     """
     match = _DEFINED_TWICE.search(message)
     if match is None:
@@ -254,5 +267,5 @@ def _is_vlan_of_same_device(handler: Any, message: str) -> bool:  # noqa: ANN401
     return len(vlans) == len(set(vlans))
 
 
-#: Many machines have the same fragments, so their results are cached.
+#: Many nodes have the same fragments, so their results are cached.
 _validate_cached = lru_cache(maxsize=4096)(_validate)

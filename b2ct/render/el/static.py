@@ -1,4 +1,4 @@
-"""A conventional kickstart for sites with PXE, Foreman or Cobbler: no script looks at the server.
+"""Render a conventional kickstart for PXE, Foreman or Cobbler, without a probing %pre script.
 
 Its commands and files are those that %pre would write, with the values of site.yml in place of
 the placeholders.
@@ -14,16 +14,16 @@ from b2ct.model import Erase, Family, ResolvedNode, Site
 from b2ct.render.el import SUFFIX, problems
 from b2ct.render.el.lint.storage import BY_ID
 from b2ct.render.el.storage import raw_volumes
-from b2ct.render.el.view import kickstart
+from b2ct.render.el.view import kickstart_view
 from b2ct.render.environment import render_template
 from b2ct.render.fragments import NumberedLine, kept_lines
-from b2ct.render.logins import refuse_logins
-from b2ct.render.parts import card, card_mac
+from b2ct.render.logins import refuse_url_credentials
+from b2ct.render.parts import mac_placeholder, nic_placeholder
 from b2ct.render.rendered import Hashes, Rendered
 
-#: The condition of the lines for each firmware.
-_CONDITIONS = {"bios": "bios", "uefi": "efi"}
-#: %post of the other kickstart creates the volumes of this list.
+#: The condition prefix that marks the lines for each firmware.
+_FIRMWARE_CONDITIONS = {"bios": "bios", "uefi": "efi"}
+#: The list of raw volumes for %post of the regular kickstart; a static one does not need it.
 _VOLUMES_FILE = "/etc/b2ct/volumes"
 
 
@@ -35,28 +35,28 @@ def render_static(
     :param firmware: ``bios`` or ``uefi``; needed for nodes with several disks.
     :raises ProblemsError: with every problem of every node.
     """
-    texts: list[Rendered] = []
-    found: list[Problem] = []
+    kickstarts: list[Rendered] = []
+    all_problems: list[Problem] = []
     for node in nodes:
         path = f"{node.name}.{SUFFIX}"
         if refusals := [Problem(path, 0, *refusal) for refusal in _refusals(node, firmware)]:
-            found += refusals
+            all_problems += refusals
             continue
         try:
-            text = _text(site, hashes, node, firmware)
+            text = _render_text(site, hashes, node, firmware)
         except B2ctError as error:
-            found.append(Problem(path, 0, error.message, error.hint))
+            all_problems.append(Problem(path, 0, error.message, error.hint))
             continue
-        refuse_logins(text)
-        texts.append(Rendered(node.name, node.kind, node.release, path, text))
-        found += problems(texts[-1])
-    if found:
-        raise ProblemsError(found)
-    return texts
+        refuse_url_credentials(text)
+        kickstarts.append(Rendered(node.name, node.kind, node.release, path, text))
+        all_problems += problems(kickstarts[-1])
+    if all_problems:
+        raise ProblemsError(all_problems)
+    return kickstarts
 
 
 def _refusals(node: ResolvedNode, firmware: str | None) -> Iterator[tuple[str, str]]:
-    """Yield why a node can have no static kickstart, each with its remedy."""
+    """Yield a reason and a hint for everything that rules out a static kickstart for a node."""
     if node.release.family is not Family.EL or node.release.legacy:
         yield (
             f"{node.name} is installed with {node.release.title}, which has no static kickstart",
@@ -90,27 +90,28 @@ def _refusals(node: ResolvedNode, firmware: str | None) -> Iterator[tuple[str, s
         )
 
 
-def _text(site: Site, hashes: Hashes, node: ResolvedNode, firmware: str | None) -> str:
-    view = kickstart(site, node.release, node, hashes)
+def _render_text(site: Site, hashes: Hashes, node: ResolvedNode, firmware: str | None) -> str:
+    """Render a node's kickstart with all placeholders and conditions resolved from site.yml."""
+    view = kickstart_view(site, node.release, node, hashes)
     (installation,) = view.nodes
-    values = _values(node)
-    conditions = frozenset({_CONDITIONS[firmware]} if firmware else ())
+    values = _placeholder_values(node)
+    conditions = frozenset({_FIRMWARE_CONDITIONS[firmware]} if firmware else ())
 
-    def resolved(lines: Iterable[str]) -> tuple[str, ...]:
-        filled = (NumberedLine(0, _fill(line, values)) for line in lines)
+    def resolve(lines: Iterable[str]) -> tuple[str, ...]:
+        filled = (NumberedLine(0, _substitute(line, values)) for line in lines)
         return tuple(line.text for line in kept_lines(filled, conditions))
 
     fragments = {fragment.name: fragment.lines for fragment in installation.fragments}
     if not view.script:
-        # b2ct deploy does both; only the site's script may need them earlier.
+        # b2ct deploy sets up both later; only the site's own script may need them earlier.
         view = replace(view, commands={**view.commands, "access": (), "later packages": ()})
     return render_template(
         "static.j2",
         view=view,
-        network=resolved(_by_mac(node, line) for line in fragments["network.ks"]),
-        storage=resolved(fragments["storage.ks"]),
+        network=resolve(_name_device_by_mac(node, line) for line in fragments["network.ks"]),
+        storage=resolve(fragments["storage.ks"]),
         files=[
-            replace(file, lines=resolved(file.lines))
+            replace(file, lines=resolve(file.lines))
             for file in installation.files
             if file.path != _VOLUMES_FILE
         ],
@@ -118,8 +119,8 @@ def _text(site: Site, hashes: Hashes, node: ResolvedNode, firmware: str | None) 
     )
 
 
-def _values(node: ResolvedNode) -> dict[str, str]:
-    """Return the placeholders with the values that %pre would look up on the server."""
+def _placeholder_values(node: ResolvedNode) -> dict[str, str]:
+    """Return, from site.yml, the placeholder values that %pre would look up on the server."""
     disks: dict[str, str] = {}
     for group in node.groups:
         if group.disk:
@@ -130,18 +131,20 @@ def _values(node: ResolvedNode) -> dict[str, str]:
         "@{disk}": next(iter(disks.values())),
         "@{disk:erased}": ",".join(disks.values()),
         "@{kickstart_sha256}": "unknown",
-        **{card(name): name for name in node.used_cards},
-        **{card_mac(name): mac for name, mac in node.macs.items()},
+        **{nic_placeholder(name): name for name in node.used_cards},
+        **{mac_placeholder(name): mac for name, mac in node.macs.items()},
     }
 
 
-def _fill(line: str, values: dict[str, str]) -> str:
+def _substitute(line: str, values: dict[str, str]) -> str:
     for placeholder, value in values.items():
         line = line.replace(placeholder, value)
     return line
 
 
-def _by_mac(node: ResolvedNode, line: str) -> str:
-    """Name the NIC of a ``network`` line by its MAC address; a bond's members need names."""
-    macs = {f"--device={card(name)} ": f"--device={mac} " for name, mac in node.macs.items()}
-    return _fill(line, macs)
+def _name_device_by_mac(node: ResolvedNode, line: str) -> str:
+    """Replace a ``--device`` NIC with its MAC address. Bond members must keep their names."""
+    macs = {
+        f"--device={nic_placeholder(name)} ": f"--device={mac} " for name, mac in node.macs.items()
+    }
+    return _substitute(line, macs)

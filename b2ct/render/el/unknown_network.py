@@ -1,9 +1,9 @@
-"""The network of a machine that the site file does not list, from the answers of the dialog.
+"""Build the network setup of a server that site.yml does not list, from the dialog's answers.
 
-It is one card on the service network; Ansible sets up the others when the machine has been added
-to the site file. Lines that begin with ``@static ``, ``@dhcp ``, ``@gateway `` or ``@nogateway ``
-are kept by %pre only if they fit the answers. The files of known nodes (``network_files``) identify
-connections by UUIDs, which need the node's name.
+It has one NIC, on the service network; Ansible sets up the others once the server is in site.yml.
+%pre keeps the lines that begin with ``@static ``, ``@dhcp ``, ``@gateway `` or ``@nogateway `` only
+if they match the answers. The files of known nodes (``network_files``) cannot be used here: they
+identify connections by UUIDs, which need the node's name.
 """
 
 from __future__ import annotations
@@ -11,51 +11,54 @@ from __future__ import annotations
 from ipaddress import IPv4Network
 
 from b2ct.model import Site
-from b2ct.render.el.facts import Facts, NetworkFiles
+from b2ct.render.el.facts import NetworkFiles, ReleaseFacts
 from b2ct.render.el.network_files import keyfile_routes, route_files
-from b2ct.render.el.network_install import nameserver_words, routes_script, vlan_words
+from b2ct.render.el.network_install import nameserver_options, routes_script, vlan_options
 from b2ct.render.parts import Fragment, TargetFile
-from b2ct.render.views import UnknownMachine
+from b2ct.render.views import UnknownServer
 
-_KEYFILES = "/etc/NetworkManager/system-connections"
-_IFCFG = "/etc/sysconfig/network-scripts"
+_KEYFILE_FOLDER = "/etc/NetworkManager/system-connections"
+_IFCFG_FOLDER = "/etc/sysconfig/network-scripts"
 
 
-def network_lines(facts: Facts, site: Site, machine: UnknownMachine) -> tuple[str, ...]:
-    """Write the ``network`` commands, for each way to get an address."""
-    subnet = machine.subnet
-    tagged = vlan_words("@{card}", machine.vlan) if machine.vlan else []
-    device = " ".join(["--device=@{card}", *tagged])
-    end = f"--mtu={machine.mtu} --onboot=yes --activate"
-    options = " ".join([*nameserver_words(facts, site, {4 if subnet else 6}), end])
-    lines = [f"network --hostname={machine.name}.{site.site.domain}"]
+def network_lines(facts: ReleaseFacts, site: Site, server: UnknownServer) -> tuple[str, ...]:
+    """Return the ``network`` commands, with a conditional variant for each address method."""
+    subnet = server.subnet
+    vlan_arguments = vlan_options("@{card}", server.vlan) if server.vlan else []
+    device_options = " ".join(["--device=@{card}", *vlan_arguments])
+    common_options = f"--mtu={server.mtu} --onboot=yes --activate"
+    options = " ".join([*nameserver_options(facts, site, {4 if subnet else 6}), common_options])
+    lines = [f"network --hostname={server.name}.{site.site.domain}"]
     if subnet:
-        static = f"network {device} --bootproto=static --ip=@{{address}}"
-        static += f" --netmask={subnet.netmask} --nameserver=@{{dns}} --noipv6 {end}"
+        static_line = f"network {device_options} --bootproto=static --ip=@{{address}}"
+        static_line += (
+            f" --netmask={subnet.netmask} --nameserver=@{{dns}} --noipv6 {common_options}"
+        )
         lines += [
-            f"@static @gateway {static} --gateway=@{{gateway}}",
-            f"@static @nogateway {static}",
-            f"@dhcp network {device} --bootproto=dhcp --noipv6 {options}",
+            f"@static @gateway {static_line} --gateway=@{{gateway}}",
+            f"@static @nogateway {static_line}",
+            f"@dhcp network {device_options} --bootproto=dhcp --noipv6 {options}",
         ]
     else:
-        lines.append(f"network {device} --noipv4 --ipv6=auto {options}")
+        lines.append(f"network {device_options} --noipv4 --ipv6=auto {options}")
     return tuple(lines)
 
 
-def routes(machine: UnknownMachine) -> tuple[Fragment, ...]:
-    """Return the script that gives the installer its static routes, if it has some."""
-    return routes_script((machine.device, route) for route in machine.routes)
+def routes(server: UnknownServer) -> tuple[Fragment, ...]:
+    """Return the script that sets the static routes in the installer, if there are any."""
+    return routes_script((server.device, route) for route in server.routes)
 
 
-def network_files(facts: Facts, site: Site, machine: UnknownMachine) -> tuple[TargetFile, ...]:
-    """Return the files of the card and of its VLAN, as the release reads them."""
+def network_files(facts: ReleaseFacts, site: Site, server: UnknownServer) -> tuple[TargetFile, ...]:
+    """Return the files of the NIC and its VLAN, in the release's format: keyfile or ifcfg."""
     search = site.site.search_domains
     if facts.network_files is NetworkFiles.KEYFILE:
-        return _keyfiles(machine, search)
-    return (*_ifcfg(facts, machine, search), *route_files(machine.device, machine.routes))
+        return _keyfiles(server, search)
+    return (*_ifcfg_files(facts, server, search), *route_files(server.device, server.routes))
 
 
-def _keyfiles(machine: UnknownMachine, search: tuple[str, ...]) -> tuple[TargetFile, ...]:
+def _keyfiles(server: UnknownServer, search: tuple[str, ...]) -> tuple[TargetFile, ...]:
+    """Return the NetworkManager keyfile of the NIC, and that of its VLAN if it is tagged."""
     ethernet = (
         "[connection]",
         "id=@{card}",
@@ -63,32 +66,33 @@ def _keyfiles(machine: UnknownMachine, search: tuple[str, ...]) -> tuple[TargetF
         "",
         "[ethernet]",
         "mac-address=@{mac}",
-        f"mtu={machine.mtu}",
+        f"mtu={server.mtu}",
         "",
     )
-    path = f"{_KEYFILES}/b2ct-@{{card}}.nmconnection"
-    addresses = _keyfile_addresses(machine, search)
-    if not machine.vlan:
+    path = f"{_KEYFILE_FOLDER}/b2ct-@{{card}}.nmconnection"
+    addresses = _keyfile_addresses(server, search)
+    if not server.vlan:
         return (TargetFile(path, "0600", (*ethernet, *addresses)),)
-    nothing = ("[ipv4]", "method=disabled", "", "[ipv6]", "method=disabled")
-    name = machine.device
-    tagged = (
-        *("[connection]", f"id={name}", "type=vlan", f"interface-name={name}", ""),
-        *("[ethernet]", f"mtu={machine.mtu}", ""),
-        *("[vlan]", f"id={machine.vlan}", "parent=@{card}", ""),
+    no_addresses = ("[ipv4]", "method=disabled", "", "[ipv6]", "method=disabled")
+    vlan_name = server.device
+    vlan_lines = (
+        *("[connection]", f"id={vlan_name}", "type=vlan", f"interface-name={vlan_name}", ""),
+        *("[ethernet]", f"mtu={server.mtu}", ""),
+        *("[vlan]", f"id={server.vlan}", "parent=@{card}", ""),
         *addresses,
     )
     return (
-        TargetFile(path, "0600", (*ethernet, *nothing)),
-        TargetFile(f"{_KEYFILES}/b2ct-{name}.nmconnection", "0600", tagged),
+        TargetFile(path, "0600", (*ethernet, *no_addresses)),
+        TargetFile(f"{_KEYFILE_FOLDER}/b2ct-{vlan_name}.nmconnection", "0600", vlan_lines),
     )
 
 
-def _keyfile_addresses(machine: UnknownMachine, search: tuple[str, ...]) -> tuple[str, ...]:
-    subnet = machine.subnet
-    static = keyfile_routes(machine.routes)
+def _keyfile_addresses(server: UnknownServer, search: tuple[str, ...]) -> tuple[str, ...]:
+    """Return a keyfile's IP sections, with conditional lines for DHCP and a static address."""
+    subnet = server.subnet
+    route_lines = keyfile_routes(server.routes)
     if subnet is None:
-        return ("[ipv4]", "method=disabled", "", "[ipv6]", "method=auto", *static)
+        return ("[ipv4]", "method=disabled", "", "[ipv6]", "method=auto", *route_lines)
     return (
         "[ipv4]",
         "@dhcp method=auto",
@@ -97,32 +101,34 @@ def _keyfile_addresses(machine: UnknownMachine, search: tuple[str, ...]) -> tupl
         "@static @gateway gateway=@{gateway}",
         "@static dns=@{dns_list}",
         f"@static dns-search={';'.join(search)};",
-        *static,
+        *route_lines,
         "",
         "[ipv6]",
         "method=disabled",
     )
 
 
-def _ifcfg(
-    facts: Facts, machine: UnknownMachine, search: tuple[str, ...]
+def _ifcfg_files(
+    facts: ReleaseFacts, server: UnknownServer, search: tuple[str, ...]
 ) -> tuple[TargetFile, ...]:
-    managed = () if facts.systemd else ("NM_CONTROLLED=no",)
-    common = ("ONBOOT=yes", *managed, f"MTU={machine.mtu}")
+    """Return the ifcfg file of the NIC, and that of its VLAN if it is tagged."""
+    nm_lines = () if facts.systemd else ("NM_CONTROLLED=no",)
+    common = ("ONBOOT=yes", *nm_lines, f"MTU={server.mtu}")
     ethernet = ("DEVICE=@{card}", "TYPE=Ethernet", "HWADDR=@{mac}", *common)
-    path = f"{_IFCFG}/ifcfg-@{{card}}"
-    addresses = _ifcfg_addresses(machine.subnet, search)
-    if not machine.vlan:
+    path = f"{_IFCFG_FOLDER}/ifcfg-@{{card}}"
+    addresses = _ifcfg_addresses(server.subnet, search)
+    if not server.vlan:
         return (TargetFile(path, "0644", (*ethernet, *addresses)),)
-    name = machine.device
-    tagged = (f"DEVICE={name}", "TYPE=Vlan", "VLAN=yes", "PHYSDEV=@{card}", *common)
+    vlan_name = server.device
+    vlan_lines = (f"DEVICE={vlan_name}", "TYPE=Vlan", "VLAN=yes", "PHYSDEV=@{card}", *common)
     return (
         TargetFile(path, "0644", (*ethernet, "BOOTPROTO=none", "IPV6INIT=no")),
-        TargetFile(f"{_IFCFG}/ifcfg-{name}", "0644", (*tagged, *addresses)),
+        TargetFile(f"{_IFCFG_FOLDER}/ifcfg-{vlan_name}", "0644", (*vlan_lines, *addresses)),
     )
 
 
 def _ifcfg_addresses(subnet: IPv4Network | None, search: tuple[str, ...]) -> tuple[str, ...]:
+    """Return an ifcfg file's IP settings, with conditional lines for DHCP and a static address."""
     if subnet is None:
         return ("BOOTPROTO=none", "IPV6INIT=yes", "IPV6_AUTOCONF=yes")
     return (

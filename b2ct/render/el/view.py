@@ -11,23 +11,23 @@ from b2ct.derived.sources import PackageSource, media_sources, proxy_for
 from b2ct.model import Release, ResolvedNode, Site
 from b2ct.model.nodes.install import SelinuxMode
 from b2ct.model.nodes.kernel import console_arguments
-from b2ct.render.el.facts import FACTS, Facts, TimeStyle
-from b2ct.render.el.installation import installation, later_packages, package_lines
-from b2ct.render.el.network_files import UNUSED_CARDS_DOWN
+from b2ct.render.el.facts import FACTS, ReleaseFacts, TimeStyle
+from b2ct.render.el.installation import installation, package_lines, post_install_packages
+from b2ct.render.el.network_files import UNUSED_NICS_DOWN
 from b2ct.render.el.summary import node_summary, site_summary
 from b2ct.render.package_access import access_lines
 from b2ct.render.parts import TargetFile
-from b2ct.render.quoting import kickstart_quote as q
+from b2ct.render.quoting import kickstart_quote as quote
 from b2ct.render.rendered import Hashes
 from b2ct.render.views import Account, InstallView, install_view
 
-#: The authorities that the installer's programs trust.
-_BUNDLE: Final = "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem"
+#: The CA certificates that the installer's programs trust.
+_CA_BUNDLE: Final = "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem"
 
 
 @dataclass(frozen=True)
 class LiveImage:
-    """A system image on the install key, as an archive at ``path`` in the installer."""
+    """A system image on the USB key: an archive that the installer finds at ``path``."""
 
     path: str
     sha256: str
@@ -35,14 +35,14 @@ class LiveImage:
 
 @dataclass(frozen=True)
 class KickstartView(InstallView):
-    """The values of a kickstart. ``commands`` are its own lines.
+    """The values for the kickstart template. ``commands`` are its static lines, by topic.
 
-    ``image`` is the system image to install; None: packages are installed from a mirror.
-    ``trees`` are the addresses of that mirror's repositories, and ``proxy`` the one for them, if
-    any. ``consoles`` are the kernel arguments for the site's console.
+    ``image`` is the system image to install; if it is None, packages are installed from a mirror.
+    ``trees`` are the URLs of that mirror's repositories, and ``proxy`` is their proxy, if any.
+    ``consoles`` are the kernel arguments for the site's console.
     """
 
-    facts: Facts
+    facts: ReleaseFacts
     image: LiveImage | None
     commands: Mapping[str, tuple[str, ...]]
     repositories: tuple[PackageSource, ...]
@@ -51,17 +51,17 @@ class KickstartView(InstallView):
     trees: tuple[str, ...]
     proxy: str
     consoles: tuple[str, ...]
-    unused_cards_down: TargetFile = UNUSED_CARDS_DOWN
+    unused_cards_down: TargetFile = UNUSED_NICS_DOWN
 
 
-def kickstart(
+def kickstart_view(
     site: Site,
     release: Release,
     node: ResolvedNode | None,
     hashes: Hashes,
     image: LiveImage | None = None,
 ) -> KickstartView:
-    """Return the values of one node's kickstart, or of the one for every node of ``release``."""
+    """Return the values for one node's kickstart, or for that of all nodes of ``release``."""
     facts = FACTS[release.major]
     common = install_view(
         site,
@@ -82,9 +82,9 @@ def kickstart(
             "source": source_lines(facts, site, release, image),
             "trust": () if image else trust_lines(site),
             "access": access_lines(site, release),
-            "later packages": () if image else later_packages(site, release),
+            "later packages": () if image else post_install_packages(site, release),
             "system": system_lines(facts, site, "reboot --eject", site.install.selinux),
-            "accounts": _accounts(facts, common.admins, hashes.hashed("root")),
+            "accounts": _account_lines(facts, common.admins, hashes.hashed("root")),
             "packages": package_lines(facts, site, node)
             if node
             else ("%include /tmp/b2ct/packages.ks",),
@@ -99,52 +99,55 @@ def kickstart(
 
 
 def source_lines(
-    facts: Facts, site: Site, release: Release, image: LiveImage | None = None
+    facts: ReleaseFacts, site: Site, release: Release, image: LiveImage | None = None
 ) -> tuple[str, ...]:
-    """Return the commands that say what is installed: packages of a mirror, or an image."""
+    """Return the commands that name the install source: a mirror's repositories, or an image."""
     if image:
-        return (f"liveimg --url={q(f'file://{image.path}')} --checksum={image.sha256}",)
+        return (f"liveimg --url={quote(f'file://{image.path}')} --checksum={image.sha256}",)
     mirror = site.install.address(release)
-    (_, tree), *more = facts.trees
-    lines = [f"url --url={q(f'{mirror}/{tree}')}"]
-    lines += [f"repo --name={name} --baseurl={q(f'{mirror}/{path}')}" for name, path in more]
+    (_, install_tree), *other_trees = facts.trees
+    lines = [f"url --url={quote(f'{mirror}/{install_tree}')}"]
+    lines += [
+        f"repo --name={name} --baseurl={quote(f'{mirror}/{path}')}" for name, path in other_trees
+    ]
     proxy = proxy_for(site, mirror)
-    options = f" --proxy={q(proxy)}" if proxy else ""
-    # Python's requests may have read the bundle before %pre, unless a file is named.
-    options += f" --sslcacert={_BUNDLE}" if site.site.trust else ""
+    options = f" --proxy={quote(proxy)}" if proxy else ""
+    # Name the file explicitly: Python's requests may have loaded the bundle before %pre extended
+    # it.
+    options += f" --sslcacert={_CA_BUNDLE}" if site.site.trust else ""
     return tuple(line + options for line in lines)
 
 
 def trust_lines(site: Site) -> tuple[str, ...]:
-    """Return the section that makes the installer trust the site's authorities, if it has any.
+    """Return a %pre section that makes the installer trust the site's CAs, if it has any.
 
     Anaconda runs %pre before it reads a repository. Only recent releases have %certificate.
     """
     if not site.site.trust:
         return ()
     pem = "".join(site.site.trust).splitlines()
-    return ("%pre --erroronfail", f"cat >>{_BUNDLE} <<'B2CT_END'", *pem, "B2CT_END", "%end", "")
+    return ("%pre --erroronfail", f"cat >>{_CA_BUNDLE} <<'B2CT_END'", *pem, "B2CT_END", "%end", "")
 
 
 def system_lines(
-    facts: Facts, site: Site, end: str, selinux: SelinuxMode | None = None
+    facts: ReleaseFacts, site: Site, end: str, selinux: SelinuxMode | None = None
 ) -> tuple[str, ...]:
-    """Return the commands for language, time and security; ``end`` restarts or switches off."""
-    general = site.site
-    keyboard = f"keyboard {facts.keyboard}{q(general.keyboard)}"
-    zone = f"timezone {q(general.timezone)} --utc"
-    servers = general.time_servers
-    lines = [f"lang {q(general.language)}", keyboard]
+    """Return the locale, time and security commands, then ``end``, which reboots or powers off."""
+    site_info = site.site
+    keyboard = f"keyboard {facts.keyboard}{quote(site_info.keyboard)}"
+    timezone_line = f"timezone {quote(site_info.timezone)} --utc"
+    time_servers = site_info.time_servers
+    lines = [f"lang {quote(site_info.language)}", keyboard]
     if facts.time_style is TimeStyle.TIMEZONE:
-        lines.append(f"{zone} --ntpservers={q(','.join(servers))}")
+        lines.append(f"{timezone_line} --ntpservers={quote(','.join(time_servers))}")
     else:
-        lines.append(zone)
+        lines.append(timezone_line)
     if facts.time_style is TimeStyle.TIMESOURCE:
-        lines += [f"timesource --ntp-server={q(server)}" for server in servers]
-    drop = "".join(f" --remove-service={name}" for name in facts.firewall_drop)
+        lines += [f"timesource --ntp-server={quote(server)}" for server in time_servers]
+    remove_options = "".join(f" --remove-service={name}" for name in facts.firewall_drop)
     lines += [
         f"selinux --{selinux or SelinuxMode.ENFORCING}",
-        f"firewall --enabled --service=ssh{drop}",
+        f"firewall --enabled --service=ssh{remove_options}",
         f"services --enabled={','.join(facts.services)}",
         "firstboot --disable",
         "skipx",
@@ -155,15 +158,18 @@ def system_lines(
     return tuple(lines)
 
 
-def _accounts(facts: Facts, admins: tuple[Account, ...], root: str | None) -> tuple[str, ...]:
-    lines = [f"rootpw --iscrypted {q(root)}" if root else facts.root_locked]
+def _account_lines(
+    facts: ReleaseFacts, admins: tuple[Account, ...], root_hash: str | None
+) -> tuple[str, ...]:
+    """Return the ``rootpw``, ``user`` and ``sshkey`` commands for root and the admins."""
+    lines = [f"rootpw --iscrypted {quote(root_hash)}" if root_hash else facts.root_locked]
     for admin in admins:
-        comment = f" --gecos={q(admin.comment)}" if admin.comment else ""
-        password = f"--iscrypted --password={q(admin.hashed)}" if admin.hashed else "--lock"
-        lines.append(f"user --name={q(admin.name)} --groups=wheel{comment} {password}")
+        comment = f" --gecos={quote(admin.comment)}" if admin.comment else ""
+        password = f"--iscrypted --password={quote(admin.hashed)}" if admin.hashed else "--lock"
+        lines.append(f"user --name={quote(admin.name)} --groups=wheel{comment} {password}")
     if facts.sshkey:
         lines += [
-            f"sshkey --username={q(admin.name)} {q(key)}"
+            f"sshkey --username={quote(admin.name)} {quote(key)}"
             for admin in admins
             for key in admin.ssh_keys
         ]

@@ -24,7 +24,7 @@ from testinfra.host import Host
 from b2ct.compat.old_names import Kind, plain_aliases
 from b2ct.opennebula.frontend import Frontend, is_active
 from b2ct.opennebula.oned import Oned, open_oned
-from b2ct.opennebula.shared_datastores import DATASTORES
+from b2ct.opennebula.shared_datastores import DATASTORES_SCRIPT
 from b2ct.remote.hosts import RemoteHosts
 from b2ct.verify.job import JOB, WARNING, Job
 
@@ -69,7 +69,7 @@ def oned_datastores(host: Host, variables: Mapping[str, Any], job: Job) -> list[
     if not is_active(host.check_output, variables):
         pytest.skip("this front-end is a standby")
     front = Frontend.of(job.target.name, variables)
-    words = (DATASTORES, front.endpoint, front.auth_file, front.ca_file)
+    words = (DATASTORES_SCRIPT, front.endpoint, front.auth_file, front.ca_file)
     done = host.run("python3 -c %s %s %s %s", *words)
     assert done.rc == 0, f"oned gives no answer: {done.stderr.strip().splitlines()[-1:]}"
     return list(json.loads(done.stdout))

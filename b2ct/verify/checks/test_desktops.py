@@ -10,7 +10,7 @@ import pytest
 from b2ct.model import Role
 from b2ct.node.vms import MINE
 from b2ct.opennebula.desktop.template import IMPORTED, OVMF_CODE
-from b2ct.opennebula.desktop.transfer import ERROR, TEMPORARY
+from b2ct.opennebula.desktop.transfer import ERROR, TEMPORARY_IMAGE_NAME
 from b2ct.opennebula.oned import Oned
 from b2ct.remote.hosts import RemoteHosts
 from b2ct.verify.job import Job
@@ -38,7 +38,7 @@ def test_imported_templates(oned: Oned, job: Job, warn: Callable[[str], None]) -
         f"an import or export is running, or has left the image {one.findtext('NAME')!r}:"
         f" oneimage delete {one.findtext('ID')}"
         for one in oned.pool("one.imagepool.info", owner=MINE)
-        if TEMPORARY.fullmatch(one.findtext("NAME", ""))
+        if TEMPORARY_IMAGE_NAME.fullmatch(one.findtext("NAME", ""))
     ]
     if not templates and not left:
         pytest.skip("no VM was imported")

@@ -25,8 +25,8 @@ from b2ct.check.networks.leases import held_addresses
 from b2ct.model.opennebula.cloud import DIRECTORY_DRIVERS
 from b2ct.node.user_text import number_of
 from b2ct.opennebula.frontend import is_active
-from b2ct.opennebula.objects import probe, read_answer
-from b2ct.opennebula.vms.guests import unmanaged
+from b2ct.opennebula.objects import parse_pools, pools_script
+from b2ct.opennebula.vms.guests import unmanaged_guests
 from b2ct.opennebula.vms.state import DRAINED, host_of
 from b2ct.remote.hosts import RemoteHosts
 from b2ct.verify.job import Job
@@ -73,14 +73,14 @@ def cloud(host: Host, variables: Mapping[str, Any]) -> Cloud:
         pytest.skip("this front-end is a standby")
     done = host.run(
         "python3 -c %s %s %s %s",
-        probe(),
+        pools_script(),
         variables["opennebula_objects_endpoint"],
         variables["opennebula_objects_auth_file"],
         variables["opennebula_objects_ca_file"] or "",
     )
     reason = done.stderr.strip().rpartition("\n")[2]
     assert done.rc == 0, f"oned gives no answer: {reason}"
-    return Cloud(read_answer(done.stdout), variables)
+    return Cloud(parse_pools(done.stdout), variables)
 
 
 def _ids(there: Element, path: str) -> list[str | None]:
@@ -138,7 +138,7 @@ def test_guests_are_managed(cloud: Cloud, job: Job, warn: Callable[[str], None])
     known = [host_of(there) for _, there in cloud.wanted("hosts")]
     names = {one.name for one in known} & set(job.fleet.groups["all"])
     with job.open(RemoteHosts, names) as hosts:
-        found = [line for lines in unmanaged(hosts, lambda: known) for line in lines]
+        found = [line for lines in unmanaged_guests(hosts, lambda: known) for line in lines]
     # No failure: a restore leaves such guests, and ends with these checks.
     if found:
         warn("; ".join(found))

@@ -7,7 +7,7 @@ import json
 import pytest
 from testinfra.host import Host
 
-from b2ct.opennebula.workers.bursting import REPORT
+from b2ct.opennebula.workers.bursting import REPORT_COMMAND
 from b2ct.verify import companions, tunnels
 
 GROUPS = ("overflow",)
@@ -36,7 +36,7 @@ def test_last_round_has_no_problems(host: Host) -> None:
 
 def test_large_transfer_and_closed_port(host: Host) -> None:
     """A large transfer crosses the VPN of a worker in each cloud, and a closed port is closed"""
-    clouds = json.loads(host.check_output(REPORT))["clouds"]
+    clouds = json.loads(host.check_output(REPORT_COMMAND))["clouds"]
     newest = {name: one["addresses"][-1] for name, one in clouds.items() if one["addresses"]}
     if not newest:
         pytest.skip("no worker runs in another cloud; submit a job to its partition first")

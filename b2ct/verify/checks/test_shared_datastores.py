@@ -8,8 +8,8 @@ import pytest
 
 from b2ct.opennebula.shared_datastores import (
     lvm_problems,
-    problems,
-    shared,
+    select_shared,
+    sharing_problems,
     volume_groups,
 )
 from b2ct.remote.hosts import RemoteHosts
@@ -22,12 +22,12 @@ ROLES = ("opennebula_objects",)
 
 def test_folders_are_shared(oned_datastores: list[dict[str, Any]], job: Job) -> None:
     """All hosts of a shared datastore see a file that oneadmin writes there"""
-    stores = list(shared(oned_datastores, job.target.name))
+    stores = list(select_shared(oned_datastores, job.target.name))
     if not stores:
         pytest.skip("no datastore has a shared transfer driver")
-    names = {name for store in stores for name in store.machines} & set(job.fleet.groups["all"])
+    names = {name for store in stores for name in store.nodes} & set(job.fleet.groups["all"])
     with job.open(RemoteHosts, names) as hosts:
-        found = [line for store in stores for line in problems(hosts, store)]
+        found = [line for store in stores for line in sharing_problems(hosts, store)]
     assert not found, "\n".join(["mount the same file system on all its hosts:", *found])
 
 

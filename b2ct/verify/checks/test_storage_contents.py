@@ -13,7 +13,7 @@ from b2ct.node.storage_drivers import LVM, SHARED_FOLDER
 from b2ct.node.vms import Machine
 from b2ct.opennebula import storage_contents
 from b2ct.opennebula.oned import Oned
-from b2ct.opennebula.storage_contents import Storage
+from b2ct.opennebula.storage_contents import SharedStorage
 from b2ct.opennebula.vms_at_risk import vms_at_risk
 from b2ct.remote.hosts import RemoteHosts
 from b2ct.verify.companions import drivers_are_guarded
@@ -30,9 +30,9 @@ _PAUSE_S = 5
 
 
 @pytest.fixture(scope="module")
-def storages(oned_datastores: list[dict[str, Any]]) -> list[Storage]:
+def storages(oned_datastores: list[dict[str, Any]]) -> list[SharedStorage]:
     """Return the shared folders and volume groups."""
-    found = list(storage_contents.storages(oned_datastores))
+    found = list(storage_contents.shared_storages(oned_datastores))
     if not found:
         pytest.skip("no datastore is on shared storage")
     return found
@@ -47,7 +47,7 @@ def shared_storage(oned_datastores: list[dict[str, Any]], job: Job) -> None:
 
 
 @pytest.fixture(scope="module")
-def hosts(storages: list[Storage], job: Job) -> Iterator[RemoteHosts]:
+def hosts(storages: list[SharedStorage], job: Job) -> Iterator[RemoteHosts]:
     """Return connections to the nodes that have them."""
     names = {node for storage in storages for node in storage.nodes}
     with job.open(RemoteHosts, names & set(job.fleet.groups["all"])) as opened:
@@ -60,14 +60,14 @@ def test_drivers_are_guarded(host: Host) -> None:
     drivers_are_guarded(host)
 
 
-def test_capacities(storages: list[Storage], hosts: RemoteHosts, oned: Oned) -> None:
+def test_capacities(storages: list[SharedStorage], hosts: RemoteHosts, oned: Oned) -> None:
     """OpenNebula knows the true capacity of each shared datastore"""
-    measured = [(storage, storage_contents.read(hosts, storage)) for storage in storages]
+    measured = [(storage, storage_contents.read_contents(hosts, storage)) for storage in storages]
     deadline = time.monotonic() + _MEASURED_S
     while True:
         wrong = []
         for storage, contents in measured:
-            if problem := storage_contents.wrong_capacity(oned, storage, contents):
+            if problem := storage_contents.capacity_mismatch(oned, storage, contents):
                 wrong.append(problem)
         if not wrong or time.monotonic() > deadline:
             break
@@ -75,19 +75,19 @@ def test_capacities(storages: list[Storage], hosts: RemoteHosts, oned: Oned) -> 
     assert not wrong, "\n".join(["its BRIDGE_LIST must name hosts that have the storage:", *wrong])
 
 
-def test_disks_and_images(storages: list[Storage], hosts: RemoteHosts, oned: Oned) -> None:
+def test_disks_and_images(storages: list[SharedStorage], hosts: RemoteHosts, oned: Oned) -> None:
     """Shared storage has each image, and no orphaned disk"""
     problems = []
     for storage in storages:
-        orphans, missing = storage_contents.compare(oned, hosts, storage)
+        orphans, missing = storage_contents.find_orphans_and_missing(oned, hosts, storage)
         if orphans:
             problems.append(
-                f"{storage.name}: no VM or image owns these in {storage.place}: "
+                f"{storage.name}: no VM or image owns these in {storage.location}: "
                 f"{' '.join(orphans)}; delete them once you are sure that nobody needs them"
             )
         if missing:
             problems.append(
-                f"{storage.name}: {storage.place} lacks the images {' '.join(missing)}; look for"
+                f"{storage.name}: {storage.location} lacks the images {' '.join(missing)}; look for"
                 " them on the front-end's own disk, or restore them"
             )
     assert not problems, "\n".join(problems)

@@ -9,7 +9,7 @@ import pytest
 from testinfra.host import Host
 
 from b2ct.node import causes
-from b2ct.raid.arrays import ASK_ARRAYS, read_arrays
+from b2ct.raid.arrays import READ_ARRAYS_COMMAND, read_arrays
 from b2ct.remote import clocks
 from b2ct.remote.hosts import RemoteHosts
 from b2ct.verify import disk_usage
@@ -79,7 +79,7 @@ def test_the_script_of_the_site_has_ended(host: Host) -> None:
 
 def test_no_raid_is_degraded(host: Host, warn: Callable[[str], None]) -> None:
     """No software RAID lacks a disk"""
-    arrays = read_arrays(host.check_output(ASK_ARRAYS)).values()
+    arrays = read_arrays(host.check_output(READ_ARRAYS_COMMAND)).values()
     degraded = [array.describe() for array in arrays if array.missing > 0]
     assert not degraded, "\n".join(
         [*degraded, "put a new disk in; then: b2ct disk replace SITE NODE"]

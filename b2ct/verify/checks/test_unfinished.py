@@ -17,12 +17,12 @@ def test_no_work_is_unfinished(host: Host, job: Job) -> None:
     """No operation is unfinished"""
     name = job.target.name
     control = job.site.with_role(Role.CONTROL)
-    if name not in control and not record.names_work(
-        job.site, name, host.check_output(record.QUESTION)
+    if name not in control and not record.has_unfinished_entry(
+        job.site, name, host.check_output(record.READ_RECORD_COMMAND)
     ):
         return
     # This node's copy may be old. Control nodes speak for the site, and others for themselves.
     with job.open(RemoteHosts, {name, *control}) as hosts:
         entries = list(record.Record(hosts).read().entries.values())
     own = [one for one in entries if name in (*control, *one.words) or not control]
-    assert not own, "\n".join(f"{one}\n  run: {one.ending('SITE')}" for one in own)
+    assert not own, "\n".join(f"{one}\n  run: {one.finishing_command('SITE')}" for one in own)

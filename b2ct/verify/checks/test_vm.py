@@ -10,8 +10,8 @@ from testinfra.host import Host
 
 from b2ct.model import Role
 from b2ct.opennebula.frontend import Frontend, is_active
-from b2ct.opennebula.trial.report import MachineReport
-from b2ct.opennebula.trial.vm import STEPS, try_machine
+from b2ct.opennebula.trial.report import TrialReport
+from b2ct.opennebula.trial.vm import STEPS, try_vm
 from b2ct.remote.hosts import RemoteHosts
 from b2ct.verify.job import STEP, Job
 
@@ -22,7 +22,7 @@ ROLES = ()
 
 
 @pytest.fixture(scope="module")
-def report(host: Host, variables: Mapping[str, Any], job: Job) -> MachineReport:
+def report(host: Host, variables: Mapping[str, Any], job: Job) -> TrialReport:
     """Return what became of a test machine."""
     template = job.site.opennebula.test_template
     if template is None:
@@ -31,11 +31,11 @@ def report(host: Host, variables: Mapping[str, Any], job: Job) -> MachineReport:
         pytest.skip("this front-end is a standby")
     names = (job.target.name, *job.site.with_role(Role.HYPERVISOR))
     with job.open(RemoteHosts, names) as hosts:
-        return try_machine(hosts, Frontend.of(job.target.name, variables), template)
+        return try_vm(hosts, Frontend.of(job.target.name, variables), template)
 
 
 def test_machine_starts(
-    report: MachineReport, record_property: Callable[[str, object], None]
+    report: TrialReport, record_property: Callable[[str, object], None]
 ) -> None:
     """A virtual machine starts, and ssh works"""
     for step in report.steps:
@@ -43,12 +43,12 @@ def test_machine_starts(
     assert report.good or _only_the_filter_failed(report), report.explanation
 
 
-def test_closed_port(report: MachineReport) -> None:
+def test_closed_port(report: TrialReport) -> None:
     """Security groups drop a request for a port that they do not open"""
     assert not _only_the_filter_failed(report), report.explanation
     if not report.closed_port:
         pytest.skip(report.filtering or "no VM answered")
 
 
-def _only_the_filter_failed(report: MachineReport) -> bool:
+def _only_the_filter_failed(report: TrialReport) -> bool:
     return len(report.steps) == len(STEPS) and not report.filtering

@@ -46,7 +46,7 @@ class Boards:
     change: Callable[[Request, Callable[[], Response]], Response] = lambda _, answer: answer()
 
     def system(self, name: str) -> dict:
-        return main.app.systems._get(_uuid(name))
+        return main.app.systems._get_following_redirects(_uuid(name))
 
     def set_power(self, name: str, state: str) -> None:
         main.app.systems._update(_uuid(name), power_state=state)

@@ -16,7 +16,7 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.record impor
 
 from b2ct.inventory import inventory
 from b2ct.load import load_site
-from b2ct.opennebula.objects import probe, read_answer
+from b2ct.opennebula.objects import parse_pools, pools_script
 from b2ct.verify.checks import test_opennebula_objects as checks
 
 KINDS = (
@@ -85,12 +85,12 @@ def deploy(cloud: Any, site: Path | Mapping[str, Any], *, recorded: bool = True)
 
 def failures(cloud: Any, file: Path, variables: Mapping[str, Any] | None = None) -> dict[str, str]:
     """Run the role's checks against an oned; return what those say that fail, skip or warn."""
-    argv = [sys.executable, "-c", probe(), cloud.oned.endpoint, str(cloud.auth_file), ""]
+    argv = [sys.executable, "-c", pools_script(), cloud.oned.endpoint, str(cloud.auth_file), ""]
     answer = subprocess.run(argv, capture_output=True, text=True, check=True).stdout
     assert "PASSWORD" not in answer
     found: dict[str, str] = {}
     fixtures = {
-        "cloud": checks.Cloud(read_answer(answer), variables or variables_of(file)),
+        "cloud": checks.Cloud(parse_pools(answer), variables or variables_of(file)),
         "job": SimpleNamespace(
             advice=True,
             site=(site := load_site(file)),

@@ -14,7 +14,7 @@ from b2ct.cli import main
 from b2ct.deploy import site_lock, unfinished
 from b2ct.load import VaultOptions, load_site
 from b2ct.remote.connection import Connection
-from b2ct.remote.fleet import Login, connections
+from b2ct.remote.fleet import Login, connection_lookup
 from tests.support.deploy.fixtures import EXAMPLE, PASSWORD
 from tests.support.sites.ha import SITE as PAIR
 
@@ -128,5 +128,5 @@ def test_the_lock_does_not_ask_for_the_vault_password_again(
     monkeypatch.setattr("ansible.utils.display.Display.prompt", lambda *_, **__: answers.pop(0))
     options = VaultOptions(ask=True)
     for _ in range(2):
-        connections(EXAMPLE / "site.yml", options, Login())
+        connection_lookup(EXAMPLE / "site.yml", options, Login())
     assert answers == ["asked again"]

@@ -26,7 +26,7 @@ from b2ct.errors import B2ctError
 from b2ct.load import load_site
 from b2ct.model import Site
 from b2ct.remote.connection import Connection, socket_folder
-from b2ct.system.process import _below, _children
+from b2ct.system.process import _children, _descendants
 from tests.support.deploy.fixtures import PASSWORD
 from tests.support.doubles.ssh_vms import USER, ssh_server, sshd_command, users_with_sshd
 from tests.support.sites.site_texts import BASE
@@ -95,7 +95,7 @@ class Admin:
 
     def signal_all(self, number: signal.Signals) -> None:
         """Do to all of its processes what happens to its laptop."""
-        for pid in [*(one.pid for one in _below(self.process.pid)), self.process.pid]:
+        for pid in [*(one.pid for one in _descendants(self.process.pid)), self.process.pid]:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, number)
 
@@ -141,7 +141,7 @@ class Nodes:
 
     def cut_sessions(self, *servers: subprocess.Popen[bytes]) -> None:
         for server in servers or self._servers.values():
-            for one in list(_below(server.pid)):
+            for one in list(_descendants(server.pid)):
                 one.send_signal(signal.SIGKILL)
 
     def connection(self, name: str) -> Connection:

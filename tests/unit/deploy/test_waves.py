@@ -17,7 +17,7 @@ from b2ct.deploy.events import PlayStarted, Result, Status, Task, TaskStarted
 from b2ct.deploy.playbook import forks_for
 from b2ct.deploy.run import _PlaybookRun
 from b2ct.deploy.waves import Waves
-from b2ct.remote.hosts import AT_ONCE
+from b2ct.remote.hosts import MAX_CONNECTIONS
 from tests.support.deploy.receipts import ROOT, read
 
 
@@ -155,7 +155,7 @@ def test_nothing_that_runs_with_the_strategy_free_notifies_a_handler():
     assert roles / "opennebula_repository/tasks/source.yml" in files
 
 
-@pytest.mark.parametrize(("count", "closed"), [(AT_ONCE, 0), (AT_ONCE + 1, 1)])
+@pytest.mark.parametrize(("count", "closed"), [(MAX_CONNECTIONS, 0), (MAX_CONNECTIONS + 1, 1)])
 def test_the_precheck_of_more_nodes_than_a_wave_keeps_no_connection(count, closed, monkeypatch):
     connection = Mock()
     action = precheck.ActionModule(Mock(args={}), connection, *[Mock()] * 4)

@@ -51,7 +51,7 @@ def test_the_arguments_are_exact(raw, tmp_path, settings, of_anaconda, expected,
     new.fill(make_programs(tmp_path / "programs"))
     new.write("usr/bin/grubby", GRUBBY, 0o755)
     new.write("entry", f"ro {of_anaconda} rd.lvm.lv=b2ct/root\n")
-    for file in kernel.record(site, node):
+    for file in kernel.el_arguments_files(site, node):
         new.write(file.path, file.text({}))
     new.write("tmp/post", script(render_node(site, node, NoHashes()), "%post", 1))
     done = new.run("/bin/sh", "/tmp/post")

@@ -58,7 +58,7 @@ def test_a_drain_neither_starts_nor_advises_a_copy_from_a_dead_host(outage, monk
         ]
         outage.save()
         outage.program(outage.nodes / "bin/fence", "#!/bin/sh\necho off; exit 2")
-        monkeypatch.setattr("b2ct.remote.liveness.FENCE", "fence")
+        monkeypatch.setattr("b2ct.remote.liveness.FENCE_PROGRAM", "fence")
     add_vm(outage, "off", "ceph", "ceph", "local")
     output = outage.b2ct("node drain", "node1", "--partly", code=1).output
     assert "one.vm.migrate" not in outage.oned.changes()

@@ -148,7 +148,7 @@ def test_requirements_groups_and_devices_choose_the_host(bench, planned):
 
 
 def test_a_machine_that_may_have_secrets_is_not_saved_for_a_move(bench, planned, monkeypatch):
-    monkeypatch.setattr(placement, "_how", lambda _: placement.How.PAUSED)
+    monkeypatch.setattr(placement, "_move_kind", lambda _: placement.MoveKind.PAUSED)
     at.put(bench.oned.world.get("user", 0)["template"], "VM_ADMIN_OPERATIONS", "suspend")
     number = bench.stage.machine("node1")
     work = planned(interrupt=True)

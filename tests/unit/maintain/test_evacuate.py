@@ -203,9 +203,9 @@ def test_pacemaker_is_told_which_members_are_off(monkeypatch, driver, quorum, fr
         hosts=SimpleNamespace(run=lambda member, _command: answers[member]),
         run=lambda member, _what, script: told.append((member, script)),
     )
-    monkeypatch.setattr(evacuate.liveness, "against_off", lambda *_, **__: ["node1 answers"])
+    monkeypatch.setattr(evacuate.liveness, "evidence_not_off", lambda *_, **__: ["node1 answers"])
     assert evacuate.confirm_fencing(running, ["node1"], [*answers]) == ["node1 answers"]
-    monkeypatch.setattr(evacuate.liveness, "against_off", lambda *_, **__: [])
+    monkeypatch.setattr(evacuate.liveness, "evidence_not_off", lambda *_, **__: [])
     assert "answers on none of node3" in evacuate.confirm_fencing(running, ["node1"], ["node3"])[0]
     assert not told
     problems = evacuate.confirm_fencing(running, ["node1", "node2"], [*answers])

@@ -150,11 +150,11 @@ def test_only_a_prompt_rerun_succeeds_without_the_work(name, hours, is_rerun):
     work = pending_final_check(running, job)
     assert work.good == is_rerun
     if is_rerun:
-        assert entry.ending("site").startswith(f"b2ct {job.command} site")
+        assert entry.finishing_command("site").startswith(f"b2ct {job.command} site")
         work.perform()
         assert work.as_text().endswith("The check passes. Nothing else was done in this run.\n")
     else:
-        assert entry.ending("site") == f"b2ct give-up site {entry.name}"
+        assert entry.finishing_command("site") == f"b2ct give-up site {entry.name}"
         assert entry.name in work.remedy
 
 

@@ -6,7 +6,7 @@ import pytest
 
 from b2ct.remote import liveness
 from b2ct.remote.hosts import CommandResult, RemoteHosts
-from b2ct.remote.liveness import Life
+from b2ct.remote.liveness import Liveness
 
 pytestmark = pytest.mark.integration
 
@@ -36,20 +36,26 @@ JUMP = "\nstdio forwarding failed\nConnection closed by UNKNOWN port 65535"
 def test_a_refusal_is_a_sign_of_life_and_silence_is_none(bench, said, alive):
     bench.program(bench.folder.parent / "bin/ssh", f"#!/bin/sh\necho '{said}' >&2; exit 255")
     with bench.running() as running:
-        assert bool(liveness.against_off(running.hosts, ["node2"])) == alive
-        hint = liveness.not_asked("node2", running.hosts.run("node2", "true"), "--is-off node2")
+        assert bool(liveness.evidence_not_off(running.hosts, ["node2"])) == alive
+        hint = liveness.query_failure_message(
+            "node2", running.hosts.run("node2", "true"), "--is-off node2"
+        )
     assert ("--is-off" in hint) != alive
 
 
 def test_a_command_that_fails_suggests_no_option():
-    assert liveness.not_asked("a", CommandResult(1, "no\nlibvirt"), "--is-off a") == (
+    assert liveness.query_failure_message("a", CommandResult(1, "no\nlibvirt"), "--is-off a") == (
         "a cannot be asked: libvirt"
     )
 
 
 @pytest.mark.parametrize(
     ("code", "said", "known"),
-    [(0, "on", Life.ALIVE), (2, "off", Life.FENCED), (1, "b2ct-fence: failed", Life.UNKNOWN)],
+    [
+        (0, "on", Liveness.ALIVE),
+        (2, "off", Liveness.FENCED),
+        (1, "b2ct-fence: failed", Liveness.UNKNOWN),
+    ],
 )
 def test_the_fence_device_of_a_silent_node_is_asked(bench, monkeypatch, code, said, known):
     bench.data["nodes"]["node2"]["fence"] = [{"agent": "fence_ipmilan", "options": {"ip": "b"}}]
@@ -58,12 +64,14 @@ def test_the_fence_device_of_a_silent_node_is_asked(bench, monkeypatch, code, sa
     real = RemoteHosts.run
 
     def run(hosts, node, command, **options):
-        if command == f"{liveness.FENCE} node2 status":
+        if command == f"{liveness.FENCE_PROGRAM} node2 status":
             return CommandResult(code, said)
         return real(hosts, node, command, **options)
 
     monkeypatch.setattr(RemoteHosts, "run", run)
     with bench.running() as running:
-        assert liveness.ask(running.hosts, ["node2"])["node2"][0] is known
-        assert bool(liveness.against_off(running.hosts, ["node2"])) == (known is Life.ALIVE)
-        assert not liveness.against_off(running.hosts, ["node2"], power=False)
+        assert liveness.check_liveness(running.hosts, ["node2"])["node2"][0] is known
+        assert bool(liveness.evidence_not_off(running.hosts, ["node2"])) == (
+            known is Liveness.ALIVE
+        )
+        assert not liveness.evidence_not_off(running.hosts, ["node2"], power=False)

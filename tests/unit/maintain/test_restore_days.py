@@ -241,7 +241,7 @@ def test_the_backup_of_another_or_an_empty_cloud_must_be_asked_for(bench, last, 
 def test_it_ends_only_when_each_host_has_reported_anew(day, take, monkeypatch):
     take()
     day.lose()
-    monkeypatch.setattr("b2ct.maintain.backups.restore.MEASURED_S", 0)
+    monkeypatch.setattr("b2ct.maintain.backups.restore.MONITORING_TIMEOUT_S", 0)
     said = run(day, code=1)
     assert "has not measured node1" in said and "the restore is complete" in said
 

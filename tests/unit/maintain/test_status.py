@@ -150,7 +150,7 @@ def test_other_clouds_and_tunnels_are_shown(bench):
     for name, problems in (("overflow", []), ("vpn", [down])):
         state = {"problems": problems, "due": time.time() + 3600}
         bench.put("control1", f"run/b2ct-{name}/state.json", json.dumps(state))
-    with mock.patch("b2ct.opennebula.workers.bursting.REPORT", f"cat {answer}"):
+    with mock.patch("b2ct.opennebula.workers.bursting.REPORT_COMMAND", f"cat {answer}"):
         text = " ".join(bench.b2ct("status", code=1).stdout.split())
     assert "padova: 2 VMs, 12.3 of 100 hours this month; left alone: it is" in text
     assert f"b2ct-vpn: {down}" in text and "b2ct-overflow" not in text and "\x1b" not in text

@@ -51,7 +51,7 @@ def test_no_word_counts_against_a_fence_device_that_sees_power(halls, monkeypatc
     halls.stage.host("node1")["lost"] = True
     halls.put("node1", "down")
     halls.program(halls.nodes / "bin/fence", '#!/bin/sh\n[ "$2" = status ] && echo on')
-    monkeypatch.setattr("b2ct.remote.liveness.FENCE", "fence")
+    monkeypatch.setattr("b2ct.remote.liveness.FENCE_PROGRAM", "fence")
     assert "has power" in halls.b2ct("evacuate", "a", "--lost", "--is-off", code=1).stdout
     assert "has power" in halls.b2ct("node remove", "node1", "--is-off", code=1).stdout
     assert halls.stage.places() == {number: ("node1", "UNKNOWN")}
@@ -66,7 +66,7 @@ def test_a_host_whose_libvirt_cannot_be_asked_is_not_empty(halls, words):
 
 @pytest.mark.slow
 def test_a_host_that_oned_cannot_reach_is_not_resumed(halls, monkeypatch):
-    monkeypatch.setattr("b2ct.maintain.evacuation.drain.MEASURED_S", 0.1)
+    monkeypatch.setattr("b2ct.maintain.evacuation.drain.MONITORING_TIMEOUT_S", 0.1)
     halls.b2ct("node drain", "node1")
     halls.stage.host("node1")["lost"] = True
     assert "has not measured node1" in halls.b2ct("node resume", "node1", code=1).stdout

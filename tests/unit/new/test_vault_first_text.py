@@ -12,7 +12,7 @@ from click.testing import CliRunner
 from b2ct.cli import main
 from b2ct.inventory import NeededSecret
 from b2ct.inventory.secrets import SECRET_RULES, check_required_secret
-from b2ct.new.vault_editor import first_text
+from b2ct.new.vault_editor import initial_vault_text
 
 REFERENCE = Path(__file__).resolve().parents[3] / "inventories/reference/site.yml"
 
@@ -55,7 +55,7 @@ def test_each_secret_is_valid_or_left_to_the_admin(
 ) -> None:
     needs = [NeededSecret(name, (), ()) for name in list(SECRET_RULES)[3:]]
     monkeypatch.setattr("b2ct.new.vault.needed_secrets", lambda site: needs)
-    text = first_text(site_file)
+    text = initial_vault_text(site_file)
     values = yaml.safe_load(text)
     assert {"vault_vpn_key", "vault_backup_password"} <= values.keys()
     assert not {"vault_ceph_key", "vault_ldap_password", "vault_tls_key_grid"} & values.keys()
@@ -67,20 +67,20 @@ def test_each_secret_is_valid_or_left_to_the_admin(
 
 
 def test_a_site_with_backups_gets_their_password(site_file: Path) -> None:
-    assert "vault_backup_password" not in first_text(site_file)
+    assert "vault_backup_password" not in initial_vault_text(site_file)
     site_file.write_text(site_file.read_text() + "backup: {repository: /srv/backup}\n")
-    assert "vault_backup_password" in yaml.safe_load(first_text(site_file))
+    assert "vault_backup_password" in yaml.safe_load(initial_vault_text(site_file))
 
 
 def test_a_password_of_group_vars_is_not_replaced(site_file: Path) -> None:
     (site_file.parent / "group_vars").mkdir()
     (site_file.parent / "group_vars/all.yml").write_text("vault_oneadmin_password: mine\n")
-    values = yaml.safe_load(first_text(site_file))
+    values = yaml.safe_load(initial_vault_text(site_file))
     assert "vault_oneadmin_password" not in values
     assert "vault_opennebula_db_password" in values
 
 
 def test_a_site_with_problems_gets_an_empty_vault_and_the_reason(site_file: Path) -> None:
     site_file.write_text("nodes: [\n")
-    assert yaml.safe_load(first_text(site_file)) is None
-    assert "b2ct check" in first_text(site_file)
+    assert yaml.safe_load(initial_vault_text(site_file)) is None
+    assert "b2ct check" in initial_vault_text(site_file)

@@ -102,7 +102,7 @@ def check(log: Path, monkeypatch: pytest.MonkeyPatch):
                 good=True, number=number, address=address, output=output, problem="", hint=""
             )
 
-        monkeypatch.setattr(software, "try_machine", try_machine)
+        monkeypatch.setattr(software, "try_vm", try_machine)
         done = CliRunner().invoke(main, ["workers", "check", str(EXAMPLE), "belle", "--json"])
         assert done.exit_code == code, done.output
         (kind,) = json.loads(done.stdout)["workers"]

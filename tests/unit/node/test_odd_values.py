@@ -16,8 +16,8 @@ from b2ct.node.user_text import amount_of, number_of, read_xml
 from b2ct.node.vm_groups import Affinities
 from b2ct.opennebula.desktop import exporting
 from b2ct.opennebula.oned import Oned
-from b2ct.opennebula.vms.placement import Consents, plan
-from b2ct.opennebula.vms.state import State, count_machines, read_cloud
+from b2ct.opennebula.vms.placement import Consents, plan_migrations
+from b2ct.opennebula.vms.state import VmState, count_vms, read_cloud
 
 pytestmark = pytest.mark.integration
 
@@ -79,14 +79,14 @@ def oned_with(*machines: str | None) -> Oned:
 def test_one_odd_machine_keeps_no_other_from_moving(value: str, name: str, depth: int) -> None:
     text = machine(0, value, name, depth)
     cloud = read_cloud(oned_with(text, machine(1)))
-    odd = cloud.machines[0]
-    planned = plan(cloud, {0: {1}, 1: {1}}, Consents())
+    odd = cloud.vms[0]
+    planned = plan_migrations(cloud, {0: {1}, 1: {1}}, Consents())
     moved = [move.machine.number for move in planned.moves]
     assert sorted([*moved, *planned.stuck]) == [0, 1] and 1 in moved
     assert math.isfinite(odd.priority) and min(odd.cpu, odd.memory, odd.disk) >= 0
     assert not odd.is_worker
-    chosen, _ = exporting._choose(read_xml(text), ())
-    assert exporting._hardware(read_xml(text)).cpus > 0
+    chosen, _ = exporting._select_disks(read_xml(text), ())
+    assert exporting._hardware_of(read_xml(text)).cpus > 0
     assert "".join((str(odd), odd.error, *planned.stuck.values(), *chosen.values())).isprintable()
 
 
@@ -104,10 +104,10 @@ def test_odd_rules_of_placement(value: str) -> None:
 def test_a_machine_that_is_too_large_is_neither_off_nor_gone() -> None:
     oned = oned_with(None, machine(1))
     cloud = read_cloud(oned)
-    planned = plan(cloud, {0: {1}, 1: {1}}, Consents())
+    planned = plan_migrations(cloud, {0: {1}, 1: {1}}, Consents())
     assert [move.machine.number for move in planned.moves] == [1]
-    assert "too large" in planned.stuck[0] and cloud.machines[0].state is State.BUSY
-    assert count_machines(oned) == {"running": 1, "unknown": 1}
+    assert "too large" in planned.stuck[0] and cloud.vms[0].state is VmState.BUSY
+    assert count_vms(oned) == {"running": 1, "unknown": 1}
 
 
 @pytest.mark.parametrize(

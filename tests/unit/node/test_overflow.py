@@ -364,11 +364,11 @@ def send(abroad, tmp_path, monkeypatch):
         (file := tmp_path / "image").write_bytes(content)
         image = SimpleNamespace(system=file, sha256=hashlib.sha256(content).hexdigest())
         monkeypatch.setattr(send_image, "worker_image", lambda _: image)
-        source = send_image.Source(None, "127.0.0.1:0", None)
+        source = send_image.SendOptions(None, "127.0.0.1:0", None)
         site = SimpleNamespace(clouds={"padova": SimpleNamespace(**abroad.cloud)})
         api = {"endpoint": abroad.other.oned.endpoint, "password": PASSWORD, "image": ""}
         cloud = OpenNebula(abroad.cloud | (api | {"name": "api"} if abroad.is_ec2 else {}))
-        return send_image.send(site, cloud, source, 600, lambda *_: None)
+        return send_image.send_worker_image(site, cloud, source, 600, lambda *_: None)
 
     return run
 
@@ -401,7 +401,7 @@ def test_a_sent_image_serves_new_workers_and_replaces_unused_ones(abroad, send):
 def test_the_image_is_served_under_one_name_only(tmp_path):
     (tmp_path / "image").write_bytes(b"disk")
     direct = build_opener(ProxyHandler({}))
-    with send_image._served(tmp_path / "image", ("127.0.0.1", 0)) as url:
+    with send_image._serve_file(tmp_path / "image", ("127.0.0.1", 0)) as url:
         assert direct.open(url).read() == b"disk"
         with pytest.raises(OSError, match="404"):
             direct.open(url.rpartition("/")[0] + "/image")

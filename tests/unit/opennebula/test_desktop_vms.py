@@ -14,8 +14,8 @@ from b2ct.cli import main
 from b2ct.errors import B2ctError
 from b2ct.image.desktop.ovf import Hardware
 from b2ct.opennebula.desktop import transfer as transfers
-from b2ct.opennebula.desktop.exporting import export_machine
-from b2ct.opennebula.desktop.importing import Request, import_machine
+from b2ct.opennebula.desktop.exporting import export_vm
+from b2ct.opennebula.desktop.importing import ImportRequest, import_vm
 from b2ct.opennebula.frontend import Frontend
 from b2ct.remote.connection import Connection
 from b2ct.remote.hosts import RemoteHosts
@@ -55,11 +55,11 @@ class Cloud:
 
     def load(self, progress=silent, limit_s=FAR_S, **options):
         with self.transfer("import-pc", progress, limit_s) as transfer:
-            return import_machine(transfer, Request("pc", [self.ova], **options))
+            return import_vm(transfer, ImportRequest("pc", [self.ova], **options))
 
     def export(self, name, *only, progress=silent):
         with self.transfer("export-0", progress) as transfer:
-            return export_machine(transfer, 0, self.folder / name, only)
+            return export_vm(transfer, 0, self.folder / name, only)
 
     def names(self, kind="image"):
         return [one["name"] for one in self.world.pool(kind).values() if not one.get("gone")]
@@ -167,7 +167,7 @@ def test_refusals_come_before_any_work(cloud):
 @pytest.mark.parametrize("name", ["", 'a"b', "a\nb", "a ", "b2ct-export-1-part0", "ä" * 51])
 def test_a_bad_name(name):
     with pytest.raises(B2ctError, match="cannot be the name"):
-        Request(name, [])
+        ImportRequest(name, [])
 
 
 @pytest.mark.parametrize(

@@ -12,11 +12,11 @@ from pathlib import Path
 import pytest
 
 from b2ct.opennebula.shared_datastores import (
-    DATASTORES,
+    DATASTORES_SCRIPT,
     SharedDatastore,
     lvm_problems,
-    problems,
-    shared,
+    select_shared,
+    sharing_problems,
     volume_groups,
 )
 from b2ct.remote.hosts import ANSWER_S, CommandResult, RemoteHosts
@@ -30,7 +30,7 @@ class Machines(RemoteHosts):
     """Machines that have the folder of their name at /mnt, and oneadmin's ID from ``ids``."""
 
     def __init__(self, folder: Path, **ids: int) -> None:
-        super().__init__(None, dict.fromkeys(STORE.machines[:3]), folder)  # type: ignore[arg-type]
+        super().__init__(None, dict.fromkeys(STORE.nodes[:3]), folder)  # type: ignore[arg-type]
         for name in self.connections:
             account = f"root:x:0:0::/:/bin/sh\noneadmin:x:{ids.get(name, 9869)}:9869::/:/bin/sh\n"
             (folder / f"{name}.passwd").write_text(account)
@@ -61,7 +61,7 @@ def disks(tmp_path: Path) -> Path:
 
 @needs_root
 def test_a_host_with_its_own_disk_is_named(disks: Path) -> None:
-    assert problems(Machines(disks), STORE) == [
+    assert sharing_problems(Machines(disks), STORE) == [
         "nas (/mnt/100): kvm2 does not see a file that front wrote there"
     ]
     assert list((disks / "front").iterdir()) == []
@@ -71,18 +71,18 @@ def test_a_host_with_its_own_disk_is_named(disks: Path) -> None:
 def test_a_shared_folder_passes_if_oneadmin_is_the_same_everywhere(disks: Path) -> None:
     (disks / "kvm2").rmdir()
     (disks / "kvm2").symlink_to("front")
-    assert problems(Machines(disks), STORE) == []
-    (line,) = problems(Machines(disks, kvm2=1234), STORE)
+    assert sharing_problems(Machines(disks), STORE) == []
+    (line,) = sharing_problems(Machines(disks, kvm2=1234), STORE)
     assert "kvm2 sees oneadmin's file as one of UNKNOWN (9869)" in line
     (disks / "front/100").mkdir()
-    (line,) = problems(Machines(disks), STORE)
+    (line,) = sharing_problems(Machines(disks), STORE)
     assert "oneadmin cannot write there on front: " in line
 
 
 @needs_root
 def test_a_folder_that_opennebula_has_not_mounted_yet_is_no_problem(disks: Path) -> None:
-    store = SharedDatastore("nas", "/mnt/100", STORE.machines, on_demand=True)
-    assert problems(Machines(disks), store) == []
+    store = SharedDatastore("nas", "/mnt/100", STORE.nodes, on_demand=True)
+    assert sharing_problems(Machines(disks), store) == []
 
 
 def test_the_machines_of_each_shared_datastore_come_from_oned(cloud: Cloud) -> None:  # noqa: F811
@@ -95,9 +95,9 @@ def test_the_machines_of_each_shared_datastore_come_from_oned(cloud: Cloud) -> N
     cloud.done("datastore", name="nas", tm_mad="shared", **images)
     cloud.done("datastore", name="gfs", tm_mad="qcow2", template={"BRIDGE_LIST": "kvm2"}, **images)
     cloud.done("datastore", name="running", type="system", tm_mad="qcow2", clusters=["san"])
-    argv = [sys.executable, "-c", DATASTORES, cloud.oned.endpoint, str(cloud.auth_file), ""]
-    found = list(shared(json.loads(subprocess.check_output(argv)), "front"))
-    assert {store.name: store.machines for store in found} == {
+    argv = [sys.executable, "-c", DATASTORES_SCRIPT, cloud.oned.endpoint, str(cloud.auth_file), ""]
+    found = list(select_shared(json.loads(subprocess.check_output(argv)), "front"))
+    assert {store.name: store.nodes for store in found} == {
         "nas": ("front", "kvm1", "kvm2"),
         "gfs": ("kvm2", "kvm1"),
         "running": ("kvm1", "kvm2"),
@@ -109,7 +109,7 @@ def test_volume_groups_follow_the_ids_that_oned_gave(cloud: Cloud) -> None:  # n
     cloud.done("host", name="kvm1")
     cloud.done("datastore", name="images", type="image", ds_mad="fs", tm_mad="fs_lvm_ssh")
     cloud.done("datastore", name="running", type="system", tm_mad="fs_lvm_ssh")
-    argv = [sys.executable, "-c", DATASTORES, cloud.oned.endpoint, str(cloud.auth_file), ""]
+    argv = [sys.executable, "-c", DATASTORES_SCRIPT, cloud.oned.endpoint, str(cloud.auth_file), ""]
     assert volume_groups(json.loads(subprocess.check_output(argv))) == {"vg-one-101": ["kvm1"]}
 
 

@@ -38,12 +38,12 @@ def cloud(tmp_path, monkeypatch):
 )
 def test_wrong_names_are_refused_before_a_node_is_asked(image, nodes, words) -> None:
     with pytest.raises(B2ctError, match=words):
-        staging.targets(SITE, image, nodes)
+        staging.staging_targets(SITE, image, nodes)
 
 
 def test_a_site_without_a_cache_is_told_the_key() -> None:
     with pytest.raises(B2ctError) as caught:
-        staging.targets(SITE.model_copy(update={"workers": {}}), "worker", ())
+        staging.staging_targets(SITE.model_copy(update={"workers": {}}), "worker", ())
     assert "opennebula.image_cache_percent" in caught.value.hint
 
 
@@ -51,12 +51,12 @@ def test_a_site_with_only_shared_datastores_is_not_told_to_enable_the_cache() ->
     shared = {"default": CloudDatastore(tm_mad="qcow2")}
     opennebula = SITE.opennebula.model_copy(update={"datastores": shared})
     with pytest.raises(B2ctError) as caught:
-        staging.targets(SITE.model_copy(update={"opennebula": opennebula}), "worker", ())
+        staging.staging_targets(SITE.model_copy(update={"opennebula": opennebula}), "worker", ())
     assert "need no staging" in caught.value.hint
 
 
 def test_each_hypervisor_is_reported(cloud, tmp_path) -> None:
-    staged = staging.stage(cloud.hosts, cloud.frontend, "0", ["node1", "node2", "node3"])
+    staged = staging.stage_image(cloud.hosts, cloud.frontend, "0", ["node1", "node2", "node3"])
     assert staged.as_text().splitlines() == [
         "node2: no room",
         "node3: the copy has not ended",
@@ -70,10 +70,10 @@ def test_each_hypervisor_is_reported(cloud, tmp_path) -> None:
 
 def test_an_image_that_no_cache_serves(cloud) -> None:
     with pytest.raises(B2ctError, match="OpenNebula has no image worker"):
-        staging.stage(cloud.hosts, cloud.frontend, "worker", ["node1"])
+        staging.stage_image(cloud.hosts, cloud.frontend, "worker", ["node1"])
     cloud.call("one.image.persistent", 0, True)
     with pytest.raises(B2ctError, match="it is persistent"):
-        staging.stage(cloud.hosts, cloud.frontend, "0", ["node1"])
+        staging.stage_image(cloud.hosts, cloud.frontend, "0", ["node1"])
     cloud.call("one.datastore.update", 1, 'TM_MAD="ssh"', 1)
     with pytest.raises(B2ctError, match="lacks the driver local or the cache"):
-        staging.stage(cloud.hosts, cloud.frontend, "0", ["node1"])
+        staging.stage_image(cloud.hosts, cloud.frontend, "0", ["node1"])

@@ -10,8 +10,8 @@ from b2ct.errors import B2ctError
 from b2ct.node.client import Client
 from b2ct.node.pools import read_pool
 from b2ct.opennebula import storage_contents
-from b2ct.opennebula.shared_datastores import DATASTORES
-from b2ct.opennebula.storage_contents import Contents, Storage
+from b2ct.opennebula.shared_datastores import DATASTORES_SCRIPT
+from b2ct.opennebula.storage_contents import SharedStorage, StorageContents
 from b2ct.remote.hosts import CommandResult
 from b2ct.verify.checks import test_storage_contents as checks
 from tests.support.doubles.oned.stage import Stage
@@ -57,43 +57,48 @@ def oned(double):
 
 
 def storage(number, place):
-    return Storage(number, "san", str(place), ("node1", "node2"))
+    return SharedStorage(number, "san", str(place), ("node1", "node2"))
 
 
 def test_the_folder_of_a_terminated_vm_is_an_orphan(oned, tmp_path):
     for name in ("0", "6", "lost+found"):
         (tmp_path / "0" / name).mkdir(parents=True)
-    assert storage_contents.compare(oned, Hosts(), storage(0, tmp_path / "0")) == (["6"], [])
+    assert storage_contents.find_orphans_and_missing(oned, Hosts(), storage(0, tmp_path / "0")) == (
+        ["6"],
+        [],
+    )
 
 
 def test_an_image_that_is_not_on_the_san_is_missing(oned, tmp_path):
     images = storage(1, tmp_path / "1")
-    assert storage_contents.compare(oned, Hosts(), images) == ([], ["0"])
+    assert storage_contents.find_orphans_and_missing(oned, Hosts(), images) == ([], ["0"])
     (tmp_path / "1").mkdir()
     name = oned.info("one.image.info", 0).findtext("SOURCE").rpartition("/")[2]
     for file in (name, f"{name}.snap", OLD_IMAGE):
         (tmp_path / "1" / file).touch()
-    assert storage_contents.compare(oned, Hosts(), images) == ([OLD_IMAGE], [])
+    assert storage_contents.find_orphans_and_missing(oned, Hosts(), images) == ([OLD_IMAGE], [])
 
 
 def test_volumes_that_come_or_go_meanwhile_are_no_orphans(oned):
     kept = "4092.00 lv-one-0-0 vm-one-0-pool lv-one-6-0 vm-one-7-pool img-one-9-pool root"
     hosts = Hosts(f"{kept} lv-one-5-0", f"{kept} lv-one-8-0")
-    orphans, _ = storage_contents.compare(oned, hosts, storage(0, "vg-one-0"))
+    orphans, _ = storage_contents.find_orphans_and_missing(oned, hosts, storage(0, "vg-one-0"))
     assert orphans == ["img-one-9-pool", "lv-one-6-0", "vm-one-7-pool"]
 
 
 def test_storage_that_no_host_can_read_is_not_empty(tmp_path):
     with pytest.raises(B2ctError, match="no host of the datastore san can read"):
-        storage_contents.read(Hosts(), storage(0, tmp_path / "unmounted/0"))
+        storage_contents.read_contents(Hosts(), storage(0, tmp_path / "unmounted/0"))
 
 
 def test_the_size_of_another_disk_is_a_wrong_capacity(oned):
     san = storage(0, "/san/0")
-    assert not storage_contents.wrong_capacity(oned, san, Contents("node2", 100001, frozenset()))
-    assert storage_contents.wrong_capacity(oned, san, Contents("node2", 4096, frozenset())) == (
-        "san: OpenNebula reports 100000 MiB, and node2 measures 4096 MiB in /san/0"
+    assert not storage_contents.capacity_mismatch(
+        oned, san, StorageContents("node2", 100001, frozenset())
     )
+    assert storage_contents.capacity_mismatch(
+        oned, san, StorageContents("node2", 4096, frozenset())
+    ) == ("san: OpenNebula reports 100000 MiB, and node2 measures 4096 MiB in /san/0")
 
 
 def test_the_storages_come_from_oned(double):
@@ -101,10 +106,17 @@ def test_the_storages_come_from_oned(double):
     double.done("datastore", name="system", tm_mad="qcow2", template={"BRIDGE_LIST": "node2"})
     double.done("datastore", name="images", ds_mad="fs", tm_mad="fs_lvm_ssh")
     double.done("datastore", name="volumes", type="system", tm_mad="fs_lvm_ssh")
-    argv = [sys.executable, "-c", DATASTORES, double.oned.endpoint, str(double.auth_file), ""]
-    assert set(storage_contents.storages(json.loads(subprocess.check_output(argv)))) == {
-        Storage(0, "system", "/var/lib/one/datastores/0", ("node2", "node1")),
-        Storage(101, "volumes", "vg-one-101", ("node2", "node1")),
+    argv = [
+        sys.executable,
+        "-c",
+        DATASTORES_SCRIPT,
+        double.oned.endpoint,
+        str(double.auth_file),
+        "",
+    ]
+    assert set(storage_contents.shared_storages(json.loads(subprocess.check_output(argv)))) == {
+        SharedStorage(0, "system", "/var/lib/one/datastores/0", ("node2", "node1")),
+        SharedStorage(101, "volumes", "vg-one-101", ("node2", "node1")),
     }
 
 

@@ -23,8 +23,8 @@ from click.testing import CliRunner, Result
 from b2ct.cli import main
 from b2ct.errors import B2ctError
 from b2ct.node import packing
-from b2ct.opennebula.trial.report import MachineReport
-from b2ct.opennebula.trial.vm import STEPS, try_machine
+from b2ct.opennebula.trial.report import TrialReport
+from b2ct.opennebula.trial.vm import STEPS, try_vm
 from b2ct.system.ssh_keys import new_key
 from tests.support.doubles.oned import Fate, Fault
 from tests.support.doubles.oned import attributes as at
@@ -49,9 +49,9 @@ def cloud(sshd: Path, tmp_path: Path) -> Iterator[Cloud]:
         yield one
 
 
-def try_small(cloud: Cloud, **options: Any) -> MachineReport:
+def try_small(cloud: Cloud, **options: Any) -> TrialReport:
     options.setdefault("limit_s", FAR_S)
-    return try_machine(cloud.hosts, cloud.frontend, "small", port=cloud.ssh.port, **options)
+    return try_vm(cloud.hosts, cloud.frontend, "small", port=cloud.ssh.port, **options)
 
 
 def test_every_step_is_measured_and_the_machine_removed(cloud: Cloud) -> None:
@@ -146,7 +146,7 @@ def test_a_missing_image_and_a_missing_template(cloud: Cloud) -> None:
     with pytest.raises(B2ctError, match="does not own an image with name: debian"):
         try_small(cloud)
     with pytest.raises(B2ctError, match="no template 'tiny'; there are: small"):
-        try_machine(cloud.hosts, cloud.frontend, "tiny")
+        try_vm(cloud.hosts, cloud.frontend, "tiny")
     assert cloud.machines == []
 
 
@@ -160,7 +160,7 @@ def test_an_answer_that_is_lost_leaves_no_machine(cloud: Cloud) -> None:
 def test_two_admins_at_once(cloud: Cloud) -> None:
     """Neither removes the machine of the other."""
     cloud.oned.fate = lambda _: Fate(copied=1.0)
-    reports: list[MachineReport] = []
+    reports: list[TrialReport] = []
     threads = [threading.Thread(target=lambda: reports.append(try_small(cloud))) for _ in range(2)]
     threads[0].start()
     until("the first machine is there", lambda: cloud.machines)
@@ -378,7 +378,7 @@ def test_the_programs_are_those_of_an_old_python(program: str) -> None:
 
 
 def test_the_command(cloud: Cloud, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setitem(try_machine.__kwdefaults__, "port", cloud.ssh.port)
+    monkeypatch.setitem(try_vm.__kwdefaults__, "port", cloud.ssh.port)
     site = tmp_path / "site"
     (site / "group_vars").mkdir(parents=True)
     (site / "site.yml").write_text(BASE)

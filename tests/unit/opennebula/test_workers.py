@@ -21,7 +21,7 @@ from b2ct.load import load_site
 from b2ct.model import Site
 from b2ct.model.services.workers import StartedBy
 from b2ct.opennebula.workers import access as access_module
-from b2ct.opennebula.workers.access import Access
+from b2ct.opennebula.workers.access import CloudAccess
 from b2ct.opennebula.workers.handover import Handover
 from b2ct.opennebula.workers.probe import probe
 from tests.support.doubles.oned import Fault, Oned
@@ -37,14 +37,14 @@ pytestmark = pytest.mark.integration
 
 
 @contextlib.contextmanager
-def over_tls(oned: Oned, host: str = "localhost") -> Iterator[Access]:
+def over_tls(oned: Oned, host: str = "localhost") -> Iterator[CloudAccess]:
     """Let oned answer over TLS and through the filter, as on a front-end."""
     authority = trustme.CA()
     context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
     authority.issue_cert("localhost").configure_cert(context)
     pem = authority.cert_pem.bytes().decode()
     with filter_before(oned.endpoint, context) as port:
-        yield Access(host, port, pem, {"belle": BELLE})
+        yield CloudAccess(host, port, pem, {"belle": BELLE})
 
 
 @pytest.fixture
@@ -58,7 +58,7 @@ def site(tmp_path: Path) -> Path:
     return folder
 
 
-def handover(site: Site, access: Access, with_password: bool = True) -> Handover:
+def handover(site: Site, access: CloudAccess, with_password: bool = True) -> Handover:
     return Handover(site, "belle", site.workers["belle"], access, with_password)
 
 
@@ -106,7 +106,9 @@ def test_nobody_else_gets_an_address_in_an_own_network(
         assert cloud.run("quota", **closed, state="absent")["changed"] is False
 
 
-def _fill(dirac: Dirac, oned: Oned, access: Access, model: Site, hooks: Path, folder: Path) -> None:
+def _fill(
+    dirac: Dirac, oned: Oned, access: CloudAccess, model: Site, hooks: Path, folder: Path
+) -> None:
     def finish() -> None:
         """Let all workers switch themselves off, as after their last job."""
         for one in oned.world.machines():
@@ -146,7 +148,7 @@ def _fill(dirac: Dirac, oned: Oned, access: Access, model: Site, hooks: Path, fo
 
 
 @pytest.fixture
-def cloud(make_oned: Callable[..., Oned]) -> Iterator[tuple[Oned, Access]]:
+def cloud(make_oned: Callable[..., Oned]) -> Iterator[tuple[Oned, CloudAccess]]:
     """Give oned with the user, image and template of the example's workers, over TLS."""
     with make_oned() as oned, over_tls(oned) as access:
         call = Client(oned)
@@ -161,7 +163,7 @@ def cloud(make_oned: Callable[..., Oned]) -> Iterator[tuple[Oned, Access]]:
 
 
 def test_a_context_of_its_own_needs_the_right_to_create_templates(
-    cloud: tuple[Oned, Access],
+    cloud: tuple[Oned, CloudAccess],
 ) -> None:
     """DIRAC always sends one; so the site gives its user this right."""
     as_belle = Client(cloud[0], f"belle:{BELLE}")
@@ -170,17 +172,17 @@ def test_a_context_of_its_own_needs_the_right_to_create_templates(
     assert "Not authorized to perform CREATE TEMPLATE" in refusal
 
 
-def problems(cloud: tuple[Oned, Access]) -> tuple[str, ...]:
+def problems(cloud: tuple[Oned, CloudAccess]) -> tuple[str, ...]:
     return probe(cloud[1], "belle", load_site(EXAMPLE).workers["belle"]).problems
 
 
-def test_probe_finds_nothing_wrong(cloud: tuple[Oned, Access]) -> None:
+def test_probe_finds_nothing_wrong(cloud: tuple[Oned, CloudAccess]) -> None:
     assert problems(cloud) == ()
     calls = [method for method, *_ in cloud[0].calls[-3:]]
     assert calls == ["one.imagepool.info", "one.templatepool.info", "one.vmpool.info"]
 
 
-def test_probe_finds_a_template_that_dirac_cannot_read(cloud: tuple[Oned, Access]) -> None:
+def test_probe_finds_a_template_that_dirac_cannot_read(cloud: tuple[Oned, CloudAccess]) -> None:
     call = Client(cloud[0])
     number = call("one.template.allocate", 'NAME="tiny"\nCPU="0.5"\nMEMORY="512"')
     assert problems(cloud) == (), "the user does not see it"
@@ -190,7 +192,7 @@ def test_probe_finds_a_template_that_dirac_cannot_read(cloud: tuple[Oned, Access
     assert problem.endswith("onetemplate chmod 1 600")
 
 
-def test_probe_finds_what_is_hidden(cloud: tuple[Oned, Access]) -> None:
+def test_probe_finds_what_is_hidden(cloud: tuple[Oned, CloudAccess]) -> None:
     call = Client(cloud[0])
     call("one.template.chmod", 0, *[0] * 9)
     call("one.image.chmod", 0, *[0] * 9)
@@ -200,7 +202,7 @@ def test_probe_finds_what_is_hidden(cloud: tuple[Oned, Access]) -> None:
     ]
 
 
-def test_probe_says_why_there_is_no_answer(cloud: tuple[Oned, Access]) -> None:
+def test_probe_says_why_there_is_no_answer(cloud: tuple[Oned, CloudAccess]) -> None:
     oned, access = cloud
     workers = load_site(EXAMPLE).workers["belle"]
     wrong = {
@@ -221,7 +223,7 @@ def test_probe_says_why_there_is_no_answer(cloud: tuple[Oned, Access]) -> None:
 
 def test_handover_has_no_password_unless_asked() -> None:
     site = load_site(EXAMPLE)
-    access = Access(
+    access = CloudAccess(
         "cloud.example.org", 443, "-----BEGIN CERTIFICATE-----\nQUJD\n", {"belle": BELLE}
     )
     for text in (handover(site, access, False), access):
@@ -249,7 +251,7 @@ def test_handover_has_no_password_unless_asked() -> None:
 def test_handover_for_slurm_has_no_part_for_dirac(site: Path) -> None:
     model = load_site(site)
     one = model.workers["belle"].model_copy(update={"started_by": StartedBy.SLURM})
-    access = Access("cloud.example.org", 443, "", {})
+    access = CloudAccess("cloud.example.org", 443, "", {})
     text = Handover(model, "belle", one, access, False).as_text()
     assert "DIRAC" not in text
     assert "CERTIFICATE" not in text
@@ -257,12 +259,12 @@ def test_handover_for_slurm_has_no_part_for_dirac(site: Path) -> None:
 
 @pytest.fixture
 def command(
-    site: Path, cloud: tuple[Oned, Access], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    site: Path, cloud: tuple[Oned, CloudAccess], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> Callable[..., Result]:
     """Run `b2ct workers` for a site whose control node is this machine."""
     authority = tmp_path / "ca.pem"
     authority.write_text(cloud[1].authority)
-    monkeypatch.setattr(access_module, "_AUTHORITY", str(authority))
+    monkeypatch.setattr(access_module, "_CA_FILE", str(authority))
     monkeypatch.setattr(access_module, "HTTPS_PORT", cloud[1].port)
     monkeypatch.setattr(access_module, "public_name", lambda site: "localhost")
     for name in ("B2CT_VAULT_PASSWORD_FILE", "ANSIBLE_VAULT_PASSWORD_FILE"):
@@ -284,7 +286,7 @@ def command(
 @pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:AnsibleCollectionFinder has already been configured")
 def test_probe_finds_hypervisors_that_are_too_small(
-    command: Callable[..., Result], cloud: tuple[Oned, Access], site: Path, tmp_path: Path
+    command: Callable[..., Result], cloud: tuple[Oned, CloudAccess], site: Path, tmp_path: Path
 ) -> None:
     """The double's hosts have 8 processors and 16 GiB: 2 workers each, and the site allows 3."""
     variables = {
@@ -311,7 +313,7 @@ def test_probe_finds_hypervisors_that_are_too_small(
 # Other tests import the collection before Ansible's loader is there.
 @pytest.mark.filterwarnings("ignore:AnsibleCollectionFinder has already been configured")
 @pytest.mark.main_path
-def test_commands(command: Callable[..., Result], cloud: tuple[Oned, Access]) -> None:
+def test_commands(command: Callable[..., Result], cloud: tuple[Oned, CloudAccess]) -> None:
     told = command("handover", vault=False)
     assert told.exit_code == 0, told.output
     assert cloud[1].authority.strip() in told.stdout

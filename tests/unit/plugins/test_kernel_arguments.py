@@ -134,7 +134,9 @@ def test_a_variable_cannot_put_a_command_into_grub_s_file(node: Node) -> None:
 def test_the_role_takes_over_what_the_installer_has_set(node: Node) -> None:
     own = site("kernel_arguments: [a=1]", "serial_console: ttyS1", "serial_console: ttyS0")
     machine = own.resolved["node1"]
-    (file,) = kernel.drop_in(machine) if node.debian else kernel.record(own, machine)
+    (file,) = (
+        kernel.grub_drop_in(machine) if node.debian else kernel.el_arguments_files(own, machine)
+    )
     node.write(file.path[1:], file.text({}))
     node.entry = ["ro", "crashkernel=auto", *kernel.command_line(own, machine)]
     node.command("update-grub")

@@ -20,7 +20,7 @@ from b2ct.errors import B2ctError
 from b2ct.model import Site
 from b2ct.raid import replace as replace_module
 from b2ct.raid.node import RunningNode
-from b2ct.raid.replace import replace
+from b2ct.raid.replace import replace_disks
 from b2ct.remote.hosts import CommandResult
 from b2ct.verify.checks import test_system
 from iso_builder.progress import silent
@@ -144,7 +144,7 @@ class Server(Machine):
         next(iter(raw["san"]["luns"].values()))["wwid"] = f"3{SHARED}"
         site = Site.model_validate(raw)
         node = RunningNode(site, site.resolved["node1"], self.shell)
-        return replace(node, progress, dry_run=dry_run)
+        return replace_disks(node, progress, dry_run=dry_run)
 
     def refused(self, words, *disk, **more):
         with pytest.raises(B2ctError, match=words):
@@ -154,7 +154,7 @@ class Server(Machine):
 
 @pytest.fixture
 def server(tmp_path, monkeypatch):
-    monkeypatch.setattr(replace_module, "LOOK_EVERY_S", 0)
+    monkeypatch.setattr(replace_module, "POLL_INTERVAL_S", 0)
     return Server(tmp_path)
 
 

@@ -21,7 +21,7 @@ from b2ct.remote.connection import (
     SessionBackend,
 )
 from b2ct.remote.hosts import CommandResult
-from b2ct.remote.liveness import Life, life_of
+from b2ct.remote.liveness import Liveness, liveness_of
 from tests.support import ordinary
 from tests.support.deploy.fixtures import PASSWORD, ROOT
 from tests.support.deploy.workstation import SUDO_PASSWORD, Node
@@ -104,7 +104,7 @@ def test_a_refusal_has_its_reason_and_remedy(
     shown_reason, _, shown_remedy = str(refusal.value).partition("; hint: ")
     assert reason in shown_reason
     assert remedy.format(**names) in shown_remedy
-    assert (life_of(CommandResult(-1, "", str(refusal.value))) is Life.ALIVE) == is_alive
+    assert (liveness_of(CommandResult(-1, "", str(refusal.value))) is Liveness.ALIVE) == is_alive
 
 
 def test_the_named_key_is_offered_alone_also_behind_a_jump_host(

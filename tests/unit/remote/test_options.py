@@ -20,7 +20,7 @@ from b2ct.deploy import playbook
 from b2ct.deploy.installed import SKIP_LINE_CHECK_ARGS
 from b2ct.load import VaultOptions
 from b2ct.remote.connection import Connection, NodeBackend, socket_folder
-from b2ct.remote.fleet import Login, connections
+from b2ct.remote.fleet import Login, connection_lookup
 from b2ct.text import debug
 from b2ct.text.redact import Redactor
 from tests.support.deploy.fixtures import EXAMPLE, PASSWORD, SECRET
@@ -118,7 +118,9 @@ def test_ssh_gets_ansible_s_settings(site: Path, node: Node, tmp_path: Path, mon
     (tmp_path / "ssh_config").write_text("UserKnownHostsFile /dev/null\nIdentityAgent none\n")
     with tempfile.TemporaryDirectory(prefix="a b", dir="/tmp") as temporary:
         monkeypatch.setattr(tempfile, "tempdir", temporary)
-        connection = connections(site / "site.yml", VaultOptions((), (PASSWORD,)), Login("bob"))
+        connection = connection_lookup(
+            site / "site.yml", VaultOptions((), (PASSWORD,)), Login("bob")
+        )
         with socket_folder() as sockets:
             backend = NodeBackend(connection("node1"), sockets, FAR_S)
             with contextlib.closing(backend):

@@ -163,7 +163,7 @@ def test_all_problems_are_told_at_once(good):
 
 def test_debconf_s_own_reader_is_asked(good):
     assert shutil.which("debconf-set-selections")
-    parse._checked.cache_clear()
+    parse._run_debconf_check.cache_clear()
     head, mark, rest = good.partition("\n#b2ct|")
     found = lint.problems("x.preseed", f"{head}\nd-i only-two{mark}{rest}")
     assert any("debconf-set-selections" in problem.hint for problem in found)
@@ -171,7 +171,7 @@ def test_debconf_s_own_reader_is_asked(good):
 
 def test_without_debconf_our_own_reader_must_do(good, monkeypatch, tmp_path):
     monkeypatch.setenv("PATH", str(tmp_path))
-    parse._checked.cache_clear()
+    parse._run_debconf_check.cache_clear()
     assert problems(good) == []
     assert problems(good.replace("\n#b2ct|", "\nd-i only-two\n#b2ct|", 1))
-    parse._checked.cache_clear()
+    parse._run_debconf_check.cache_clear()

@@ -10,7 +10,13 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from b2ct.errors import B2ctError
-from b2ct.render.quoting import kickstart_quote, one_line, shell_quote, shell_unquote, shell_words
+from b2ct.render.quoting import (
+    kickstart_quote,
+    one_line,
+    shell_quote,
+    shell_quote_all,
+    shell_unquote,
+)
 
 pytestmark = pytest.mark.integration
 
@@ -37,7 +43,7 @@ def test_shell_quote_is_undone(value):
 @settings(max_examples=5)
 @given(st.lists(VALUE, min_size=30, max_size=60))
 def test_shell_words_are_read_back(shell, values):
-    script = f"printf '%s\\0' {shell_words(values)}"
+    script = f"printf '%s\\0' {shell_quote_all(values)}"
     done = subprocess.run([*shell, "-c", script], capture_output=True, check=True)
     assert done.stdout.decode().split("\0")[:-1] == values
     assert done.stderr == b""

@@ -276,7 +276,7 @@ def test_the_command(machines: Machines, monkeypatch: pytest.MonkeyPatch) -> Non
     }.items():
         monkeypatch.setenv(name, value)
     # The nodes are this machine.
-    monkeypatch.setattr("b2ct.remote.record._WRITE", "cat >/dev/null")
+    monkeypatch.setattr("b2ct.remote.record._WRITE_COMMAND", "cat >/dev/null")
     # Only extra variables replace those of a role or a play; a local task runs beside its playbook.
     argv = playbook._build_argv
     places = ["-e", json.dumps(machines.places)]

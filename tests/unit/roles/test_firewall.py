@@ -31,7 +31,7 @@ class Loaded:
 def installed(tmp_path: Path) -> Path:
     """Write the installer's firewall rules to a file, and return its path."""
     file = tmp_path / "installed.conf"
-    file.write_text("\n".join(view._NFTABLES) + "\n")
+    file.write_text("\n".join(view._NFTABLES_CONF) + "\n")
     return file
 
 

@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 
-from b2ct.opennebula.images import NAMES
+from b2ct.opennebula.images import IMAGE_NAMES_SCRIPT
 from tests.support.ansible.fast_ansible import FAST
 from tests.support.opennebula.fixtures import Cloud, cloud
 
@@ -95,7 +95,14 @@ def test_a_file_is_imported_once(cloud: Cloud, tmp_path: Path, file: Path) -> No
     assert made["path"].startswith(f"{tmp_path}/b2ct-image.")
     assert cloud.attributes("image", "worker")["DEV_PREFIX"] == "vd"
 
-    names = [sys.executable, "-c", NAMES, cloud.oned.endpoint, str(cloud.auth_file), ""]
+    names = [
+        sys.executable,
+        "-c",
+        IMAGE_NAMES_SCRIPT,
+        cloud.oned.endpoint,
+        str(cloud.auth_file),
+        "",
+    ]
     assert json.loads(subprocess.check_output(names)) == ["worker"]
 
     # Neither the file nor another build of it matters from now on.

@@ -38,7 +38,7 @@ def test_a_daemon_ends_with_the_block(tmp_path: Path) -> None:
 def test_a_process_that_does_not_listen_is_killed(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(processes, "_PATIENCE_S", 0.5)
+    monkeypatch.setattr(processes, "_EXIT_TIMEOUT_S", 0.5)
     with contained():
         daemon = start_daemon(tmp_path, DEAF)
     until("it was killed", lambda: not daemon.alive)

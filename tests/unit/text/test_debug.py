@@ -15,7 +15,7 @@ from b2ct.errors import B2ctError
 from b2ct.node.packing import inline
 from b2ct.opennebula.frontend import Frontend
 from b2ct.opennebula.oned import RefusedError, open_oned
-from b2ct.remote.connection import Connection, NodeBackend, SessionBackend, TooSlowError
+from b2ct.remote.connection import CommandTimeoutError, Connection, NodeBackend, SessionBackend
 from b2ct.remote.hosts import RemoteHosts
 from b2ct.text import debug
 from b2ct.vendor.download import Client, Retries
@@ -49,7 +49,7 @@ def test_a_command_is_logged_without_input_output_and_secrets(capsys):
         backend = NodeBackend(LOCAL, None, 60)
         assert backend.run("cat; exit 3", feed="sesame").stdout == "sesame\n"
         backend.run(": %s https://ada:sesame@host/a?token=sesame", LOCAL.become_password)
-        with pytest.raises(TooSlowError):
+        with pytest.raises(CommandTimeoutError):
             NodeBackend(LOCAL, None, 0.01).run("exec sleep 60")
     assert calls(capsys.readouterr().err) == [
         "ssh node1: cat; exit 3 -> exit code 3",

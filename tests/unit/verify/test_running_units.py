@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from b2ct.load import VaultOptions, load_site
-from b2ct.remote.clocks import WORKSTATION, outvoted
+from b2ct.remote.clocks import WORKSTATION, outlier_clocks
 from b2ct.remote.fleet import fleet
 from b2ct.verify.running_units import question, stopped_units
 
@@ -93,4 +93,4 @@ def test_a_helper_must_run_while_a_running_unit_wants_it(properties, state):
     ],
 )
 def test_the_clocks_that_disagree_with_most_others_are_wrong(offsets, wrong):
-    assert outvoted(offsets).keys() == wrong
+    assert outlier_clocks(offsets).keys() == wrong

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from b2ct.remote.connection import Connection, SessionBackend, TooSlowError
+from b2ct.remote.connection import CommandTimeoutError, Connection, SessionBackend
 from tests.support.waiting import FAR_S
 
 
@@ -33,7 +33,7 @@ def test_a_slow_command_ends_the_session_and_the_next_one_has_another(
 ) -> None:
     backend.run("true")
     backend._timeout_s = 0.1
-    with pytest.raises(TooSlowError, match="no answer within 0 s to: sleep 5"):
+    with pytest.raises(CommandTimeoutError, match="no answer within 0 s to: sleep 5"):
         backend.run("sleep 5")
     backend._timeout_s = FAR_S
     assert backend.run("echo again").stdout == "again\n"

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from b2ct import verify
-from b2ct.opennebula.trial.vm import STEPS, try_machine
+from b2ct.opennebula.trial.vm import STEPS, try_vm
 from tests.support.doubles.oned import Fate
 from tests.support.doubles.ssh_vms import Cloud, small_cloud, ssh_server
 from tests.support.verify.vm_report import report
@@ -19,7 +19,7 @@ pytestmark = pytest.mark.slow
 @pytest.fixture
 def cloud(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Cloud]:
     with small_cloud(ssh_server(tmp_path), tmp_path) as one:
-        monkeypatch.setitem(try_machine.__kwdefaults__, "port", one.ssh.port)
+        monkeypatch.setitem(try_vm.__kwdefaults__, "port", one.ssh.port)
         yield one
 
 

@@ -21,5 +21,5 @@ _RULES = (
 
 
 def problems(parsed: ParsedKickstart) -> tuple[Problem, ...]:
-    """Return the problems that the rules find, in no special order."""
-    return tuple(Problem(parsed.path, *found) for rule in _RULES for found in rule(parsed))
+    """Run all lint rules on a kickstart, and return their problems in no particular order."""
+    return tuple(Problem(parsed.path, *finding) for rule in _RULES for finding in rule(parsed))

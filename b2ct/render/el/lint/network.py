@@ -1,4 +1,4 @@
-"""Network: each fragment names only cards of its node, and a card is activated."""
+"""Network lint rules: each fragment names only NICs of its node, and some NIC is activated."""
 
 from __future__ import annotations
 
@@ -7,20 +7,20 @@ import re
 from b2ct.render.el.parse import ParsedKickstart
 from b2ct.render.fragments import Findings, FragmentSet, NumberedLine
 
-_DEVICE = re.compile(r"--device[= ](\S+)")
-_MEMBERS = re.compile(r"--(?:bond|bridge|team)slaves[= ](\S+)")
-_CARD = re.compile(r"@\{nic:([^}]*)\}")
+_DEVICE_OPTION = re.compile(r"--device[= ](\S+)")
+_MEMBERS_OPTION = re.compile(r"--(?:bond|bridge|team)slaves[= ](\S+)")
+_NIC_PLACEHOLDER = re.compile(r"@\{nic:([^}]*)\}")
 
 
 def problems(parsed: ParsedKickstart) -> Findings:
     """Yield the problems of the ``network`` lines."""
-    for fragments in parsed.sets:
-        if fragments.cards is not None:
-            yield from _cards(fragments, _network(fragments))
+    for fragment_set in parsed.sets:
+        if fragment_set.nics is not None:
+            yield from _check_nic_names(fragment_set, _network_lines(fragment_set))
     for command in parsed.commands:
-        if command.name == "network" and "--activate" in command.words:
+        if command.name == "network" and "--activate" in command.tokens:
             return
-    fragment_lines = [line for fragments in parsed.sets for line in _network(fragments)]
+    fragment_lines = [line for fragment_set in parsed.sets for line in _network_lines(fragment_set)]
     if not any("--activate" in line.text for line in fragment_lines):
         yield (
             0,
@@ -29,30 +29,31 @@ def problems(parsed: ParsedKickstart) -> Findings:
         )
 
 
-def _network(fragments: FragmentSet) -> tuple[NumberedLine, ...]:
-    return fragments.fragments.get("network.ks", ())
+def _network_lines(fragment_set: FragmentSet) -> tuple[NumberedLine, ...]:
+    return fragment_set.fragments.get("network.ks", ())
 
 
-def _cards(fragments: FragmentSet, lines: tuple[NumberedLine, ...]) -> Findings:
-    cards = fragments.cards or frozenset()
-    made: set[str] = set()
+def _check_nic_names(fragment_set: FragmentSet, lines: tuple[NumberedLine, ...]) -> Findings:
+    """Yield a finding for each device that is neither a node's NIC nor defined by these lines."""
+    node_nics = fragment_set.nics or frozenset()
+    virtual_devices: set[str] = set()
     for line in lines:
-        device = _DEVICE.search(line.text)
-        members = _MEMBERS.search(line.text)
+        device = _DEVICE_OPTION.search(line.text)
+        members = _MEMBERS_OPTION.search(line.text)
         if members and device:
-            made.add(device[1])
-        named = [device[1]] if device else []
-        named += members[1].split(",") if members else []
-        for name in named:
-            placeholder = _CARD.fullmatch(name)
+            virtual_devices.add(device[1])
+        device_names = [device[1]] if device else []
+        device_names += members[1].split(",") if members else []
+        for name in device_names:
+            placeholder = _NIC_PLACEHOLDER.fullmatch(name)
             if placeholder:
                 nic_name = placeholder[1]
-                is_known = nic_name in cards
+                is_known = nic_name in node_nics
             else:
                 nic_name = name
-                is_known = name in made
+                is_known = name in virtual_devices
             if not is_known:
-                nic_list = f" ({', '.join(sorted(cards))})" if cards else ""
+                nic_list = f" ({', '.join(sorted(node_nics))})" if node_nics else ""
                 yield (
                     line.number,
                     f"{nic_name} is not a NIC of this node in site.yml{nic_list}",

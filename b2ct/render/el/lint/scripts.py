@@ -1,4 +1,4 @@
-"""Scripts: a failure stops the installation, and %pre writes every included file."""
+"""Script lint rules: a failure stops the installation, and %pre writes every included file."""
 
 from __future__ import annotations
 
@@ -7,8 +7,8 @@ import re
 from b2ct.render.el.parse import ParsedKickstart, Section
 from b2ct.render.fragments import FOLDER, Findings
 
-_SCRIPTS = frozenset({"%pre", "%post", "%pre-install"})
-_MARKER = re.compile(r"\{\{|\{%[-+ ]|[-+ ]%\}")
+_SCRIPT_SECTIONS = frozenset({"%pre", "%post", "%pre-install"})
+_JINJA_MARKER = re.compile(r"\{\{|\{%[-+ ]|[-+ ]%\}")
 _UNSAFE = re.compile(
     r"(?P<gpg>\bgpgcheck\s*=\s*0|--nogpgcheck\b)"
     r"|(?P<tls>\bsslverify\s*=\s*(?:0|false)|\bcurl\b[^|;]*\s(?:-k|--insecure)\b"
@@ -16,8 +16,8 @@ _UNSAFE = re.compile(
     r"|(?P<selinux>\bsetenforce\s+0|\bSELINUX=(?:disabled|permissive))"
     r"|(?P<plain>\bbaseurl=http://)"
 )
-_UNSAFE_WORDS = ("gpgcheck", "sslverify", "curl", "wget", "setenforce", "SELINUX=", "baseurl=")
-_PROBLEMS = {
+_UNSAFE_KEYWORDS = ("gpgcheck", "sslverify", "curl", "wget", "setenforce", "SELINUX=", "baseurl=")
+_UNSAFE_MESSAGES = {
     "gpg": ("a script switches the signature check of packages off", "leave gpgcheck=1"),
     "tls": ("a script switches the check of certificates off", "leave certificates checked"),
     "selinux": ("a script switches SELinux off", "leave it enforcing, and allow what is needed"),
@@ -26,9 +26,9 @@ _PROBLEMS = {
 
 
 def problems(parsed: ParsedKickstart) -> Findings:
-    """Yield the problems of script headers, includes, left template markers and disabled checks."""
+    """Yield the problems with script headers, includes, unrendered Jinja and disabled security."""
     for section in parsed.sections:
-        if section.name not in _SCRIPTS:
+        if section.name not in _SCRIPT_SECTIONS:
             continue
         if "--erroronfail" not in section.header.split():
             yield (
@@ -36,25 +36,27 @@ def problems(parsed: ParsedKickstart) -> Findings:
                 f"the installation continues when {section.name} fails",
                 f"write {section.header.strip()} --erroronfail",
             )
-        yield from _lines(section)
-    yield from _includes(parsed)
-    yield from _leftovers(parsed)
-    yield from _scrub(parsed)
+        yield from _check_unsafe_commands(section)
+    yield from _check_includes(parsed)
+    yield from _check_jinja_markers(parsed)
+    yield from _check_copies_removed(parsed)
 
 
-def _lines(section: Section) -> Findings:
-    # Most scripts have none of these words: searching the whole text first saves time.
+def _check_unsafe_commands(section: Section) -> Findings:
+    """Yield a finding for each script line that disables signature checks, TLS or SELinux."""
+    # Most scripts have none of these keywords, so one search of the whole text saves time.
     text = "\n".join(section.body)
-    if not any(word in text for word in _UNSAFE_WORDS):
+    if not any(keyword in text for keyword in _UNSAFE_KEYWORDS):
         return
     for offset, line in enumerate(section.body, 1):
         match = _UNSAFE.search(line)
         if match and match.lastgroup and not line.lstrip().startswith("#"):
-            message, hint = _PROBLEMS[match.lastgroup]
+            message, hint = _UNSAFE_MESSAGES[match.lastgroup]
             yield section.number + offset, message, hint
 
 
-def _includes(parsed: ParsedKickstart) -> Findings:
+def _check_includes(parsed: ParsedKickstart) -> Findings:
+    """Yield a finding for each %include of a URL, or of a file that %pre does not write."""
     for include in parsed.includes:
         path = include.text
         if path.startswith(("http://", "https://", "ftp://")):
@@ -63,7 +65,7 @@ def _includes(parsed: ParsedKickstart) -> Findings:
                 f"%include takes {path} from the network: that server decides what runs here",
                 "put it into this kickstart",
             )
-        elif not _written(parsed, path):
+        elif not _is_written_by_pre(parsed, path):
             yield (
                 include.number,
                 f"%include {path}: no %pre script writes this file",
@@ -71,34 +73,39 @@ def _includes(parsed: ParsedKickstart) -> Findings:
             )
 
 
-def _written(parsed: ParsedKickstart, path: str) -> bool:
+def _is_written_by_pre(parsed: ParsedKickstart, path: str) -> bool:
+    """Return whether %pre writes a file, as a fragment of every node or with a shell command."""
     name = path.removeprefix(FOLDER)
     if parsed.sets and path.startswith(FOLDER):
-        return all(name in fragments.fragments for fragments in parsed.sets)
-    writes = re.compile(
+        return all(name in fragment_set.fragments for fragment_set in parsed.sets)
+    write_pattern = re.compile(
         rf"(?:>>?\s*|\btee\s+(?:-a\s+)?|\bof=)[\"']?{re.escape(path)}[\"']?(?:\s|$)"
     )
     return any(
-        writes.search(line)
+        write_pattern.search(line)
         for section in parsed.sections
         if section.name == "%pre"
         for line in section.body
     )
 
 
-def _leftovers(parsed: ParsedKickstart) -> Findings:
-    for number, line in enumerate(parsed.lines, 1):
-        if "{" in line and _MARKER.search(line):
+def _check_jinja_markers(parsed: ParsedKickstart) -> Findings:
+    """Yield a finding for each line that still has Jinja markup."""
+    for line_number, line in enumerate(parsed.lines, 1):
+        if "{" in line and _JINJA_MARKER.search(line):
             yield (
-                number,
+                line_number,
                 "a template's marker is left in the text",
                 "this text was not rendered to its end: render it again",
             )
 
 
-def _scrub(parsed: ParsedKickstart) -> Findings:
-    post = [section for section in parsed.sections if section.name == "%post"]
-    if not any("/root/anaconda-ks.cfg" in line for part in post for line in part.body):
+def _check_copies_removed(parsed: ParsedKickstart) -> Findings:
+    """Yield a finding unless a %post script deals with the installer's copy of the kickstart."""
+    post_sections = [section for section in parsed.sections if section.name == "%post"]
+    if not any(
+        "/root/anaconda-ks.cfg" in line for section in post_sections for line in section.body
+    ):
         yield (
             0,
             "no %post script removes the copies of this kickstart that the installer leaves",

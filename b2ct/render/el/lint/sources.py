@@ -1,4 +1,4 @@
-"""Packages: encrypted sources, and groups that exist in the release."""
+"""Package lint rules: sources are encrypted, and package groups exist in the release."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from b2ct.render.el.facts import ENVIRONMENTS, FACTS, GROUPS
 from b2ct.render.el.parse import ParsedKickstart
 from b2ct.render.fragments import Findings
 
-_ADDRESSES = ("--url", "--baseurl", "--mirrorlist", "--metalink")
+_URL_OPTIONS = ("--url", "--baseurl", "--mirrorlist", "--metalink")
 
 
 def problems(parsed: ParsedKickstart) -> Findings:
@@ -16,35 +16,37 @@ def problems(parsed: ParsedKickstart) -> Findings:
     for command in parsed.commands:
         if command.name not in {"url", "repo"}:
             continue
-        if "--noverifyssl" in command.words:
+        if "--noverifyssl" in command.tokens:
             yield (
                 command.number,
                 "--noverifyssl accepts packages from any server that answers",
                 "remove it; give the mirror a certificate that the installer knows",
             )
-        for name in _ADDRESSES:
-            yield from _address(parsed, command.number, command.option(name) or "")
-    yield from _groups(parsed)
+        for option in _URL_OPTIONS:
+            yield from _check_url_scheme(parsed, command.number, command.option(option) or "")
+    yield from _check_package_groups(parsed)
 
 
-def _address(parsed: ParsedKickstart, number: int, address: str) -> Findings:
+def _check_url_scheme(parsed: ParsedKickstart, line_number: int, url: str) -> Findings:
+    """Yield a finding if a URL is unencrypted, or uses https on a release that needs http."""
     facts = FACTS[parsed.major]
-    if facts.https_mirror and address.startswith(("http://", "ftp://")):
+    if facts.https_mirror and url.startswith(("http://", "ftp://")):
         yield (
-            number,
-            f"{address} is not encrypted, and the installer checks no package signature",
+            line_number,
+            f"{url} is not encrypted, and the installer checks no package signature",
             "use an https:// mirror",
         )
-    if not facts.https_mirror and address.startswith("https://") and address:
+    if not facts.https_mirror and url.startswith("https://") and url:
         yield (
-            number,
+            line_number,
             f"the installer of EL {parsed.major} opens the network by itself for http:// only, "
-            f"not for {address}",
+            f"not for {url}",
             f"give a http:// mirror in your own network: install.mirrors.centos-{parsed.major}",
         )
 
 
-def _groups(parsed: ParsedKickstart) -> Findings:
+def _check_package_groups(parsed: ParsedKickstart) -> Findings:
+    """Yield a finding for each group or environment in %packages that the release lacks."""
     groups = GROUPS[parsed.major]
     environments = ENVIRONMENTS[parsed.major]
     for section in parsed.sections:
@@ -56,17 +58,21 @@ def _groups(parsed: ParsedKickstart) -> Findings:
             if not name.startswith(("@", "-@")):
                 continue
             name = name.lstrip("-").removeprefix("@")
-            known = environments if name.startswith("^") else groups
+            valid_names = environments if name.startswith("^") else groups
             name = name.removeprefix("^")
-            if name in known:
+            if name in valid_names:
                 continue
-            close = get_close_matches(name, known, n=1)
-            if not close:
-                close = get_close_matches(name, groups | environments, n=1)
-            guess = f"did you mean {close[0]}?" if close else f"known: {', '.join(sorted(known))}"
-            kind = "environment" if known is environments else "package group"
+            close_matches = get_close_matches(name, valid_names, n=1)
+            if not close_matches:
+                close_matches = get_close_matches(name, groups | environments, n=1)
+            hint = (
+                f"did you mean {close_matches[0]}?"
+                if close_matches
+                else f"known: {', '.join(sorted(valid_names))}"
+            )
+            kind = "environment" if valid_names is environments else "package group"
             yield (
                 section.number + offset,
                 f"EL {parsed.major} has no {kind} {name}",
-                guess,
+                hint,
             )

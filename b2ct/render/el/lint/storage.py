@@ -1,4 +1,4 @@
-"""Disks: only one that %pre has checked or that its ID names is erased, never the install key."""
+"""Disk lint rules: erase only a disk that %pre checked or an ID names, never the USB key."""
 
 from __future__ import annotations
 
@@ -7,31 +7,33 @@ import re
 from b2ct.render.el.parse import Command, ParsedKickstart
 from b2ct.render.fragments import Findings
 
-#: The folder of the names by which a kickstart without %pre may erase disks.
+#: A kickstart without %pre may erase a disk only by its name in this directory.
 BY_ID = "/dev/disk/by-id/"
-_ONE_BY_ID = re.compile(rf"{BY_ID}[\w.:+@=-]+")
-_ERASING = frozenset({"clearpart", "zerombr", "autopart"})
-_PLACING = frozenset({"part", "partition", "raid", "clearpart", "ignoredisk", "bootloader"})
-_OPTIONS = ("--drives", "--ondisk", "--ondrive", "--only-use", "--boot-drive", "--driveorder")
-_KERNEL_NAME = re.compile(r"(?:/dev/)?(?:[shv]d[a-z]+|xvd[a-z]+|nvme\d+n\d+|mmcblk\d+|\*)")
-_USB = re.compile(r"by-id/usb-|by-path/.*usb", re.IGNORECASE)
+_SINGLE_DISK_BY_ID = re.compile(rf"{BY_ID}[\w.:+@=-]+")
+_ERASING_COMMANDS = frozenset({"clearpart", "zerombr", "autopart"})
+_DISK_NAMING_COMMANDS = frozenset(
+    {"part", "partition", "raid", "clearpart", "ignoredisk", "bootloader"}
+)
+_DISK_OPTIONS = ("--drives", "--ondisk", "--ondrive", "--only-use", "--boot-drive", "--driveorder")
+_KERNEL_DISK_NAME = re.compile(r"(?:/dev/)?(?:[shv]d[a-z]+|xvd[a-z]+|nvme\d+n\d+|mmcblk\d+|\*)")
+_USB_DISK = re.compile(r"by-id/usb-|by-path/.*usb", re.IGNORECASE)
 _CONDITION = re.compile(r"@[a-z]+(?::\w+)?")
-_CHOSEN = re.compile(r"[a-z-]+=@\{disk(?::[\w-]+)?\}")
-_FUNCTION = re.compile(r"^([a-z_]+)\(\) \{")
-#: (writer, guard): a function of %pre that calls the writer must call the guard before. The
-#: fragments of a known node need guard_disks, those of an unknown machine the dialog, which calls
-#: last_screen, and those of virtual workers find_empty_disk.
-_BEFORE = (
+_CHOSEN_DISK_OPTION = re.compile(r"[a-z-]+=@\{disk(?::[\w-]+)?\}")
+_FUNCTION_START = re.compile(r"^([a-z_]+)\(\) \{")
+#: Pairs of (writer, guard): a function of %pre that calls the writer must call the guard first. The
+#: fragments of a known node need guard_disks. Those of an unknown server need the dialog, which
+#: calls last_screen. Those of worker VMs need find_empty_disk.
+_WRITERS_AND_GUARDS = (
     ("node_files", "guard_disks"),
     ("profile_files", "run_dialog"),
     ("worker_files", "find_empty_disk"),
 )
-_WITHIN = ("run_dialog", "last_screen")
+_DIALOG_AND_GUARD = ("run_dialog", "last_screen")
 
 
 def problems(parsed: ParsedKickstart) -> Findings:
-    """Yield the problems of the commands that erase, partition and boot."""
-    limited = [
+    """Yield the problems of the commands that erase disks, partition them or set up booting."""
+    only_use_commands = [
         command
         for command in parsed.commands
         if command.name == "ignoredisk" and command.option("--only-use")
@@ -39,14 +41,19 @@ def problems(parsed: ParsedKickstart) -> Findings:
     for command in parsed.commands:
         if command.in_fragment:
             continue
-        yield from _erasing(command, limited)
-        yield from _placing(command)
-    yield from _fragments(parsed)
+        yield from _check_erasing(command, only_use_commands)
+        yield from _check_disk_names(command)
+    yield from _check_storage_fragments(parsed)
 
 
-def _erasing(command: Command, limited: list[Command]) -> Findings:
+def _check_erasing(command: Command, only_use_commands: list[Command]) -> Findings:
+    """Yield findings for an erasing command, unless ``ignoredisk`` limits it to disks by ID."""
     name = command.name
-    if name not in _ERASING or "--none" in command.words or _is_limited_by_id(limited):
+    if (
+        name not in _ERASING_COMMANDS
+        or "--none" in command.tokens
+        or _is_limited_by_id(only_use_commands)
+    ):
         return
     yield (
         command.number,
@@ -54,7 +61,7 @@ def _erasing(command: Command, limited: list[Command]) -> Findings:
         "write it into an %include file in %pre, after the disk and its content were checked,"
         f" or limit it: ignoredisk --only-use={BY_ID}NAME",
     )
-    if not limited and not command.option("--drives"):
+    if not only_use_commands and not command.option("--drives"):
         yield (
             command.number,
             f"{name} takes every disk, the USB key included",
@@ -62,63 +69,64 @@ def _erasing(command: Command, limited: list[Command]) -> Findings:
         )
 
 
-def _is_limited_by_id(limited: list[Command]) -> bool:
-    """Return whether the installer sees only disks that have these names on no other server."""
+def _is_limited_by_id(only_use_commands: list[Command]) -> bool:
+    """Return whether ``--only-use`` names only by-id disks, which no other server has."""
     disks: list[str] = []
-    for command in limited:
+    for command in only_use_commands:
         disks += (command.option("--only-use") or "").split(",")
-    return bool(disks) and all(_ONE_BY_ID.fullmatch(disk) for disk in disks)
+    return bool(disks) and all(_SINGLE_DISK_BY_ID.fullmatch(disk) for disk in disks)
 
 
-def _placing(command: Command) -> Findings:
-    if command.name not in _PLACING:
+def _check_disk_names(command: Command) -> Findings:
+    """Yield a finding for each disk that a command names by its kernel name or as a USB device."""
+    if command.name not in _DISK_NAMING_COMMANDS:
         return
-    for name in _OPTIONS:
-        for disk in (command.option(name) or "").split(","):
-            if _KERNEL_NAME.fullmatch(disk):
+    for option in _DISK_OPTIONS:
+        for disk in (command.option(option) or "").split(","):
+            if _KERNEL_DISK_NAME.fullmatch(disk):
                 yield (
                     command.number,
-                    f"{name}={disk} can be the USB key: kernel names change between boots",
+                    f"{option}={disk} can be the USB key: kernel names change between boots",
                     "use a name below /dev/disk/by-id, or choose the disk in %pre",
                 )
-            elif _USB.search(disk):
+            elif _USB_DISK.search(disk):
                 yield (
                     command.number,
-                    f"{name}={disk} is a USB device, like the USB key",
+                    f"{option}={disk} is a USB device, like the USB key",
                     "name a fixed disk",
                 )
 
 
-def _fragments(parsed: ParsedKickstart) -> Findings:
-    """Yield the problems of %pre's fragments: they must use the chosen disk, after a check."""
-    erasing = False
-    for fragments in parsed.sets:
-        for line in fragments.fragments.get("storage.ks", ()):
-            words = [word for word in line.text.split() if not _CONDITION.fullmatch(word)]
-            if not words:
+def _check_storage_fragments(parsed: ParsedKickstart) -> Findings:
+    """Yield a finding if %pre's fragments use another disk than the chosen one, or no guard."""
+    erases_disk = False
+    for fragment_set in parsed.sets:
+        for line in fragment_set.fragments.get("storage.ks", ()):
+            tokens = [token for token in line.text.split() if not _CONDITION.fullmatch(token)]
+            if not tokens:
                 continue
-            name = words[0]
-            erasing = erasing or name in _ERASING
-            named = [word for word in words if word.startswith(_OPTIONS)]
-            if not all(_CHOSEN.fullmatch(word) for word in named):
+            command_name = tokens[0]
+            erases_disk = erases_disk or command_name in _ERASING_COMMANDS
+            disk_options = [token for token in tokens if token.startswith(_DISK_OPTIONS)]
+            if not all(_CHOSEN_DISK_OPTION.fullmatch(token) for token in disk_options):
                 yield (
                     line.number,
-                    f"{name} names another disk than the one that %pre has checked",
+                    f"{command_name} names another disk than the one that %pre has checked",
                     "write @{disk} there",
                 )
-            if name in {"clearpart", "ignoredisk"} and not named:
+            if command_name in {"clearpart", "ignoredisk"} and not disk_options:
                 yield (
                     line.number,
-                    f"{name} takes every disk, the USB key included",
+                    f"{command_name} takes every disk, the USB key included",
                     "limit it to @{disk}",
                 )
-            if name in {"part", "partition"} and not named:
+            if command_name in {"part", "partition"} and not disk_options:
                 yield (
                     line.number,
-                    f"{name} may land on any of the disks",
+                    f"{command_name} may land on any of the disks",
                     "add --ondisk=@{disk}",
                 )
-    if erasing and not _guarded(parsed):
+    if erases_disk and not _is_erasing_guarded(parsed):
         yield (
             0,
             "%pre writes clearpart without asking whether the disk may be erased",
@@ -126,30 +134,30 @@ def _fragments(parsed: ParsedKickstart) -> Findings:
         )
 
 
-def _guarded(parsed: ParsedKickstart) -> bool:
-    """Return whether each function of %pre that writes fragments checks the disk before."""
-    functions = _calls(parsed)
-    for writer, guard in _BEFORE:
-        for calls in functions.values():
+def _is_erasing_guarded(parsed: ParsedKickstart) -> bool:
+    """Return whether each function of %pre that writes fragments checks the disk first."""
+    calls_by_function = _calls_by_function(parsed)
+    for writer, guard in _WRITERS_AND_GUARDS:
+        for calls in calls_by_function.values():
             if writer in calls and guard not in calls[: calls.index(writer)]:
                 return False
-    outer, inner = _WITHIN
-    called = {call for calls in functions.values() for call in calls}
-    if "profile_files" in called and inner not in functions.get(outer, ()):
+    dialog, dialog_guard = _DIALOG_AND_GUARD
+    all_calls = {call for calls in calls_by_function.values() for call in calls}
+    if "profile_files" in all_calls and dialog_guard not in calls_by_function.get(dialog, ()):
         return False
-    return "worker_files" in called or "node_files" in called
+    return "worker_files" in all_calls or "node_files" in all_calls
 
 
-def _calls(parsed: ParsedKickstart) -> dict[str, list[str]]:
-    """Return the first word of each line by function of %pre: they include its calls."""
+def _calls_by_function(parsed: ParsedKickstart) -> dict[str, list[str]]:
+    """Return, for each shell function in %pre, the first word of each line: its calls and more."""
     functions: dict[str, list[str]] = {}
-    current: list[str] = []
+    current_calls: list[str] = []
     for section in parsed.sections:
         if section.name != "%pre":
             continue
         for line in section.body:
-            if match := _FUNCTION.match(line):
-                current = functions.setdefault(match[1], [])
-            elif line[:1] == " " and (words := line.split(None, 1)):
-                current.append(words[0])
+            if match := _FUNCTION_START.match(line):
+                current_calls = functions.setdefault(match[1], [])
+            elif line[:1] == " " and (tokens := line.split(None, 1)):
+                current_calls.append(tokens[0])
     return functions

@@ -1,12 +1,12 @@
-"""SELinux, the firewall, and an answer to each of the installer's questions."""
+"""Lint rules for SELinux, the firewall, and the commands of an unattended installation."""
 
 from __future__ import annotations
 
 from b2ct.render.el.parse import ParsedKickstart
 from b2ct.render.fragments import Findings
 
-#: Without one of these the installer stops and asks.
-_NEEDED = (
+#: The installer stops and asks unless the kickstart has one command of each set.
+_REQUIRED_COMMANDS = (
     (frozenset({"lang"}), "the language"),
     (frozenset({"keyboard"}), "the keyboard"),
     (frozenset({"timezone"}), "the time zone"),
@@ -18,27 +18,28 @@ _NEEDED = (
 
 
 def problems(parsed: ParsedKickstart) -> Findings:
-    """Yield the problems of SELinux, of the firewall, and of questions without an answer."""
-    seen: set[str] = set()
+    """Yield a finding if SELinux or the firewall is off, or a required command is missing."""
+    present_commands: set[str] = set()
     for command in parsed.commands:
         name = command.name
-        words = command.words
-        seen.add(name)
-        if name == "selinux" and {"--enforcing", "--permissive"}.isdisjoint(words):
+        tokens = command.tokens
+        present_commands.add(name)
+        if name == "selinux" and {"--enforcing", "--permissive"}.isdisjoint(tokens):
             yield (command.number, "SELinux is switched off", "write selinux --enforcing")
-        if name == "firewall" and ({"--disabled", "--disable"} & set(words)):
+        if name == "firewall" and ({"--disabled", "--disable"} & set(tokens)):
             yield (
                 command.number,
                 "the firewall is switched off",
                 "write firewall --enabled --service=ssh",
             )
     for name in ("selinux", "firewall"):
-        if name not in seen:
+        if name not in present_commands:
             yield (0, f"the command {name} is missing", f"write {name} --en… explicitly")
-    for names, what in _NEEDED:
-        if not names & seen:
+    for alternatives, topic in _REQUIRED_COMMANDS:
+        if not alternatives & present_commands:
             yield (
                 0,
-                f"the installer will ask for {what}: {' or '.join(sorted(names))} is missing",
+                f"the installer will ask for {topic}: {' or '.join(sorted(alternatives))}"
+                " is missing",
                 "an unattended installation answers everything",
             )

@@ -8,7 +8,7 @@ import pytest
 
 from b2ct.inventory import inventory
 from b2ct.load import load_site
-from b2ct.opennebula.workers.access import Access
+from b2ct.opennebula.workers.access import CloudAccess
 from b2ct.opennebula.workers.handover import Handover
 from tests.support.ansible.templates import evaluate, load
 from tests.support.sites.site_texts import BASE, altered, told
@@ -67,7 +67,9 @@ def test_the_port_is_open_to_the_clients_and_the_ca_may_sign_the_name(site):
 
 
 def test_the_handover_has_the_claims_but_no_opennebula_login(site):
-    access = Access("cloud.example.org", 443, "", {"belle": "secret"}, grid_authority="site CA")
+    access = CloudAccess(
+        "cloud.example.org", 443, "", {"belle": "secret"}, grid_authority="site CA"
+    )
     handover = Handover(site, "belle", site.workers["belle"], access, with_password=True)
     text = handover.as_text()
     assert "iss=https://iam.example.org/  aud=https://ce.example.net:9443  wlcg.groups=/vo" in text

@@ -101,7 +101,7 @@ def test_a_lab_reports_to_no_real_server(tmp_path):
 
 def test_hours_in_other_clouds_belong_to_the_period_and_to_no_organisation(usage, monkeypatch):
     hours = {("2025-02", "padova"): (7, 1234.56), ("2024-12", "padova"): (2, 1.0)}
-    monkeypatch.setattr("b2ct.opennebula.workers.bursting.use_by_month", lambda _: hours)
+    monkeypatch.setattr("b2ct.opennebula.workers.bursting.remote_usage_by_month", lambda _: hours)
     Path("site.yml").write_text(abroad.SITE + "usage: {}\n")
     assert usage("--from", "2025").stdout.split()[-4:] == ["2025-02", "padova", "7", "1,234.6"]
     found = json.loads(usage("--json", "--to", "2024").stdout)["abroad"]
@@ -113,7 +113,7 @@ def test_a_silent_controller_of_the_queue_leaves_the_sites_own_usage(usage, monk
     def silent(_hosts):
         raise B2ctError("control1 does not answer", "")
 
-    monkeypatch.setattr("b2ct.opennebula.workers.bursting.use_by_month", silent)
+    monkeypatch.setattr("b2ct.opennebula.workers.bursting.remote_usage_by_month", silent)
     Path("site.yml").write_text(abroad.SITE + "usage: {}\n")
     done = usage()
     assert done.exit_code == 0 and "belle" in done.stdout
