@@ -15,7 +15,7 @@ _Arguments = tuple[tuple[Any, ...], dict[str, Any]]
 
 
 def old_member(owner: type, old: str, new: str) -> None:
-    """Let instances answer to an old name of an attribute, property or method."""
+    """Add a read-only alias ``old`` for a class's attribute, property or method ``new``."""
     setattr(owner, old, property(operator.attrgetter(new), doc=f"An old name of ``{new}``."))
 
 
@@ -25,7 +25,7 @@ def old_value(member: Enum, old: str) -> None:
 
 
 def old_argument(owner: type, method: str, old: str, new: str) -> None:
-    """Let a method take an argument by an old name."""
+    """Let a method accept its keyword argument ``new`` under the name ``old`` too."""
 
     def rename(args: tuple[Any, ...], kwargs: dict[str, Any]) -> _Arguments:
         if old in kwargs:
@@ -36,38 +36,47 @@ def old_argument(owner: type, method: str, old: str, new: str) -> None:
 
 
 def added_arguments(owner: type, method: str, **defaults: object) -> None:
-    """Let a method be called as it was before it had some arguments, by position too."""
-    today = inspect.signature(getattr(owner, method))
-    then = today.replace(
-        parameters=[one for one in today.parameters.values() if one.name not in defaults]
+    """Let a method still accept calls without its newer arguments, also positional ones."""
+    new_signature = inspect.signature(getattr(owner, method))
+    old_signature = new_signature.replace(
+        parameters=[
+            parameter
+            for parameter in new_signature.parameters.values()
+            if parameter.name not in defaults
+        ]
     )
 
-    def complete(args: tuple[Any, ...], kwargs: dict[str, Any]) -> _Arguments:
-        for signature in (today, then):
+    def fill_defaults(args: tuple[Any, ...], kwargs: dict[str, Any]) -> _Arguments:
+        for signature in (new_signature, old_signature):
             try:
                 return (), {**defaults, **signature.bind(*args, **kwargs).arguments}
             except TypeError:
                 continue
-        return args, kwargs  # the method itself says what is wrong
+        return args, kwargs  # let the method itself raise the TypeError
 
-    _adapt(owner, method, complete)
+    _adapt(owner, method, fill_defaults)
 
 
 def _adapt(
     owner: type,
     method: str,
-    change: Callable[[tuple[Any, ...], dict[str, Any]], _Arguments],
-    *more: str,
+    convert: Callable[[tuple[Any, ...], dict[str, Any]], _Arguments],
+    *extra_names: str,
 ) -> None:
+    """Replace a method with a wrapper that first passes the arguments through ``convert``.
+
+    ``extra_names`` are the parameter names that only the wrapper accepts.
+    """
     function = getattr(owner, method)
 
     def adapted(*args: object, **kwargs: object) -> object:
-        args, kwargs = change(args, kwargs)
+        args, kwargs = convert(args, kwargs)
         return function(*args, **kwargs)
 
-    # Not functools.wraps: the signature would deny the arguments that this accepts.
+    # Not functools.wraps: its copied signature would omit the old arguments that the wrapper
+    # accepts.
     adapted.__name__ = method
     adapted.__qualname__ = function.__qualname__
     adapted.__doc__ = f"{method}{inspect.signature(function)}\n\n{inspect.getdoc(function)}"
-    vars(adapted)["parameters"] = (*inspect.signature(function).parameters, *more)
+    vars(adapted)["parameters"] = (*inspect.signature(function).parameters, *extra_names)
     setattr(owner, method, adapted)

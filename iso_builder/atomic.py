@@ -1,4 +1,4 @@
-"""Write output files that are complete or do not exist.
+"""Write output files atomically: each is either complete or absent.
 
 An output is written to a hidden file in its target's folder, fsynced and renamed. The hidden file
 is locked with ``flock`` while it is written. One without a lock was left by a killed run, and is
@@ -22,12 +22,13 @@ from pathlib import Path
 
 from iso_builder.errors import MediaError
 
-_MARK = ".b2ct-part-"
+_PART_INFIX = ".b2ct-part-"
 #: The number of symbolic links that the kernel follows.
-_LINKS = 40
+_MAX_SYMLINKS = 40
 
 
-def _explain(target: Path, error: OSError) -> MediaError:
+def _write_error(target: Path, error: OSError) -> MediaError:
+    """Return a MediaError for a failed write, with a hint that fits the errno."""
     hints = {
         errno.ENOSPC: "free some space, or choose another folder",
         errno.EDQUOT: "the disk quota is used up: free some space or choose another folder",
@@ -44,16 +45,16 @@ def _explain(target: Path, error: OSError) -> MediaError:
 
 
 def remove_litter(target: Path) -> None:
-    """Remove the hidden files that killed runs left for ``target``; leave those in use."""
+    """Remove the temporary files that killed runs left for ``target``; keep locked ones."""
     with contextlib.suppress(OSError):
-        for left in target.parent.glob(f".{target.name}{_MARK}*"):
+        for leftover in target.parent.glob(f".{target.name}{_PART_INFIX}*"):
             with contextlib.suppress(OSError):
-                handle = os.open(left, os.O_RDWR)
+                fd = os.open(leftover, os.O_RDWR)
                 try:
-                    fcntl.flock(handle, fcntl.LOCK_EX | fcntl.LOCK_NB)
-                    left.unlink()
+                    fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                    leftover.unlink()
                 finally:
-                    os.close(handle)
+                    os.close(fd)
 
 
 @contextlib.contextmanager
@@ -63,39 +64,41 @@ def atomic_output(target: Path, *, mode: int = 0o644) -> Iterator[Path]:
     On any error, and on a kill, ``target`` stays as it was. ``OSError`` of the body
     becomes a :class:`MediaError` that names the target and the remedy.
     """
-    sink = _sink(target)
-    place = target.resolve() if sink is None else Path(tempfile.gettempdir(), target.name)
-    remove_litter(place)
+    stream = _stream_target(target)
+    destination = target.resolve() if stream is None else Path(tempfile.gettempdir(), target.name)
+    remove_litter(destination)
     try:
-        handle, name = tempfile.mkstemp(prefix=f".{place.name}{_MARK}", dir=place.parent)
+        fd, name = tempfile.mkstemp(
+            prefix=f".{destination.name}{_PART_INFIX}", dir=destination.parent
+        )
     except OSError as error:
-        raise _explain(target, error) from error
+        raise _write_error(target, error) from error
     part = Path(name)
     try:
-        fcntl.flock(handle, fcntl.LOCK_EX)
+        fcntl.flock(fd, fcntl.LOCK_EX)
         yield part
-        if sink is not None:
-            _pour(part, sink)
+        if stream is not None:
+            _copy_to_stream(part, stream)
             return
-        # The body may have replaced the file: sync the one that has the name now.
+        # The caller may have replaced the file, so reopen it by name to sync it.
         with part.open("rb") as written:
             os.fchmod(written.fileno(), mode)
             os.fsync(written.fileno())
-        part.replace(place)
-        folder = os.open(place.parent, os.O_RDONLY | os.O_DIRECTORY)
+        part.replace(destination)
+        folder_fd = os.open(destination.parent, os.O_RDONLY | os.O_DIRECTORY)
         try:
-            os.fsync(folder)
+            os.fsync(folder_fd)
         finally:
-            os.close(folder)
+            os.close(folder_fd)
     except OSError as error:
-        raise _explain(target, error) from error
+        raise _write_error(target, error) from error
     finally:
         part.unlink(missing_ok=True)
-        os.close(handle)
+        os.close(fd)
 
 
 def write_atomically(target: Path, content: str | bytes, *, mode: int = 0o644) -> None:
-    """Write a whole file through :func:`atomic_output`; a text as UTF-8."""
+    """Write a whole file through :func:`atomic_output`; a str is encoded as UTF-8."""
     with atomic_output(target, mode=mode) as part:
         part.write_bytes(content.encode() if isinstance(content, str) else content)
 
@@ -103,11 +106,11 @@ def write_atomically(target: Path, content: str | bytes, *, mode: int = 0o644) -
 def medium_output(
     target: Path, *, base: Path | None = None, mode: int = 0o644
 ) -> contextlib.AbstractContextManager[Path]:
-    """Return :func:`atomic_output` for a medium, which must be a file and not its own ``base``.
+    """Return :func:`atomic_output` for an image; refuse a pipe, a device and ``base`` itself.
 
-    A finished medium is read again, and gets a manifest beside it.
+    The image must be a file, because it is read again when finished, and gets a manifest beside it.
     """
-    if _sink(target) is not None:
+    if _stream_target(target) is not None:
         raise MediaError(
             f"cannot write {target}: an image is written to a file, not to a pipe or a device",
             "name a file with -o",
@@ -119,41 +122,41 @@ def medium_output(
     return atomic_output(target, mode=mode)
 
 
-def _sink(target: Path) -> Path | int | None:
-    """Return where to write the content if the target is not a regular file; None if it is one.
+def _stream_target(target: Path) -> Path | int | None:
+    """Return the pipe or device to write to, or None if the target is a regular or new file.
 
-    This is a path to open, or the descriptor of a file that this process has already open: opening
-    ``/dev/stdout`` again would overwrite a file to which it is redirected.
+    The result is a path to open, or the descriptor of a file that this process already has open:
+    opening ``/dev/stdout`` again would overwrite a file to which it is redirected.
 
     :raises MediaError: for disks, folders and sockets.
     """
     try:
-        kind = target.stat().st_mode
+        file_mode = target.stat().st_mode
     except FileNotFoundError:
         return None
     except OSError as error:
-        raise _explain(target, error) from error
-    number = _open_file(target)
-    if stat.S_ISBLK(kind):
+        raise _write_error(target, error) from error
+    fd = _descriptor_number(target)
+    if stat.S_ISBLK(file_mode):
         raise MediaError(
             f"cannot write {target}: it is a disk, not a file",
             "name a file with -o, and write it to a USB key afterwards:"
             " b2ct usb write FILE /dev/disk/by-id/usb-…",
         )
-    if stat.S_ISDIR(kind) or (stat.S_ISSOCK(kind) and number is None):
-        what = "folder" if stat.S_ISDIR(kind) else "socket"
-        raise MediaError(f"cannot write {target}: it is a {what}", "name a file with -o")
-    if number is not None:
-        return number
-    return None if stat.S_ISREG(kind) else target
+    if stat.S_ISDIR(file_mode) or (stat.S_ISSOCK(file_mode) and fd is None):
+        file_type = "folder" if stat.S_ISDIR(file_mode) else "socket"
+        raise MediaError(f"cannot write {target}: it is a {file_type}", "name a file with -o")
+    if fd is not None:
+        return fd
+    return None if stat.S_ISREG(file_mode) else target
 
 
-def _open_file(target: Path) -> int | None:
-    """Return the file descriptor of a name such as ``/dev/stdout`` or ``/dev/fd/3``."""
-    own = Path(f"/proc/{os.getpid()}/fd")
-    for _ in range(_LINKS):
+def _descriptor_number(target: Path) -> int | None:
+    """Return the descriptor that a path such as ``/dev/stdout`` stands for, or None."""
+    own_fd_folder = Path(f"/proc/{os.getpid()}/fd")
+    for _ in range(_MAX_SYMLINKS):
         folder = target.parent.resolve()
-        if folder == own:
+        if folder == own_fd_folder:
             return int(target.name)
         if not target.is_symlink():
             return None
@@ -161,8 +164,8 @@ def _open_file(target: Path) -> int | None:
     return None
 
 
-def _pour(part: Path, sink: Path | int) -> None:
-    """Copy the content to an open file, a pipe or a device."""
-    handle = os.dup(sink) if isinstance(sink, int) else os.open(sink, os.O_WRONLY | os.O_NOCTTY)
-    with part.open("rb") as content, os.fdopen(handle, "wb") as output:
+def _copy_to_stream(part: Path, stream: Path | int) -> None:
+    """Copy the finished temporary file to an open descriptor, a pipe or a device."""
+    fd = os.dup(stream) if isinstance(stream, int) else os.open(stream, os.O_WRONLY | os.O_NOCTTY)
+    with part.open("rb") as content, os.fdopen(fd, "wb") as output:
         shutil.copyfileobj(content, output)

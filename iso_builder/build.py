@@ -1,4 +1,4 @@
-"""Build an install ISO: add kickstarts and boot entries to a vendor's ISO, keep everything else."""
+"""Build an installer ISO: add kickstarts and boot entries to a distribution's ISO."""
 
 from __future__ import annotations
 
@@ -25,16 +25,16 @@ from iso_builder.progress import Progress, silent
 from iso_builder.session import NewFile, grow, session_time, write_files
 from iso_builder.sparse import content_extents, copy_and_sum, copy_contents, copy_frame
 
-#: Size of a session without its files: the directory tree, and padding to a whole cylinder.
-_SESSION_SIZE = 8 << 20
+#: Bytes of an ISO session besides its files: the directory tree, and padding to a whole cylinder.
+_SESSION_OVERHEAD = 8 << 20
 
 
 @dataclass(frozen=True)
 class BuildResult:
-    """What was built. Sizes are in bytes; ``media_check`` is the implanted MD5 or None.
+    """The result of :func:`build_iso`. ``media_check`` is the implanted MD5 or None.
 
-    It has no SHA256: that covers the implanted MD5 near the beginning of the image, which is known
-    only after the last byte, so it needs a second pass over the image.
+    Sizes are in bytes. There is no SHA256, because that would need a second pass over the image: it
+    covers the implanted MD5 near the start, which is known only after the last byte.
     """
 
     out: Path
@@ -48,15 +48,16 @@ class BuildResult:
 
 
 @dataclass(frozen=True)
-class _Texts:
-    """The edited copies of the boot configuration, by path."""
+class _EditedMenus:
+    """The edited boot menus by path: ``tree`` in the ISO, ``fat`` in its EFI boot image."""
 
     tree: Mapping[str, bytes]
     fat: Mapping[str, bytes]
     command_lines: tuple[CommandLine, ...]
 
 
-def _edit_configs(medium: Medium, plan: MediaPlan, media_check: bool) -> _Texts:
+def _edit_configs(medium: Medium, plan: MediaPlan, media_check: bool) -> _EditedMenus:
+    """Return the medium's boot menus edited for the plan; refuse a base without a UEFI menu."""
     change = BootChange(
         plan, medium.volume.label, medium.layout.kickstart_argument, media_check=media_check
     )
@@ -81,26 +82,30 @@ def _edit_configs(medium: Medium, plan: MediaPlan, media_check: bool) -> _Texts:
         lines += command_lines(config, text)
     if not fat and not any(path.casefold().startswith("/efi/") for path in tree):
         raise MediaError("the base has no boot menu for UEFI", UNKNOWN_LAYOUT_HINT)
-    return _Texts(tree, fat, tuple(lines))
+    return _EditedMenus(tree, fat, tuple(lines))
 
 
-def _check_room(out: Path, part: Path, size: int) -> None:
-    state = os.statvfs(part)
-    free = state.f_bavail * state.f_frsize
-    if size > free:
+def _check_free_space(out: Path, part: Path, size: int) -> None:
+    """Raise MediaError unless the file system of ``part`` has ``size`` bytes free."""
+    fs_stats = os.statvfs(part)
+    free_bytes = fs_stats.f_bavail * fs_stats.f_frsize
+    if size > free_bytes:
         raise MediaError(
-            f"cannot write {out}: {size >> 20} MiB are needed, {free >> 20} MiB are free",
+            f"cannot write {out}: {size >> 20} MiB are needed, {free_bytes >> 20} MiB are free",
             "free some space or choose another folder with -o",
         )
 
 
 def _check_files(plan: MediaPlan, medium: Medium) -> None:
+    """Refuse an added file that is empty, or whose parent folder is a file in the base."""
     for path, content in plan.files.items():
         if not content:
             raise MediaError(f"the file {path} is empty", "leave it out")
-        for at in range(1, len(path)):
-            if path[at] == "/" and path[:at] in medium.volume.files:
-                raise MediaError(f"{path} would be in {path[:at]}, which is a file of the base")
+        for position in range(1, len(path)):
+            if path[position] == "/" and path[:position] in medium.volume.files:
+                raise MediaError(
+                    f"{path} would be in {path[:position]}, which is a file of the base"
+                )
 
 
 def build_iso(
@@ -111,7 +116,7 @@ def build_iso(
     media_check: bool = True,
     progress: Progress = silent,
 ) -> BuildResult:
-    """Write the ISO of ``plan`` to ``out``, made from the vendor's ISO ``base``.
+    """Write the ISO of ``plan`` to ``out``, made from the distribution's ISO ``base``.
 
     With ``media_check`` the implanted MD5 is that of the new content; without it nothing is
     implanted and no entry checks the medium. ``out`` is complete or does not exist; the build needs
@@ -122,21 +127,21 @@ def build_iso(
         medium = read_medium(image)
         check_plan(plan, medium.volume.paths())
         _check_files(plan, medium)
-        texts = _edit_configs(medium, plan, media_check)
-        check_room(medium.fat, texts.fat)
-        added = sum(len(content) for content in plan.files.values())
+        menus = _edit_configs(medium, plan, media_check)
+        check_room(medium.fat, menus.fat)
+        added_bytes = sum(len(content) for content in plan.files.values())
         with medium_output(out, base=base) as part:
-            _check_room(out, part, image.size + added + _SESSION_SIZE)
+            _check_free_space(out, part, image.size + added_bytes + _SESSION_OVERHEAD)
             implant = _assemble(
                 image,
                 medium,
                 part,
                 plan,
-                texts=texts,
+                menus=menus,
                 media_check=media_check,
                 progress=progress,
             )
-            _check_result(part, medium, plan, texts)
+            _check_result(part, medium, plan, menus)
     return BuildResult(
         out=out,
         size=out.stat().st_size,
@@ -144,7 +149,7 @@ def build_iso(
         layout=medium.layout,
         release=medium.release,
         label=plan.label,
-        command_lines=texts.command_lines,
+        command_lines=menus.command_lines,
         media_check=implant.md5 if implant else None,
     )
 
@@ -155,53 +160,58 @@ def _assemble(
     part: Path,
     plan: MediaPlan,
     *,
-    texts: _Texts,
+    menus: _EditedMenus,
     media_check: bool,
     progress: Progress,
 ) -> Implant | None:
+    """Write the new ISO to ``part``: the base's data, and a new session with the added files.
+
+    Return the implanted MD5, or None without ``media_check``.
+    """
     boot_images = (medium.bios.offset, medium.uefi.offset)
     contents = content_extents(image, medium.volume, boot_images)
-    files = {**texts.tree, **plan.files}
+    files = {**menus.tree, **plan.files}
 
-    def session() -> None:
+    def append_session() -> None:
         grow(
             part,
             image.path.resolve(),
             medium.volume,
             label=plan.label,
-            files=tuple(NewFile(path, len(files[path]), path in texts.tree) for path in files),
+            files=tuple(NewFile(path, len(files[path]), path in menus.tree) for path in files),
             disk=medium.gpt.disk if medium.gpt else None,
             appended=efi_extent(medium) if medium.layout.has_appended_partition else None,
         )
 
-    handle = os.open(part, os.O_RDWR | os.O_CLOEXEC)
+    fd = os.open(part, os.O_RDWR | os.O_CLOEXEC)
     try:
         progress("adding files", 0, 0)
-        copy_frame(image, handle, contents)
+        copy_frame(image, fd, contents)
         if media_check:
-            session()
+            append_session()
         else:
-            # This can run beside xorriso, which neither reads nor writes these places.
+            # The copy can run in parallel with xorriso, which neither reads nor writes these
+            # extents.
             with ThreadPoolExecutor(1) as pool:
-                running = pool.submit(session)
-                copy_contents(image, handle, contents, progress)
-                running.result()
+                session_future = pool.submit(append_session)
+                copy_contents(image, fd, contents, progress)
+                session_future.result()
         with Image(part) as sparse:
             grown = read_medium(sparse)
         # xorriso pads the file beyond the volume; the backup GPT has to be at its very end.
-        os.ftruncate(handle, grown.volume.size)
-        write_files(handle, grown.volume, files)
-        replace_files(handle, grown.fat, texts.fat, session_time(medium.volume.created))
+        os.ftruncate(fd, grown.volume.size)
+        write_files(fd, grown.volume, files)
+        replace_files(fd, grown.fat, menus.fat, session_time(medium.volume.created))
         if media_check:
-            return copy_and_sum(image, handle, contents, volume=grown.volume, progress=progress)
-        write_all(handle, BLANK, area_offset(grown.volume.descriptor))
+            return copy_and_sum(image, fd, contents, volume=grown.volume, progress=progress)
+        write_all(fd, BLANK, area_offset(grown.volume.descriptor))
         return None
     finally:
-        os.close(handle)
+        os.close(fd)
 
 
-def _check_result(part: Path, before: Medium, plan: MediaPlan, texts: _Texts) -> None:
-    """Refuse a finished image that lacks something of the base: a tool has a bug then."""
+def _check_result(part: Path, before: Medium, plan: MediaPlan, menus: _EditedMenus) -> None:
+    """Verify the finished image against its base; any problem means a bug in a tool."""
     problems: list[str] = []
     with Image(part) as image:
         after = read_medium(image)
@@ -209,9 +219,9 @@ def _check_result(part: Path, before: Medium, plan: MediaPlan, texts: _Texts) ->
             problems.append(f"its layout became {after.layout}")
         if after.volume.label != plan.label:
             problems.append(f"its label is {after.volume.label!r}")
-        lost = before.volume.paths() - after.volume.paths()
-        if lost:
-            problems.append(f"{len(lost)} files are gone, {min(lost)} among them")
+        lost_files = before.volume.paths() - after.volume.paths()
+        if lost_files:
+            problems.append(f"{len(lost_files)} files are gone, {min(lost_files)} among them")
         mbr_differs = (before.mbr is None) != (after.mbr is None)
         gpt_differs = (before.gpt is None) != (after.gpt is None)
         if mbr_differs or gpt_differs:
@@ -220,13 +230,13 @@ def _check_result(part: Path, before: Medium, plan: MediaPlan, texts: _Texts) ->
             problems += after.gpt.problems
         if info_table(image, after.bios) is not InfoTable.VALID:
             problems.append("the boot info table of the BIOS boot image is wrong")
-        written = {c.path: encode(c.text) for c in after.configs if c.in_fat}
+        fat_menus = {config.path: encode(config.text) for config in after.configs if config.in_fat}
         problems += [
-            f"{path} was not changed" for path in texts.fat if written[path] != texts.fat[path]
+            f"{path} was not changed" for path in menus.fat if fat_menus[path] != menus.fat[path]
         ]
     if problems:
-        listed = "; ".join(problems)
+        problem_text = "; ".join(problems)
         raise MediaError(
-            f"the built image has errors: {listed}",
+            f"the built image has errors: {problem_text}",
             "report this with the name of the base and the version of xorriso",
         )

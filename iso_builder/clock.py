@@ -1,4 +1,4 @@
-"""The time written into media, so that the same input gives the same bytes."""
+"""The timestamp written into images: fixed, so that the same input gives the same bytes."""
 
 from __future__ import annotations
 
@@ -7,12 +7,12 @@ import re
 
 from iso_builder.errors import MediaError
 
-#: 1980-01-01 00:00 UTC, the earliest time of FAT.
+#: 1980-01-01 00:00 UTC, the earliest time that FAT can store.
 EARLIEST = 315_532_800
 
 
 def media_time() -> int:
-    """Return ``SOURCE_DATE_EPOCH`` (reproducible-builds.org) or a constant: a Unix time, UTC.
+    """Return ``SOURCE_DATE_EPOCH`` (reproducible-builds.org), else 1980-01-01, as Unix time.
 
     It is never the current time, so that two builds of the same site are equal.
     """

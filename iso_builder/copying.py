@@ -8,13 +8,13 @@ import os
 import struct
 from collections.abc import Callable
 
-#: Bytes copied at a time. Measured on ext4: a buffer that stays in the processor's cache beats
-#: copy_file_range by a third to a half where source and target do not lie alike within
-#: their pages, and extents of an ISO (2 KiB blocks) in clusters (4 KiB) often do not.
-_CHUNK = 256 << 10
-_REPORT_EVERY = 8 << 20
+#: Measured on ext4: a buffer that fits in the CPU cache beats copy_file_range by a third to a half
+#: when source and target have different offsets within their pages. That is common when extents of
+#: an ISO (2 KiB blocks) are copied into clusters (4 KiB).
+_CHUNK_BYTES = 256 << 10
+_REPORT_EVERY_BYTES = 8 << 20
 _FICLONERANGE = 0x4020940D
-_BLOCK = 4096
+_BLOCK_BYTES = 4096
 
 
 def copy_range(
@@ -26,28 +26,30 @@ def copy_range(
     *,
     moved: Callable[[int], None] = lambda count: None,
 ) -> int:
-    """Copy ``size`` bytes between two open files; return how many the source had.
+    """Copy up to ``size`` bytes between two file descriptors; return the number copied.
 
     On file systems that share blocks between files (XFS, btrfs), whole blocks are shared if both
     offsets are equally aligned. ``moved`` is called with the number of bytes copied since its last
     call.
     """
     size = max(0, min(size, os.fstat(source).st_size - source_offset))
-    lead = -source_offset % _BLOCK
-    middle = (size - lead) // _BLOCK * _BLOCK
-    alike = (source_offset - target_offset) % _BLOCK == 0
+    head_bytes = -source_offset % _BLOCK_BYTES
+    aligned_bytes = (size - head_bytes) // _BLOCK_BYTES * _BLOCK_BYTES
+    is_equally_aligned = (source_offset - target_offset) % _BLOCK_BYTES == 0
     is_cloned = (
-        alike
-        and middle > 0
-        and _clone(source, source_offset + lead, target, target_offset + lead, middle)
+        is_equally_aligned
+        and aligned_bytes > 0
+        and _reflink(
+            source, source_offset + head_bytes, target, target_offset + head_bytes, aligned_bytes
+        )
     )
     if not is_cloned:
-        return _copy(source, source_offset, target, target_offset, size, moved)
-    done = _copy(source, source_offset, target, target_offset, lead, moved)
-    moved(middle)
-    done += middle
-    return done + _copy(
-        source, source_offset + done, target, target_offset + done, size - done, moved
+        return _copy_buffered(source, source_offset, target, target_offset, size, moved)
+    copied = _copy_buffered(source, source_offset, target, target_offset, head_bytes, moved)
+    moved(aligned_bytes)
+    copied += aligned_bytes
+    return copied + _copy_buffered(
+        source, source_offset + copied, target, target_offset + copied, size - copied, moved
     )
 
 
@@ -60,8 +62,8 @@ def write_all(target: int, content: bytes | bytearray | memoryview, offset: int)
         offset += count
 
 
-def _clone(source: int, source_offset: int, target: int, target_offset: int, size: int) -> bool:
-    """Share whole blocks; return False if the file system cannot."""
+def _reflink(source: int, source_offset: int, target: int, target_offset: int, size: int) -> bool:
+    """Share whole blocks with the FICLONERANGE ioctl; return False if that fails."""
     request = struct.pack("=qQQQ", source, source_offset, size, target_offset)
     with contextlib.suppress(OSError):
         fcntl.ioctl(target, _FICLONERANGE, request)
@@ -69,7 +71,7 @@ def _clone(source: int, source_offset: int, target: int, target_offset: int, siz
     return False
 
 
-def _copy(  # noqa: PLR0917 - the signature of copy_range
+def _copy_buffered(  # noqa: PLR0917 - the signature of copy_range
     source: int,
     source_offset: int,
     target: int,
@@ -77,15 +79,18 @@ def _copy(  # noqa: PLR0917 - the signature of copy_range
     size: int,
     moved: Callable[[int], None],
 ) -> int:
-    done = reported = 0
-    view = memoryview(bytearray(min(_CHUNK, size)))
-    while done < size:
-        count = os.preadv(source, [view[: min(_CHUNK, size - done)]], source_offset + done)
+    """Copy a range through a buffer; return the bytes copied, fewer if the source ends."""
+    copied = reported = 0
+    buffer = memoryview(bytearray(min(_CHUNK_BYTES, size)))
+    while copied < size:
+        count = os.preadv(
+            source, [buffer[: min(_CHUNK_BYTES, size - copied)]], source_offset + copied
+        )
         if count == 0:
             break
-        write_all(target, view[:count], target_offset + done)
-        done += count
-        if done - reported >= _REPORT_EVERY or done == size:
-            moved(done - reported)
-            reported = done
-    return done
+        write_all(target, buffer[:count], target_offset + copied)
+        copied += count
+        if copied - reported >= _REPORT_EVERY_BYTES or copied == size:
+            moved(copied - reported)
+            reported = copied
+    return copied

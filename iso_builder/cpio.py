@@ -13,32 +13,39 @@ from iso_builder.errors import MediaError
 
 _MAGIC = b"070701"
 _TRAILER = "TRAILER!!!"
-_FOLDER = 0o040755
-_FILE = 0o100644
-_PROGRAM = 0o100755
-_LINK = 0o120777
+_FOLDER_MODE = 0o040755
+_FILE_MODE = 0o100644
+_PROGRAM_MODE = 0o100755
+_SYMLINK_MODE = 0o120777
 #: Sizes are eight hexadecimal digits.
 _MAX_SIZE = 0xFFFFFFFF
 
 
-def _pad(data: bytes) -> bytes:
+def _pad_to_4_bytes(data: bytes) -> bytes:
     return data + b"\0" * (-len(data) % 4)
 
 
-def _entry(number: int, name: str, mode: int, data: bytes) -> bytes:
-    raw = name.encode()
-    links = 2 if mode == _FOLDER else 1
+def _pack_entry(inode: int, name: str, mode: int, data: bytes) -> bytes:
+    """Return one newc archive member: header, name and data, padded to four bytes."""
+    encoded_name = name.encode()
+    link_count = 2 if mode == _FOLDER_MODE else 1
     # ino, mode, uid, gid, nlink, mtime, size, dev major/minor, rdev major/minor, name size, check
-    fields = (number, mode, 0, 0, links, 0, len(data), 0, 0, 0, 0, len(raw) + 1, 0)
+    fields = (inode, mode, 0, 0, link_count, 0, len(data), 0, 0, 0, 0, len(encoded_name) + 1, 0)
     header = _MAGIC + b"".join(b"%08X" % field for field in fields)
-    return _pad(header + raw + b"\0") + _pad(data)
+    return _pad_to_4_bytes(header + encoded_name + b"\0") + _pad_to_4_bytes(data)
 
 
-def _checked(path: str) -> str:
-    pure = PurePosixPath(path)
-    if pure.is_absolute() or not pure.parts or ".." in pure.parts or str(pure) == _TRAILER:
+def _validated_path(path: str) -> str:
+    """Return a normalised relative path; refuse one that an initrd cannot contain."""
+    posix_path = PurePosixPath(path)
+    if (
+        posix_path.is_absolute()
+        or not posix_path.parts
+        or ".." in posix_path.parts
+        or str(posix_path) == _TRAILER
+    ):
         raise MediaError(f"{path!r} cannot be a path in an initrd", "name it relative to its root")
-    return str(pure)
+    return str(posix_path)
 
 
 def newc(
@@ -57,16 +64,16 @@ def newc(
     for path, data in files.items():
         if len(data) > _MAX_SIZE:
             raise MediaError(f"{path} has 4 GiB or more, which an initrd cannot carry")
-        entries[_checked(path)] = (_PROGRAM if path in programs else _FILE, data)
+        entries[_validated_path(path)] = (_PROGRAM_MODE if path in programs else _FILE_MODE, data)
     for path, target in (links or {}).items():
-        entries[_checked(path)] = (_LINK, target.encode())
+        entries[_validated_path(path)] = (_SYMLINK_MODE, target.encode())
     for path in list(entries):
         for folder in list(PurePosixPath(path).parents)[:-1]:
-            mode, _ = entries.setdefault(str(folder), (_FOLDER, b""))
-            if mode != _FOLDER:
+            mode, _ = entries.setdefault(str(folder), (_FOLDER_MODE, b""))
+            if mode != _FOLDER_MODE:
                 raise MediaError(f"{folder} is a file, so nothing can be below it")
     parts = [
-        _entry(number, path, mode, data)
-        for number, (path, (mode, data)) in enumerate(sorted(entries.items()), 1)
+        _pack_entry(inode, path, mode, data)
+        for inode, (path, (mode, data)) in enumerate(sorted(entries.items()), 1)
     ]
-    return b"".join((*parts, _entry(0, _TRAILER, 0, b"")))
+    return b"".join((*parts, _pack_entry(0, _TRAILER, 0, b"")))

@@ -1,7 +1,7 @@
-"""List the disks of this machine with their names and their use.
+"""List the workstation's disks with their stable names, mounts and other users.
 
-Everything is read from text files and links below ``/sys``, ``/dev`` and ``/proc``; the
-root folders are parameters, so that tests can describe a machine by a folder of small files.
+Everything is read from text files and links below ``/sys``, ``/dev`` and ``/proc``. These root
+folders are parameters, so that tests can simulate a workstation with a folder of small files.
 """
 
 from __future__ import annotations
@@ -18,18 +18,18 @@ from iso_builder import aliases
 SYSTEM_MOUNTS = frozenset(
     {"/", "/boot", "/boot/efi", "/efi", "/etc", "/home", "/opt", "/root", "/srv", "/usr", "/var"}
 )
-_SECTOR = 512  # /sys/block/*/size counts these, whatever the device's own blocks are
+_SECTOR_BYTES = 512  # the unit of /sys/block/*/size, whatever the device's block size
 _USB_PATH = re.compile(r"/usb[0-9]+/")
-_ESCAPE = re.compile(r"\\([0-7]{3})")
+_OCTAL_ESCAPE = re.compile(r"\\([0-7]{3})")
 #: Devices that are never a target for an image.
-_PSEUDO = re.compile(r"(loop|ram|zram|dm-|md|nbd|sr|fd)[0-9]")
+_PSEUDO_DEVICE = re.compile(r"(loop|ram|zram|dm-|md|nbd|sr|fd)[0-9]")
 
 Number = tuple[int, int]
 
 
 @dataclass(frozen=True)
 class Host:
-    """The root folders of the files that describe the machine."""
+    """The locations of /sys, /dev and /proc, which tests can replace."""
 
     sysfs: Path = Path("/sys")
     dev: Path = Path("/dev")
@@ -42,7 +42,7 @@ class Host:
 
     @property
     def by_path(self) -> Path:
-        """The folder of the names by the place where a disk is plugged in."""
+        """The folder of udev's links that name a disk by the port that it is plugged into."""
         return self.dev / "disk/by-path"
 
 
@@ -72,17 +72,17 @@ class BlockDevice:
     holders: tuple[str, ...]
     mounts: tuple[str, ...]
     swaps: tuple[str, ...]
-    twins: tuple[str, ...] = ()  #: other sticks to which udev gives the same name in by-id
+    twins: tuple[str, ...] = ()  #: other USB keys to which udev gives the same by-id name
 
     @property
     def stable_name(self) -> Path | None:
-        """The link that leads to this disk only, or None."""
+        """A by-id or by-path link that identifies only this disk, or None."""
         names = self.by_path if self.twins else self.by_id + self.by_path
         return names[0] if names else None
 
     @property
     def system_mounts(self) -> tuple[str, ...]:
-        """Those of ``mounts`` that belong to the running system."""
+        """The disk's mount points that belong to the running system."""
         return tuple(mount for mount in self.mounts if mount in SYSTEM_MOUNTS)
 
     @property
@@ -99,37 +99,37 @@ class BlockDevice:
 def list_devices(host: Host | None = None) -> tuple[BlockDevice, ...]:
     """Return every real disk, sorted by name, without loop, RAM and mapped devices."""
     host = host or Host()
-    mounts = _mounts(host)
-    swaps = _swaps(host)
-    links = _links(host)
+    mounts = _read_mounts(host)
+    swaps = _swap_devices(host)
+    links = _stable_links(host)
     devices = []
     for folder in sorted((host.sysfs / "block").glob("*")):
-        real = folder.resolve()
-        if _PSEUDO.match(folder.name) and not _USB_PATH.search(f"{real}/"):
+        sysfs_dir = folder.resolve()
+        if _PSEUDO_DEVICE.match(folder.name) and not _USB_PATH.search(f"{sysfs_dir}/"):
             continue
-        device = _describe(host, folder.name, real, links)
+        device = _read_device(host, folder.name, sysfs_dir, links)
         if device is None:
             continue
-        above = list(_above(host, real))
-        names = {device.name, *device.partitions, *(name for name, _ in above)}
-        numbers = {number for _, number in above}
-        mounted = {
-            point
-            for number, source, point in mounts
-            if number in numbers or (source and source in names)
+        stack = list(_device_stack(host, sysfs_dir))
+        stack_names = {device.name, *device.partitions, *(name for name, _ in stack)}
+        stack_numbers = {major_minor for _, major_minor in stack}
+        mount_points = {
+            mount_point
+            for major_minor, source, mount_point in mounts
+            if major_minor in stack_numbers or (source and source in stack_names)
         }
-        btrfs = {
+        btrfs_holders = {
             f"btrfs {entry.parent.parent.name}"
             for entry in (host.sysfs / "fs/btrfs").glob("*/devices/*")
-            if entry.name in names
+            if entry.name in stack_names
         }
-        layers = {name for name, _ in above} - {device.name, *device.partitions}
+        stacked_devices = {name for name, _ in stack} - {device.name, *device.partitions}
         devices.append(
             replace(
                 device,
-                mounts=tuple(sorted(mounted)),
-                swaps=tuple(sorted(names & swaps)),
-                holders=tuple(sorted(layers | btrfs)),
+                mounts=tuple(sorted(mount_points)),
+                swaps=tuple(sorted(stack_names & swaps)),
+                holders=tuple(sorted(stacked_devices | btrfs_holders)),
             )
         )
     disks = []
@@ -139,61 +139,68 @@ def list_devices(host: Host | None = None) -> tuple[BlockDevice, ...]:
     return tuple(disks)
 
 
-def _are_twins(one: BlockDevice, other: BlockDevice) -> bool:
-    """Return whether udev gives both the same name, as for sticks with the same serial number."""
+def _are_twins(first: BlockDevice, second: BlockDevice) -> bool:
+    """Return whether udev gives two USB keys the same name, as with equal serial numbers."""
 
-    def facts(device: BlockDevice) -> tuple[str, ...]:
+    def udev_identity(device: BlockDevice) -> tuple[str, ...]:
         return (device.bus, device.vendor, device.model, device.serial, device.slot)
 
-    return one.bus == "usb" and one.name != other.name and facts(one) == facts(other)
+    return (
+        first.bus == "usb"
+        and first.name != second.name
+        and udev_identity(first) == udev_identity(second)
+    )
 
 
 def resolve_name(host: Host, path: Path) -> str | None:
     """Return the kernel's name (``sdb``, ``sdb1``) of a path below /dev, or None."""
     with contextlib.suppress(OSError):
-        real = path.resolve(strict=True)
-        if real.parent == host.dev.resolve():
-            return real.name
+        sysfs_dir = path.resolve(strict=True)
+        if sysfs_dir.parent == host.dev.resolve():
+            return sysfs_dir.name
     return None
 
 
-def _describe(
-    host: Host, name: str, real: Path, links: dict[str, list[Path]]
+def _read_device(
+    host: Host, name: str, sysfs_dir: Path, links: dict[str, list[Path]]
 ) -> BlockDevice | None:
-    number = _number(real)
-    if number is None:
+    """Read a disk from sysfs, without mounts, swaps and holders; None if it has no number."""
+    major_minor = _device_number(sysfs_dir)
+    if major_minor is None:
         return None
-    usb = _usb_parent(real)
-    names = sorted(links.get(name, []))
-    model = _text(real / "device/model") or _text(real / "device/name")
-    if not model and usb:
-        model = _text(usb / "product")
-    usb_serial = _text(usb / "serial") if usb else ""
-    serial = usb_serial or _text(real / "device/serial") or _text(real / "serial")
+    usb_dir = _usb_parent(sysfs_dir)
+    device_links = sorted(links.get(name, []))
+    model = _read_text(sysfs_dir / "device/model") or _read_text(sysfs_dir / "device/name")
+    if not model and usb_dir:
+        model = _read_text(usb_dir / "product")
+    usb_serial = _read_text(usb_dir / "serial") if usb_dir else ""
+    serial = (
+        usb_serial or _read_text(sysfs_dir / "device/serial") or _read_text(sysfs_dir / "serial")
+    )
     return BlockDevice(
         name=name,
         path=host.dev / name,
-        number=number,
-        size=_integer(real / "size") * _SECTOR,
-        vendor=_text(real / "device/vendor") if usb else "",
+        number=major_minor,
+        size=_read_int(sysfs_dir / "size") * _SECTOR_BYTES,
+        vendor=_read_text(sysfs_dir / "device/vendor") if usb_dir else "",
         model=model,
         serial=serial,
-        bus=_bus(name, real),
-        removable=_integer(real / "removable") == 1,
-        read_only=_integer(real / "ro") == 1,
-        logical_block=_integer(real / "queue/logical_block_size") or _SECTOR,
-        slot=":".join((real / "device").resolve().name.split(":")[2:]),
-        by_id=tuple(link for link in names if link.parent == host.by_id),
-        by_path=tuple(link for link in names if link.parent == host.by_path),
-        partitions=tuple(sorted(part.name for part in _partitions(real))),
+        bus=_bus_type(name, sysfs_dir),
+        removable=_read_int(sysfs_dir / "removable") == 1,
+        read_only=_read_int(sysfs_dir / "ro") == 1,
+        logical_block=_read_int(sysfs_dir / "queue/logical_block_size") or _SECTOR_BYTES,
+        slot=":".join((sysfs_dir / "device").resolve().name.split(":")[2:]),
+        by_id=tuple(link for link in device_links if link.parent == host.by_id),
+        by_path=tuple(link for link in device_links if link.parent == host.by_path),
+        partitions=tuple(sorted(partition.name for partition in _partitions(sysfs_dir))),
         holders=(),
         mounts=(),
         swaps=(),
     )
 
 
-def _bus(name: str, real: Path) -> str:
-    if _USB_PATH.search(f"{real}/"):
+def _bus_type(name: str, sysfs_dir: Path) -> str:
+    if _USB_PATH.search(f"{sysfs_dir}/"):
         return "usb"
     for prefix, bus in (("nvme", "nvme"), ("mmcblk", "mmc"), ("vd", "virtio"), ("sd", "scsi")):
         if name.startswith(prefix):
@@ -201,44 +208,44 @@ def _bus(name: str, real: Path) -> str:
     return ""
 
 
-def _usb_parent(real: Path) -> Path | None:
-    """Return the USB device of a disk: neither its interface nor the hub above it."""
-    for folder in real.parents:
+def _usb_parent(sysfs_dir: Path) -> Path | None:
+    """Return the sysfs folder of a disk's USB device (not its interface or hub), or None."""
+    for folder in sysfs_dir.parents:
         if (folder / "idVendor").exists():
             return folder
     return None
 
 
-def _partitions(real: Path) -> Iterator[Path]:
-    for entry in sorted(real.glob("*/partition")):
+def _partitions(sysfs_dir: Path) -> Iterator[Path]:
+    for entry in sorted(sysfs_dir.glob("*/partition")):
         yield entry.parent
 
 
-def _above(host: Host, real: Path) -> Iterator[tuple[str, Number]]:
-    """Yield a disk, its partitions and all devices on top of them."""
-    waiting = [real]
-    seen = set()
-    while waiting:
-        folder = waiting.pop()
-        number = _number(folder)
-        if folder in seen or number is None:
+def _device_stack(host: Host, sysfs_dir: Path) -> Iterator[tuple[str, Number]]:
+    """Yield (name, device number) of a disk, its partitions and all devices on top of them."""
+    pending = [sysfs_dir]
+    visited = set()
+    while pending:
+        folder = pending.pop()
+        major_minor = _device_number(folder)
+        if folder in visited or major_minor is None:
             continue
-        seen.add(folder)
-        yield folder.name, number
-        waiting.extend(_partitions(folder))
+        visited.add(folder)
+        yield folder.name, major_minor
+        pending.extend(_partitions(folder))
         for holder in (folder / "holders").glob("*"):
-            waiting.append((host.sysfs / "block" / holder.name).resolve())
+            pending.append((host.sysfs / "block" / holder.name).resolve())
 
 
-def _mounts(host: Host) -> list[tuple[Number, str, str]]:
-    """Return (number, kernel name of the source, mount point) of all mounts.
+def _read_mounts(host: Host) -> list[tuple[Number, str, str]]:
+    """Return (device number, kernel name of the source, mount point) of all mounts.
 
-    The name is needed, too, because btrfs gives its mounts numbers of its own. The list of init is
-    read as well, because a service may not see all mounts of the host.
+    The name is needed too, because btrfs gives its mounts device numbers of its own. The mounts of
+    PID 1 are read as well, because a service may not see all mounts of the host.
     """
     mounts = []
     for process in ("self", "1"):
-        for line in _lines(host.proc / process / "mountinfo"):
+        for line in _read_lines(host.proc / process / "mountinfo"):
             fields = line.split(" ")
             with contextlib.suppress(ValueError, IndexError):
                 major, _, minor = fields[2].partition(":")
@@ -251,20 +258,24 @@ def _mounts(host: Host) -> list[tuple[Number, str, str]]:
 
 
 def _source_name(host: Host, source: str) -> str:
+    """Return the kernel name of a mount or swap source below /dev; "" for other sources."""
     if not source.startswith("/dev/"):
         return ""
     path = host.dev / source.removeprefix("/dev/")
     return resolve_name(host, path) or path.name
 
 
-def _swaps(host: Host) -> set[str]:
-    sources = (_unescape(line.split()[0]) for line in _lines(host.proc / "swaps") if line.strip())
+def _swap_devices(host: Host) -> set[str]:
+    """Return the kernel names of the devices that are in use as swap."""
+    sources = (
+        _unescape(line.split()[0]) for line in _read_lines(host.proc / "swaps") if line.strip()
+    )
     names = (_source_name(host, source) for source in sources)
     return {name for name in names if name}
 
 
-def _links(host: Host) -> dict[str, list[Path]]:
-    """Return the stable names of each disk and partition."""
+def _stable_links(host: Host) -> dict[str, list[Path]]:
+    """Return the by-id and by-path links of each disk and partition, by kernel name."""
     links: dict[str, list[Path]] = {}
     for link in (*host.by_id.glob("*"), *host.by_path.glob("*")):
         name = resolve_name(host, link)
@@ -274,27 +285,29 @@ def _links(host: Host) -> dict[str, list[Path]]:
 
 
 def _unescape(text: str) -> str:
-    return _ESCAPE.sub(lambda found: chr(int(found[1], 8)), text)
+    """Decode the octal escapes with which /proc writes blanks and other characters in paths."""
+    return _OCTAL_ESCAPE.sub(lambda match: chr(int(match[1], 8)), text)
 
 
-def _number(folder: Path) -> Number | None:
-    major, colon, minor = _text(folder / "dev").partition(":")
+def _device_number(folder: Path) -> Number | None:
+    """Return (major, minor) from a sysfs folder's ``dev`` file, or None."""
+    major, colon, minor = _read_text(folder / "dev").partition(":")
     return (int(major), int(minor)) if colon and (major + minor).isdecimal() else None
 
 
-def _integer(path: Path) -> int:
-    text = _text(path)
+def _read_int(path: Path) -> int:
+    text = _read_text(path)
     return int(text) if text.isdecimal() else 0
 
 
-def _text(path: Path) -> str:
+def _read_text(path: Path) -> str:
     try:
         return path.read_text(errors="replace").strip()
     except OSError:
         return ""
 
 
-def _lines(path: Path) -> Iterable[str]:
+def _read_lines(path: Path) -> Iterable[str]:
     try:
         return path.read_text(errors="surrogateescape").splitlines()
     except OSError:

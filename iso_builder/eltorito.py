@@ -10,9 +10,9 @@ from iso_builder.errors import MediaError
 from iso_builder.image import BLOCK, SECTOR, Image
 from iso_builder.volume import descriptors
 
-_NAME = b"EL TORITO SPECIFICATION"
+_BOOT_SYSTEM_ID = b"EL TORITO SPECIFICATION"
 _MAX_IMAGES = 16
-_LONGEST_BOOT_FILE = 32 << 20
+_MAX_BOOT_FILE_BYTES = 32 << 20
 
 
 class Platform(StrEnum):
@@ -30,7 +30,7 @@ _PLATFORMS = {0: Platform.BIOS, 1: Platform.POWERPC, 2: Platform.MAC, 0xEF: Plat
 
 @dataclass(frozen=True)
 class BootImage:
-    """One entry of the catalogue. ``offset`` is in bytes, ``sectors`` of 512 bytes."""
+    """One catalogue entry. ``offset`` is in bytes; ``sectors`` counts 512-byte sectors."""
 
     platform: Platform
     bootable: bool
@@ -64,7 +64,8 @@ class InfoTable(StrEnum):
     WRONG = "wrong"
 
 
-def _entry(raw: bytes, platform: Platform) -> BootImage:
+def _parse_entry(raw: bytes, platform: Platform) -> BootImage:
+    """Parse a 32-byte boot entry of the catalogue."""
     indicator, media, segment, _, _, sectors, lba = struct.unpack_from("<BBHBBHI", raw)
     return BootImage(
         platform=platform,
@@ -77,6 +78,7 @@ def _entry(raw: bytes, platform: Platform) -> BootImage:
 
 
 def _validation_problems(raw: bytes) -> list[str]:
+    """Return what is wrong with the catalogue's first entry, the validation entry."""
     problems = []
     if raw[0] != 1 or raw[30:32] != b"\x55\xaa":
         problems.append("the boot catalogue does not begin with a validation entry")
@@ -87,65 +89,65 @@ def _validation_problems(raw: bytes) -> list[str]:
 
 def read_catalog(image: Image) -> BootCatalog | None:
     """Return the boot catalogue; None if the image has no El Torito boot record."""
-    record = None
+    boot_record = None
     for _, descriptor in descriptors(image):
         is_boot_record = descriptor[0] == 0
-        if is_boot_record and descriptor[7:39].rstrip(b"\0 ") == _NAME:
-            record = descriptor
+        if is_boot_record and descriptor[7:39].rstrip(b"\0 ") == _BOOT_SYSTEM_ID:
+            boot_record = descriptor
             break
-    if record is None:
+    if boot_record is None:
         return None
-    offset = int.from_bytes(record[71:75], "little") * BLOCK
+    offset = int.from_bytes(boot_record[71:75], "little") * BLOCK
     raw = image.read(offset, BLOCK)
     problems = _validation_problems(raw[:32])
     platform = _PLATFORMS.get(raw[1], Platform.OTHER)
-    images = [_entry(raw[32:64], platform)]
+    images = [_parse_entry(raw[32:64], platform)]
     position = 64
-    more = True
-    while more and position + 32 <= BLOCK and len(images) < _MAX_IMAGES:
-        kind, platform_id, count = struct.unpack_from("<BBH", raw, position)
-        if kind not in (0x90, 0x91):  # a section header, or the final section header
+    has_more_sections = True
+    while has_more_sections and position + 32 <= BLOCK and len(images) < _MAX_IMAGES:
+        header_id, platform_id, count = struct.unpack_from("<BBH", raw, position)
+        if header_id not in (0x90, 0x91):  # a section header, or the final section header
             break
-        more = kind == 0x90
+        has_more_sections = header_id == 0x90
         platform = _PLATFORMS.get(platform_id, Platform.OTHER)
         position += 32
         for _ in range(count):
             if position + 32 > BLOCK or len(images) >= _MAX_IMAGES:
                 problems.append("the boot catalogue has more entries than fit into it")
                 break
-            images.append(_entry(raw[position : position + 32], platform))
+            images.append(_parse_entry(raw[position : position + 32], platform))
             position += 32
             while position + 32 <= BLOCK and raw[position] == 0x44:  # extension of the entry
                 position += 32
-    for number, entry in enumerate(images, 1):
+    for image_number, entry in enumerate(images, 1):
         if not 0 < entry.offset < image.size:
-            problems.append(f"boot image {number} is outside the ISO")
+            problems.append(f"boot image {image_number} is outside the ISO")
         elif entry.offset + entry.sectors * SECTOR > image.size:
-            problems.append(f"boot image {number} ends after the ISO does")
+            problems.append(f"boot image {image_number} ends after the ISO does")
     return BootCatalog(offset, tuple(images), tuple(problems))
 
 
 def info_table(image: Image, boot: BootImage) -> InfoTable:
-    """Check the table from which isolinux and grub 2 read their own position.
+    """Check the boot info table, from which isolinux and GRUB 2 read their own position.
 
-    Bytes 8 to 23 of the boot image: block of the volume descriptor, block and length of the
-    boot image, and the sum of its 32-bit words from byte 64 on.
+    The table is in bytes 8 to 23 of the boot image. It holds the block of the volume descriptor,
+    the block and length of the boot image, and the sum of its 32-bit words from byte 64 on.
     """
     head = image.read_some(boot.offset, 64)
     if len(head) < 64:
         return InfoTable.ABSENT
-    descriptor, own, length, expected = struct.unpack_from("<4I", head, 8)
-    # After a growing session the descriptor is that of the last session, not in block 16.
-    names_descriptor = image.read_some(descriptor * BLOCK, 6) == b"\x01CD001"
-    names_itself = own * BLOCK == boot.offset
-    if not names_descriptor and not names_itself:
+    descriptor_block, boot_block, length, stored_checksum = struct.unpack_from("<4I", head, 8)
+    # After a session is appended, the descriptor is the last session's, not the one in block 16.
+    points_to_descriptor = image.read_some(descriptor_block * BLOCK, 6) == b"\x01CD001"
+    points_to_itself = boot_block * BLOCK == boot.offset
+    if not points_to_descriptor and not points_to_itself:
         return InfoTable.ABSENT
-    if not (names_descriptor and names_itself and 64 <= length <= _LONGEST_BOOT_FILE):
+    if not (points_to_descriptor and points_to_itself and 64 <= length <= _MAX_BOOT_FILE_BYTES):
         return InfoTable.WRONG
     try:
         body = image.read(boot.offset + 64, length - 64)
     except MediaError:
         return InfoTable.WRONG
     body += bytes(-len(body) % 4)
-    total = sum(struct.unpack(f"<{len(body) // 4}I", body)) & 0xFFFFFFFF
-    return InfoTable.VALID if total == expected else InfoTable.WRONG
+    checksum = sum(struct.unpack(f"<{len(body) // 4}I", body)) & 0xFFFFFFFF
+    return InfoTable.VALID if checksum == stored_checksum else InfoTable.WRONG

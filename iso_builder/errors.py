@@ -1,8 +1,8 @@
-"""The one error of this library."""
+"""MediaError, the only exception class of this library."""
 
 from __future__ import annotations
 
-#: For an ISO that b2ct cannot rebuild, although it may be just as the distribution made it.
+#: The hint for an ISO that b2ct cannot rebuild, even if it is the distribution's original.
 UNKNOWN_LAYOUT_HINT = (
     "boot the distribution's unmodified ISO (EL 7 and later), with the kickstart on a second USB"
     " key or CD: b2ct oemdrv SITE --all -o oemdrv.img"

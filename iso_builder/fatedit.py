@@ -10,25 +10,26 @@ from iso_builder.programs import run_program
 
 
 def check_room(fat: FatVolume, contents: Mapping[str, bytes]) -> None:
-    """Refuse contents that do not fit; the space of the files that they replace is free."""
+    """Refuse contents that do not fit the volume; the files that they replace count as free."""
 
-    def clusters(size: int) -> int:
+    def allocated_bytes(size: int) -> int:
         return -(-size // fat.cluster) * fat.cluster
 
     replaced_files = [fat.files[path] for path in contents if path in fat.files]
-    free = fat.free + sum(clusters(file.size) for file in replaced_files)
-    needed = sum(clusters(len(content)) for content in contents.values())
-    if needed > free:
+    free_bytes = fat.free + sum(allocated_bytes(file.size) for file in replaced_files)
+    needed_bytes = sum(allocated_bytes(len(content)) for content in contents.values())
+    if needed_bytes > free_bytes:
         raise MediaError(
-            f"the menus need {needed} bytes in the EFI boot image, which has {free} free",
+            f"the menus need {needed_bytes} bytes in the EFI boot image, which has"
+            f" {free_bytes} free",
             "build media for fewer nodes each, or shorten titles and arguments",
         )
 
 
 def replace_files(part: int, fat: FatVolume, contents: Mapping[str, bytes], epoch: int) -> None:
-    """Replace the content of files of the volume in the open file ``part``."""
+    """Overwrite files in a FAT volume of the image with the file descriptor ``part``."""
     check_room(fat, contents)
-    # A path by descriptor, because @@ and other characters of a path have a meaning for mtools.
+    # Name the image by descriptor, because mtools interprets @@ and other characters in a path.
     image = f"/proc/self/fd/{part}@@{fat.extent.offset}"
     environment = {
         "MTOOLS_SKIP_CHECK": "1",

@@ -1,7 +1,7 @@
-"""Refuse what a newer b2ct has stored, instead of misreading or overwriting it.
+"""Refuse files stored by a newer b2ct, instead of misreading or overwriting them.
 
-A stored JSON object names the version of its format under the key ``format``; without the key it
-has format 1. The version rises only if an older reader would go wrong, not for a new key.
+A stored JSON object has its format version under the key ``format``; without the key, the version
+is 1. The version rises only if an older reader would misread the object, not for a new key.
 """
 
 from __future__ import annotations
@@ -18,19 +18,20 @@ def refuse_newer(
     error: Callable[[str, str], Exception] = MediaError,
     known: int = 1,
 ) -> None:
-    """Raise ``error(message, hint)`` if an object, or its JSON text, has an unknown format.
+    """Raise ``error(message, hint)`` if a dict, or its JSON text, has an unknown format.
 
-    Other damage is left to the caller, who knows the remedy.
+    ``origin`` names the file in the message; ``known`` is the highest version that the caller
+    reads. Other damage is left to the caller, which knows the remedy.
     """
     if isinstance(content, bytes | str):
         try:
             content = json.loads(content)
         except (ValueError, RecursionError):
             return
-    found = content.get("format", 1) if isinstance(content, dict) else 1
-    if str(found) not in map(str, range(1, known + 1)):
+    version = content.get("format", 1) if isinstance(content, dict) else 1
+    if str(version) not in map(str, range(1, known + 1)):
         raise error(
-            f"{origin} was written by a newer b2ct: it has format {found!a:.20},"
+            f"{origin} was written by a newer b2ct: it has format {version!a:.20},"
             f" and this b2ct reads up to format {known}",
             "update b2ct",
         )

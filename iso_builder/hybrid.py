@@ -1,7 +1,8 @@
-"""A hybrid ISO from single files: it boots with BIOS and UEFI, as a CD and as a disk.
+"""Build a hybrid ISO from loose files. It boots with BIOS and UEFI, as a CD and as a disk.
 
-xorriso plans the volume, with the large files at its end. Only the beginning is taken from it: the
-large files are then copied into their places, which is several times faster than xorriso writes.
+xorriso lays out the volume, with the large files at its end. Only the start of xorriso's output is
+used. The large files are then copied directly to their extents, which is several times faster than
+letting xorriso write them.
 """
 
 from __future__ import annotations
@@ -32,14 +33,14 @@ from iso_builder.volume import VolumeFile, read_volume
 
 _EFI_IMAGE: Final = "/EFI/efiboot.img"
 _TYPE_EFI: Final = 0xEF
-#: Where the second entry of the MBR's table is, and the number of blocks of the volume.
-_SECOND_PARTITION: Final = 446 + 16
-_VOLUME_BLOCKS: Final = 16 * BLOCK + 80
-#: More than descriptors, folders and the boot catalogue need.
-_STRUCTURES: Final = 1 << 20
-_PIECE: Final = 8 << 20
+#: Byte offsets of the MBR's second partition entry, and of the ISO volume's block count field.
+_MBR_ENTRY_2_OFFSET: Final = 446 + 16
+_BLOCK_COUNT_OFFSET: Final = 16 * BLOCK + 80
+#: An upper bound for the size of the volume descriptors, directories and boot catalogue.
+_METADATA_BYTES: Final = 1 << 20
+_CHUNK_BYTES: Final = 8 << 20
 #: Preseeds hold password hashes: the image is for its owner only.
-_MODE: Final = 0o600
+_IMAGE_MODE: Final = 0o600
 
 
 def build_iso_from_files(
@@ -54,7 +55,7 @@ def build_iso_from_files(
     arguments: str = "",
     progress: Progress = silent,
 ) -> tuple[MenuEntry, ...]:
-    """Build the ISO, and return its menu.
+    """Build the hybrid ISO ``out``, and return the entries of its boot menu.
 
     :param files: absolute path on the ISO -> local file; among them ``kernel`` and ``initrd``.
     :param loaders: the same for the UEFI loaders, such as ``/EFI/BOOT/BOOTX64.EFI``.
@@ -68,60 +69,74 @@ def build_iso_from_files(
         whole_file(file)  # raises a clearer error than xorriso
     menu = grub_menu(plan, kernel, initrd, arguments, plain_entry=False)
     entries = read_entries(menu, Dialect.GRUB2)
-    mbr, bios = syslinux.cd_files(plan, entries)
-    # Started from a CD, GRUB reads its configuration in the ISO's tree; from a disk, in the FAT.
-    efi: dict[str, Source] = {path: whole_file(file) for path, file in loaders.items()}
-    efi[grub_config] = Data(menu.encode("ascii"))
-    small = {**plan.files, **bios, grub_config: menu.encode("ascii")}
-    with medium_output(out, mode=_MODE) as part, part.open("r+b") as handle:
+    mbr, bios_files = syslinux.cd_files(plan, entries)
+    # Booted from a CD, GRUB reads its configuration from the ISO tree; from a disk, from the FAT.
+    efi_files: dict[str, Source] = {path: whole_file(file) for path, file in loaders.items()}
+    efi_files[grub_config] = Data(menu.encode("ascii"))
+    small_files = {**plan.files, **bios_files, grub_config: menu.encode("ascii")}
+    with medium_output(out, mode=_IMAGE_MODE) as part, part.open("r+b") as handle:
         target = handle.fileno()
-        head = _beginning(plan.label, mbr, small, FatTree(efi), files)
+        head = _build_iso_head(plan.label, mbr, small_files, FatTree(efi_files), files)
         write_all(target, head, 0)
-        block_count_field = head[_VOLUME_BLOCKS : _VOLUME_BLOCKS + 4]
+        block_count_field = head[_BLOCK_COUNT_OFFSET : _BLOCK_COUNT_OFFSET + 4]
         blocks = int.from_bytes(block_count_field, "little")
         os.truncate(target, blocks * BLOCK)
         with Image(part) as image:
-            placed = read_volume(image).files
-        late = [path for path, file in placed.items() if file.offset + file.size > len(head)]
-        assert set(late) <= set(files), "xorriso has put a small file behind the large ones"
-        # As with isohybrid --uefi, partition 1 is the whole volume, and 2 the EFI image in it.
-        boot = placed[_EFI_IMAGE]
-        start = boot.offset // SECTOR
-        sectors = boot.size // SECTOR
+            iso_files = read_volume(image).files
+        paths_after_head = [
+            path for path, file in iso_files.items() if file.offset + file.size > len(head)
+        ]
+        assert set(paths_after_head) <= set(files), (
+            "xorriso has put a small file behind the large ones"
+        )
+        # As with isohybrid --uefi, partition 1 is the whole volume, and partition 2 its EFI image.
+        efi_image = iso_files[_EFI_IMAGE]
+        start = efi_image.offset // SECTOR
+        sectors = efi_image.size // SECTOR
         entry = partition_entry(kind=_TYPE_EFI, start=start, sectors=sectors, active=False)
-        write_all(target, entry, _SECOND_PARTITION)
-        _fill(target, {placed[path]: files[path] for path in late}, progress)
+        write_all(target, entry, _MBR_ENTRY_2_OFFSET)
+        _copy_large_files(
+            target, {iso_files[path]: files[path] for path in paths_after_head}, progress
+        )
     return entries
 
 
-def _beginning(
-    label: str, mbr: Path, small: Mapping[str, bytes], efi: FatTree, large: Mapping[str, Path]
+def _build_iso_head(
+    label: str,
+    mbr: Path,
+    small_files: Mapping[str, bytes],
+    efi_tree: FatTree,
+    large_files: Mapping[str, Path],
 ) -> bytes:
-    """Return the ISO as xorriso writes it, up to a place behind the small files."""
-    with tempfile.TemporaryDirectory(prefix="b2ct-iso-") as name:
-        tree = Path(name)
-        for path, content in {**small, _EFI_IMAGE: b""}.items():
-            place = tree / path.lstrip("/")
-            place.parent.mkdir(parents=True, exist_ok=True)
-            place.write_bytes(content)
-        length = _write_fat(tree / _EFI_IMAGE.lstrip("/"), efi)
-        length += sum(len(content) + BLOCK for content in small.values()) + _STRUCTURES
-        moment = datetime.fromtimestamp(media_time(), UTC).strftime("%Y%m%d%H%M%S00")
+    """Return the start of the ISO as xorriso writes it, long enough to hold all small files."""
+    with tempfile.TemporaryDirectory(prefix="b2ct-iso-") as temp_dir:
+        tree = Path(temp_dir)
+        for path, content in {**small_files, _EFI_IMAGE: b""}.items():
+            local_path = tree / path.lstrip("/")
+            local_path.parent.mkdir(parents=True, exist_ok=True)
+            local_path.write_bytes(content)
+        head_bytes = _write_fat(tree / _EFI_IMAGE.lstrip("/"), efi_tree)
+        head_bytes += (
+            sum(len(content) + BLOCK for content in small_files.values()) + _METADATA_BYTES
+        )
+        file_date = datetime.fromtimestamp(media_time(), UTC).strftime("%Y%m%d%H%M%S00")
         argv = [
             "xorriso", "-as", "mkisofs", "-quiet", "-r", "-iso-level", "3", "-V", label,
-            "--set_all_file_dates", moment, "-graft-points", "-o", "-",
+            "--set_all_file_dates", file_date, "-graft-points", "-o", "-",
             "-isohybrid-mbr", str(mbr), "-iso_mbr_part_type", "0x00",
             "-partition_cyl_align", "off", "-c", f"{syslinux.CD_FOLDER}/boot.cat",
             "-b", syslinux.CD_LOADER, "-no-emul-boot", "-boot-load-size", "4", "-boot-info-table",
-            "-eltorito-alt-boot", "-e", _EFI_IMAGE, "-no-emul-boot", f"/={_escaped(tree)}",
+            "-eltorito-alt-boot", "-e", _EFI_IMAGE, "-no-emul-boot", (
+f"/={_escape_graft_point(tree)}"
+),
         ]  # fmt: skip
-        for path, file in large.items():
-            argv += [f"{path}={_escaped(file.resolve())}", "--sort-weight", "-1", path]
-        return run_limited(argv, {"SOURCE_DATE_EPOCH": str(media_time())}, length)
+        for path, file in large_files.items():
+            argv += [f"{path}={_escape_graft_point(file.resolve())}", "--sort-weight", "-1", path]
+        return run_limited(argv, {"SOURCE_DATE_EPOCH": str(media_time())}, head_bytes)
 
 
-def _escaped(path: Path) -> str:
-    """Write a local path as ``-graft-points`` reads it."""
+def _escape_graft_point(path: Path) -> str:
+    """Escape a local path for xorriso's ``-graft-points`` syntax."""
     return str(path).replace("\\", "\\\\").replace("=", "\\=")
 
 
@@ -130,29 +145,32 @@ def _write_fat(file: Path, tree: FatTree) -> int:
     geometry = choose_geometry(tree, slack=0)
     with file.open("r+b") as handle:
         handle.truncate(geometry.total_sectors * SECTOR)
-        # Not the label of the ISO, by which boot loader and installer find their files.
+        # Avoid the ISO's label: boot loader and installer find their files by that label.
         write_volume(
             handle.fileno(), 0, tree, geometry, label="EFIBOOT", serial=1, timestamp=media_time()
         )
     return geometry.total_sectors * SECTOR
 
 
-def _fill(target: int, places: Mapping[VolumeFile, Path], progress: Progress) -> None:
-    """Copy files into their extents; one of 4 GiB or more has several."""
-    done = 0
-    total = sum(place.size for place in places)
+def _copy_large_files(
+    target: int, source_by_iso_file: Mapping[VolumeFile, Path], progress: Progress
+) -> None:
+    """Copy local files into their extents in the ISO; a file of 4 GiB or more has several."""
+    finished_bytes = 0
+    total_bytes = sum(iso_file.size for iso_file in source_by_iso_file)
 
-    for place, file in places.items():
-        with file.open("rb") as source:
-            at = 0
-            for extent in place.extents:
+    for iso_file, local_path in source_by_iso_file.items():
+        with local_path.open("rb") as source:
+            copied_bytes = 0
+            for extent in iso_file.extents:
                 end = extent.offset + extent.size
-                for start in range(extent.offset, end, _PIECE):
-                    size = min(_PIECE, end - start)
-                    at += copy_range(source.fileno(), at, target, start, size)
-                    # This starts the writing to the disk, so that little is left for the sync.
+                for start in range(extent.offset, end, _CHUNK_BYTES):
+                    size = min(_CHUNK_BYTES, end - start)
+                    copied_bytes += copy_range(source.fileno(), copied_bytes, target, start, size)
+                    # This starts writeback to the disk, so that the final sync has little left to
+                    # do.
                     os.posix_fadvise(target, start, size, os.POSIX_FADV_DONTNEED)
-                    progress("writing the ISO", done + at, total)
-        done += at
-        if at != place.size:
-            raise MediaError(f"{file} has changed while it was copied", "build the ISO again")
+                    progress("writing the ISO", finished_bytes + copied_bytes, total_bytes)
+        finished_bytes += copied_bytes
+        if copied_bytes != iso_file.size:
+            raise MediaError(f"{local_path} has changed while it was copied", "build the ISO again")

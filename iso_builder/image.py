@@ -1,4 +1,4 @@
-"""Read an image file or a stick by offset; every read is bounded and checked."""
+"""Read an image file or a USB key by offset; every read is bounded and checked."""
 
 from __future__ import annotations
 
@@ -11,31 +11,31 @@ from typing import Self
 
 from iso_builder.errors import MediaError
 
-#: Logical sector of a CD, and of ISO 9660.
+#: Bytes in a logical block of a CD, and of ISO 9660.
 BLOCK = 2048
-#: Sector of a disk.
+#: Bytes in a sector of a disk.
 SECTOR = 512
 
-_LARGEST_READ = 64 << 20
+_MAX_READ_BYTES = 64 << 20
 
 
 @dataclass(frozen=True, order=True)
 class Extent:
-    """``size`` bytes from ``offset`` on."""
+    """A byte range: ``size`` bytes, starting at ``offset``."""
 
     offset: int
     size: int
 
     @property
     def end(self) -> int:
-        """The first byte after it."""
+        """The offset of the first byte after the range."""
         return self.offset + self.size
 
 
 class Image:
-    """An open image. Use it as a context manager.
+    """An image file or block device, open for reading. Use it as a context manager.
 
-    ``size`` is in bytes. Reads past the end and unreadable places raise :class:`MediaError`.
+    ``size`` is in bytes. Reads past the end and I/O errors raise :class:`MediaError`.
     """
 
     def __init__(self, path: Path) -> None:
@@ -66,7 +66,7 @@ class Image:
 
     def read(self, offset: int, size: int) -> bytes:
         """Return exactly ``size`` bytes from ``offset`` on."""
-        if offset < 0 or size < 0 or size > _LARGEST_READ or offset + size > self.size:
+        if offset < 0 or size < 0 or size > _MAX_READ_BYTES or offset + size > self.size:
             raise MediaError(
                 f"{self.path} is damaged: it refers to bytes {offset} to {offset + size}, "
                 f"but has {self.size}",
@@ -78,9 +78,10 @@ class Image:
         """Return up to ``size`` bytes from ``offset`` on: fewer at the end of the image."""
         if offset < 0 or offset >= self.size:
             return b""
-        return self._read(offset, max(0, min(size, self.size - offset, _LARGEST_READ)))
+        return self._read(offset, max(0, min(size, self.size - offset, _MAX_READ_BYTES)))
 
     def _read(self, offset: int, size: int) -> bytes:
+        """Read exactly ``size`` bytes without a bounds check, continuing after short reads."""
         blocks = []
         while size:
             try:

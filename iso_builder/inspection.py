@@ -1,4 +1,4 @@
-"""Inspect an ISO: how it can be booted, and which of its parts do not match. Nothing is changed."""
+"""Inspect an ISO without changing it: how it can boot, and which parts are inconsistent."""
 
 from __future__ import annotations
 
@@ -36,18 +36,18 @@ from iso_builder.pe import EfiProgram, read_program
 from iso_builder.progress import Progress, silent
 from iso_builder.volume import Volume, read_volume
 
-_LARGEST_PROGRAM = 16 << 20
-_LARGEST_KICKSTART = 4 << 20
+_MAX_PROGRAM_BYTES = 16 << 20
+_MAX_KICKSTART_BYTES = 4 << 20
 _EFI_MBR_TYPE = 0xEF
-#: Arguments that find the installer itself: with a wrong label it does not start.
-_VITAL = ("search", "inst.stage2", "root", "inst.repo", "repo", "method")
-_KICKSTART = ("inst.ks", "ks")
-_ON_VOLUME = re.compile(r"(?:hd:(?:LABEL=(?P<label>[^:\s]+))|cdrom)(?::(?P<path>/\S*))?$")
+#: Arguments that locate the installer itself: with a wrong label, it does not start.
+_INSTALLER_SOURCE_ARGUMENTS = ("search", "inst.stage2", "root", "inst.repo", "repo", "method")
+_KICKSTART_ARGUMENTS = ("inst.ks", "ks")
+_VOLUME_LOCATION = re.compile(r"(?:hd:(?:LABEL=(?P<label>[^:\s]+))|cdrom)(?::(?P<path>/\S*))?$")
 
 
 @dataclass(frozen=True)
 class BootImageReport:
-    """A boot image of the El Torito catalogue; ``block`` of 2048 and ``sectors`` of 512 bytes."""
+    """An El Torito boot image. ``block`` counts 2048-byte and ``sectors`` 512-byte units."""
 
     platform: Platform
     bootable: bool
@@ -60,7 +60,7 @@ class BootImageReport:
 
 @dataclass(frozen=True)
 class ProgramReport:
-    """A UEFI program. ``in_fat``: in the EFI boot image, which is what firmware reads."""
+    """A UEFI program. ``in_fat`` means that it is in the EFI boot image, which firmware reads."""
 
     path: str
     in_fat: bool
@@ -69,7 +69,7 @@ class ProgramReport:
 
 @dataclass(frozen=True)
 class CommandLine:
-    """A kernel command line of one copy of the boot configuration."""
+    """A kernel command line in one of the boot menu files."""
 
     file: str
     line: int  #: 1-based
@@ -80,7 +80,7 @@ class CommandLine:
 
 @dataclass(frozen=True)
 class LabelUse:
-    """A reference to a volume by its label. ``fits``: it is the label of this volume."""
+    """A boot menu's reference to a volume label. ``fits`` means that it is this ISO's label."""
 
     file: str
     line: int
@@ -101,7 +101,7 @@ class KickstartUse:
 
 @dataclass(frozen=True)
 class BootMethod:
-    """One of four boot methods. ``reason`` says why it is not possible."""
+    """One way to boot: BIOS or UEFI, from CD or USB. ``reason`` says why it is not possible."""
 
     name: str
     possible: bool
@@ -122,7 +122,7 @@ class IsoReport:
     release: str
     label: str
     volume_size: int
-    second_tree: str | None  #: label of the tree that partition 1 shows (EL 10)
+    second_tree: str | None  #: label of the ISO 9660 tree in partition 1 (EL 10)
     boot_images: tuple[BootImageReport, ...]
     mbr: Mbr | None
     gpt: Gpt | None
@@ -139,7 +139,7 @@ class IsoReport:
 
 
 def command_lines(config: ConfigFile, text: str | None = None) -> tuple[CommandLine, ...]:
-    """Return every kernel command line of a configuration, or of its edited ``text``."""
+    """Return every kernel command line of a boot menu file, or of its edited ``text``."""
     if config.dialect is None or config.is_dead:
         return ()
     entries = bootconfig.read_entries(config.text if text is None else text, config.dialect)
@@ -150,7 +150,8 @@ def command_lines(config: ConfigFile, text: str | None = None) -> tuple[CommandL
     )
 
 
-def _labels(configs: tuple[ConfigFile, ...], volume: Volume) -> tuple[LabelUse, ...]:
+def _label_uses(configs: tuple[ConfigFile, ...], volume: Volume) -> tuple[LabelUse, ...]:
+    """Return each label reference in the boot menus, and whether it names this volume."""
     uses = []
     for config in configs:
         if config.dialect is None:
@@ -163,45 +164,47 @@ def _labels(configs: tuple[ConfigFile, ...], volume: Volume) -> tuple[LabelUse, 
     return tuple(uses)
 
 
-def _kickstarts(
+def _kickstart_uses(
     image: Image, volume: Volume, lines: tuple[CommandLine, ...]
 ) -> tuple[KickstartUse, ...]:
-    titles: dict[tuple[str, str], list[str]] = {}
+    """Return the kickstarts that the command lines name, with a SHA256 if on this volume."""
+    titles_by_kickstart: dict[tuple[str, str], list[str]] = {}
     for line in lines:
-        for word in commandline.words(line.text):
-            _, _, location = word.text.partition("=")
-            match = _ON_VOLUME.match(location)
-            if word.name not in _KICKSTART or not match:
+        for argument in commandline.words(line.text):
+            _, _, location = argument.text.partition("=")
+            match = _VOLUME_LOCATION.match(location)
+            if argument.name not in _KICKSTART_ARGUMENTS or not match:
                 continue
             label = commandline.unescape(match["label"] or volume.label)
             key = (match["path"] or "/ks.cfg", label)
-            if line.title not in titles.setdefault(key, []):
-                titles[key].append(line.title)
+            if line.title not in titles_by_kickstart.setdefault(key, []):
+                titles_by_kickstart[key].append(line.title)
     uses = []
-    for (path, label), named_by in titles.items():
+    for (path, label), entry_titles in titles_by_kickstart.items():
         file = volume.files.get(path) if label == volume.label else None
         digest = None
         if file is not None:
-            digest = hashlib.sha256(read_file(image, file, _LARGEST_KICKSTART)).hexdigest()
-        uses.append(KickstartUse(path, label, tuple(named_by), digest))
+            digest = hashlib.sha256(read_file(image, file, _MAX_KICKSTART_BYTES)).hexdigest()
+        uses.append(KickstartUse(path, label, tuple(entry_titles), digest))
     return tuple(uses)
 
 
-def _programs(image: Image, volume: Volume, fat: FatVolume | None) -> tuple[ProgramReport, ...]:
-    found = []
-    for path, inner in sorted(fat.files.items() if fat else ()):
+def _efi_programs(image: Image, volume: Volume, fat: FatVolume | None) -> tuple[ProgramReport, ...]:
+    """Return a report on each ``.efi`` file in the EFI boot image and in the ISO tree."""
+    reports = []
+    for path, fat_file in sorted(fat.files.items() if fat else ()):
         if path.casefold().endswith(".efi"):
-            program = read_program(read_fat_file(image, inner, _LARGEST_PROGRAM))
-            found.append(ProgramReport(path, in_fat=True, program=program))
+            program = read_program(read_fat_file(image, fat_file, _MAX_PROGRAM_BYTES))
+            reports.append(ProgramReport(path, in_fat=True, program=program))
     for path, file in sorted(volume.files.items()):
         if path.casefold().endswith(".efi"):
-            program = read_program(read_file(image, file, _LARGEST_PROGRAM))
-            found.append(ProgramReport(path, in_fat=False, program=program))
-    return tuple(found)
+            program = read_program(read_file(image, file, _MAX_PROGRAM_BYTES))
+            reports.append(ProgramReport(path, in_fat=False, program=program))
+    return tuple(reports)
 
 
 @dataclass(frozen=True)
-class _Parts:
+class _BootParts:
     """The parts of an image that decide how it can be booted."""
 
     catalog: BootCatalog | None
@@ -209,20 +212,21 @@ class _Parts:
     mbr: Mbr | None
     gpt: Gpt | None
     fat: FatVolume | None
-    fat_reason: str
+    fat_error: str
 
     def boot_image(self, platform: Platform) -> BootImage | None:
         return self.catalog.image(platform) if self.catalog else None
 
 
-def _boot_methods(parts: _Parts) -> tuple[BootMethod, ...]:
+def _boot_methods(parts: _BootParts) -> tuple[BootMethod, ...]:
+    """Decide for BIOS and UEFI, from CD and from USB, whether the image boots and why not."""
     bios = parts.boot_image(Platform.BIOS)
     uefi = parts.boot_image(Platform.UEFI)
     loader = parts.fat.find("/EFI/BOOT/BOOTX64.EFI") if parts.fat else None
     # Each problem is the reason why booting fails, or empty.
     loader_problem = ""
     if not loader:
-        loader_problem = parts.fat_reason or "no EFI/BOOT/BOOTX64.EFI in the boot image"
+        loader_problem = parts.fat_error or "no EFI/BOOT/BOOTX64.EFI in the boot image"
     has_wrong_table = any(
         image.platform is Platform.BIOS and image.info_table is InfoTable.WRONG
         for image in parts.images
@@ -263,31 +267,41 @@ def _boot_methods(parts: _Parts) -> tuple[BootMethod, ...]:
     return tuple(BootMethod(name, not reason, reason) for name, reason in reasons)
 
 
-def _read_fat(image: Image, catalog: BootCatalog | None) -> tuple[FatVolume | None, str]:
-    boot = catalog.image(Platform.UEFI) if catalog else None
-    if boot is None:
+def _read_efi_image(image: Image, catalog: BootCatalog | None) -> tuple[FatVolume | None, str]:
+    """Return the EFI boot image's FAT volume and "", or None and the read error, if any."""
+    uefi_entry = catalog.image(Platform.UEFI) if catalog else None
+    if uefi_entry is None:
         return None, ""
     try:
-        return read_fat(image, boot.offset), ""
+        return read_fat(image, uefi_entry.offset), ""
     except MediaError as error:
         return None, error.message
 
 
-def _appended(gpt: Gpt | None, volume: Volume, catalog: BootCatalog | None) -> GptPartition | None:
-    boot = catalog.image(Platform.UEFI) if catalog else None
-    if gpt is None or boot is None:
+def _appended_efi_partition(
+    gpt: Gpt | None, volume: Volume, catalog: BootCatalog | None
+) -> GptPartition | None:
+    """Return the GPT partition with the EFI boot image, unless that image is an ISO file."""
+    uefi_entry = catalog.image(Platform.UEFI) if catalog else None
+    if gpt is None or uefi_entry is None:
         return None
-    if any(file.offset == boot.offset and file.size for file in volume.files.values()):
+    if any(file.offset == uefi_entry.offset and file.size for file in volume.files.values()):
         return None
-    return next((p for p in gpt.partitions if p.extent.offset == boot.offset), None)
+    return next(
+        (partition for partition in gpt.partitions if partition.extent.offset == uefi_entry.offset),
+        None,
+    )
 
 
-def _second_tree(image: Image, gpt: Gpt | None, volume: Volume, problems: list[str]) -> str | None:
-    first = gpt.partition(1) if gpt else None
-    if first is None or first.extent.offset == 0 or first.kind == EFI_SYSTEM:
+def _second_tree_label(
+    image: Image, gpt: Gpt | None, volume: Volume, problems: list[str]
+) -> str | None:
+    """Return the label of the ISO tree in partition 1, if any; add mismatches to ``problems``."""
+    partition = gpt.partition(1) if gpt else None
+    if partition is None or partition.extent.offset == 0 or partition.kind == EFI_SYSTEM:
         return None
     try:
-        tree = read_volume(image, first.extent.offset)
+        tree = read_volume(image, partition.extent.offset)
     except MediaError as error:
         problems.append(f"partition 1 shows no volume: {error.message}")
         return None
@@ -301,11 +315,12 @@ def _second_tree(image: Image, gpt: Gpt | None, volume: Volume, problems: list[s
 def _menu_problems(
     volume: Volume, labels: tuple[LabelUse, ...], kickstarts: tuple[KickstartUse, ...]
 ) -> list[str]:
+    """Return a problem for each wrong installer label, and each kickstart that is missing."""
     problems = [
         f"{use.file}:{use.line}: {use.where} looks for a volume labelled {use.label!r}, "
         "which this is not"
         for use in labels
-        if not use.fits and use.where in _VITAL
+        if not use.fits and use.where in _INSTALLER_SOURCE_ARGUMENTS
     ]
     problems += [
         f"the kickstart {use.path} is not on the ISO, but named by: {', '.join(use.titles)}"
@@ -316,10 +331,10 @@ def _menu_problems(
 
 
 def inspect_iso(path: Path, *, full: bool = False, progress: Progress = silent) -> IsoReport:
-    """Inspect an ISO, or a stick that one was written to.
+    """Inspect an ISO file, or a USB key to which an ISO was written.
 
-    ``full`` reads all of it to check the implanted MD5. Raises :class:`MediaError` for a file
-    that is not a readable ISO; all other problems are in the report.
+    With ``full``, the whole image is read to check the implanted MD5. Raises :class:`MediaError`
+    for a file that is not a readable ISO; all other problems are in the report.
     """
     with Image(path) as image:
         check_is_iso(image)
@@ -327,14 +342,14 @@ def inspect_iso(path: Path, *, full: bool = False, progress: Progress = silent) 
         check_is_whole(image, volume)
         problems: list[str] = []
         layout = None
-        reason = ""
+        layout_reason = ""
         try:
             layout = read_medium(image).layout
         except MediaError as error:
-            reason = error.message
+            layout_reason = error.message
         catalog = read_catalog(image)
         problems += catalog.problems if catalog else ()
-        fat, fat_reason = _read_fat(image, catalog)
+        fat, fat_reason = _read_efi_image(image, catalog)
         mbr = read_mbr(image)
         gpt = read_gpt(image)
         problems += gpt.problems if gpt else ()
@@ -358,26 +373,26 @@ def inspect_iso(path: Path, *, full: bool = False, progress: Progress = silent) 
         )
         configs = read_configs(image, volume, fat)
         lines = tuple(line for config in configs for line in command_lines(config))
-        labels = _labels(configs, volume)
-        kickstarts = _kickstarts(image, volume, lines)
-        second_tree = _second_tree(image, gpt, volume, problems)
+        labels = _label_uses(configs, volume)
+        kickstarts = _kickstart_uses(image, volume, lines)
+        second_tree = _second_tree_label(image, gpt, volume, problems)
         problems += _menu_problems(volume, labels, kickstarts)
         implant = read_implant(image)
-        state = CheckState.ABSENT if implant is None else CheckState.UNCHECKED
+        check_state = CheckState.ABSENT if implant is None else CheckState.UNCHECKED
         if full:
-            state = check_medium(image, progress=progress)
-        if state is CheckState.WRONG:
+            check_state = check_medium(image, progress=progress)
+        if check_state is CheckState.WRONG:
             problems.append("the implanted MD5 is not that of the content")
         if implant is None and any(
             commandline.has_argument(line.text, "rd.live.check") for line in lines
         ):
             problems.append("the menu checks the medium, but no MD5 is implanted")
-        parts = _Parts(catalog, boot_images, mbr, gpt, fat, fat_reason)
+        parts = _BootParts(catalog, boot_images, mbr, gpt, fat, fat_reason)
         return IsoReport(
             path=path,
             size=image.size,
             layout=layout,
-            layout_reason=reason,
+            layout_reason=layout_reason,
             release=read_release(image, volume),
             label=volume.label,
             volume_size=volume.size,
@@ -385,13 +400,13 @@ def inspect_iso(path: Path, *, full: bool = False, progress: Progress = silent) 
             boot_images=boot_images,
             mbr=mbr,
             gpt=gpt,
-            appended_partition=_appended(gpt, volume, catalog),
+            appended_partition=_appended_efi_partition(gpt, volume, catalog),
             efi_label=fat.label if fat else None,
-            programs=_programs(image, volume, fat),
+            programs=_efi_programs(image, volume, fat),
             command_lines=lines,
             labels=labels,
             kickstarts=kickstarts,
-            media_check=state,
+            media_check=check_state,
             media_check_md5=implant.md5 if implant else None,
             boot_methods=_boot_methods(parts),
             problems=tuple(problems),

@@ -1,4 +1,4 @@
-"""A key: an image file with an MBR and one FAT partition."""
+"""Write the image of a USB key: an MBR and one FAT partition."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ from iso_builder.mbr import TYPE_FAT16_LBA, TYPE_FAT32_LBA, master_boot_record
 from iso_builder.progress import Progress, silent
 from iso_builder.sources import Data
 
-#: Where the partition begins: every partitioning program's choice, aligned for flash memory.
+#: The partition starts at 1 MiB, as with every partitioning tool, which aligns it for flash memory.
 PARTITION_OFFSET = 1 << 20
 _SECTOR = 512
 
 
 def check_label(label: str) -> None:
-    """Refuse a label that a FAT key cannot carry."""
+    """Raise MediaError for a volume label that a FAT USB key cannot have."""
     if problem := label_problem(label):
         raise MediaError(problem, "choose a label of 1 to 11 of A-Z, 0-9, '-' and '_'")
 
@@ -37,7 +37,7 @@ def write_key(
     bits: int | None = None,
     progress: Progress = silent,
 ) -> Geometry:
-    """Write the key of ``tree`` to ``image``, an empty file, sparsely.
+    """Write a sparse USB key image with the files of ``tree`` to the empty file ``image``.
 
     :param active: mark the partition as the one that BIOS boots.
     :param slack: bytes to leave free.
@@ -47,20 +47,20 @@ def write_key(
     check_label(label)
     volume_size = None if size is None else size - PARTITION_OFFSET
     geometry = choose_geometry(tree, slack=slack, size=volume_size, bits=bits)
-    start = PARTITION_OFFSET // _SECTOR
-    number = _fingerprint(label, tree)
+    start_sector = PARTITION_OFFSET // _SECTOR
+    serial = _fingerprint(label, tree)
     mbr = master_boot_record(
         boot_code,
         kind=TYPE_FAT32_LBA if geometry.bits == 32 else TYPE_FAT16_LBA,
-        start=start,
+        start=start_sector,
         sectors=geometry.total_sectors,
         active=active,
-        signature=number,
+        signature=serial,
     )
-    length = PARTITION_OFFSET + geometry.total_sectors * _SECTOR
+    image_bytes = PARTITION_OFFSET + geometry.total_sectors * _SECTOR
     with image.open("r+b") as handle:
         target = handle.fileno()
-        os.truncate(target, max(length, size or 0))
+        os.truncate(target, max(image_bytes, size or 0))
         write_all(target, mbr, 0)
         write_volume(
             target,
@@ -68,7 +68,7 @@ def write_key(
             tree,
             geometry,
             label=label,
-            serial=number,
+            serial=serial,
             timestamp=timestamp,
             progress=progress,
         )
@@ -76,7 +76,7 @@ def write_key(
 
 
 def _fingerprint(label: str, tree: FatTree) -> int:
-    """Return a 32-bit number that differs between keys and is equal for equal content."""
+    """Return a non-zero 32-bit hash of label and content, as a reproducible serial number."""
     digest = hashlib.sha256(label.encode())
     for file in tree.files():
         digest.update(f"\0{file.path}\0{file.source.size}\0".encode())

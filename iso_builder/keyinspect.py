@@ -20,22 +20,22 @@ from iso_builder.formats import refuse_newer
 from iso_builder.programs import run_limited, run_program
 
 _SECTOR = 512
-_FAT_TYPES = {0x01, 0x04, 0x06, 0x0B, 0x0C, 0x0E}
-_MENU_NAMES = (".cfg", ".conf")
-#: Menus have a few kilobytes, the kickstart of a whole site some hundreds.
-_LARGEST_TEXT = 4 << 20
+_FAT_PARTITION_TYPES = {0x01, 0x04, 0x06, 0x0B, 0x0C, 0x0E}
+_MENU_SUFFIXES = (".cfg", ".conf")
+#: Menus have a few kilobytes; the kickstart of a whole site has some hundred kilobytes.
+_MAX_TEXT_BYTES = 4 << 20
 _MANIFEST = "/b2ct/manifest.json"
 #: An installer writes NODE.txt here: the state, the time, then the lines of a message.
-_RESULTS = "/b2ct/results/"
+_RESULTS_FOLDER = "/b2ct/results/"
 _STATES = ("started", "installed", "failed")
-_LOGS = "/b2ct/logs/"
-#: The environment in which mtools takes an image as it is (its geometry check is for floppies).
-_MTOOLS = {"MTOOLS_SKIP_CHECK": "1", "MTOOLSRC": "/dev/null"}
+_LOGS_FOLDER = "/b2ct/logs/"
+#: Makes mtools accept any image: its geometry check is meant for floppies.
+_MTOOLS_ENVIRONMENT = {"MTOOLS_SKIP_CHECK": "1", "MTOOLSRC": "/dev/null"}
 
 
 @dataclass(frozen=True)
 class KeyMenu:
-    """One copy of the boot configuration. ``wrong_labels`` are labels of other volumes."""
+    """A boot menu file. ``wrong_labels`` are the labels in it that are not the USB key's."""
 
     path: str
     dialect: str
@@ -45,7 +45,7 @@ class KeyMenu:
 
 @dataclass(frozen=True)
 class KeyFile:
-    """A kickstart or preseed on the key. ``in_manifest``: None if no manifest lists it."""
+    """A kickstart or preseed. ``in_manifest``: whether its SHA256 matches; None if unlisted."""
 
     path: str
     sha256: str
@@ -54,10 +54,10 @@ class KeyFile:
 
 @dataclass(frozen=True)
 class KeyResult:
-    """How the last installation of a node from this key has ended.
+    """The outcome of a node's last installation from this USB key.
 
     ``state`` is ``started``, ``installed`` or ``failed``, or ``unreadable`` for a damaged file.
-    ``time`` is that of the server's clock. ``logs`` are paths on the key.
+    ``time`` comes from the server's clock. ``logs`` are paths on the USB key.
     """
 
     node: str
@@ -69,7 +69,7 @@ class KeyResult:
 
 @dataclass(frozen=True)
 class KeyReport:
-    """The properties of a key. Offsets and sizes are in bytes."""
+    """The result of :func:`inspect_key`. Offsets and sizes are in bytes."""
 
     path: Path
     size: int
@@ -87,23 +87,29 @@ class KeyReport:
 
     @property
     def oemdrv(self) -> bool:
-        """Whether Anaconda loads the kickstart by itself, with nothing booted from here."""
+        """Whether this is an OEMDRV volume, whose /ks.cfg Anaconda loads automatically."""
         return self.label == "OEMDRV" and any(text.path == "/ks.cfg" for text in self.texts)
 
 
 def inspect_key(image: Path) -> KeyReport:
-    """Read an image of a key, or a stick itself. Raises :class:`MediaError` for other files."""
-    size, start, length, active = _partition(image)
-    volume = _Volume(image, start)
+    """Inspect a USB key or its image; raise :class:`MediaError` for any other file."""
+    size, start, length, active = _read_first_partition(image)
+    volume = _MtoolsVolume(image, start)
     files = volume.listing()
-    lower = {path.lower(): path for path in files}
+    path_by_lowercase = {path.lower(): path for path in files}
     problems = list(volume.problems())
     if start + length > size:
         problems.append(f"the partition ends {start + length - size} bytes after the image")
-    manifest, images = _manifest(volume, lower)
-    texts = tuple(_text(volume, path, manifest) for path in files if _is_text(path, manifest))
+    manifest, images = _read_manifest(volume, path_by_lowercase)
+    answer_files = tuple(
+        _hash_answer_file(volume, path, manifest)
+        for path in files
+        if _is_answer_file(path, manifest)
+    )
     problems += [
-        f"{text.path} differs from the manifest" for text in texts if text.in_manifest is False
+        f"{answer_file.path} differs from the manifest"
+        for answer_file in answer_files
+        if answer_file.in_manifest is False
     ]
     problems += [
         f"{path} is in the manifest but not on the USB key"
@@ -113,7 +119,7 @@ def inspect_key(image: Path) -> KeyReport:
     menus = []
     for path in files:
         try:
-            menu = _menu(volume, path)
+            menu = _read_menu(volume, path)
         except MediaError as error:
             problems.append(error.message)
             continue
@@ -124,12 +130,12 @@ def inspect_key(image: Path) -> KeyReport:
             f"{menu.path} names a volume {label!r}, the USB key is {volume.label!r}"
             for label in menu.wrong_labels
         ]
-        problems += _missing(menu, lower, volume.label)
-    bios = active and any(path.endswith("/ldlinux.sys") for path in lower)
-    uefi = tuple(
+        problems += _missing_kickstarts(menu, path_by_lowercase, volume.label)
+    boots_with_bios = active and any(path.endswith("/ldlinux.sys") for path in path_by_lowercase)
+    uefi_loaders = tuple(
         path
-        for low, path in lower.items()
-        if low.startswith("/efi/boot/boot") and low.endswith(".efi")
+        for lowercase_path, path in path_by_lowercase.items()
+        if lowercase_path.startswith("/efi/boot/boot") and lowercase_path.endswith(".efi")
     )
     return KeyReport(
         path=image,
@@ -139,110 +145,121 @@ def inspect_key(image: Path) -> KeyReport:
         active=active,
         fat_bits=volume.bits,
         label=volume.label,
-        bios=bios,
-        uefi=uefi,
+        bios=boots_with_bios,
+        uefi=uefi_loaders,
         menus=tuple(menus),
-        texts=texts,
+        texts=answer_files,
         problems=tuple(problems),
-        results=_results(volume, files),
+        results=_read_results(volume, files),
     )
 
 
 def read_key_folder(image: Path, folder: str) -> dict[str, bytes]:
-    """Return the files below a folder of a key's image, or of the stick itself, by absolute path.
+    """Return the files below a folder of a USB key or its image, by absolute path.
 
-    It is empty if the key has no such folder.
+    The result is empty if the USB key has no such folder.
     """
-    _, start, _, _ = _partition(image)
-    volume = _Volume(image, start)
-    below = f"{folder}/".lower()
-    return {path: volume.read(path) for path in volume.listing() if path.lower().startswith(below)}
+    _, start, _, _ = _read_first_partition(image)
+    volume = _MtoolsVolume(image, start)
+    prefix = f"{folder}/".lower()
+    return {path: volume.read(path) for path in volume.listing() if path.lower().startswith(prefix)}
 
 
-def _partition(image: Path) -> tuple[int, int, int, bool]:
+def _read_first_partition(image: Path) -> tuple[int, int, int, bool]:
+    """Return (image size, partition offset, partition size, is active), from the MBR.
+
+    Sizes and offset are in bytes. Raise MediaError unless the first partition is FAT.
+    """
     try:
         with image.open("rb") as handle:
-            head = handle.read(_SECTOR)
+            mbr = handle.read(_SECTOR)
             size = handle.seek(0, 2)
     except OSError as error:
         hint = "run b2ct as root to read a USB key" if isinstance(error, PermissionError) else ""
         raise MediaError(f"cannot read {image}: {error.strerror}", hint) from error
     hint = "give an image that `b2ct usb image` or `b2ct oemdrv` made; for an ISO: b2ct iso inspect"
-    if len(head) < _SECTOR or head[510:] != b"\x55\xaa":
+    if len(mbr) < _SECTOR or mbr[510:] != b"\x55\xaa":
         raise MediaError(f"{image} is not an image of a USB key: it has no partition table", hint)
     first_entry = 446  # offset of the partition table in the MBR
-    kind = head[first_entry + 4]
-    start, sectors = struct.unpack_from("<II", head, first_entry + 8)
-    if kind not in _FAT_TYPES or not start or not sectors:
+    partition_type = mbr[first_entry + 4]
+    start_sector, sectors = struct.unpack_from("<II", mbr, first_entry + 8)
+    if partition_type not in _FAT_PARTITION_TYPES or not start_sector or not sectors:
         raise MediaError(
             f"{image} is not an image of a USB key: its first partition is not FAT", hint
         )
-    if start * _SECTOR >= size:
+    if start_sector * _SECTOR >= size:
         raise MediaError(f"{image} is truncated: its partition begins after its end", hint)
-    is_active = head[first_entry] == 0x80
-    return size, start * _SECTOR, sectors * _SECTOR, is_active
+    is_active = mbr[first_entry] == 0x80
+    return size, start_sector * _SECTOR, sectors * _SECTOR, is_active
 
 
-class _Volume:
-    """The FAT volume at ``start`` of an image."""
+class _MtoolsVolume:
+    """The FAT volume at byte ``start`` of an image, read with mtools."""
 
     def __init__(self, image: Path, start: int) -> None:
         self._drive = f"{image}@@{start}"
         with image.open("rb") as handle:
             handle.seek(start)
-            reserved = handle.read(8 * _SECTOR)
-        self._boot = reserved[:_SECTOR]
-        if len(self._boot) < _SECTOR or self._boot[510:] != b"\x55\xaa":
+            reserved_area = handle.read(8 * _SECTOR)
+        self._boot_sector = reserved_area[:_SECTOR]
+        if len(self._boot_sector) < _SECTOR or self._boot_sector[510:] != b"\x55\xaa":
             raise MediaError(f"{image}: the partition has no FAT boot sector")
-        fat_sectors16 = struct.unpack_from("<H", self._boot, 22)[0]
+        fat_sectors16 = struct.unpack_from("<H", self._boot_sector, 22)[0]
         self.bits = 16 if fat_sectors16 else 32
-        at = 43 if self.bits == 16 else 71
-        self._boot_label = self._boot[at : at + 11].decode("ascii", "replace").rstrip()
-        backup = struct.unpack_from("<H", self._boot, 50)[0] if self.bits == 32 else 0
-        self._backup = None
-        if backup:
-            self._backup = reserved[backup * _SECTOR : (backup + 1) * _SECTOR]
-        output = self._run("mlabel", "-s", "::")
+        label_offset = 43 if self.bits == 16 else 71
+        self._boot_label = (
+            self._boot_sector[label_offset : label_offset + 11].decode("ascii", "replace").rstrip()
+        )
+        backup_sector = struct.unpack_from("<H", self._boot_sector, 50)[0] if self.bits == 32 else 0
+        self._backup_boot_sector = None
+        if backup_sector:
+            self._backup_boot_sector = reserved_area[
+                backup_sector * _SECTOR : (backup_sector + 1) * _SECTOR
+            ]
+        output = self._run_mtools("mlabel", "-s", "::")
         _, _, label_text = output.partition(" is ")  # "Volume label is NAME"
         self.label = label_text.split("(")[0].strip()
 
-    def _run(self, program: str, *arguments: str) -> str:
-        return run_program([program, "-i", self._drive, *arguments], _MTOOLS)
+    def _run_mtools(self, program: str, *arguments: str) -> str:
+        return run_program([program, "-i", self._drive, *arguments], _MTOOLS_ENVIRONMENT)
 
     def problems(self) -> list[str]:
-        found = []
+        """Return where the boot sector disagrees with the root folder's label or its backup."""
+        problems = []
         if self._boot_label != self.label:
-            found.append(
+            problems.append(
                 f"the boot sector says label {self._boot_label!r}, the root folder {self.label!r}"
             )
-        if self._backup is not None and self._backup != self._boot:
-            found.append("the backup boot sector differs from the boot sector")
-        return found
+        if self._backup_boot_sector is not None and self._backup_boot_sector != self._boot_sector:
+            problems.append("the backup boot sector differs from the boot sector")
+        return problems
 
     def listing(self) -> list[str]:
         """Return every file's absolute path, in the order of the folders."""
-        lines = self._run("mdir", "-/", "-b", "-a", "::").splitlines()
+        lines = self._run_mtools("mdir", "-/", "-b", "-a", "::").splitlines()
         return [line.removeprefix("::") for line in lines if line and not line.endswith("/")]
 
     def read(self, path: str) -> bytes:
-        """Return the content of a text; refuse a file that is too large to be one."""
+        """Return a text file's content; refuse a file too large for a menu or kickstart."""
         argv = ["mcopy", "-i", self._drive, f"::{path}", "-"]
-        content = run_limited(argv, _MTOOLS, _LARGEST_TEXT + 1)
-        if len(content) > _LARGEST_TEXT:
+        content = run_limited(argv, _MTOOLS_ENVIRONMENT, _MAX_TEXT_BYTES + 1)
+        if len(content) > _MAX_TEXT_BYTES:
             raise MediaError(
-                f"{path} is larger than {_LARGEST_TEXT >> 20} MiB, which no boot menu, manifest or"
-                " kickstart is",
+                f"{path} is larger than {_MAX_TEXT_BYTES >> 20} MiB, which no boot menu, manifest"
+                " or kickstart is",
                 "remove it from the USB key, or rebuild the USB key",
             )
         return content
 
 
-def _manifest(volume: _Volume, lower: dict[str, str]) -> tuple[dict[str, str], tuple[str, ...]]:
+def _read_manifest(
+    volume: _MtoolsVolume, path_by_lowercase: dict[str, str]
+) -> tuple[dict[str, str], tuple[str, ...]]:
     """Return the SHA256 of each kickstart or preseed by its path, and the system images' paths."""
-    if _MANIFEST not in lower:
+    if _MANIFEST not in path_by_lowercase:
         return {}, ()
     try:
-        manifest = json.loads(volume.read(lower[_MANIFEST]))
+        manifest = json.loads(volume.read(path_by_lowercase[_MANIFEST]))
         refuse_newer(manifest, f"the manifest {_MANIFEST} on the USB key")
         kickstarts = dict(manifest["kickstarts"])
         images = tuple(map(str, manifest.get("images", ())))
@@ -251,36 +268,39 @@ def _manifest(volume: _Volume, lower: dict[str, str]) -> tuple[dict[str, str], t
     return {str(path): str(sha256) for path, sha256 in kickstarts.items()}, images
 
 
-def _results(volume: _Volume, files: list[str]) -> tuple[KeyResult, ...]:
-    """Return what installers have recorded on the key, sorted by node."""
+def _read_results(volume: _MtoolsVolume, files: list[str]) -> tuple[KeyResult, ...]:
+    """Return the results that installers have recorded on the USB key, sorted by node."""
     results = []
     for path in sorted(files):
-        if not (path.startswith(_RESULTS) and path.endswith(".txt")):
+        if not (path.startswith(_RESULTS_FOLDER) and path.endswith(".txt")):
             continue
-        node = path.removeprefix(_RESULTS).removesuffix(".txt")
+        node = path.removeprefix(_RESULTS_FOLDER).removesuffix(".txt")
         text = volume.read(path).decode("ascii", "replace")
         lines = [re.sub(r"[^ -~]", "?", line) for line in text.splitlines()]
         if len(lines) < 2 or lines[0] not in _STATES:
             results.append(KeyResult(node, "unreadable"))
             continue
-        logs = tuple(log for log in files if log.startswith(f"{_LOGS}{node}/"))
+        logs = tuple(log for log in files if log.startswith(f"{_LOGS_FOLDER}{node}/"))
         state, time, *message = lines
         results.append(KeyResult(node, state, time, tuple(message), logs))
     return tuple(results)
 
 
-def _is_text(path: str, manifest: dict[str, str]) -> bool:
+def _is_answer_file(path: str, manifest: dict[str, str]) -> bool:
+    """Return whether a file is a kickstart or preseed: in the manifest, or /ks.cfg."""
     return path in manifest or path == "/ks.cfg"
 
 
-def _text(volume: _Volume, path: str, manifest: dict[str, str]) -> KeyFile:
+def _hash_answer_file(volume: _MtoolsVolume, path: str, manifest: dict[str, str]) -> KeyFile:
+    """Return a kickstart's or preseed's SHA256, and whether it matches the manifest."""
     digest = hashlib.sha256(volume.read(path)).hexdigest()
     matches_manifest = manifest[path] == digest if path in manifest else None
     return KeyFile(path, digest, matches_manifest)
 
 
-def _menu(volume: _Volume, path: str) -> KeyMenu | None:
-    if not path.lower().endswith(_MENU_NAMES) or path.startswith("/b2ct/") or path == "/ks.cfg":
+def _read_menu(volume: _MtoolsVolume, path: str) -> KeyMenu | None:
+    """Parse a file as a boot menu; return None if it is not one."""
+    if not path.lower().endswith(_MENU_SUFFIXES) or path.startswith("/b2ct/") or path == "/ks.cfg":
         return None
     text = volume.read(path).decode("utf-8", "replace")
     dialect = bootconfig.dialect_of(text)
@@ -297,14 +317,14 @@ def _menu(volume: _Volume, path: str) -> KeyMenu | None:
     )
 
 
-def _missing(menu: KeyMenu, lower: dict[str, str], label: str) -> list[str]:
-    """Return a problem for each kickstart that a command line names but the key lacks."""
-    found = []
-    for title, line in menu.command_lines:
-        for word in commandline.words(line):
-            prefix = f"{word.name}=hd:LABEL={label}:"
-            if word.name in {"inst.ks", "ks"} and word.text.startswith(prefix):
-                path = word.text.removeprefix(prefix)
-                if path.lower() not in lower:
-                    found.append(f"{menu.path}: {title}: {path} is not on the USB key")
-    return found
+def _missing_kickstarts(menu: KeyMenu, path_by_lowercase: dict[str, str], label: str) -> list[str]:
+    """Return a problem for each kickstart that a menu names but the USB key lacks."""
+    problems = []
+    for title, command_line in menu.command_lines:
+        for argument in commandline.words(command_line):
+            prefix = f"{argument.name}=hd:LABEL={label}:"
+            if argument.name in {"inst.ks", "ks"} and argument.text.startswith(prefix):
+                path = argument.text.removeprefix(prefix)
+                if path.lower() not in path_by_lowercase:
+                    problems.append(f"{menu.path}: {title}: {path} is not on the USB key")
+    return problems

@@ -24,15 +24,15 @@ from iso_builder.image import BLOCK, Extent, Image
 from iso_builder.partitions import Gpt, Mbr, read_gpt, read_mbr
 from iso_builder.volume import DAMAGED_HINT, Volume, VolumeFile, read_volume
 
-#: Configurations that boot loaders read; names are compared without regard to case.
+#: Names of the menu files that boot loaders read; compared without regard to case.
 _CONFIG_NAMES = frozenset(
     ("isolinux.cfg", "grub.cfg", "grub.conf", "boot.conf", "bootx64.conf", "bootia32.conf")
 )
-_LONGEST_CONFIG = 256 << 10
-_ISOHYBRID_ENTRIES = 128
+_MAX_CONFIG_BYTES = 256 << 10
+_ISOHYBRID_GPT_ENTRIES = 128
 _FIRST_XORRISO_MAJOR = 9
 
-_MAGIC = (
+_NON_ISO_MAGICS = (
     (b"\x1f\x8b", "a gzip archive: unpack it first"),
     (b"\xfd7zXZ", "an xz archive: unpack it first"),
     (b"PK\x03\x04", "a zip archive: unpack it first"),
@@ -41,7 +41,7 @@ _MAGIC = (
     (b"<!DOCTYPE", "a web page: the download did not give the ISO"),
     (b"<html", "a web page: the download did not give the ISO"),
 )
-_FOREIGN = (
+_OTHER_SYSTEM_MARKERS = (
     (("/install.amd", "/install.a64", "/install.386", "/.disk/cd_type"), "Debian's installer"),
     (("/casper",), "an Ubuntu medium"),
     (("/sources/boot.wim", "/sources/install.wim", "/bootmgr"), "a Windows medium"),
@@ -71,7 +71,7 @@ class Layout(StrEnum):
 
 @dataclass(frozen=True)
 class ConfigFile:
-    """One copy of the boot configuration. ``in_fat``: it is inside the EFI boot image."""
+    """A boot menu file. ``in_fat`` means that it is inside the EFI boot image."""
 
     path: str
     in_fat: bool
@@ -80,12 +80,12 @@ class ConfigFile:
 
     @property
     def name(self) -> str:
-        """Its name in reports."""
+        """The file's name in reports: its path, prefixed if it is in the EFI boot image."""
         return f"EFI boot image:{self.path}" if self.in_fat else self.path
 
     @property
     def is_dead(self) -> bool:
-        """Whether no boot loader reads it: lorax leaves a template in isolinux/grub.conf."""
+        """Whether no boot loader reads the file: lorax leaves a template in isolinux/grub.conf."""
         return not self.in_fat and self.path.casefold() == "/isolinux/grub.conf"
 
 
@@ -106,17 +106,17 @@ class Medium:
 
 
 def decode(raw: bytes) -> str:
-    """Return the text of a configuration; :func:`encode` restores bytes that are not UTF-8."""
+    """Decode a menu file as UTF-8, so that :func:`encode` restores any invalid bytes."""
     return raw.decode("utf-8", "surrogateescape")
 
 
 def encode(text: str) -> bytes:
-    """Return the bytes of a configuration."""
+    """Encode a menu file's text, restoring the invalid bytes that :func:`decode` kept."""
     return text.encode("utf-8", "surrogateescape")
 
 
 def read_file(image: Image, file: VolumeFile, limit: int) -> bytes:
-    """Return the content of a file of the tree of at most ``limit`` bytes."""
+    """Return the content of a file in the ISO tree; refuse one larger than ``limit`` bytes."""
     if file.size > limit:
         raise MediaError(f"{file.path} of {image.path} is larger than {limit} bytes", DAMAGED_HINT)
     return b"".join(image.read(extent.offset, extent.size) for extent in file.extents)
@@ -127,32 +127,33 @@ def _is_config(path: str) -> bool:
 
 
 def read_configs(image: Image, volume: Volume, fat: FatVolume | None) -> tuple[ConfigFile, ...]:
-    """Return every copy of the boot configuration, in the tree and in the EFI boot image."""
+    """Return every boot menu file, from the ISO tree and from the EFI boot image."""
     configs = []
     for path, file in sorted(volume.files.items()):
         if _is_config(path):
-            text = decode(read_file(image, file, _LONGEST_CONFIG))
+            text = decode(read_file(image, file, _MAX_CONFIG_BYTES))
             dialect = bootconfig.dialect_of(text)
             configs.append(ConfigFile(path, in_fat=False, dialect=dialect, text=text))
-    for path, inner in sorted(fat.files.items() if fat else ()):
+    for path, fat_file in sorted(fat.files.items() if fat else ()):
         if _is_config(path):
-            text = decode(read_fat_file(image, inner, _LONGEST_CONFIG))
+            text = decode(read_fat_file(image, fat_file, _MAX_CONFIG_BYTES))
             dialect = bootconfig.dialect_of(text)
             configs.append(ConfigFile(path, in_fat=True, dialect=dialect, text=text))
     return tuple(configs)
 
 
 def read_release(image: Image, volume: Volume) -> str:
-    """Return the version in the second line of .discinfo, or an empty text."""
+    """Return the version in the second line of .discinfo, or an empty string."""
     return _discinfo_line(image, volume, 1)
 
 
 def read_architecture(image: Image, volume: Volume) -> str:
-    """Return the architecture in the third line of .discinfo, or an empty text."""
+    """Return the architecture in the third line of .discinfo, or an empty string."""
     return _discinfo_line(image, volume, 2)
 
 
 def _discinfo_line(image: Image, volume: Volume, index: int) -> str:
+    """Return a line of /.discinfo; "" if it is missing or is not printable ASCII."""
     file = volume.files.get("/.discinfo")
     if file is None or file.size > BLOCK:
         return ""
@@ -168,16 +169,16 @@ def check_is_iso(image: Image) -> None:
     if image.read_some(16 * BLOCK + 1, 5) == b"CD001":
         return
     head = image.read_some(0, 16)
-    for magic, what in _MAGIC:
+    for magic, file_type in _NON_ISO_MAGICS:
         if head.startswith(magic):
-            raise MediaError(f"{image.path} is not an ISO image but {what}", "name a boot ISO")
+            raise MediaError(f"{image.path} is not an ISO image but {file_type}", "name a boot ISO")
     raise MediaError(
         f"{image.path} is not an ISO image", "name a distribution's boot or netinst ISO"
     )
 
 
 def check_is_whole(image: Image, volume: Volume) -> None:
-    """Refuse an image that is shorter than its volume says."""
+    """Refuse a truncated image: one that is shorter than its volume descriptor says."""
     if volume.size > image.size:
         raise MediaError(
             f"{image.path} is cut short: it has {image.size} of {volume.size} bytes",
@@ -185,28 +186,32 @@ def check_is_whole(image: Image, volume: Volume) -> None:
         )
 
 
-def _foreign(volume: Volume) -> str:
-    for marks, what in _FOREIGN:
-        if any(mark in volume.files or mark in volume.folders for mark in marks):
-            return what
+def _other_system(volume: Volume) -> str:
+    """Return which other system's medium this is, such as Ubuntu's; "" if none is detected."""
+    for marker_paths, description in _OTHER_SYSTEM_MARKERS:
+        if any(marker in volume.files or marker in volume.folders for marker in marker_paths):
+            return description
     return ""
 
 
-def _refuse(image: Image, volume: Volume, reason: str) -> MediaError:
-    what = _foreign(volume)
-    if what == "Debian's installer":
+def _layout_error(image: Image, volume: Volume, reason: str) -> MediaError:
+    """Return the MediaError for an ISO without a known layout; name its system if detected."""
+    other_system = _other_system(volume)
+    if other_system == "Debian's installer":
         return MediaError(
-            f"{image.path} is {what}, which is not remastered",
+            f"{image.path} is {other_system}, which is not remastered",
             "USB keys and ISOs for Debian need no ISO of Debian: leave out --base",
         )
-    system = f"{what}: " if what else ""
+    system_prefix = f"{other_system}: " if other_system else ""
     return MediaError(
-        f"{image.path} is {system}not laid out as a boot ISO of Enterprise Linux 6 to 10: {reason}",
-        "use a boot or netinst ISO of Enterprise Linux" if what else UNKNOWN_LAYOUT_HINT,
+        f"{image.path} is {system_prefix}not laid out as a boot ISO of Enterprise Linux 6 to"
+        f" 10: {reason}",
+        "use a boot or netinst ISO of Enterprise Linux" if other_system else UNKNOWN_LAYOUT_HINT,
     )
 
 
 def _uefi_file(volume: Volume, boot: BootImage) -> VolumeFile | None:
+    """Return the file in the ISO tree that holds the EFI boot image, or None."""
     for file in volume.files.values():
         if file.offset == boot.offset and file.size:
             return file
@@ -217,40 +222,44 @@ def _is_isolinux(image: Image, boot: BootImage) -> bool:
     return b"ISOLINUX" in image.read_some(boot.offset, 64 << 10)
 
 
-def _major(release: str) -> int:
+def _major_version(release: str) -> int:
+    """Return the major version of a release such as ``9.6``; 0 if it is not a number."""
     digits = release.split(".", maxsplit=1)[0]
     return int(digits) if digits.isdecimal() and len(digits) < 4 else 0
 
 
 def _isolinux_layout(gpt: Gpt | None, dialects: set[Dialect | None], release: str) -> Layout | None:
+    """Tell EL 6, 7/8 and 9 apart by their UEFI menu dialect and GPT; None if unknown."""
     if Dialect.GRUB2 not in dialects:
         return Layout.EL6 if Dialect.GRUB_LEGACY in dialects else None
     if gpt is None:
         return None
-    if gpt.entries == _ISOHYBRID_ENTRIES:
+    if gpt.entries == _ISOHYBRID_GPT_ENTRIES:
         return Layout.EL7_8
     # A remastered EL 7 or 8 has xorriso's GPT, too: only the release distinguishes them.
-    major = _major(release)
+    major = _major_version(release)
     return Layout.EL7_8 if 0 < major < _FIRST_XORRISO_MAJOR else Layout.EL9
 
 
 def read_medium(image: Image) -> Medium:
-    """Return the parts of an ISO; :class:`MediaError` with the reason for any other file."""
+    """Detect an ISO's layout and return its parts; raise :class:`MediaError` if unknown."""
     check_is_iso(image)
     volume = read_volume(image)
     check_is_whole(image, volume)
     catalog = read_catalog(image)
     if catalog is None:
-        raise _refuse(image, volume, "it has no El Torito boot record, so no CD boots from it")
+        raise _layout_error(
+            image, volume, "it has no El Torito boot record, so no CD boots from it"
+        )
     if catalog.problems:
         raise MediaError(f"{image.path} is damaged: {catalog.problems[0]}", DAMAGED_HINT)
     bios = catalog.image(Platform.BIOS)
     uefi = catalog.image(Platform.UEFI)
     if bios is None or uefi is None:
         missing = "BIOS" if bios is None else "UEFI"
-        raise _refuse(image, volume, f"it has no boot entry for {missing}")
-    if _foreign(volume):
-        raise _refuse(image, volume, "another system's files are on it")
+        raise _layout_error(image, volume, f"it has no boot entry for {missing}")
+    if _other_system(volume):
+        raise _layout_error(image, volume, "another system's files are on it")
     fat = read_fat(image, uefi.offset)
     configs = read_configs(image, volume, fat)
     mbr = read_mbr(image)
@@ -259,23 +268,23 @@ def read_medium(image: Image) -> Medium:
     partitions = gpt.partitions if gpt else ()
     has_efi_partition = any(partition.extent.offset == uefi.offset for partition in partitions)
     layout: Layout | None = None
-    file = _uefi_file(volume, uefi)
-    if _is_isolinux(image, bios) and file is not None:
-        efi = {
+    efi_image_file = _uefi_file(volume, uefi)
+    if _is_isolinux(image, bios) and efi_image_file is not None:
+        efi_dialects = {
             config.dialect
             for config in configs
             if config.in_fat or config.path.casefold().startswith("/efi/")
         }
-        layout = _isolinux_layout(gpt, efi, release)
-    elif file is None and has_efi_partition and volume.find("/boot/grub2/grub.cfg"):
+        layout = _isolinux_layout(gpt, efi_dialects, release)
+    elif efi_image_file is None and has_efi_partition and volume.find("/boot/grub2/grub.cfg"):
         layout = Layout.EL10
     if layout is None:
-        raise _refuse(image, volume, "its boot loaders are not in the usual places")
+        raise _layout_error(image, volume, "its boot loaders are not in the usual places")
     return Medium(layout, volume, catalog, mbr, gpt, bios, uefi, fat, configs, release)
 
 
 def efi_extent(medium: Medium) -> Extent:
-    """Return the place of the EFI boot image: its partition, or the file that holds it."""
+    """Return the byte range of the EFI boot image: its file, or else its partition."""
     file = _uefi_file(medium.volume, medium.uefi)
     if file is not None:
         return file.extents[0]

@@ -6,7 +6,7 @@ import posixpath
 
 from iso_builder.volume import Volume, VolumeFile
 
-_LINKS = 40  # as many links as the kernel follows
+_MAX_SYMLINKS = 40  # as many links as the kernel follows
 
 
 def linked_files(volume: Volume) -> tuple[dict[str, VolumeFile], list[str]]:
@@ -15,35 +15,36 @@ def linked_files(volume: Volume) -> tuple[dict[str, VolumeFile], list[str]]:
     A link to a file can be replaced by a copy. Loops, links to folders and links that leave the ISO
     are problems.
     """
-    found: dict[str, VolumeFile] = {}
+    file_by_link: dict[str, VolumeFile] = {}
     problems: list[str] = []
-    for link, text in sorted(volume.symlinks.items()):
-        target = _follow(volume.symlinks, link)
+    for link, link_text in sorted(volume.symlinks.items()):
+        target = _resolve_links(volume.symlinks, link)
         if target in volume.files:
-            found[link] = volume.files[target]
+            file_by_link[link] = volume.files[target]
         elif target is None:
             problems.append(f"{link}: a loop of symbolic links")
         elif target in volume.folders:
             problems.append(f"{link}: a symbolic link to the folder {target}")
         else:
-            problems.append(f"{link}: a symbolic link to {text}, which is not on the ISO")
-    return found, problems
+            problems.append(f"{link}: a symbolic link to {link_text}, which is not on the ISO")
+    return file_by_link, problems
 
 
-def _follow(links: dict[str, str], path: str) -> str | None:
-    """Resolve every link in ``path``; None for a loop.
+def _resolve_links(links: dict[str, str], path: str) -> str | None:
+    """Return ``path`` with every symbolic link resolved; None for a loop.
 
-    An absolute link leaves the ISO, wherever it is mounted: its text is returned.
+    An absolute link leaves the ISO, wherever that is mounted, so ``absolute: TARGET`` is returned,
+    which matches no file.
     """
-    for _ in range(_LINKS):
+    for _ in range(_MAX_SYMLINKS):
         parts = path.strip("/").split("/")
-        for count in range(1, len(parts) + 1):
-            head = "/" + "/".join(parts[:count])
-            if head in links:
-                text = links[head]
-                if text.startswith("/"):
-                    return f"absolute: {text}"
-                joined = posixpath.join(posixpath.dirname(head), text, *parts[count:])
+        for depth in range(1, len(parts) + 1):
+            prefix = "/" + "/".join(parts[:depth])
+            if prefix in links:
+                link_text = links[prefix]
+                if link_text.startswith("/"):
+                    return f"absolute: {link_text}"
+                joined = posixpath.join(posixpath.dirname(prefix), link_text, *parts[depth:])
                 path = "/" + posixpath.normpath(joined).lstrip("/")
                 break
         else:

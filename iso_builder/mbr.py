@@ -1,4 +1,4 @@
-"""The first sector of a key: boot code and one partition."""
+"""Build the master boot record of a USB key: boot code and one partition."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ TYPE_FAT16_LBA = 0x0E
 TYPE_FAT32_LBA = 0x0C
 TYPE_LINUX = 0x83
 _HEADS = 255
-_TRACK = 63
+_SECTORS_PER_TRACK = 63
 
 
 def master_boot_record(
@@ -41,23 +41,24 @@ def master_boot_record(
 
 
 def partition_entry(*, kind: int, start: int, sectors: int, active: bool) -> bytes:
-    """Return the 16 bytes of a partition in an MBR, whose table begins at byte 446."""
+    """Return a 16-byte entry for the MBR's partition table, which starts at byte 446."""
     return struct.pack(
         "<B3sB3sII",
         0x80 if active else 0,
-        _chs(start),
+        _chs_address(start),
         kind,
-        _chs(start + sectors - 1),
+        _chs_address(start + sectors - 1),
         start,
         sectors,
     )
 
 
-def _chs(sector: int) -> bytes:
-    cylinder, rest = divmod(sector, _HEADS * _TRACK)
+def _chs_address(sector: int) -> bytes:
+    """Return a sector's three-byte cylinder-head-sector address; the maximum if too large."""
+    cylinder, sector_in_cylinder = divmod(sector, _HEADS * _SECTORS_PER_TRACK)
     if cylinder > 1023:
         return b"\xfe\xff\xff"
-    head, number = divmod(rest, _TRACK)
+    head, sector_in_track = divmod(sector_in_cylinder, _SECTORS_PER_TRACK)
     # Sectors count from 1, and share their byte with the two high bits of the cylinder.
     cylinder_high_bits = cylinder >> 2 & 0xC0
-    return bytes([head, (number + 1) | cylinder_high_bits, cylinder & 0xFF])
+    return bytes([head, (sector_in_track + 1) | cylinder_high_bits, cylinder & 0xFF])

@@ -1,9 +1,9 @@
 """The MD5 sum implanted in an ISO, which Anaconda's ``rd.live.check`` compares.
 
-The format is isomd5sum's (libcheckisomd5.c, utilities.c): 512 bytes of the application use
-area of the primary volume descriptor hold the MD5 of the volume without its last 15 blocks,
-with that area blanked, and three hexadecimal digits of the running sum after each of the
-first 20 of 21 parts, so that a check can stop early.
+The format is isomd5sum's (libcheckisomd5.c, utilities.c). The 512-byte application use area of the
+primary volume descriptor holds the MD5 of the volume, computed with that area blanked and without
+the last 15 blocks. It also holds three hexadecimal digits of the running sum after each of the
+first 20 of 21 fragments, so that a check can stop early.
 """
 
 from __future__ import annotations
@@ -22,11 +22,11 @@ _AREA_OFFSET = 883
 AREA_SIZE = 512
 BLANK = b" " * AREA_SIZE
 _SKIPPED_BLOCKS = 15
-_FRAGMENTS = 20
-_DIGITS = 3
-#: isomd5sum reads this much at once, and takes a fragment's sum after a whole read.
-_READ = 16 * BLOCK
-_CHUNK = 1 << 20
+_FRAGMENT_COUNT = 20
+_DIGITS_PER_FRAGMENT = 3
+#: isomd5sum reads this many bytes at once, and takes a fragment's sum only after a whole read.
+_ISOMD5SUM_READ_BYTES = 16 * BLOCK
+_CHUNK_BYTES = 1 << 20
 
 
 class CheckState(StrEnum):
@@ -40,15 +40,15 @@ class CheckState(StrEnum):
 
 @dataclass(frozen=True)
 class Implant:
-    """The content of the area: the whole sum and the digits of the fragments."""
+    """The implanted checksum: the MD5 of the volume, and the digits of the fragment sums."""
 
     md5: str
     fragments: str
     skipped_blocks: int = _SKIPPED_BLOCKS
-    fragment_count: int = _FRAGMENTS
+    fragment_count: int = _FRAGMENT_COUNT
 
     def area(self) -> bytes:
-        """Return the 512 bytes of the area."""
+        """Return the 512 bytes to write into the application use area."""
         text = (
             f"ISO MD5SUM = {self.md5};SKIPSECTORS = {self.skipped_blocks};RHLISOSTATUS=0;"
             f"FRAGMENT SUMS = {self.fragments};FRAGMENT COUNT = {self.fragment_count};"
@@ -58,7 +58,7 @@ class Implant:
 
 
 def area_offset(descriptor: int) -> int:
-    """Return the area's offset, from that of the primary volume descriptor."""
+    """Return the application use area's offset, given the primary volume descriptor's."""
     return descriptor + _AREA_OFFSET
 
 
@@ -68,45 +68,50 @@ def hashed_size(volume_size: int) -> int:
 
 
 class Digest:
-    """The running sum. Feed it the volume from its first byte on, the area blanked."""
+    """A running isomd5sum. Feed it the whole volume, with the application use area blanked."""
 
     def __init__(self, volume_size: int) -> None:
         self.total = hashed_size(volume_size)
-        self._fragment = self.total // (_FRAGMENTS + 1)
-        if self._fragment < _READ:
+        self._fragment_bytes = self.total // (_FRAGMENT_COUNT + 1)
+        if self._fragment_bytes < _ISOMD5SUM_READ_BYTES:
             raise MediaError("the ISO is too small for a media check", "build without it")
         # A fragment's checksum is taken after the first read that starts at or beyond its end.
-        self._marks: list[int] = []
-        for fragment in range(1, _FRAGMENTS + 1):
-            read_start = -(-fragment * self._fragment // _READ) * _READ
+        self._checkpoints: list[int] = []
+        for fragment in range(1, _FRAGMENT_COUNT + 1):
+            read_start = (
+                -(-fragment * self._fragment_bytes // _ISOMD5SUM_READ_BYTES) * _ISOMD5SUM_READ_BYTES
+            )
             if read_start < self.total:
-                self._marks.append(min(read_start + _READ, self.total))
+                self._checkpoints.append(min(read_start + _ISOMD5SUM_READ_BYTES, self.total))
         self._md5 = hashlib.md5(usedforsecurity=False)
-        self._digits: list[str] = []
-        self._done = 0
+        self._fragment_digits: list[str] = []
+        self._hashed_bytes = 0
 
     def update(self, block: bytes | bytearray | memoryview) -> None:
-        """Add the next bytes; those after the covered part are ignored."""
-        view = memoryview(block)[: self.total - self._done]
+        """Hash the next bytes of the volume; ignore those beyond the hashed size."""
+        view = memoryview(block)[: self.total - self._hashed_bytes]
         while view:
-            mark = self._marks[0] if self._marks else self.total
-            part = view[: mark - self._done]
+            checkpoint = self._checkpoints[0] if self._checkpoints else self.total
+            part = view[: checkpoint - self._hashed_bytes]
             self._md5.update(part)
-            self._done += len(part)
+            self._hashed_bytes += len(part)
             view = view[len(part) :]
-            if self._marks and self._done == mark:
-                del self._marks[0]
-                sums = self._md5.copy().digest()
-                self._digits += [f"{byte:x}"[0] for byte in sums[:_DIGITS]]
+            if self._checkpoints and self._hashed_bytes == checkpoint:
+                del self._checkpoints[0]
+                running_digest = self._md5.copy().digest()
+                self._fragment_digits += [
+                    f"{byte:x}"[0] for byte in running_digest[:_DIGITS_PER_FRAGMENT]
+                ]
 
     def implant(self) -> Implant:
         """Return the finished sum."""
-        if self._done != self.total:
-            raise MediaError(f"only {self._done} of {self.total} bytes were hashed")
-        return Implant(self._md5.hexdigest(), "".join(self._digits))
+        if self._hashed_bytes != self.total:
+            raise MediaError(f"only {self._hashed_bytes} of {self.total} bytes were hashed")
+        return Implant(self._md5.hexdigest(), "".join(self._fragment_digits))
 
 
-def _descriptor(image: Image) -> tuple[int, bytes]:
+def _primary_descriptor(image: Image) -> tuple[int, bytes]:
+    """Return the offset and the bytes of the primary volume descriptor."""
     for offset, block in descriptors(image):
         if block[0] == 1:
             return offset, block
@@ -115,7 +120,7 @@ def _descriptor(image: Image) -> tuple[int, bytes]:
 
 def read_implant(image: Image) -> Implant | None:
     """Return the implanted sum, or None."""
-    _, block = _descriptor(image)
+    _, block = _primary_descriptor(image)
     text = block[_AREA_OFFSET : _AREA_OFFSET + AREA_SIZE].decode("ascii", "replace")
     md5 = re.search(r"ISO MD5SUM = ([0-9a-f]{32})", text)
     skipped = re.search(r"SKIPSECTORS = ([0-9]{1,6});", text)
@@ -131,20 +136,21 @@ def read_implant(image: Image) -> Implant | None:
 
 
 def compute_implant(image: Image, *, progress: Progress = silent) -> Implant:
-    """Compute the sum of an image by reading all of it."""
-    descriptor, block = _descriptor(image)
-    size = int.from_bytes(block[84:88], "big") * BLOCK
-    if size > image.size:
+    """Compute the checksum to implant in an image, by reading all of it."""
+    descriptor_offset, block = _primary_descriptor(image)
+    volume_bytes = int.from_bytes(block[84:88], "big") * BLOCK
+    if volume_bytes > image.size:
         raise MediaError(
-            f"{image.path} is cut short: it has {image.size} of {size} bytes", "download it again"
+            f"{image.path} is cut short: it has {image.size} of {volume_bytes} bytes",
+            "download it again",
         )
-    digest = Digest(size)
-    area = area_offset(descriptor)
-    for offset in range(0, digest.total, _CHUNK):
-        content = image.read(offset, min(_CHUNK, digest.total - offset))
-        if offset <= area < offset + _CHUNK:
-            at = area - offset
-            content = content[:at] + BLANK + content[at + AREA_SIZE :]
+    digest = Digest(volume_bytes)
+    area_start = area_offset(descriptor_offset)
+    for offset in range(0, digest.total, _CHUNK_BYTES):
+        content = image.read(offset, min(_CHUNK_BYTES, digest.total - offset))
+        if offset <= area_start < offset + _CHUNK_BYTES:
+            area_in_chunk = area_start - offset
+            content = content[:area_in_chunk] + BLANK + content[area_in_chunk + AREA_SIZE :]
         digest.update(content)
         progress("checking the medium", offset + len(content), digest.total)
     return digest.implant()
@@ -158,8 +164,8 @@ def check_medium(image: Image, *, progress: Progress = silent) -> CheckState:
     if implant.skipped_blocks != _SKIPPED_BLOCKS:
         return CheckState.WRONG
     expected = compute_implant(image, progress=progress)
-    same = implant.md5 == expected.md5 and implant.fragments in ("", expected.fragments)
-    return CheckState.VALID if same else CheckState.WRONG
+    matches = implant.md5 == expected.md5 and implant.fragments in ("", expected.fragments)
+    return CheckState.VALID if matches else CheckState.WRONG
 
 
 # Written by tools/old-names: change b2ct/compat/old_names.py.

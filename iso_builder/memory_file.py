@@ -10,12 +10,12 @@ _MFD_CLOEXEC: Final = 1
 
 
 def memory_file(content: bytes = b"") -> BinaryIO:
-    """Return an open file that only its owner can read."""
+    """Return an open in-memory file (memfd) with this content, readable only by its owner."""
     # A Python that was built for an old glibc, such as conda's, lacks os.memfd_create.
     descriptor = ctypes.CDLL(None, use_errno=True).memfd_create(b"b2ct", _MFD_CLOEXEC)
     if descriptor < 0:
-        code = ctypes.get_errno()
-        raise OSError(code, os.strerror(code))
+        error_number = ctypes.get_errno()
+        raise OSError(error_number, os.strerror(error_number))
     os.fchmod(descriptor, 0o600)
     file = os.fdopen(descriptor, "w+b")
     file.write(content)

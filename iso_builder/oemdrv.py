@@ -1,7 +1,7 @@
-"""Build OEMDRV media, which hold the kickstart beside the vendor's unmodified, signed boot medium.
+"""Build OEMDRV media, which supply the kickstart to a distribution's unmodified boot ISO.
 
-Anaconda (EL 7 and later) loads ``/ks.cfg`` by itself from any volume labelled ``OEMDRV``
-(dracut module ``anaconda``, ``kickstart-genrules.sh``). The vendor's medium is not
+Anaconda (EL 7 and later) loads ``/ks.cfg`` automatically from any volume labelled ``OEMDRV``
+(dracut module ``anaconda``, ``kickstart-genrules.sh``). The distribution's signed medium is not
 changed, so Secure Boot and its media check work.
 """
 
@@ -27,14 +27,14 @@ from iso_builder.sources import Data
 LABEL = "OEMDRV"
 KICKSTART = "/ks.cfg"
 OemdrvKind = Literal["stick", "iso"]
-_SLACK = 256 << 10
+_FREE_BYTES = 256 << 10
 #: Kickstarts hold password hashes: the image is for its owner only.
-_MODE = 0o600
+_IMAGE_MODE = 0o600
 
 
 @dataclass(frozen=True)
 class OemdrvResult:
-    """What was built. ``size`` is in bytes, ``sha256`` that of the whole image."""
+    """The result of :func:`build_oemdrv`: the image, its size in bytes and its SHA256."""
 
     out: Path
     kind: OemdrvKind
@@ -58,7 +58,7 @@ def build_oemdrv(out: Path, files: Mapping[str, bytes], *, kind: OemdrvKind) -> 
         )
     # The rules of FAT apply to an ISO, too, so that the same files work for both kinds.
     tree = FatTree({path: Data(content) for path, content in files.items()})
-    with medium_output(out, mode=_MODE) as part:
+    with medium_output(out, mode=_IMAGE_MODE) as part:
         if kind == "stick":
             write_key(
                 part,
@@ -67,7 +67,7 @@ def build_oemdrv(out: Path, files: Mapping[str, bytes], *, kind: OemdrvKind) -> 
                 boot_code=NOT_BOOTABLE,
                 active=False,
                 timestamp=media_time(),
-                slack=_SLACK,
+                slack=_FREE_BYTES,
             )
         else:
             _write_iso(part, tree)
@@ -78,19 +78,21 @@ def build_oemdrv(out: Path, files: Mapping[str, bytes], *, kind: OemdrvKind) -> 
 
 
 def _write_iso(part: Path, tree: FatTree) -> None:
-    with tempfile.TemporaryDirectory(prefix="b2ct-oemdrv-") as name:
-        folder = Path(name)
+    """Write the tree's files to ``part`` as a reproducible ISO labelled OEMDRV."""
+    with tempfile.TemporaryDirectory(prefix="b2ct-oemdrv-") as temp_dir:
+        folder = Path(temp_dir)
         for file in tree.files():
             assert isinstance(file.source, Data)
-            place = folder / file.path.lstrip("/")
-            place.parent.mkdir(parents=True, exist_ok=True)
-            place.write_bytes(file.source.content)
-        # The dates of the volume come from SOURCE_DATE_EPOCH, those of files from the option.
-        moment = datetime.fromtimestamp(media_time(), UTC).strftime("%Y%m%d%H%M%S00")
+            local_path = folder / file.path.lstrip("/")
+            local_path.parent.mkdir(parents=True, exist_ok=True)
+            local_path.write_bytes(file.source.content)
+        # The volume's dates come from SOURCE_DATE_EPOCH, the files' dates from
+        # --set_all_file_dates.
+        file_date = datetime.fromtimestamp(media_time(), UTC).strftime("%Y%m%d%H%M%S00")
         run_program(
             [
                 "xorriso", "-as", "mkisofs", "-quiet", "-r", "-J", "-joliet-long",
-                "-iso-level", "3", "-V", LABEL, "--set_all_file_dates", moment,
+                "-iso-level", "3", "-V", LABEL, "--set_all_file_dates", file_date,
                 "-o", str(part), str(folder),
             ],
             {"SOURCE_DATE_EPOCH": str(media_time())},

@@ -13,9 +13,9 @@ from iso_builder.image import SECTOR, Extent, Image
 EFI_SYSTEM = uuid.UUID("C12A7328-F81F-11D2-BA4B-00A0C93EC93B")
 BASIC_DATA = uuid.UUID("EBD0A0A2-B9E5-4433-87C0-68B6B72699C7")
 
-_HEADER = struct.Struct("<8sIIII4Q16sQIII")
+_GPT_HEADER = struct.Struct("<8sIIII4Q16sQIII")
 _MAX_ENTRIES = 1024
-_PROTECTIVE = 0xEE
+_PROTECTIVE_MBR_TYPE = 0xEE
 
 
 @dataclass(frozen=True)
@@ -31,7 +31,7 @@ class MbrPartition:
 
 @dataclass(frozen=True)
 class Mbr:
-    """The first sector. ``has_code``: whether it has a program for the BIOS."""
+    """The master boot record. ``has_code`` means that it contains boot code for BIOS."""
 
     partitions: tuple[MbrPartition, ...]
     has_code: bool
@@ -40,7 +40,7 @@ class Mbr:
 
 @dataclass(frozen=True)
 class GptPartition:
-    """An entry of the GPT, in bytes."""
+    """A GPT partition entry. ``kind`` is its type GUID; ``extent`` is in bytes."""
 
     number: int
     kind: uuid.UUID
@@ -55,14 +55,14 @@ class Gpt:
     partitions: tuple[GptPartition, ...]
     disk: uuid.UUID
     entries: int
-    first_usable: int  #: sector
+    first_usable: int  #: first usable sector
     backup: int  #: sector of the backup header
     has_backup: bool
-    at_end: bool  #: the backup is in the last sector: false on a stick larger than the image
+    at_end: bool  #: the backup is in the last sector; false on a USB key larger than the image
     problems: tuple[str, ...]
 
     def partition(self, number: int) -> GptPartition | None:
-        """Return the partition with this number."""
+        """Return the partition with this number, or None."""
         for partition in self.partitions:
             if partition.number == number:
                 return partition
@@ -70,17 +70,19 @@ class Gpt:
 
 
 @dataclass(frozen=True)
-class _Header:
-    own: int
-    other: int
+class _GptHeader:
+    """The fields of a primary or backup GPT header. Positions are sectors (LBAs)."""
+
+    own_lba: int
+    other_lba: int
     first_usable: int
     last_usable: int
-    table: int
-    count: int
+    table_lba: int
+    entry_count: int
     entry_size: int
-    table_sum: int
-    disk: bytes
-    sum_is_right: bool
+    table_crc: int
+    disk_guid: bytes
+    crc_is_valid: bool
 
 
 def read_mbr(image: Image) -> Mbr | None:
@@ -89,20 +91,21 @@ def read_mbr(image: Image) -> Mbr | None:
     if len(raw) < SECTOR or raw[510:512] != b"\x55\xaa":
         return None
     partitions = []
-    for number in range(4):
-        entry_offset = 446 + 16 * number
+    for index in range(4):
+        entry_offset = 446 + 16 * index
         status, _, kind, _, start, sectors = struct.unpack_from("<B3sB3sII", raw, entry_offset)
         if sectors:
             is_active = status == 0x80
-            partitions.append(MbrPartition(number + 1, is_active, kind, start, sectors))
+            partitions.append(MbrPartition(index + 1, is_active, kind, start, sectors))
     return Mbr(
         partitions=tuple(partitions),
         has_code=any(raw[:440]),
-        is_protective=any(p.kind == _PROTECTIVE for p in partitions),
+        is_protective=any(partition.kind == _PROTECTIVE_MBR_TYPE for partition in partitions),
     )
 
 
-def _read_header(image: Image, sector: int) -> _Header | None:
+def _read_gpt_header(image: Image, sector: int) -> _GptHeader | None:
+    """Parse the GPT header in a sector; return None if its signature is missing."""
     raw = image.read_some(sector * SECTOR, SECTOR)
     if len(raw) < SECTOR or raw[:8] != b"EFI PART":
         return None
@@ -121,12 +124,12 @@ def _read_header(image: Image, sector: int) -> _Header | None:
         entry_count,
         entry_size,
         table_crc,
-    ) = _HEADER.unpack_from(raw)
+    ) = _GPT_HEADER.unpack_from(raw)
     crc_is_valid = False
-    if _HEADER.size <= header_size <= SECTOR:
+    if _GPT_HEADER.size <= header_size <= SECTOR:
         with_crc_zeroed = raw[:16] + bytes(4) + raw[20:header_size]
         crc_is_valid = zlib.crc32(with_crc_zeroed) == header_crc
-    return _Header(
+    return _GptHeader(
         own_lba,
         other_lba,
         first_usable,
@@ -140,77 +143,83 @@ def _read_header(image: Image, sector: int) -> _Header | None:
     )
 
 
-def _table(image: Image, header: _Header) -> bytes | None:
+def _read_entry_table(image: Image, header: _GptHeader) -> bytes | None:
     """Return the bytes of the partition entries; None if the header has impossible values."""
-    if not (0 < header.count <= _MAX_ENTRIES and 128 <= header.entry_size <= 4096):
+    if not (0 < header.entry_count <= _MAX_ENTRIES and 128 <= header.entry_size <= 4096):
         return None
     try:
-        return image.read(header.table * SECTOR, header.count * header.entry_size)
+        return image.read(header.table_lba * SECTOR, header.entry_count * header.entry_size)
     except MediaError:
         return None
 
 
-def _entries(table: bytes, size: int) -> tuple[GptPartition, ...]:
+def _parse_gpt_entries(table: bytes, entry_size: int) -> tuple[GptPartition, ...]:
+    """Return the used partitions in the bytes of a GPT's entry table."""
     partitions = []
-    for number, position in enumerate(range(0, len(table), size), 1):
-        kind, _, first, last, _ = struct.unpack_from("<16s16sQQQ", table, position)
-        if any(kind):
+    for number, position in enumerate(range(0, len(table), entry_size), 1):
+        type_guid, _, first_lba, last_lba, _ = struct.unpack_from("<16s16sQQQ", table, position)
+        if any(type_guid):
             name = table[position + 56 : position + 128].decode("utf-16-le", "replace")
             partitions.append(
                 GptPartition(
                     number,
-                    uuid.UUID(bytes_le=kind),
+                    uuid.UUID(bytes_le=type_guid),
                     name.split("\0")[0],
-                    Extent(first * SECTOR, max(0, last + 1 - first) * SECTOR),
+                    Extent(first_lba * SECTOR, max(0, last_lba + 1 - first_lba) * SECTOR),
                 )
             )
     return tuple(partitions)
 
 
-def _header_problems(name: str, header: _Header, table: bytes | None, sector: int) -> list[str]:
+def _header_problems(name: str, header: _GptHeader, table: bytes | None, sector: int) -> list[str]:
+    """Return what is wrong with a GPT header's checksums, own position and entry table."""
     problems = []
-    if not header.sum_is_right:
+    if not header.crc_is_valid:
         problems.append(f"the checksum of the {name} header is wrong")
-    if header.own != sector:
-        problems.append(f"the {name} header says that it is in sector {header.own}, not {sector}")
+    if header.own_lba != sector:
+        problems.append(
+            f"the {name} header says that it is in sector {header.own_lba}, not {sector}"
+        )
     if table is None:
         problems.append(f"the {name} partition table is outside the medium")
-    elif zlib.crc32(table) != header.table_sum:
+    elif zlib.crc32(table) != header.table_crc:
         problems.append(f"the checksum of the {name} partition table is wrong")
     return problems
 
 
 def read_gpt(image: Image) -> Gpt | None:
-    """Return the GPT with its problems, or None."""
-    main = _read_header(image, 1)
-    if main is None:
+    """Read the GPT, and check it against its backup; return None if the image has no GPT."""
+    primary = _read_gpt_header(image, 1)
+    if primary is None:
         return None
-    table = _table(image, main)
-    problems = _header_problems("GPT", main, table, 1)
-    last = image.size // SECTOR - 1
-    backup = _read_header(image, main.other)
+    table = _read_entry_table(image, primary)
+    problems = _header_problems("GPT", primary, table, 1)
+    last_sector = image.size // SECTOR - 1
+    backup = _read_gpt_header(image, primary.other_lba)
     if backup is None:
-        problems.append(f"the backup GPT is missing in sector {main.other}")
+        problems.append(f"the backup GPT is missing in sector {primary.other_lba}")
     else:
-        second = _table(image, backup)
-        problems += _header_problems("backup GPT", backup, second, main.other)
-        if backup.disk != main.disk or (table is not None and second != table):
+        backup_table = _read_entry_table(image, backup)
+        problems += _header_problems("backup GPT", backup, backup_table, primary.other_lba)
+        if backup.disk_guid != primary.disk_guid or (table is not None and backup_table != table):
             problems.append("the backup GPT differs from the GPT")
-    if main.other > last:
-        problems.append(f"the GPT belongs to a disk of {main.other + 1} sectors, not {last + 1}")
-    partitions = _entries(table, main.entry_size) if table is not None else ()
+    if primary.other_lba > last_sector:
+        problems.append(
+            f"the GPT belongs to a disk of {primary.other_lba + 1} sectors, not {last_sector + 1}"
+        )
+    partitions = _parse_gpt_entries(table, primary.entry_size) if table is not None else ()
     problems += [
-        f"partition {p.number} ends after the medium does"
-        for p in partitions
-        if p.extent.end > image.size
+        f"partition {partition.number} ends after the medium does"
+        for partition in partitions
+        if partition.extent.end > image.size
     ]
     return Gpt(
         partitions=partitions,
-        disk=uuid.UUID(bytes_le=main.disk),
-        entries=main.count,
-        first_usable=main.first_usable,
-        backup=main.other,
+        disk=uuid.UUID(bytes_le=primary.disk_guid),
+        entries=primary.entry_count,
+        first_usable=primary.first_usable,
+        backup=primary.other_lba,
         has_backup=backup is not None,
-        at_end=main.other == last,
+        at_end=primary.other_lba == last_sector,
         problems=tuple(problems),
     )

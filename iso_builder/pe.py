@@ -5,7 +5,7 @@ from __future__ import annotations
 import struct
 from dataclasses import dataclass
 
-_PKCS = 0x0002
+_CERT_TYPE_PKCS7 = 0x0002
 _MAX_SIGNATURES = 8
 
 
@@ -25,35 +25,35 @@ def _certificate_table(raw: bytes) -> bytes | None:
     """Return the attribute certificate table: empty without one, None if it is not a PE program."""
     if len(raw) < 64 or raw[:2] != b"MZ":
         return None
-    (header,) = struct.unpack_from("<I", raw, 0x3C)
-    if raw[header : header + 4] != b"PE\0\0" or header + 24 + 2 > len(raw):
+    (pe_offset,) = struct.unpack_from("<I", raw, 0x3C)
+    if raw[pe_offset : pe_offset + 4] != b"PE\0\0" or pe_offset + 24 + 2 > len(raw):
         return None
-    (magic,) = struct.unpack_from("<H", raw, header + 24)
+    (magic,) = struct.unpack_from("<H", raw, pe_offset + 24)
     # The data directories follow the fixed fields of the PE32 (0x10B) or PE32+ optional header.
     fixed_fields_size = {0x10B: 96, 0x20B: 112}.get(magic, len(raw))
-    directories = header + 24 + fixed_fields_size
-    if directories + 5 * 8 > len(raw):
+    directories_offset = pe_offset + 24 + fixed_fields_size
+    if directories_offset + 5 * 8 > len(raw):
         return None
-    (count,) = struct.unpack_from("<I", raw, directories - 4)
-    if count < 5:
+    (directory_count,) = struct.unpack_from("<I", raw, directories_offset - 4)
+    if directory_count < 5:
         return b""
     # Each directory has eight bytes; the fifth locates the certificate table.
-    offset, size = struct.unpack_from("<II", raw, directories + 4 * 8)
+    offset, size = struct.unpack_from("<II", raw, directories_offset + 4 * 8)
     return raw[offset : offset + size] if size else b""
 
 
 def _without_padding(blob: bytes) -> bytes:
-    """Return a DER value without the padding of the table's entry to a multiple of eight bytes."""
+    """Return a DER value without the padding that aligns its table entry to eight bytes."""
     if len(blob) < 2 or not 0x81 <= blob[1] <= 0x84:
         return blob
-    digits = blob[1] & 0x7F
-    content_length = int.from_bytes(blob[2 : 2 + digits], "big")
-    return blob[: 2 + digits + content_length]
+    length_bytes = blob[1] & 0x7F
+    content_length = int.from_bytes(blob[2 : 2 + length_bytes], "big")
+    return blob[: 2 + length_bytes + content_length]
 
 
-def _signer(blob: bytes) -> str:
-    """Return the common name of the certificate that signed no other certificate of the blob."""
-    # Loaded on use: only an inspection reads signatures.
+def _signer_name(blob: bytes) -> str:
+    """Return the common name of a PKCS #7 signature's leaf certificate; "" if unreadable."""
+    # Imported here, because only an inspection reads signatures.
     from cryptography import x509
     from cryptography.hazmat.primitives.serialization import pkcs7
 
@@ -62,7 +62,9 @@ def _signer(blob: bytes) -> str:
     except (ValueError, TypeError):
         return ""
     issuers = {certificate.issuer for certificate in certificates}
-    leaves = [c for c in certificates if c.subject not in issuers] or certificates
+    leaves = [
+        certificate for certificate in certificates if certificate.subject not in issuers
+    ] or certificates
     for leaf in leaves:
         for attribute in leaf.subject.get_attributes_for_oid(x509.NameOID.COMMON_NAME):
             return str(attribute.value)
@@ -70,20 +72,20 @@ def _signer(blob: bytes) -> str:
 
 
 def read_program(raw: bytes) -> EfiProgram:
-    """Read the whole bytes of a UEFI program."""
+    """Return whether ``raw`` is a UEFI program, whether it is signed, and by whom."""
     table = _certificate_table(raw)
     if table is None:
         return EfiProgram(is_program=False, is_signed=False)
     signers = []
-    found = 0
+    signature_count = 0
     position = 0
-    while position + 8 <= len(table) and found < _MAX_SIGNATURES:
-        length, _, kind = struct.unpack_from("<IHH", table, position)
+    while position + 8 <= len(table) and signature_count < _MAX_SIGNATURES:
+        length, _, certificate_type = struct.unpack_from("<IHH", table, position)
         if length < 8 or position + length > len(table):
             break
-        if kind == _PKCS:
-            found += 1
-            signers.append(_signer(table[position + 8 : position + length]))
+        if certificate_type == _CERT_TYPE_PKCS7:
+            signature_count += 1
+            signers.append(_signer_name(table[position + 8 : position + length]))
         position += -(-length // 8) * 8  # entries are aligned to eight bytes
     signer_names = tuple(name for name in signers if name)
-    return EfiProgram(is_program=True, is_signed=found > 0, signers=signer_names)
+    return EfiProgram(is_program=True, is_signed=signature_count > 0, signers=signer_names)

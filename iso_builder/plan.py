@@ -1,4 +1,4 @@
-"""The plan of a medium: its files and boot entries, the input of every builder of this library."""
+"""The plan of a boot medium: its files and boot entries. Every builder takes it as input."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ class BootEntry:
 
 @dataclass(frozen=True)
 class MediaPlan:
-    """A medium: its volume label, its menu and the files added to it.
+    """The description of a boot medium: volume label, boot menu and added files.
 
     The first entry is the default one, started after ``timeout_s`` seconds. The builder
     adds a rescue entry (where the installer has one) and "boot from the local disk".

@@ -1,6 +1,6 @@
-"""Run programs of other packages, and name the package of a missing one.
+"""Run external programs such as xorriso and mtools; if one is missing, name its package.
 
-Their input may be malicious, so they run with limits, and end with the caller.
+Their input may be malicious, so they run with resource limits, and die with the caller.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from typing import Final
 from iso_builder.errors import MediaError
 from iso_builder.memory_file import memory_file
 
-_PACKAGES = {
+_PACKAGE_BY_PROGRAM = {
     "mcopy": "mtools",
     "mdir": "mtools",
     "mlabel": "mtools",
@@ -28,15 +28,15 @@ _PACKAGES = {
     "xorriso": "xorriso",
 }
 _SYSTEM_FOLDERS = ":/usr/sbin:/sbin"
-#: Seconds of processor time after which a program counts as hanging; waiting on a busy machine does
-#: not count. xorriso needs less than one for a DVD of 12,000 files.
+#: Seconds of CPU time after which a program counts as hung; time spent waiting on a busy
+#: workstation does not count. xorriso needs less than one second for a DVD of 12,000 files.
 _CPU_LIMIT_S: Final = 60
-_LARGEST_OUTPUT: Final = 16 << 20
-_DAMAGED: Final = "its input may be damaged: get it again and compare its checksum"
+_MAX_OUTPUT_BYTES: Final = 16 << 20
+_DAMAGED_INPUT_HINT: Final = "its input may be damaged: get it again and compare its checksum"
 
 
 def tied(argv: Sequence[str], number: signal.Signals = signal.SIGKILL) -> list[str]:
-    """Return a command that gets a signal when the thread that starts it ends.
+    """Wrap a command in setpriv, so that it gets a signal when its parent thread ends.
 
     :raises MediaError: this system's setpriv is missing or too old.
     """
@@ -45,8 +45,10 @@ def tied(argv: Sequence[str], number: signal.Signals = signal.SIGKILL) -> list[s
 
 
 def require_setpriv() -> None:
-    """Refuse a system on which :func:`tied` cannot work."""
-    _require_pdeathsig(_find("setpriv", os.environ.get("PATH", os.defpath) + _SYSTEM_FOLDERS))
+    """Raise MediaError unless this system has a setpriv that :func:`tied` can use."""
+    _require_pdeathsig(
+        _find_program("setpriv", os.environ.get("PATH", os.defpath) + _SYSTEM_FOLDERS)
+    )
 
 
 @functools.cache
@@ -75,11 +77,12 @@ def run_program(
     :raises MediaError: if it is not installed, fails (with its last messages), or does not finish.
     """
     output = run_limited(
-        argv, environment, _LARGEST_OUTPUT + 1, content=content, files=files, limit_s=limit_s
+        argv, environment, _MAX_OUTPUT_BYTES + 1, content=content, files=files, limit_s=limit_s
     )
-    if len(output) > _LARGEST_OUTPUT:
+    if len(output) > _MAX_OUTPUT_BYTES:
         raise MediaError(
-            f"{argv[0]} did not finish: it wrote more than {_LARGEST_OUTPUT >> 20} MiB", _DAMAGED
+            f"{argv[0]} did not finish: it wrote more than {_MAX_OUTPUT_BYTES >> 20} MiB",
+            _DAMAGED_INPUT_HINT,
         )
     return output.decode("utf-8", "replace")
 
@@ -93,58 +96,61 @@ def run_limited(
     files: Sequence[int] = (),
     limit_s: float | None = None,
 ) -> bytes:
-    """Run a program as :func:`run_program` does, and end it after ``most`` bytes of output."""
-    path = os.environ.get("PATH", os.defpath) + _SYSTEM_FOLDERS
-    program = _find(argv[0], path)
-    starter = _find("setpriv", path)
-    with memory_file(content) as stdin, memory_file() as errors:
+    """Run a program as :func:`run_program` does; kill it after ``most`` bytes of output."""
+    search_path = os.environ.get("PATH", os.defpath) + _SYSTEM_FOLDERS
+    program = _find_program(argv[0], search_path)
+    setpriv = _find_program("setpriv", search_path)
+    with memory_file(content) as stdin, memory_file() as stderr_file:
         _, *setpriv_arguments = tied([program, *argv[1:]])
         with subprocess.Popen(
-            [starter, *setpriv_arguments],
-            env={**os.environ, "PATH": path, "LC_ALL": "C.UTF-8", **(environment or {})},
+            [setpriv, *setpriv_arguments],
+            env={**os.environ, "PATH": search_path, "LC_ALL": "C.UTF-8", **(environment or {})},
             stdin=stdin,
             stdout=subprocess.PIPE,
-            stderr=errors,
+            stderr=stderr_file,
             pass_fds=files,
-        ) as running:
-            assert running.stdout is not None
-            late = threading.Event()
-            timer = threading.Timer(limit_s or 0, _end, (running, late))
+        ) as process:
+            assert process.stdout is not None
+            timed_out = threading.Event()
+            timer = threading.Timer(limit_s or 0, _kill_on_timeout, (process, timed_out))
             try:
                 if limit_s is not None:
                     timer.start()
                 with contextlib.suppress(ProcessLookupError):
-                    _, most_s = resource.getrlimit(resource.RLIMIT_CPU)
-                    if most_s == resource.RLIM_INFINITY or most_s > _CPU_LIMIT_S:
-                        most_s = _CPU_LIMIT_S
-                    resource.prlimit(running.pid, resource.RLIMIT_CPU, (most_s, most_s))
-                output = running.stdout.read(most)
+                    _, cpu_limit_s = resource.getrlimit(resource.RLIMIT_CPU)
+                    if cpu_limit_s == resource.RLIM_INFINITY or cpu_limit_s > _CPU_LIMIT_S:
+                        cpu_limit_s = _CPU_LIMIT_S
+                    resource.prlimit(process.pid, resource.RLIMIT_CPU, (cpu_limit_s, cpu_limit_s))
+                output = process.stdout.read(most)
                 if len(output) == most:
-                    running.kill()
+                    process.kill()
                     return output
-                running.wait()
+                process.wait()
             except BaseException:
-                running.kill()
+                process.kill()
                 raise
             finally:
                 timer.cancel()
-        if late.is_set():
-            raise MediaError(f"{argv[0]} did not end within {limit_s:g} seconds", _DAMAGED)
-        if running.returncode != 0:
-            errors.seek(0)
-            raise _failure(argv[0], running.returncode, errors.read() or output)
+        if timed_out.is_set():
+            raise MediaError(
+                f"{argv[0]} did not end within {limit_s:g} seconds", _DAMAGED_INPUT_HINT
+            )
+        if process.returncode != 0:
+            stderr_file.seek(0)
+            raise _failure_error(argv[0], process.returncode, stderr_file.read() or output)
     return output
 
 
-def _end(running: subprocess.Popen[bytes], late: threading.Event) -> None:
-    late.set()
-    running.kill()
+def _kill_on_timeout(process: subprocess.Popen[bytes], timed_out: threading.Event) -> None:
+    timed_out.set()
+    process.kill()
 
 
-def _find(name: str, path: str) -> str:
-    program = shutil.which(name, path=path)
+def _find_program(name: str, search_path: str) -> str:
+    """Return a program's full path, or raise a MediaError that names its package."""
+    program = shutil.which(name, path=search_path)
     if program is None:
-        package = _PACKAGES.get(name, name)
+        package = _PACKAGE_BY_PROGRAM.get(name, name)
         raise MediaError(
             f"the program {name} is not installed",
             f"install the package {package} (Debian: apt install {package})",
@@ -152,16 +158,17 @@ def _find(name: str, path: str) -> str:
     return program
 
 
-def _failure(name: str, code: int, output: bytes) -> MediaError:
-    """Return the error for a failed program."""
-    if code == -signal.SIGKILL:  # by the kernel: at the time limit, or without free memory
+def _failure_error(name: str, return_code: int, output: bytes) -> MediaError:
+    """Return the MediaError for a program that was killed or exited with an error."""
+    # by the kernel: at the CPU time limit, or when out of memory
+    if return_code == -signal.SIGKILL:
         return MediaError(
             f"{name} did not finish: it was killed after {_CPU_LIMIT_S} s of processor time,"
             " or because the memory was full",
-            _DAMAGED,
+            _DAMAGED_INPUT_HINT,
         )
-    words = output.decode("utf-8", "replace").strip().splitlines()
-    reason = "; ".join(words[-3:]) or f"exit code {code}"
-    if code < 0:
-        reason = f"it was ended by {signal.Signals(-code).name}"
+    output_lines = output.decode("utf-8", "replace").strip().splitlines()
+    reason = "; ".join(output_lines[-3:]) or f"exit code {return_code}"
+    if return_code < 0:
+        reason = f"it was ended by {signal.Signals(-return_code).name}"
     return MediaError(f"{name} failed: {reason}", "see its own message above")

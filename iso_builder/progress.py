@@ -1,4 +1,4 @@
-"""The type of functions that report progress."""
+"""The type of progress callbacks, and a callback that does nothing."""
 
 from __future__ import annotations
 

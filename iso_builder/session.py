@@ -1,8 +1,8 @@
-"""Add files to an ISO with a growing session of xorriso, and keep it bootable.
+"""Add files to an ISO by appending a session with xorriso, and keep the ISO bootable.
 
-``-boot_image any replay`` repeats the options that made the base: MBR, GPT, boot catalogue,
-boot info tables, and EL 10's second tree. xorriso does not read the content of files
-that stay, so their places in the image may still be empty when it runs.
+``-boot_image any replay`` repeats the options that made the base: MBR, GPT, boot catalogue, boot
+info tables, and EL 10's second tree. xorriso does not read the content of unchanged files, so their
+extents in the image may still be empty when it runs.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from iso_builder.volume import Volume
 
 @dataclass(frozen=True)
 class NewFile:
-    """A file that the session adds. ``replaces``: the ISO already has a file with this path."""
+    """A file that the session adds. ``replaces`` means that the ISO already has this path."""
 
     path: str
     size: int
@@ -56,16 +56,16 @@ def grow(
     disk: uuid.UUID | None = None,
     appended: Extent | None = None,
 ) -> None:
-    """Append the session to ``part``, which has everything of the base except file contents.
+    """Append a session to ``part``, a copy of the base that may still lack file contents.
 
-    The new files get their places and sizes, not their content: xorriso copies meaningless
-    bytes of ``base`` there, so that no kickstart is ever written to a temporary file. The same is
-    true for the EFI partition of EL 10; ``appended`` is the old one. ``disk`` is the GUID
-    of the base's GPT, which the new GPT keeps.
+    The new files get their extents and sizes, but not their content: xorriso fills them with
+    arbitrary bytes of ``base``, so that no kickstart is ever written to a temporary file. The same
+    is true for the EFI partition of EL 10; ``appended`` is the old one. ``disk`` is the GUID of the
+    base's GPT, which the new GPT keeps.
     """
     argv = ["xorriso", "-no_rc", "-report_about", "WARNING", "-iso_rr_pattern", "off"]
-    now = f"={session_time(volume.created)}"
-    argv += ["-iso_nowtime", now, "-volume_date", "all_file_dates", "set_to_mtime"]
+    date_argument = f"={session_time(volume.created)}"
+    argv += ["-iso_nowtime", date_argument, "-volume_date", "all_file_dates", "set_to_mtime"]
     argv += ["-stdio_sync", "off", "-padding", "0", "-dev", f"stdio:{part}"]
     argv += ["-joliet", "on" if volume.has_joliet else "off"]
     argv += ["-boot_image", "any", "replay", "-volid", label]
@@ -75,27 +75,27 @@ def grow(
     for file in files:
         if file.replaces:
             argv += ["-rm", file.path, "--"]
-        # Each file is cut from another position: xorriso would store equal parts only once.
+        # Cut each file from a different position: xorriso would store identical parts only once.
         argv += ["-cut_out", str(base), str(position), str(file.size), file.path]
         argv += ["-chown", "0", file.path, "--", "-chgrp", "0", file.path, "--"]
         argv += ["-chmod", "0444", file.path, "--"]
-        argv += ["-alter_date", "b", now, file.path, "--"]
+        argv += ["-alter_date", "b", date_argument, file.path, "--"]
         position += file.size
-    folders = _folders(files)
+    folders = _parent_folders(files)
     for folder in sorted(folders - set(volume.folders)):
         argv += ["-chmod", "0755", folder, "--"]
     # Set the date of the changed folders, too, so that the image does not depend on the time.
-    argv += ["-alter_date", "b", now, *sorted(folders), "--"]
+    argv += ["-alter_date", "b", date_argument, *sorted(folders), "--"]
     if appended is not None:
-        first = appended.offset // SECTOR
-        last = appended.end // SECTOR - 1
-        interval = f"--interval:local_fs:{first}d-{last}d::{base}"
+        first_sector = appended.offset // SECTOR
+        last_sector = appended.end // SECTOR - 1
+        interval = f"--interval:local_fs:{first_sector}d-{last_sector}d::{base}"
         argv += ["-append_partition", "2", str(EFI_SYSTEM).upper(), interval]
     run_program([*argv, "-commit"])
 
 
-def _folders(files: tuple[NewFile, ...]) -> set[str]:
-    """Return every folder of the files, including the root."""
+def _parent_folders(files: tuple[NewFile, ...]) -> set[str]:
+    """Return every parent folder of the files, including the root."""
     folders = {"/"}
     for file in files:
         for index in range(1, len(file.path)):
@@ -113,11 +113,11 @@ def place(volume: Volume, file: NewFile) -> int:
 
 
 def write_files(part: int, volume: Volume, contents: Mapping[str, bytes]) -> None:
-    """Write the content of the new files to their places."""
-    taken: set[int] = set()
+    """Write the content of the new files into the extents that xorriso gave them."""
+    used_offsets: set[int] = set()
     for path, content in contents.items():
         offset = place(volume, NewFile(path, len(content)))
-        if offset in taken:
+        if offset in used_offsets:
             raise MediaError(f"xorriso gave {path} the place of another file")
-        taken.add(offset)
+        used_offsets.add(offset)
         write_all(part, content, offset)

@@ -10,7 +10,7 @@ from iso_builder.errors import MediaError
 
 @dataclass(frozen=True)
 class Data:
-    """Bytes in memory: configurations, kickstarts, manifests."""
+    """File content held in memory, such as a boot menu, a kickstart or a manifest."""
 
     content: bytes
 

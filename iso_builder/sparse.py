@@ -18,44 +18,44 @@ from iso_builder.mediacheck import BLANK, Digest, Implant, area_offset
 from iso_builder.progress import Progress
 from iso_builder.volume import Volume
 
-#: A file below this size is copied with the descriptions.
-_SMALLEST_HOLE = 64 << 10
-#: Descriptors and GPT of the main tree, and of EL 10's second one.
-_HEAD = 64 * BLOCK
-_CHUNK = 8 << 20
-#: Small enough for the processor's cache.
-_BUFFER = 256 << 10
+#: A file below this size is copied in the first step, with the descriptors and folders.
+_MIN_HOLE_BYTES = 64 << 10
+#: The start of the image: descriptors and GPT of the main tree, and of EL 10's second tree.
+_HEAD_BYTES = 64 * BLOCK
+_CHUNK_BYTES = 8 << 20
+#: Small enough for the CPU cache.
+_BUFFER_BYTES = 256 << 10
 #: The number of chunks that the copying thread may be ahead of the hashing.
-_AHEAD = 8
+_MAX_CHUNKS_AHEAD = 8
 
 
 def content_extents(image: Image, volume: Volume, keep: Iterable[int]) -> tuple[Extent, ...]:
-    """Return the places that hold only file contents, sorted and without overlap.
+    """Return the sorted, disjoint extents that hold only the contents of large files.
 
-    Files that begin at an offset of ``keep`` are left out (boot images, which xorriso
-    reads), and so are places that a damaged image uses for a file and a folder.
+    Files that start at an offset in ``keep`` are left out (boot images, which xorriso reads), and
+    so are extents that a damaged image uses for both a file and a folder.
     """
-    kept = set(keep)
+    kept_offsets = set(keep)
     folders = sorted(volume.folders.values())
     candidates: set[Extent] = set()
     for file in volume.files.values():
-        if file.offset in kept:
+        if file.offset in kept_offsets:
             continue
         for extent in file.extents:
-            if extent.size >= _SMALLEST_HOLE and extent.offset >= _HEAD:
+            if extent.size >= _MIN_HOLE_BYTES and extent.offset >= _HEAD_BYTES:
                 candidates.add(extent)
-    found: list[Extent] = []
+    merged: list[Extent] = []
     for extent in sorted(candidates):
         # Skip the extent if the last folder that starts before its end overlaps it.
         folders_before = bisect.bisect_left(folders, Extent(extent.end, 0))
         if folders_before and folders[folders_before - 1].end > extent.offset:
             continue
-        if found and extent.offset < found[-1].end:
-            previous = found[-1]
-            found[-1] = Extent(previous.offset, max(extent.end, previous.end) - previous.offset)
+        if merged and extent.offset < merged[-1].end:
+            previous = merged[-1]
+            merged[-1] = Extent(previous.offset, max(extent.end, previous.end) - previous.offset)
         elif extent.end <= image.size:
-            found.append(extent)
-    return tuple(found)
+            merged.append(extent)
+    return tuple(merged)
 
 
 def gaps_between(extents: Iterable[Extent], end: int) -> list[Extent]:
@@ -72,13 +72,14 @@ def gaps_between(extents: Iterable[Extent], end: int) -> list[Extent]:
 
 
 def copy_frame(image: Image, part: int, contents: Iterable[Extent]) -> None:
-    """First step: copy everything of the image except ``contents``."""
+    """Copy everything of the image except the ``contents`` extents (the first step)."""
     os.ftruncate(part, image.size)
     for gap in gaps_between(contents, image.size):
         copy_range(image.fd, gap.offset, part, gap.offset, gap.size)
 
 
-def _pieces(extents: Iterable[Extent], size: int) -> list[Extent]:
+def _split_extents(extents: Iterable[Extent], size: int) -> list[Extent]:
+    """Split extents into pieces of at most ``size`` bytes."""
     return [
         Extent(offset, min(size, extent.end - offset))
         for extent in extents
@@ -86,41 +87,42 @@ def _pieces(extents: Iterable[Extent], size: int) -> list[Extent]:
     ]
 
 
-def _begin_writing(part: int, piece: Extent) -> None:
+def _start_writeback(part: int, piece: Extent) -> None:
     """Let the kernel start writing a piece to the disk, long before the file is synced.
 
-    Linux does so for the dirty pages of a range that is marked as no longer needed; until they are
-    written, they can be read from memory.
+    Linux starts writeback for the dirty pages of a range marked POSIX_FADV_DONTNEED. Until they are
+    written, they can still be read from memory.
     """
     os.posix_fadvise(part, piece.offset, piece.size, os.POSIX_FADV_DONTNEED)
 
 
 def _copy_piece(image: Image, part: int, piece: Extent) -> None:
+    """Copy an extent of the image to the same offset in ``part``, and start its writeback."""
     if copy_range(image.fd, piece.offset, part, piece.offset, piece.size) != piece.size:
         raise MediaError(f"{image.path} became shorter while it was read")
-    _begin_writing(part, piece)
+    _start_writeback(part, piece)
 
 
 def copy_contents(image: Image, part: int, contents: Iterable[Extent], progress: Progress) -> None:
-    """Second step, without the sum of the media check."""
-    pieces = _pieces(contents, _CHUNK)
-    total = sum(piece.size for piece in pieces)
-    done = 0
+    """Copy the ``contents`` extents (the second step), without computing a checksum."""
+    pieces = _split_extents(contents, _CHUNK_BYTES)
+    total_bytes = sum(piece.size for piece in pieces)
+    copied_bytes = 0
     for piece in pieces:
         _copy_piece(image, part, piece)
-        done += piece.size
-        progress("copying", done, total)
+        copied_bytes += piece.size
+        progress("copying", copied_bytes, total_bytes)
 
 
 class _Copier(threading.Thread):
-    """A thread that copies pieces in order, at most ``_AHEAD`` more than the calls of ``allow``."""
+    """A thread that copies pieces in order, at most ``_MAX_CHUNKS_AHEAD`` ahead of ``allow``."""
 
     def __init__(self, image: Image, part: int, pieces: list[Extent]) -> None:
         super().__init__(name="copier", daemon=True)
         self._image = image
         self._part = part
         self._pieces = pieces
-        self._allowed = threading.Semaphore(_AHEAD)
+        self._permits = threading.Semaphore(_MAX_CHUNKS_AHEAD)
         self._stopped = False
         self._error: BaseException | None = None
 
@@ -128,7 +130,7 @@ class _Copier(threading.Thread):
         """Copy until all pieces are done, an error occurs, or ``stop`` is called."""
         try:
             for piece in self._pieces:
-                self._allowed.acquire()
+                self._permits.acquire()
                 if self._stopped:
                     return
                 _copy_piece(self._image, self._part, piece)
@@ -136,10 +138,10 @@ class _Copier(threading.Thread):
             self._error = error
 
     def allow(self) -> None:
-        """Allow one more piece; raise the error of the thread if there was one."""
+        """Let the thread copy one more piece; raise its error if it has failed."""
         if self._error is not None:
             raise self._error
-        self._allowed.release()
+        self._permits.release()
 
     def finish(self) -> None:
         """Wait for the last piece; raise the error of the thread if there was one."""
@@ -150,7 +152,7 @@ class _Copier(threading.Thread):
     def stop(self) -> None:
         """End the thread before the file that it writes to is closed."""
         self._stopped = True
-        self._allowed.release()
+        self._permits.release()
         self.join()
 
 
@@ -162,29 +164,29 @@ def copy_and_sum(
     volume: Volume,
     progress: Progress,
 ) -> Implant:
-    """Second step with the sum of the media check.
+    """Copy the ``contents`` extents (the second step), and implant the media check's MD5.
 
-    ``volume`` is that of the finished image. Another thread copies, while this one hashes the same
-    bytes of the base, and between them the finished parts of the copy. Both stay close together, so
-    that a slow disk is read only once.
+    ``volume`` is that of the finished image. A second thread copies, while this one hashes the same
+    extents from the base, and the gaps between them from the copy. Both threads stay close
+    together, so that a slow disk is read only once.
     """
     write_all(part, BLANK, area_offset(volume.descriptor))
     digest = Digest(volume.size)
-    pieces = _pieces(contents, _CHUNK)
-    copied = set(pieces)
-    buffer = memoryview(bytearray(_BUFFER))
+    pieces = _split_extents(contents, _CHUNK_BYTES)
+    content_pieces = set(pieces)
+    buffer = memoryview(bytearray(_BUFFER_BYTES))
     copier = _Copier(image, part, pieces)
     copier.start()
     try:
-        gap_chunks = _pieces(gaps_between(contents, volume.size), _CHUNK)
+        gap_chunks = _split_extents(gaps_between(contents, volume.size), _CHUNK_BYTES)
         for piece in sorted([*gap_chunks, *pieces]):
-            source = image.fd if piece in copied else part
-            for offset in range(piece.offset, piece.end, _BUFFER):
-                view = buffer[: min(_BUFFER, piece.end - offset)]
-                if os.preadv(source, [view], offset) != len(view):
+            source_fd = image.fd if piece in content_pieces else part
+            for offset in range(piece.offset, piece.end, _BUFFER_BYTES):
+                view = buffer[: min(_BUFFER_BYTES, piece.end - offset)]
+                if os.preadv(source_fd, [view], offset) != len(view):
                     raise MediaError(f"{image.path} became shorter while it was read")
                 digest.update(view)
-            if piece in copied:
+            if piece in content_pieces:
                 copier.allow()
             progress("copying and summing up", piece.end, volume.size)
         copier.finish()

@@ -1,4 +1,4 @@
-"""Make a FAT key or an ISO bootable for BIOS, with the syslinux of this machine."""
+"""Make a FAT USB key or an ISO bootable for BIOS, with the workstation's syslinux."""
 
 from __future__ import annotations
 
@@ -18,19 +18,19 @@ from iso_builder.sources import Data, Source, whole_file
 
 FOLDER = "/syslinux"
 CONFIG = f"{FOLDER}/syslinux.cfg"
-#: Folders of the package's files: Debian and Ubuntu, then Enterprise Linux, Fedora and SUSE.
+#: (MBR folder, module folder) on Debian and Ubuntu, then on Enterprise Linux, Fedora and SUSE.
 _PLACES = (
     (Path("/usr/lib/syslinux/mbr"), Path("/usr/lib/syslinux/modules/bios")),
     (Path("/usr/share/syslinux"), Path("/usr/share/syslinux")),
 )
 CD_FOLDER = "/isolinux"
 CD_LOADER = f"{CD_FOLDER}/isolinux.bin"
-#: The same for the loader of CDs, which Debian has in a package of its own.
-_CD_PLACES = (
+#: The same folders for isolinux, the CD loader, which Debian ships in a separate package.
+_ISOLINUX_FOLDERS = (
     (Path("/usr/lib/ISOLINUX"), Path("/usr/lib/syslinux/modules/bios")),
     (Path("/usr/share/syslinux"), Path("/usr/share/syslinux")),
 )
-#: The text menu, the module that starts the local disk, and what these two are linked with.
+#: The text menu, the module that boots the local disk, and the libraries that these two need.
 _MODULES = ("menu.c32", "chain.c32", "libcom32.c32", "libutil.c32")
 #: The kernel's limit is 2,048 with the final NUL; syslinux adds two arguments before ours.
 _LONGEST_COMMAND_LINE = 2047
@@ -39,20 +39,22 @@ _SECTOR = 512
 
 @dataclass(frozen=True)
 class SyslinuxFiles:
-    """Files of the host's syslinux package. ``modules`` are those for the key: path -> source."""
+    """The installed syslinux's MBR boot code, and its ``modules`` by path on the USB key."""
 
     boot_code: bytes
     modules: dict[str, Source]
 
 
 def find_files() -> SyslinuxFiles:
-    """Return the files of this machine's syslinux; :class:`MediaError` names a missing package."""
-    for mbr, modules in _PLACES:
-        if (mbr / "mbr.bin").exists() and all((modules / name).exists() for name in _MODULES):
+    """Return the installed syslinux's files; a :class:`MediaError` names a missing package."""
+    for mbr_folder, module_folder in _PLACES:
+        if (mbr_folder / "mbr.bin").exists() and all(
+            (module_folder / name).exists() for name in _MODULES
+        ):
             sources: dict[str, Source] = {
-                f"{FOLDER}/{name}": whole_file(modules / name) for name in _MODULES
+                f"{FOLDER}/{name}": whole_file(module_folder / name) for name in _MODULES
             }
-            return SyslinuxFiles((mbr / "mbr.bin").read_bytes(), sources)
+            return SyslinuxFiles((mbr_folder / "mbr.bin").read_bytes(), sources)
     raise MediaError(
         "the files of syslinux (mbr.bin and modules) are not installed",
         "install the package syslinux-common (Debian), syslinux-nonlinux (Enterprise Linux)",
@@ -60,15 +62,19 @@ def find_files() -> SyslinuxFiles:
 
 
 def cd_files(plan: MediaPlan, entries: Sequence[MenuEntry]) -> tuple[Path, dict[str, bytes]]:
-    """Return the boot code for the MBR of a hybrid ISO, and isolinux with its menu by path."""
-    for loader, modules in _CD_PLACES:
-        mbr = loader / "isohdpfx.bin"
-        files = [loader / "isolinux.bin", *(modules / name for name in ("ldlinux.c32", *_MODULES))]
+    """Return the path of a hybrid ISO's MBR code, and isolinux's files and menu by ISO path."""
+    for loader_folder, module_folder in _ISOLINUX_FOLDERS:
+        mbr = loader_folder / "isohdpfx.bin"
+        files = [
+            loader_folder / "isolinux.bin",
+            *(module_folder / name for name in ("ldlinux.c32", *_MODULES)),
+        ]
         if all(file.exists() for file in (mbr, *files)):
-            found = {f"{CD_FOLDER}/{file.name}": file.read_bytes() for file in files}
-            # An ISO is a CD or the first disk: let the BIOS go on to its next device.
+            contents = {f"{CD_FOLDER}/{file.name}": file.read_bytes() for file in files}
+            # An ISO is a CD or the first disk, so to boot locally, let the BIOS try its next
+            # device.
             menu = menu_text(plan, entries, local=("localboot -1",))
-            return mbr, found | {f"{CD_FOLDER}/isolinux.cfg": menu.encode("ascii")}
+            return mbr, contents | {f"{CD_FOLDER}/isolinux.cfg": menu.encode("ascii")}
     raise MediaError(
         "the files of isolinux (isolinux.bin and modules) are not installed",
         "install the packages isolinux and syslinux-common (Debian), syslinux-nonlinux"
@@ -81,11 +87,11 @@ def menu_text(
     entries: Sequence[MenuEntry],
     local: Sequence[str] = ("com32 chain.c32", "append hd1 swap"),
 ) -> str:
-    """Return syslinux.cfg with the entries of the key's UEFI menu, so that both menus are equal.
+    """Return a syslinux.cfg with the same entries as the USB key's UEFI menu.
 
-    Entries that start no kernel are left out, because they have commands of GRUB. The entry for the
-    local disk comes after the plan's own ones. For the BIOS, the key is the first disk and the
-    local disk the second: ``swap`` exchanges them.
+    Entries that start no kernel are left out, because they contain GRUB commands. The entry for the
+    local disk, with the commands ``local``, comes after the plan's entries. For the BIOS, the USB
+    key is the first disk and the local disk the second: ``swap`` exchanges them.
     """
     port = serial_port(plan.serial) if plan.serial else None
     lines = []
@@ -100,29 +106,30 @@ def menu_text(
         f"menu title {printable_title(plan.title)}",
     ]
     bootable = [entry for entry in entries if entry.kernel and entry.initrds]
-    ours = [entry for entry in bootable if entry.is_own]
-    vendor = [entry for entry in bootable if not entry.is_own]
-    default = f"{OWN}{plan.entries[0].ident}"
-    for entry in ours:
-        lines += _entry(entry.ident, entry, is_default=entry.ident == default)
+    own_entries = [entry for entry in bootable if entry.is_own]
+    original_entries = [entry for entry in bootable if not entry.is_own]
+    default_ident = f"{OWN}{plan.entries[0].ident}"
+    for entry in own_entries:
+        lines += _render_entry(entry.ident, entry, is_default=entry.ident == default_ident)
     lines += [
         "",
         f"label {OWN}local",
         f"  menu label {LOCAL_TITLE}",
         *(f"  {line}" for line in local),
     ]
-    for number, entry in enumerate(vendor, 1):
-        lines += _entry(f"vendor-{number}", entry, is_default=False)
+    for number, entry in enumerate(original_entries, 1):
+        lines += _render_entry(f"vendor-{number}", entry, is_default=False)
     return "\n".join(lines) + "\n"
 
 
-def _entry(ident: str, entry: MenuEntry, *, is_default: bool) -> list[str]:
+def _render_entry(ident: str, entry: MenuEntry, *, is_default: bool) -> list[str]:
+    """Return the syslinux.cfg lines of one entry; refuse a command line that is too long."""
     initrds = ",".join(entry.initrds)
-    text = f"BOOT_IMAGE={entry.kernel} {entry.command_line} initrd={initrds}"
-    if len(text) > _LONGEST_COMMAND_LINE:
+    full_command_line = f"BOOT_IMAGE={entry.kernel} {entry.command_line} initrd={initrds}"
+    if len(full_command_line) > _LONGEST_COMMAND_LINE:
         raise MediaError(
-            f"the kernel command line of the entry {entry.title!r} has {len(text)} characters;"
-            f" syslinux passes {_LONGEST_COMMAND_LINE}",
+            f"the kernel command line of the entry {entry.title!r} has {len(full_command_line)}"
+            f" characters; syslinux passes {_LONGEST_COMMAND_LINE}",
             "shorten the additional arguments",
         )
     lines = ["", f"label {ident}", f"  menu label {printable_title(entry.title).replace('^', '')}"]
@@ -135,19 +142,19 @@ def _entry(ident: str, entry: MenuEntry, *, is_default: bool) -> list[str]:
 
 
 def config_source(plan: MediaPlan, entries: Sequence[MenuEntry]) -> dict[str, Source]:
-    """Return the configuration as a file for the key."""
+    """Return syslinux.cfg as a mapping from its path on the USB key to its content."""
     return {CONFIG: Data(menu_text(plan, entries).encode("ascii"))}
 
 
 def install(image: Path, offset: int) -> None:
     """Install syslinux on the FAT volume at ``offset`` bytes of ``image``.
 
-    The folder :data:`FOLDER` must be there. Afterwards the backup of the boot sector (and of
-    FSInfo) is renewed: otherwise programs that repair FAT would restore the old one.
+    The folder :data:`FOLDER` must exist. Afterwards the backup of the boot sector and of FSInfo is
+    updated; otherwise FAT repair tools would restore the old boot sector.
     """
     run_program(
         ["syslinux", "--offset", str(offset), "--directory", FOLDER, "--install", str(image)],
-        # mtools, which syslinux calls, takes its dates from there.
+        # mtools, which syslinux calls, takes its dates from SOURCE_DATE_EPOCH.
         {"SOURCE_DATE_EPOCH": str(media_time()), "TZ": "UTC", "MTOOLS_SKIP_CHECK": "1"},
     )
     with image.open("r+b") as handle:

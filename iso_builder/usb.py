@@ -1,7 +1,7 @@
-"""USB keys: one FAT32 partition that boots the installer in BIOS and UEFI.
+"""Build USB key images: one FAT32 partition that boots the installer with BIOS and UEFI.
 
-Files are copied from the base ISO into the clusters of the key. Files from which only a CD boots
-are left out: their menus would still have the ISO's label.
+Files are copied from the base ISO into the image's clusters. Files that only boot a CD are left
+out: their menus would still have the ISO's label.
 """
 
 from __future__ import annotations
@@ -26,29 +26,29 @@ from iso_builder.plancheck import plan_problems
 from iso_builder.progress import Progress, silent
 from iso_builder.sources import Data, FileRange, Source
 
-#: Free space on a key: for ldlinux.sys, and for an admin's own files.
+#: Free bytes on a USB key: for ldlinux.sys, and for an admin's own files.
 SLACK = 16 << 20
 _EFI_FOLDER = "/EFI/BOOT"
 _PLAIN_TITLE = "Installer without answers"
 _EFI_LOADERS = ("BOOTX64.EFI", "BOOTAA64.EFI", "BOOTIA32.EFI")
 _STAGE2 = "/images/install.img"
-#: Boot loaders for CDs only; the key has its own syslinux.
+#: Boot loaders for CDs only; the USB key has its own syslinux.
 _CD_BOOT_FOLDERS = ("/isolinux/", "/boot/grub2/")
 _CD_BOOT_FILES = frozenset(
     {"/boot.cat", "/boot.catalog", "/images/efidisk.img", "/images/macboot.img"}
 )
 #: genisoimage's lists of the ISO's file names, one in each folder.
-_NAME_LIST = "TRANS.TBL"
+_TRANS_TABLE_NAME = "TRANS.TBL"
 #: Kickstarts hold password hashes: the image is for its owner only.
-_MODE = 0o600
+_IMAGE_MODE = 0o600
 
 
 @dataclass(frozen=True)
 class UsbResult:
-    """What was built. Sizes are in bytes; ``entries`` is the menu as both firmwares show it.
+    """A built USB key image. Sizes are in bytes; ``entries`` is the BIOS and UEFI menu.
 
-    ``layout``, ``release`` and ``base_label`` are those of the base ISO; without one they
-    are None and empty.
+    ``layout``, ``release`` and ``base_label`` describe the base ISO; without a base they are None
+    and empty.
     """
 
     out: Path
@@ -70,7 +70,7 @@ def build_usb_image(
     size: int | None = None,
     progress: Progress = silent,
 ) -> UsbResult:
-    """Build a key from a netinstall ISO of Enterprise Linux 6 to 10.
+    """Build a USB key image from a netinstall ISO of Enterprise Linux 6 to 10.
 
     :param files: large files that the key gets beside those of the plan, by their path on it.
     :param size: length of the image in bytes; None: content and some free space.
@@ -80,15 +80,17 @@ def build_usb_image(
     with Image(base) as image:
         medium = read_medium(image)
     sources = _base_sources(base, medium) | dict(files or {})
-    _check(plan, sources)
+    _check_plan(plan, sources)
     menus, entries = _edited_menus(base, medium, plan)
-    if not any(_find(sources, f"{_EFI_FOLDER}/{name}") for name in _EFI_LOADERS):
-        raise _incomplete(base, f"it has no UEFI boot loader in {_EFI_FOLDER}")
+    if not any(_find_ignoring_case(sources, f"{_EFI_FOLDER}/{name}") for name in _EFI_LOADERS):
+        raise _incomplete_iso_error(base, f"it has no UEFI boot loader in {_EFI_FOLDER}")
     for entry in entries:
         for path in (entry.kernel, *entry.initrds):
             if path and path not in sources and path not in plan.files:
-                raise _incomplete(base, f"its menu names {path}, which is not on it")
-    result = _build(out, plan, sources | menus, entries, base=base, size=size, progress=progress)
+                raise _incomplete_iso_error(base, f"its menu names {path}, which is not on it")
+    result = _write_image(
+        out, plan, sources | menus, entries, base=base, size=size, progress=progress
+    )
     return replace(
         result, layout=medium.layout, release=medium.release, base_label=medium.volume.label
     )
@@ -109,7 +111,7 @@ def build_usb_from_files(
     size: int | None = None,
     progress: Progress = silent,
 ) -> UsbResult:
-    """Build a key from single files of an installer, such as Debian's netboot kernel and initrd.
+    """Build a USB key image from loose installer files, such as Debian's netboot files.
 
     :param files: absolute path on the key -> content; among them the UEFI loaders, at
         ``/EFI/BOOT/BOOTX64.EFI`` and where the first loader looks for the next.
@@ -122,19 +124,19 @@ def build_usb_from_files(
     :param plain_entry: whether the menu also offers the installer without the plan's answers.
     """
     sources = dict(files)
-    _check(plan, sources)
+    _check_plan(plan, sources)
     missing = [path for path in (kernel, initrd) if path not in sources]
     if missing:
         raise MediaError(
             f"the installer's files lack {' and '.join(missing)}", "name them as they are given"
         )
-    if not any(_find(sources, f"{_EFI_FOLDER}/{name}") for name in _EFI_LOADERS):
+    if not any(_find_ignoring_case(sources, f"{_EFI_FOLDER}/{name}") for name in _EFI_LOADERS):
         raise MediaError(
             f"the USB key has no UEFI boot loader: none of {', '.join(_EFI_LOADERS)} in "
             f"{_EFI_FOLDER}",
             "give the signed shim as BOOTX64.EFI, and the signed grub beside it",
         )
-    text = grub_menu(
+    menu_text = grub_menu(
         plan,
         kernel,
         initrd,
@@ -143,9 +145,9 @@ def build_usb_from_files(
         plain_entry=plain_entry,
         kickstart_argument=kickstart_argument,
     )
-    entries = read_entries(text, Dialect.GRUB2)
-    config: dict[str, Source] = {grub_config: Data(text.encode("ascii"))}
-    return _build(out, plan, sources | config, entries, size=size, progress=progress)
+    entries = read_entries(menu_text, Dialect.GRUB2)
+    config: dict[str, Source] = {grub_config: Data(menu_text.encode("ascii"))}
+    return _write_image(out, plan, sources | config, entries, size=size, progress=progress)
 
 
 def grub_menu(
@@ -158,8 +160,8 @@ def grub_menu(
     plain_entry: bool = True,
     kickstart_argument: str = "inst.ks",
 ) -> str:
-    """Return grub.cfg of a medium from single files; see :func:`build_usb_from_files`."""
-    text = _grub_text(plan, kernel, initrd, arguments, rescue_arguments)
+    """Return the grub.cfg for a medium of loose files; see :func:`build_usb_from_files`."""
+    text = _base_grub_menu(plan, kernel, initrd, arguments, rescue_arguments)
     change = BootChange(plan, plan.label, kickstart_argument, media_check=False)
     text = edit(text, Dialect.GRUB2, change)
     if plain_entry:
@@ -168,16 +170,17 @@ def grub_menu(
     return text[:plain_entry_start]
 
 
-def _check(plan: MediaPlan, sources: Mapping[str, Source]) -> None:
+def _check_plan(plan: MediaPlan, sources: Mapping[str, Source]) -> None:
+    """Raise a MediaError that lists every problem of the plan, including its FAT label."""
     problems = plan_problems(plan, sources)
-    if (label := label_problem(plan.label)) and label not in problems:
-        problems.insert(0, label)
+    if (label_error := label_problem(plan.label)) and label_error not in problems:
+        problems.insert(0, label_error)
     if problems:
-        listed = "".join(f"\n  - {problem}" for problem in problems)
-        raise MediaError(f"the USB key cannot be built as planned:{listed}")
+        problem_list = "".join(f"\n  - {problem}" for problem in problems)
+        raise MediaError(f"the USB key cannot be built as planned:{problem_list}")
 
 
-def _build(
+def _write_image(
     out: Path,
     plan: MediaPlan,
     sources: dict[str, Source],
@@ -187,16 +190,17 @@ def _build(
     size: int | None,
     progress: Progress,
 ) -> UsbResult:
-    host = syslinux.find_files()
-    sources = sources | {path: Data(content) for path, content in plan.files.items()}
-    sources = sources | host.modules | syslinux.config_source(plan, entries)
+    """Write the USB key image with these sources, the plan's files and syslinux."""
+    syslinux_files = syslinux.find_files()
+    sources = sources | {path: Data(content_bytes) for path, content_bytes in plan.files.items()}
+    sources = sources | syslinux_files.modules | syslinux.config_source(plan, entries)
     tree = FatTree(sources)
-    with medium_output(out, base=base, mode=_MODE) as part:
+    with medium_output(out, base=base, mode=_IMAGE_MODE) as part:
         write_key(
             part,
             tree,
             label=plan.label,
-            boot_code=host.boot_code,
+            boot_code=syslinux_files.boot_code,
             active=True,
             timestamp=media_time(),
             slack=SLACK,
@@ -205,23 +209,23 @@ def _build(
             progress=progress,
         )
         syslinux.install(part, PARTITION_OFFSET)
-        length = part.stat().st_size
-    content = sum(source.size for source in sources.values())
-    return UsbResult(out, plan.label, length, content, tuple(entries))
+        image_bytes = part.stat().st_size
+    content_bytes = sum(source.size for source in sources.values())
+    return UsbResult(out, plan.label, image_bytes, content_bytes, tuple(entries))
 
 
 def _base_sources(base: Path, medium: Medium) -> dict[str, Source]:
-    """Return the files of the ISO for the key; refuse files that FAT cannot store."""
+    """Return the ISO's files that go on the USB key; refuse files that FAT cannot store."""
     linked, problems = linked_files(medium.volume)
-    boot_images = {medium.bios.offset, medium.uefi.offset}
+    boot_image_offsets = {medium.bios.offset, medium.uefi.offset}
     sources: dict[str, Source] = {}
     for path, file in {**medium.volume.files, **linked}.items():
-        lower = path.lower()
-        if lower in _CD_BOOT_FILES or lower.startswith(_CD_BOOT_FOLDERS):
+        lowercase_path = path.lower()
+        if lowercase_path in _CD_BOOT_FILES or lowercase_path.startswith(_CD_BOOT_FOLDERS):
             continue
         _, _, file_name = path.rpartition("/")
-        is_boot_image = file.size > 0 and file.offset in boot_images
-        if file_name == _NAME_LIST or is_boot_image:
+        is_boot_image = file.size > 0 and file.offset in boot_image_offsets
+        if file_name == _TRANS_TABLE_NAME or is_boot_image:
             continue
         if len(file.extents) > 1:
             problems.append(f"{path}: {file.size / 1e9:.1f} GB, but a file on FAT ends below 4 GiB")
@@ -244,24 +248,25 @@ def _edited_menus(
     menus: dict[str, Source] = {}
     entries: tuple[MenuEntry, ...] = ()
     for config in medium.configs:
-        lower = config.path.lower()
-        is_in_efi_folder = lower.startswith(f"{_EFI_FOLDER}/".lower())
+        lowercase_path = config.path.lower()
+        is_in_efi_folder = lowercase_path.startswith(f"{_EFI_FOLDER}/".lower())
         if config.in_fat or config.dialect is None or not is_in_efi_folder:
             continue
-        text = _edited(config.text, config.dialect, medium, plan)
+        text = _edit_menu(config.text, config.dialect, medium, plan)
         menus[config.path] = Data(encode(text))
-        if not entries or lower.endswith("/grub.cfg"):
+        if not entries or lowercase_path.endswith("/grub.cfg"):
             entries = read_entries(text, config.dialect)
     if not entries:
-        raise _incomplete(base, f"it has no UEFI boot menu in {_EFI_FOLDER}")
+        raise _incomplete_iso_error(base, f"it has no UEFI boot menu in {_EFI_FOLDER}")
     return menus, entries
 
 
-def _edited(text: str, dialect: Dialect, medium: Medium, plan: MediaPlan) -> str:
+def _edit_menu(text: str, dialect: Dialect, medium: Medium, plan: MediaPlan) -> str:
+    """Return a UEFI menu of the base ISO, edited to boot the plan from a USB key."""
     # The loader of EL 6 looks for its second stage on CDs only, unless an argument names it.
     if medium.layout is Layout.EL6 and _STAGE2 in medium.volume.files:
         text = _with_argument(text, dialect, f"stage2=hd:LABEL={plan.label}:{_STAGE2}")
-    # The media check works only for an ISO with an implanted MD5, not for a key.
+    # The media check works only for an ISO with an implanted MD5, not for a USB key.
     change = BootChange(
         plan, medium.volume.label, medium.layout.kickstart_argument, media_check=False
     )
@@ -278,30 +283,30 @@ def _with_argument(text: str, dialect: Dialect, argument: str) -> str:
     return "\n".join(lines) + "\n"
 
 
-def _find(sources: Mapping[str, Source], path: str) -> str | None:
+def _find_ignoring_case(sources: Mapping[str, Source], path: str) -> str | None:
     return next((name for name in sources if name.lower() == path.lower()), None)
 
 
-def _incomplete(base: Path, reason: str) -> MediaError:
+def _incomplete_iso_error(base: Path, reason: str) -> MediaError:
     return MediaError(
         f"{base.name} is not a whole boot ISO: {reason}",
         UNKNOWN_LAYOUT_HINT,
     )
 
 
-def _grub_text(
-    plan: MediaPlan, kernel: str, initrd: str, arguments: str, rescue: str | None
+def _base_grub_menu(
+    plan: MediaPlan, kernel: str, initrd: str, arguments: str, rescue_arguments: str | None
 ) -> str:
-    """Return a menu as a vendor would write it, which is then edited like a vendor's."""
+    """Return a minimal distribution-style grub.cfg, which is then edited like an ISO's menu."""
 
-    def entry(title: str, more: str) -> str:
-        line = " ".join(part for part in (kernel, arguments, more) if part)
+    def entry(title: str, extra_arguments: str) -> str:
+        line = " ".join(part for part in (kernel, arguments, extra_arguments) if part)
         return f"menuentry '{title}' {{\n\tlinux {line}\n\tinitrd {initrd}\n}}\n"
 
     head = (
         f"insmod all_video\nset gfxpayload=keep\nsearch --no-floppy --set=root -l '{plan.label}'\n"
     )
     text = head + entry(_PLAIN_TITLE, "")
-    if rescue is not None:
-        text += entry("Rescue mode", rescue)
+    if rescue_arguments is not None:
+        text += entry("Rescue mode", rescue_arguments)
     return text

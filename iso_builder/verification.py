@@ -15,10 +15,10 @@ from iso_builder.partitions import BASIC_DATA, GptPartition, Mbr
 from iso_builder.progress import Progress, silent
 from iso_builder.volume import VolumeFile, read_volume
 
-_CHUNK = 1 << 20
-#: Length of the boot code before the place where the MBR stores the block of the BIOS boot image.
-_MBR_CODE = 432
-#: The boot info table, and the place where grub 2's boot image stores its own block.
+_CHUNK_BYTES = 1 << 20
+#: Length of the MBR's boot code up to the field that stores the block of the BIOS boot image.
+_MBR_CODE_BYTES = 432
+#: The boot info table, and the field in which GRUB 2's boot image stores its own block.
 _INFO_TABLE = Extent(8, 56)
 _GRUB2_INFO = Extent(2548, 8)
 
@@ -35,7 +35,7 @@ class Change(StrEnum):
 
 @dataclass(frozen=True)
 class FileChange:
-    """A file that differs from the base. ``in_fat``: in the EFI boot image."""
+    """A file that differs from the base. ``in_fat`` means that it is in the EFI boot image."""
 
     path: str
     in_fat: bool
@@ -44,7 +44,7 @@ class FileChange:
 
     @property
     def is_expected(self) -> bool:
-        """Whether a build is expected to change it this way."""
+        """Whether a build is expected to change the file this way."""
         return self.change not in (Change.DAMAGED, Change.REMOVED)
 
 
@@ -67,31 +67,34 @@ class VerifyReport:
         return not self.problems
 
 
-class _Stream:
+class _ExtentReader:
     """Read the content of a file in pieces, across its extents."""
 
     def __init__(self, image: Image, extents: tuple[Extent, ...]) -> None:
-        self._pieces = (block for extent in extents for block in image.chunks(extent, _CHUNK))
-        self._left = b""
+        self._chunks = (block for extent in extents for block in image.chunks(extent, _CHUNK_BYTES))
+        self._buffered = b""
 
     def read(self, size: int) -> bytes:
-        parts = [self._left]
-        have = len(self._left)
-        while have < size:
-            block = next(self._pieces, b"")
+        """Return the next ``size`` bytes, or fewer at the end of the file."""
+        parts = [self._buffered]
+        buffered_bytes = len(self._buffered)
+        while buffered_bytes < size:
+            block = next(self._chunks, b"")
             if not block:
                 break
             parts.append(block)
-            have += len(block)
+            buffered_bytes += len(block)
         joined = b"".join(parts) if len(parts) > 1 else parts[0]
-        self._left = joined[size:]
+        self._buffered = joined[size:]
         return joined[:size]
 
 
-def _equal(first: _Stream, second: _Stream, size: int, masks: tuple[Extent, ...] = ()) -> bool:
+def _contents_equal(
+    first: _ExtentReader, second: _ExtentReader, size: int, masks: tuple[Extent, ...] = ()
+) -> bool:
     """Return whether two contents of ``size`` bytes are equal outside of ``masks``."""
-    for offset in range(0, size, _CHUNK):
-        count = min(_CHUNK, size - offset)
+    for offset in range(0, size, _CHUNK_BYTES):
+        count = min(_CHUNK_BYTES, size - offset)
         left = first.read(count)
         right = second.read(count)
         if offset == 0 and masks:
@@ -103,15 +106,18 @@ def _equal(first: _Stream, second: _Stream, size: int, masks: tuple[Extent, ...]
 
 
 def _masked(block: bytes, masks: tuple[Extent, ...]) -> bytes:
+    """Return the block with the bytes in ``masks`` set to zero."""
     content = bytearray(block)
     for mask in masks:
-        last = min(mask.end, len(content))
-        if mask.offset < last:
-            content[mask.offset : last] = bytes(last - mask.offset)
+        mask_end = min(mask.end, len(content))
+        if mask.offset < mask_end:
+            content[mask.offset : mask_end] = bytes(mask_end - mask.offset)
     return bytes(content)
 
 
-class _Comparison:
+class _IsoComparison:
+    """A comparison of a built ISO (``new``) with its base (``old``), and its findings."""
+
     def __init__(self, iso: Image, base: Image, progress: Progress) -> None:
         self.iso = iso
         self.base = base
@@ -121,49 +127,50 @@ class _Comparison:
         self.problems: list[str] = []
         self.unchanged = 0
         self._progress = progress
-        self._compared: dict[tuple[tuple[Extent, ...], tuple[Extent, ...]], bool] = {}
-        self._total = sum(file.size for file in self.old.volume.files.values())
-        self._done = 0
+        self._equality_cache: dict[tuple[tuple[Extent, ...], tuple[Extent, ...]], bool] = {}
+        self._total_bytes = sum(file.size for file in self.old.volume.files.values())
+        self._compared_bytes = 0
 
-    def _same(self, new: VolumeFile | FatFile, old: VolumeFile | FatFile) -> bool:
+    def _has_same_content(self, new: VolumeFile | FatFile, old: VolumeFile | FatFile) -> bool:
+        """Return whether a file of the built ISO and a file of the base have the same bytes."""
         if new.size != old.size:
             return False
         key = (new.extents, old.extents)
-        if key not in self._compared:  # hard links are compared once
-            new_reader = _Stream(self.iso, new.extents)
-            old_reader = _Stream(self.base, old.extents)
-            self._compared[key] = _equal(new_reader, old_reader, old.size)
-        return self._compared[key]
+        if key not in self._equality_cache:  # hard links are compared once
+            new_reader = _ExtentReader(self.iso, new.extents)
+            old_reader = _ExtentReader(self.base, old.extents)
+            self._equality_cache[key] = _contents_equal(new_reader, old_reader, old.size)
+        return self._equality_cache[key]
 
-    def _kind(self, medium: Medium, path: str) -> Change:
-        """Return the kind of change if this file of the tree differs."""
+    def _classify_change(self, medium: Medium, path: str) -> Change:
+        """Return what a difference in this file of the ISO tree means: menu, boot or damage."""
         file = medium.volume.files[path]
-        if any(c.path == path and not c.in_fat for c in medium.configs):
+        if any(config.path == path and not config.in_fat for config in medium.configs):
             return Change.CONFIG
         if medium.catalog.offset == file.offset:
             return Change.BOOT
         if medium.uefi.offset == file.offset:
-            return Change.CONFIG  # its files are compared one by one
+            return Change.CONFIG  # the files in the EFI boot image are compared separately
         if medium.bios.offset == file.offset:
             return Change.BOOT
         return Change.DAMAGED
 
-    def files(self) -> None:
-        """Compare the trees."""
+    def compare_files(self) -> None:
+        """Compare the files and symbolic links of both ISO trees, and record each change."""
         for path, old in self.old.volume.files.items():
             new = self.new.volume.files.get(path)
             if new is None:
                 self.changes.append(FileChange(path, in_fat=False, change=Change.REMOVED, size=0))
-            elif self._same(new, old):
+            elif self._has_same_content(new, old):
                 self.unchanged += 1
             else:
-                kind = self._kind(self.old, path)
+                kind = self._classify_change(self.old, path)
                 is_bios = old.offset == self.old.bios.offset
                 if is_bios and not self._is_relocated(new, old):
                     kind = Change.DAMAGED
                 self.changes.append(FileChange(path, in_fat=False, change=kind, size=new.size))
-            self._done += old.size
-            self._progress("comparing with the base", self._done, self._total)
+            self._compared_bytes += old.size
+            self._progress("comparing with the base", self._compared_bytes, self._total_bytes)
         for path, new in self.new.volume.files.items():
             if path not in self.old.volume.files:
                 self.changes.append(
@@ -177,18 +184,18 @@ class _Comparison:
         if new.size != old.size:
             return False
         masks = (_INFO_TABLE, _GRUB2_INFO) if self.old.layout is Layout.EL10 else (_INFO_TABLE,)
-        new_reader = _Stream(self.iso, new.extents)
-        old_reader = _Stream(self.base, old.extents)
-        return _equal(new_reader, old_reader, old.size, masks)
+        new_reader = _ExtentReader(self.iso, new.extents)
+        old_reader = _ExtentReader(self.base, old.extents)
+        return _contents_equal(new_reader, old_reader, old.size, masks)
 
-    def fat(self) -> None:
+    def compare_efi_files(self) -> None:
         """Compare the files in the EFI boot images."""
         menus = {config.path for config in self.old.configs if config.in_fat}
         for path, old in self.old.fat.files.items():
             new = self.new.fat.files.get(path)
             if new is None:
                 self.changes.append(FileChange(path, in_fat=True, change=Change.REMOVED, size=0))
-            elif self._same(new, old):
+            elif self._has_same_content(new, old):
                 self.unchanged += 1
             else:
                 kind = Change.CONFIG if path in menus else Change.DAMAGED
@@ -201,22 +208,22 @@ class _Comparison:
         if self.new.fat.label != self.old.fat.label:
             self.problems.append("the label of the EFI boot image changed")
 
-    def boot_structures(self) -> None:
+    def compare_boot_structures(self) -> None:
         """Compare the structures that firmware reads: catalogue, MBR, GPT."""
         if self.new.layout is not self.old.layout:
             self.problems.append(f"the layout was {self.old.layout} and is {self.new.layout}")
 
-        def catalog(medium: Medium) -> list[tuple[object, ...]]:
+        def catalog_entries(medium: Medium) -> list[tuple[object, ...]]:
             return [
-                (i.platform, i.bootable, i.emulation, i.load_segment, i.sectors)
-                for i in medium.catalog.images
+                (image.platform, image.bootable, image.emulation, image.load_segment, image.sectors)
+                for image in medium.catalog.images
             ]
 
-        if catalog(self.new) != catalog(self.old):
+        if catalog_entries(self.new) != catalog_entries(self.old):
             self.problems.append("the boot catalogue has other entries")
         if info_table(self.iso, self.new.bios) is not InfoTable.VALID:
             self.problems.append("the boot info table of the BIOS boot image is wrong")
-        if self.iso.read(0, _MBR_CODE) != self.base.read(0, _MBR_CODE):
+        if self.iso.read(0, _MBR_CODE_BYTES) != self.base.read(0, _MBR_CODE_BYTES):
             self.problems.append("the boot code in the MBR changed")
         for name, old, new in (
             ("MBR", self.old.mbr, self.new.mbr),
@@ -224,34 +231,40 @@ class _Comparison:
         ):
             if (old is None) != (new is None):
                 self.problems.append(f"the {name} is {'gone' if new is None else 'new'}")
-        if self.old.mbr and self.new.mbr and _marks(self.old.mbr) != _marks(self.new.mbr):
+        if (
+            self.old.mbr
+            and self.new.mbr
+            and _mbr_summary(self.old.mbr) != _mbr_summary(self.new.mbr)
+        ):
             self.problems.append("the MBR has other partitions")
         if self.old.gpt and self.new.gpt:
             self.problems += self.new.gpt.problems
-            if _kinds(self.old.gpt.partitions) != _kinds(self.new.gpt.partitions):
+            if _gpt_summary(self.old.gpt.partitions) != _gpt_summary(self.new.gpt.partitions):
                 self.problems.append("the GPT has other partitions")
             if self.new.layout.has_appended_partition:
-                self._second_tree()
+                self._check_second_tree()
 
-    def _second_tree(self) -> None:
-        first = self.new.gpt.partition(1) if self.new.gpt else None
-        if first is None:
+    def _check_second_tree(self) -> None:
+        """Record a problem unless partition 1 has the same label and files as the ISO (EL 10)."""
+        partition = self.new.gpt.partition(1) if self.new.gpt else None
+        if partition is None:
             return
-        tree = read_volume(self.iso, first.extent.offset)
+        tree = read_volume(self.iso, partition.extent.offset)
         if tree.label != self.new.volume.label or tree.files != self.new.volume.files:
             self.problems.append("partition 1 does not show what the ISO has")
 
 
-def _marks(mbr: Mbr) -> list[tuple[object, ...]]:
-    return [(p.number, p.active, p.kind) for p in mbr.partitions]
+def _mbr_summary(mbr: Mbr) -> list[tuple[object, ...]]:
+    """Return number, active flag and type of each MBR partition, for comparison."""
+    return [(partition.number, partition.active, partition.kind) for partition in mbr.partitions]
 
 
-def _kinds(partitions: tuple[GptPartition, ...]) -> list[tuple[object, ...]]:
-    """Return numbers and types, without xorriso's filler at the end of a disk (``Gap1``)."""
+def _gpt_summary(partitions: tuple[GptPartition, ...]) -> list[tuple[object, ...]]:
+    """Return number and type of each GPT partition, without xorriso's ``Gap`` fillers."""
     return [
-        (p.number, p.kind)
-        for p in partitions
-        if not (p.kind == BASIC_DATA and p.name.startswith("Gap"))
+        (partition.number, partition.kind)
+        for partition in partitions
+        if not (partition.kind == BASIC_DATA and partition.name.startswith("Gap"))
     ]
 
 
@@ -261,10 +274,10 @@ def verify_against_base(iso: Path, base: Path, *, progress: Progress = silent) -
     Raises :class:`~iso_builder.errors.MediaError` if one of them is not an install ISO.
     """
     with Image(iso) as new, Image(base) as old:
-        comparison = _Comparison(new, old, progress)
-        comparison.files()
-        comparison.fat()
-        comparison.boot_structures()
+        comparison = _IsoComparison(new, old, progress)
+        comparison.compare_files()
+        comparison.compare_efi_files()
+        comparison.compare_boot_structures()
         for change in comparison.changes:
             if not change.is_expected:
                 where = "in the EFI boot image " if change.in_fat else ""
@@ -275,7 +288,9 @@ def verify_against_base(iso: Path, base: Path, *, progress: Progress = silent) -
             layout=comparison.new.layout,
             label=comparison.new.volume.label,
             base_label=comparison.old.volume.label,
-            changes=tuple(sorted(comparison.changes, key=lambda c: (c.in_fat, c.path))),
+            changes=tuple(
+                sorted(comparison.changes, key=lambda change: (change.in_fat, change.path))
+            ),
             unchanged=comparison.unchanged,
             problems=tuple(comparison.problems),
         )

@@ -1,9 +1,9 @@
 """Read the file tree of an ISO 9660 volume with pycdlib.
 
-A damaged or malicious tree can make pycdlib read in circles or ask for gigabytes. So it reads the
-image through a window with limits, which raises :class:`MediaError`. The window also hides the
-system area and the boot record: pycdlib refuses an image for errors there, and this library reads
-these parts itself.
+A damaged or malicious tree can make pycdlib loop endlessly or request gigabytes. So pycdlib reads
+the image through a file wrapper that raises :class:`MediaError` at its limits. The wrapper also
+hides the system area and the boot record: pycdlib refuses an image for errors there, and this
+library reads these parts itself.
 """
 
 from __future__ import annotations
@@ -18,14 +18,14 @@ import pycdlib
 from iso_builder.errors import MediaError
 from iso_builder.image import BLOCK, Extent, Image
 
-_SYSTEM_AREA = 16 * BLOCK
+_SYSTEM_AREA_BYTES = 16 * BLOCK
 _MAX_DESCRIPTORS = 32
 _MAX_NODES = 200_000
 _MAX_DEPTH = 64
-# A vendor's DVD with 12,000 files has 3 MB of directories and path tables. pycdlib makes
-# objects of some forty times the size.
+# A distribution's DVD with 12,000 files has 3 MB of directories and path tables. pycdlib's objects
+# take about forty times the size of what it reads.
 _MAX_BYTES_READ = 16 << 20
-# Normal reading reads a block a few times, a loop without end.
+# A sound image makes pycdlib read a block a few times; a directory loop, endlessly.
 _MAX_READS_OF_A_BLOCK = 64
 
 DAMAGED_HINT = "download it again and compare its checksum"
@@ -41,7 +41,7 @@ class VolumeFile:
 
     @property
     def offset(self) -> int:
-        """The offset of its content."""
+        """The byte offset of the file's content in the image; 0 for an empty file."""
         return self.extents[0].offset if self.extents else 0
 
 
@@ -69,15 +69,15 @@ class Volume:
         if exact is not None:
             return exact
         folded = path.casefold()
-        return next((f for name, f in self.files.items() if name.casefold() == folded), None)
+        return next((file for name, file in self.files.items() if name.casefold() == folded), None)
 
     def paths(self) -> frozenset[str]:
         """Return every path of a file, folder or symbolic link."""
         return frozenset(self.files) | frozenset(self.folders) | frozenset(self.symlinks)
 
 
-class _Window(io.RawIOBase):
-    """The part of the image from ``start`` on that pycdlib may read, with limits."""
+class _GuardedReader(io.RawIOBase):
+    """A file object for pycdlib that reads the image from ``start`` on, within limits."""
 
     mode = "rb"
 
@@ -87,8 +87,8 @@ class _Window(io.RawIOBase):
         self._start = start
         self._boot_records = boot_records
         self._position = 0
-        self._left = _MAX_BYTES_READ
-        self._seen: dict[int, int] = {}
+        self._bytes_left = _MAX_BYTES_READ
+        self._reads_per_block: dict[int, int] = {}
 
     def readable(self) -> bool:
         return True
@@ -105,24 +105,26 @@ class _Window(io.RawIOBase):
         return self._position
 
     def read(self, size: int | None = -1) -> bytes:
+        """Read like a file; raise MediaError after too many bytes, or reads of one block."""
         if size is None or size < 0:
             size = self._image.size
         size = min(size, max(0, self._image.size - self._start - self._position))
         block = self._position // BLOCK
-        self._seen[block] = self._seen.get(block, 0) + 1
-        self._left -= size
-        if self._left < 0 or self._seen[block] > _MAX_READS_OF_A_BLOCK:
+        self._reads_per_block[block] = self._reads_per_block.get(block, 0) + 1
+        self._bytes_left -= size
+        if self._bytes_left < 0 or self._reads_per_block[block] > _MAX_READS_OF_A_BLOCK:
             raise MediaError(
                 f"the directories of {self._image.path} are damaged: they lead in circles",
                 DAMAGED_HINT,
             )
         content = bytearray(self._image.read_some(self._start + self._position, size))
-        self._hide(content)
+        self._blank_boot_areas(content)
         self._position += len(content)
         return bytes(content)
 
-    def _hide(self, content: bytearray) -> None:
-        hidden = [Extent(0, _SYSTEM_AREA)]
+    def _blank_boot_areas(self, content: bytearray) -> None:
+        """Zero the system area and the boot record names in bytes read at this position."""
+        hidden = [Extent(0, _SYSTEM_AREA_BYTES)]
         # pycdlib ignores a boot record without a name.
         hidden += [Extent(offset + 7, 32) for offset in self._boot_records]
         for extent in hidden:
@@ -134,8 +136,8 @@ class _Window(io.RawIOBase):
 
 def descriptors(image: Image, start: int = 0) -> Iterator[tuple[int, bytes]]:
     """Yield offset and content of each volume descriptor (ECMA-119 section 8)."""
-    for number in range(_MAX_DESCRIPTORS):
-        offset = start + _SYSTEM_AREA + number * BLOCK
+    for index in range(_MAX_DESCRIPTORS):
+        offset = start + _SYSTEM_AREA_BYTES + index * BLOCK
         block = image.read_some(offset, BLOCK)
         if len(block) < BLOCK or block[1:6] != b"CD001":
             return
@@ -145,6 +147,7 @@ def descriptors(image: Image, start: int = 0) -> Iterator[tuple[int, bytes]]:
 
 
 def _record_name(record: Any, rock_ridge: bool) -> str:  # noqa: ANN401 - pycdlib has no types
+    """Return a directory record's Rock Ridge name, else its ISO name without the version."""
     if rock_ridge and record.rock_ridge is not None:
         name = record.rock_ridge.name()
         if name:
@@ -154,6 +157,7 @@ def _record_name(record: Any, rock_ridge: bool) -> str:  # noqa: ANN401 - pycdli
 
 
 def _file_extents(record: Any, image: Image, start: int, path: str) -> tuple[Extent, ...]:  # noqa: ANN401
+    """Return the extents of a file's directory record; refuse any beyond the image's end."""
     extents: list[Extent] = []
     while record is not None and len(extents) < _MAX_DEPTH:
         extent = Extent(start + record.extent_location() * BLOCK, record.get_data_length())
@@ -169,8 +173,8 @@ def _file_extents(record: Any, image: Image, start: int, path: str) -> tuple[Ext
     return tuple(extents)
 
 
-class _Tree:
-    """Collect the tree of an opened pycdlib object."""
+class _TreeCollector:
+    """Collect the files, folders and symbolic links from pycdlib's directory records."""
 
     def __init__(self, image: Image, start: int, rock_ridge: bool) -> None:
         self._image = image
@@ -179,33 +183,37 @@ class _Tree:
         self.files: dict[str, VolumeFile] = {}
         self.folders: dict[str, Extent] = {}
         self.symlinks: dict[str, str] = {}
-        self._nodes = 0
-        self._seen: set[int] = set()
+        self._node_count = 0
+        self._visited_offsets: set[int] = set()
 
     def walk(self, record: Any, path: str, depth: int) -> None:  # noqa: ANN401
+        """Record a folder and everything below it; refuse loops and damaged records."""
         extent = Extent(
             self._start + record.extent_location() * BLOCK, max(record.get_data_length(), BLOCK)
         )
-        if depth > _MAX_DEPTH or extent.offset in self._seen:
+        if depth > _MAX_DEPTH or extent.offset in self._visited_offsets:
             raise MediaError(
                 f"the directories of {self._image.path} are damaged: {path} leads in a circle",
                 DAMAGED_HINT,
             )
-        self._seen.add(extent.offset)
+        self._visited_offsets.add(extent.offset)
         self.folders[path or "/"] = extent
-        continued = {id(c.data_continuation) for c in record.children if not c.is_dir()}
+        continuation_ids = {
+            id(entry.data_continuation) for entry in record.children if not entry.is_dir()
+        }
         for child in record.children:
             if child.is_dot() and child.get_data_length() > record.get_data_length():
-                # xorriso uses this length, and would read without end after the folder.
+                # xorriso uses the length in the "." record, and would read endlessly past the
+                # folder.
                 raise MediaError(
                     f"the directories of {self._image.path} are damaged: {path or '/'} has two"
                     " lengths",
                     DAMAGED_HINT,
                 )
-            if child.is_dot() or child.is_dotdot() or id(child) in continued:
+            if child.is_dot() or child.is_dotdot() or id(child) in continuation_ids:
                 continue
-            self._nodes += 1
-            if self._nodes > _MAX_NODES:
+            self._node_count += 1
+            if self._node_count > _MAX_NODES:
                 raise MediaError(f"{self._image.path} has more than {_MAX_NODES} files")
             name = _record_name(child, self._rock_ridge)
             if "\0" in name or "/" in name:
@@ -214,19 +222,20 @@ class _Tree:
                     f" {name!r}",
                     DAMAGED_HINT,
                 )
-            self._add(child, f"{path}/{name}", depth)
+            self._add_record(child, f"{path}/{name}", depth)
 
-    def _add(self, child: Any, path: str, depth: int) -> None:  # noqa: ANN401
-        extra = child.rock_ridge if self._rock_ridge else None
-        if extra is not None and extra.child_link_record_exists():
-            child = extra.cl_to_moved_dr or child
+    def _add_record(self, child: Any, path: str, depth: int) -> None:  # noqa: ANN401
+        """Record a directory entry as a folder, a symbolic link or a file."""
+        rock_ridge = child.rock_ridge if self._rock_ridge else None
+        if rock_ridge is not None and rock_ridge.child_link_record_exists():
+            child = rock_ridge.cl_to_moved_dr or child
         if child.is_dir():
             self.walk(child, path, depth + 1)
-        elif extra is not None and extra.is_symlink():
-            self.symlinks[path] = extra.symlink_path().decode("utf-8", "surrogateescape")
+        elif rock_ridge is not None and rock_ridge.is_symlink():
+            self.symlinks[path] = rock_ridge.symlink_path().decode("utf-8", "surrogateescape")
         else:
             extents = _file_extents(child, self._image, self._start, path)
-            self.files[path] = VolumeFile(path, sum(e.size for e in extents), extents)
+            self.files[path] = VolumeFile(path, sum(extent.size for extent in extents), extents)
 
 
 def read_volume(image: Image, start: int = 0) -> Volume:
@@ -234,18 +243,18 @@ def read_volume(image: Image, start: int = 0) -> Volume:
 
     Raises :class:`MediaError` for anything that is not a whole, readable ISO 9660 volume.
     """
-    every = list(descriptors(image, start))
+    all_descriptors = list(descriptors(image, start))
     # The first byte of a descriptor is its type: 1 is the primary one, 0 a boot record.
-    primary = next(((offset, block) for offset, block in every if block[0] == 1), None)
+    primary = next(((offset, block) for offset, block in all_descriptors if block[0] == 1), None)
     if primary is None:
         raise MediaError(f"{image.path} is not an ISO 9660 image", "name a distribution's boot ISO")
-    boot_records = tuple(offset - start for offset, block in every if block[0] == 0)
-    window = _Window(image, start, boot_records)
+    boot_records = tuple(offset - start for offset, block in all_descriptors if block[0] == 0)
+    reader = _GuardedReader(image, start, boot_records)
     iso = pycdlib.PyCdlib()
     try:
-        iso.open_fp(cast(BinaryIO, window))
+        iso.open_fp(cast(BinaryIO, reader))
         rock_ridge = iso.has_rock_ridge()
-        tree = _Tree(image, start, rock_ridge)
+        tree = _TreeCollector(image, start, rock_ridge)
         tree.walk(iso.pvd.root_directory_record(), "", 0)
         joliet = iso.has_joliet()
     except MediaError:

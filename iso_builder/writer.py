@@ -1,9 +1,9 @@
-"""Write an image to a USB stick, and to nothing else.
+"""Write an image to a USB key, and refuse every other disk.
 
-The admin names the stick by its stable name, and confirms it by model and serial number. A disk
-that may not be a free USB stick is refused. The written data is read back from the device itself.
-The first MiB, which holds the partition table, is cleared first and written last: so a stick looks
-empty, and is not bootable, if writing was interrupted.
+The admin selects the USB key by its stable name, and confirms it by model and serial number. Any
+disk that might not be an unused USB key is refused. The written data is read back from the device
+itself. The first MiB, which holds the partition table, is cleared first and written last, so that
+an interrupted write leaves a USB key that looks empty and does not boot.
 """
 
 from __future__ import annotations
@@ -24,14 +24,14 @@ from iso_builder.devices import BlockDevice, Host, list_devices, resolve_name
 from iso_builder.errors import MediaError
 from iso_builder.progress import Progress, silent
 
-#: The usual maximum size of sticks; disks with data are often larger.
+#: The usual maximum size of USB keys, in bytes; disks that hold data are often larger.
 SIZE_LIMIT = 256 * 10**9
-_HEAD = 1 << 20
-_CHUNK = 4 << 20
+_HEAD_BYTES = 1 << 20
+_CHUNK_BYTES = 4 << 20
 _BLKGETSIZE64 = 0x80081272
 _BLKRRPART = 0x125F
-_UNPLUGGED = {errno.EIO, errno.ENODEV, errno.ENXIO, errno.ENOMEDIUM, errno.EREMOTEIO}
-_SHOWN = 5
+_UNPLUGGED_ERRNOS = {errno.EIO, errno.ENODEV, errno.ENXIO, errno.ENOMEDIUM, errno.EREMOTEIO}
+_MAX_LISTED_SECTORS = 5
 
 Confirm = Callable[[BlockDevice], bool]
 
@@ -50,15 +50,15 @@ class WriteResult:
 def choose_target(
     target: Path, image_size: int, *, size_limit: int = SIZE_LIMIT, host: Host | None = None
 ) -> BlockDevice:
-    """Return the stick that ``target`` names, or refuse it with all reasons.
+    """Return the USB key that ``target`` names, or refuse it with all reasons.
 
     ``target`` must be a link in ``/dev/disk/by-id`` or ``by-path``: ``/dev/sdX`` may be another
     disk when it is plugged in the next time.
     """
     host = host or Host()
     devices = list_devices(host)
-    device = _named(target, devices, host)
-    reasons = list(_reasons(device, image_size, size_limit))
+    device = _resolve_target(target, devices, host)
+    reasons = list(_refusal_reasons(device, image_size, size_limit))
     if reasons:
         raise MediaError(
             f"will not write to {target.name} ({describe(device)}):\n  " + "\n  ".join(reasons),
@@ -68,15 +68,15 @@ def choose_target(
 
 
 def describe(device: BlockDevice) -> str:
-    """Return a text about a device: vendor, model, serial number, size and path."""
-    what = " ".join(part for part in (device.vendor, device.model) if part) or "unknown model"
+    """Return one line about a device: vendor, model, serial number, size and path."""
+    product = " ".join(part for part in (device.vendor, device.model) if part) or "unknown model"
     serial = f", serial {device.serial}" if device.serial else ""
-    return f"{what}{serial}, {device.size / 1e9:.1f} GB, {device.path}"
+    return f"{product}{serial}, {device.size / 1e9:.1f} GB, {device.path}"
 
 
 def refusals(device: BlockDevice) -> tuple[str, ...]:
-    """Return the reasons why no image can be written to a device; empty for a usable stick."""
-    return tuple(_reasons(device, 0, SIZE_LIMIT))
+    """Return the reasons why no image can be written to a device; none for a usable USB key."""
+    return tuple(_refusal_reasons(device, 0, SIZE_LIMIT))
 
 
 def write_image(
@@ -89,66 +89,68 @@ def write_image(
     size_limit: int = SIZE_LIMIT,
     host: Host | None = None,
 ) -> WriteResult:
-    """Write ``image`` to the stick ``target`` and verify it by reading it back.
+    """Write ``image`` to the USB key ``target``, and verify it by reading it back.
 
-    :param target: a link in ``/dev/disk/by-id`` or ``/dev/disk/by-path``.
-    :param confirm: is called once, after all checks and before anything is opened for writing.
-    :param dry_run: do all checks and confirm, but open the stick only for reading.
-    :raises MediaError: if the stick is refused or not confirmed, writing fails, or the stick
-    returns other
-        data than was written.
+    ``target`` is a link in ``/dev/disk/by-id`` or ``/dev/disk/by-path``. ``confirm`` is called
+    once, after all checks and before anything is opened for writing. With ``dry_run``, all checks
+    and the confirmation run, but the USB key is opened only for reading.
+
+    :raises MediaError: if the USB key is refused or not confirmed, writing fails, or the data read
+    back differs from what was written.
     """
     host = host or Host()
-    source, size = _open_image(image)
+    image_fd, size = _open_image(image)
     try:
         device = choose_target(target, size, size_limit=size_limit, host=host)
         if not confirm(device):
             raise MediaError("not confirmed: nothing was written", "type model and serial exactly")
-        handle = _open_device(target, device, size, size_limit, host, dry_run=dry_run)
+        device_fd = _open_device(target, device, size, size_limit, host, dry_run=dry_run)
         try:
             if dry_run:
                 return WriteResult(device, 0, 0.0, 0.0, partitions_reread=False)
-            return _write(source, size, handle, device, progress)
+            return _write_and_verify(image_fd, size, device_fd, device, progress)
         finally:
-            os.close(handle)
+            os.close(device_fd)
     finally:
-        os.close(source)
+        os.close(image_fd)
 
 
-def _named(target: Path, devices: tuple[BlockDevice, ...], host: Host) -> BlockDevice:
+def _resolve_target(target: Path, devices: tuple[BlockDevice, ...], host: Host) -> BlockDevice:
+    """Return the disk that ``target`` links to; refuse partitions and unreliable names."""
     name = resolve_name(host, target)
     matches = (device for device in devices if name == device.name or name in device.partitions)
-    whole = next(matches, None)
-    if whole is None:
+    disk = next(matches, None)
+    if disk is None:
         raise MediaError(
             f"{target} is not a disk of this workstation",
             "plug in the USB key; b2ct usb list shows its name",
         )
-    stable = f"use {whole.stable_name}" if whole.stable_name else "it has no name in /dev/disk"
+    name_hint = f"use {disk.stable_name}" if disk.stable_name else "it has no name in /dev/disk"
     if target.parent not in {host.by_id, host.by_path}:
         raise MediaError(
             f"{target} is not a stable name: it may be another disk tomorrow",
-            f"{stable} ({describe(whole)})",
+            f"{name_hint} ({describe(disk)})",
         )
-    if whole.twins and target.parent == host.by_id:
-        alike = [device for device in devices if device.name in {whole.name, *whole.twins}]
-        listed = "".join(f"\n  {device.stable_name}: {describe(device)}" for device in alike)
+    if disk.twins and target.parent == host.by_id:
+        twins = [device for device in devices if device.name in {disk.name, *disk.twins}]
+        twin_list = "".join(f"\n  {device.stable_name}: {describe(device)}" for device in twins)
         raise MediaError(
-            f"{target} may be any of {len(alike)} USB keys that have the same serial "
-            f"number:{listed}",
+            f"{target} may be any of {len(twins)} USB keys that have the same serial "
+            f"number:{twin_list}",
             "name the USB key by its port, as above, or unplug the others",
         )
-    if name != whole.name:
-        raise MediaError(f"{target} is a partition, an image takes a whole USB key", stable)
-    return whole
+    if name != disk.name:
+        raise MediaError(f"{target} is a partition, an image takes a whole USB key", name_hint)
+    return disk
 
 
-def _reasons(device: BlockDevice, image_size: int, size_limit: int) -> Iterator[str]:
+def _refusal_reasons(device: BlockDevice, image_size: int, size_limit: int) -> Iterator[str]:
+    """Yield each reason why an image of this size must not be written to the device."""
     if device.system_mounts:
         yield f"it holds the running system ({', '.join(device.system_mounts)})"
-    others = [mount for mount in device.mounts if mount not in device.system_mounts]
-    if others:
-        yield f"it is mounted at {', '.join(others)}: unmount it first"
+    other_mounts = [mount for mount in device.mounts if mount not in device.system_mounts]
+    if other_mounts:
+        yield f"it is mounted at {', '.join(other_mounts)}: unmount it first"
     if device.swaps:
         yield f"it is used as swap ({', '.join(device.swaps)})"
     if device.holders:
@@ -173,34 +175,35 @@ def _reasons(device: BlockDevice, image_size: int, size_limit: int) -> Iterator[
 
 
 def _open_image(image: Path) -> tuple[int, int]:
+    """Open a disk image for reading; return its file descriptor and its size in bytes."""
     try:
-        handle = os.open(image, os.O_RDONLY)
+        image_fd = os.open(image, os.O_RDONLY)
     except OSError as error:
         message = f"cannot read {image}: {error.strerror}"
         raise MediaError(message, "name an image that b2ct built, or an ISO") from error
-    status = os.fstat(handle)
+    status = os.fstat(image_fd)
     if not stat.S_ISREG(status.st_mode) or not status.st_size or status.st_size % 512:
-        os.close(handle)
+        os.close(image_fd)
         raise MediaError(
             f"{image} is not a disk image: it is not a regular file of whole sectors",
             "name an image that b2ct built, or an ISO",
         )
-    return handle, status.st_size
+    return image_fd, status.st_size
 
 
 def _open_device(
     target: Path, device: BlockDevice, size: int, size_limit: int, host: Host, *, dry_run: bool
 ) -> int:
-    """Open the stick exclusively, then check that it is still the confirmed one."""
+    """Open the USB key exclusively, then check that it is still the confirmed device."""
     mode = os.O_RDONLY if dry_run else os.O_RDWR
     flags = mode | os.O_EXCL | os.O_CLOEXEC
     try:
         try:
-            handle = os.open(target, flags | os.O_DIRECT)
+            device_fd = os.open(target, flags | os.O_DIRECT)
         except OSError as error:
             if error.errno != errno.EINVAL:
                 raise
-            handle = os.open(target, flags)  # a driver without direct access
+            device_fd = os.open(target, flags)  # the driver does not support O_DIRECT
     except OSError as error:
         hints = {
             errno.EACCES: "run it as root, or as a member of the group that owns the device",
@@ -210,135 +213,144 @@ def _open_device(
         hint = hints.get(error.errno or 0, "plug it in again")
         raise MediaError(f"cannot open {target}: {error.strerror}", hint) from error
     try:
-        status = os.fstat(handle)
-        now = choose_target(target, size, size_limit=size_limit, host=host)
-        number = (os.major(status.st_rdev), os.minor(status.st_rdev))
-        same = stat.S_ISBLK(status.st_mode) and number == device.number
-        if not same or now.identity != device.identity or _length(handle) != device.size:
+        status = os.fstat(device_fd)
+        current_device = choose_target(target, size, size_limit=size_limit, host=host)
+        major_minor = (os.major(status.st_rdev), os.minor(status.st_rdev))
+        is_same_device = stat.S_ISBLK(status.st_mode) and major_minor == device.number
+        if (
+            not is_same_device
+            or current_device.identity != device.identity
+            or _device_size(device_fd) != device.size
+        ):
             raise MediaError(
                 f"{target} is no longer the device that was confirmed",
                 "leave the USB key plugged in, and start again",
             )
     except BaseException:
-        os.close(handle)
+        os.close(device_fd)
         raise
-    return handle
+    return device_fd
 
 
-def _length(handle: int) -> int:
+def _device_size(device_fd: int) -> int:
+    """Return the size in bytes of an open block device."""
     buffer = bytearray(8)
-    fcntl.ioctl(handle, _BLKGETSIZE64, buffer)
+    fcntl.ioctl(device_fd, _BLKGETSIZE64, buffer)
     length: int = struct.unpack("=Q", buffer)[0]
     return length
 
 
-def _write(
-    source: int, size: int, handle: int, device: BlockDevice, progress: Progress
+def _write_and_verify(
+    image_fd: int, size: int, device_fd: int, device: BlockDevice, progress: Progress
 ) -> WriteResult:
-    stick = _Stick(source, size, handle, device.logical_block)
+    """Write and verify the image, its first MiB last; return the result with the timings."""
+    writer = _UsbKeyWriter(image_fd, size, device_fd, device.logical_block)
     try:
-        begun = time.monotonic()
-        stick.empty_head()
-        stick.copy(stick.head, size, progress)
-        written = time.monotonic()
-        stick.verify(stick.head, size, progress)
-        stick.copy(0, stick.head)
-        stick.verify(0, stick.head)
-        ended = time.monotonic()
+        started_at = time.monotonic()
+        writer.clear_head()
+        writer.copy(writer.head, size, progress)
+        written_at = time.monotonic()
+        writer.verify(writer.head, size, progress)
+        writer.copy(0, writer.head)
+        writer.verify(0, writer.head)
+        ended_at = time.monotonic()
     except KeyboardInterrupt:
         message = f"interrupted: {device.path} is incomplete and will not boot"
         raise MediaError(message, "write it again") from None
     except OSError as error:
-        gone = "was it unplugged? " if error.errno in _UNPLUGGED else ""
+        unplugged_hint = "was it unplugged? " if error.errno in _UNPLUGGED_ERRNOS else ""
         raise MediaError(
             f"writing to {device.path} failed: {error.strerror}; the USB key is incomplete and"
             " will not boot",
-            f"{gone}plug it in again and repeat, or use another USB key",
+            f"{unplugged_hint}plug it in again and repeat, or use another USB key",
         ) from error
     return WriteResult(
         device,
         written=size,
-        write_s=written - begun,
-        verify_s=ended - written,
-        partitions_reread=stick.reread_partitions(),
+        write_s=written_at - started_at,
+        verify_s=ended_at - written_at,
+        partitions_reread=writer.reread_partitions(),
     )
 
 
-class _Stick:
-    """The open stick and the open image.
+class _UsbKeyWriter:
+    """Copy an open image to an open USB key, and verify the copy.
 
-    Direct access needs memory, offsets and lengths in whole blocks: an anonymous map is
-    page-aligned, and a last half block is filled up with zeros.
+    O_DIRECT needs buffers, offsets and lengths aligned to whole blocks. So the buffers are
+    anonymous maps, which are page-aligned, and a partial last block is padded with zeros.
     """
 
-    def __init__(self, source: int, size: int, handle: int, block: int) -> None:
-        self._source = source
-        self.head = min(_HEAD, size)  #: bytes that are emptied first and written last
-        self._handle = handle
-        self._block = block
-        self._direct = bool(fcntl.fcntl(handle, fcntl.F_GETFL) & os.O_DIRECT)
-        self._expected = mmap.mmap(-1, _CHUNK)
-        self._actual = mmap.mmap(-1, _CHUNK)
+    def __init__(self, image_fd: int, size: int, device_fd: int, block_bytes: int) -> None:
+        self._image_fd = image_fd
+        self.head = min(_HEAD_BYTES, size)  #: bytes that are cleared first and written last
+        self._device_fd = device_fd
+        self._block_bytes = block_bytes
+        self._is_direct = bool(fcntl.fcntl(device_fd, fcntl.F_GETFL) & os.O_DIRECT)
+        self._expected = mmap.mmap(-1, _CHUNK_BYTES)
+        self._actual = mmap.mmap(-1, _CHUNK_BYTES)
 
-    def empty_head(self) -> None:
-        """Remove the old partition table."""
-        zeros = mmap.mmap(-1, self._whole(self.head))
-        write_all(self._handle, memoryview(zeros), 0)
-        os.fsync(self._handle)
+    def clear_head(self) -> None:
+        """Overwrite the start of the USB key with zeros, which removes its partition table."""
+        zeros = mmap.mmap(-1, self._round_up_to_block(self.head))
+        write_all(self._device_fd, memoryview(zeros), 0)
+        os.fsync(self._device_fd)
 
     def copy(self, start: int, end: int, progress: Progress | None = None) -> None:
         """Write the image's bytes from ``start`` to ``end`` and flush them to the device."""
-        for offset, length in self._chunks(start, end):
-            chunk = memoryview(self._expected)[: self._whole(length)]
-            write_all(self._handle, chunk, offset)
-            if not self._direct:
-                os.fdatasync(self._handle)  # otherwise the progress would be that of the cache
+        for offset, length in self._load_image_chunks(start, end):
+            chunk = memoryview(self._expected)[: self._round_up_to_block(length)]
+            write_all(self._device_fd, chunk, offset)
+            if not self._is_direct:
+                os.fdatasync(self._device_fd)  # otherwise progress would only track the page cache
             if progress:
                 progress("writing", offset + length - start, end - start)
-        os.fsync(self._handle)
+        os.fsync(self._device_fd)
 
     def verify(self, start: int, end: int, progress: Progress | None = None) -> None:
-        """Read the device, not the cache, and compare it with the image."""
-        if not self._direct:
-            os.posix_fadvise(self._handle, 0, 0, os.POSIX_FADV_DONTNEED)
-        wrong = 0
-        first: list[int] = []
-        for offset, length in self._chunks(start, end):
-            self._read(self._whole(length), offset)
+        """Compare a range of the device with the image; if it differs, clear the head and raise.
+
+        The device itself is read, not the page cache.
+        """
+        if not self._is_direct:
+            os.posix_fadvise(self._device_fd, 0, 0, os.POSIX_FADV_DONTNEED)
+        bad_sector_count = 0
+        first_bad_sectors: list[int] = []
+        for offset, length in self._load_image_chunks(start, end):
+            self._read_device(self._round_up_to_block(length), offset)
             if self._actual[:length] != self._expected[:length]:
-                for sector in self._differing(offset, length):
-                    wrong += 1
-                    if len(first) < _SHOWN:
-                        first.append(sector)
+                for sector in self._differing_sectors(offset, length):
+                    bad_sector_count += 1
+                    if len(first_bad_sectors) < _MAX_LISTED_SECTORS:
+                        first_bad_sectors.append(sector)
             if progress:
                 progress("verifying", offset + length - start, end - start)
-        if wrong:
-            shown = ", ".join(f"{sector:,}" for sector in first)
-            self.empty_head()
+        if bad_sector_count:
+            sector_list = ", ".join(f"{sector:,}" for sector in first_bad_sectors)
+            self.clear_head()
             raise MediaError(
-                f"the data read back differs from what was written: {wrong:,} sectors"
-                f" of 512 bytes differ (the first: {shown});"
+                f"the data read back differs from what was written: {bad_sector_count:,} sectors"
+                f" of 512 bytes differ (the first: {sector_list});"
                 " the USB key is incomplete and will not boot",
                 "the USB key is defective or smaller than it claims: use another one",
             )
 
     def reread_partitions(self) -> bool:
-        """Let the kernel read the new partitions; False if the stick must be plugged in again."""
+        """Make the kernel reread the partitions; False if the USB key must be replugged."""
         try:
-            fcntl.ioctl(self._handle, _BLKRRPART)
+            fcntl.ioctl(self._device_fd, _BLKRRPART)
         except OSError:
             return False
         return True
 
-    def _chunks(self, start: int, end: int) -> Iterator[tuple[int, int]]:
+    def _load_image_chunks(self, start: int, end: int) -> Iterator[tuple[int, int]]:
         """Read the image piece by piece into ``_expected``; yield offset and length."""
         offset = start
         while offset < end:
-            length = min(_CHUNK, end - offset)
+            length = min(_CHUNK_BYTES, end - offset)
             view = memoryview(self._expected)
             filled = 0
             while filled < length:
-                count = os.preadv(self._source, [view[filled:length]], offset + filled)
+                count = os.preadv(self._image_fd, [view[filled:length]], offset + filled)
                 if count == 0:
                     raise MediaError(
                         "the image became shorter while it was written; the USB key is incomplete"
@@ -346,26 +358,28 @@ class _Stick:
                         "build the image again, then write it",
                     )
                 filled += count
-            padded_length = self._whole(length)
+            padded_length = self._round_up_to_block(length)
             if length < padded_length:
                 view[length:padded_length] = bytes(padded_length - length)
             yield offset, length
             offset += length
 
-    def _whole(self, length: int) -> int:
-        return -(-length // self._block) * self._block
+    def _round_up_to_block(self, length: int) -> int:
+        return -(-length // self._block_bytes) * self._block_bytes
 
-    def _read(self, length: int, offset: int) -> None:
+    def _read_device(self, length: int, offset: int) -> None:
+        """Read exactly ``length`` bytes of the device into ``_actual``."""
         view = memoryview(self._actual)
-        done = 0
-        while done < length:
-            count = os.preadv(self._handle, [view[done:length]], offset + done)
+        bytes_read = 0
+        while bytes_read < length:
+            count = os.preadv(self._device_fd, [view[bytes_read:length]], offset + bytes_read)
             if count == 0:
                 raise OSError(errno.EIO, "the device ended early")
-            done += count
+            bytes_read += count
 
-    def _differing(self, offset: int, length: int) -> Iterator[int]:
-        for at in range(0, length, 512):
-            sector = slice(at, at + 512)
+    def _differing_sectors(self, offset: int, length: int) -> Iterator[int]:
+        """Yield the numbers of the 512-byte sectors in which the two buffers differ."""
+        for position in range(0, length, 512):
+            sector = slice(position, position + 512)
             if self._actual[sector] != self._expected[sector]:
-                yield (offset + at) // 512
+                yield (offset + position) // 512

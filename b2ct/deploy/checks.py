@@ -86,7 +86,9 @@ class DeployChecks:
             # The failure for a host that became unreachable belongs to no area.
             area = self._areas.get(check.area)
             checked_roles = {*roles_by_host[check.host]}
-            repair_roles = checked_roles & {*area.menders(check.name)} if area else checked_roles
+            repair_roles = (
+                checked_roles & {*area.repair_roles(check.name)} if area else checked_roles
+            )
             for role in repair_roles:
                 failures.setdefault((check.host, role), []).append(check)
         self._initial_failures |= failures

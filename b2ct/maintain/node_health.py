@@ -28,9 +28,9 @@ class Finding:
 def health_commands(site: Site, target: Target) -> dict[str, str]:
     """Return the commands whose outputs :func:`findings` reads, by section name."""
     return {
-        "disks": disk_usage.question("pcent"),
-        "inodes": disk_usage.question("ipcent"),
-        "units": running_units.question(site, target),
+        "disks": disk_usage.df_command("pcent"),
+        "inodes": disk_usage.df_command("ipcent"),
+        "units": running_units.query_command(site, target),
         "failed": "units=$(systemctl list-units --failed --plain --no-legend 2>&1) ||"
         """ units=${units:+?}; echo "$units" | cut -d' ' -f1""",
     }

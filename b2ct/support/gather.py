@@ -24,7 +24,7 @@ from b2ct.maintain.site import RunningSite
 from b2ct.remote.fleet import Target
 from b2ct.remote.hosts import MAX_CONNECTIONS
 from b2ct.support.text_filter import TextFilter
-from b2ct.verify.denials import ASK_DENIALS
+from b2ct.verify.denials import DENIALS_COMMAND
 from iso_builder.progress import Progress
 
 _NODE_TIMEOUT_S: Final = 600.0
@@ -110,7 +110,7 @@ def _collect_from_nodes(
 ) -> tuple[Target, ...]:
     """Run collect.sh on the nodes and add its files; return the nodes that answered."""
     script = Path(__file__).with_name("collect.sh").read_text("utf-8")
-    command = shlex.join(["sh", "-c", script, "collect", ASK_DENIALS])
+    command = shlex.join(["sh", "-c", script, "collect", DENIALS_COMMAND])
     answering = []
     progress("collect", 0, len(targets))
     with ThreadPoolExecutor(MAX_CONNECTIONS) as pool:

@@ -1,28 +1,28 @@
-"""Find the files of checks, and the groups of hosts that each of them checks.
+"""Find the check files (areas), and the host groups that each file applies to.
 
-A file ``test_<area>.py`` has constants: the groups of hosts that it checks, the systemd units whose
-journal explains a failure, and the roles that `b2ct deploy` runs after one (without it, the role
-that has the name of the area)::
+A file ``test_<area>.py`` declares constants: the host groups that it checks, the systemd units
+whose journal explains a failure, and the roles that `b2ct deploy` runs after a failure (by default,
+the role with the area's name)::
 
     GROUPS = ("cache",)
     UNITS = ("squid",)
     ROLES = ("squid",)
 
-An area is asked only if one of these would be left out. A check that further roles may have to
-mend is named with them, as in ``ALSO = ("test_port base",)``.
+`b2ct deploy` checks an area only if it would otherwise skip one of these roles. ``ALSO`` lists the
+further roles that may be needed to repair a check, as in ``ALSO = ("test_port base",)``.
 
-If the check still fails then, so does the deployment, unless one of two more constants names it.
-``LATER`` has the checks that no deployment can make pass at once, and ``OF_OTHERS`` those that need
-nodes which ``--limit`` may leave out. ``OF_HYPERVISORS`` has those that fail while a hypervisor is
-down, and then run no role.
+If the check still fails after those roles have run, the deployment fails, unless ``LATER`` or
+``OF_OTHERS`` names it. ``LATER`` lists the checks that no deployment can make pass at once, and
+``OF_OTHERS`` those that need nodes which ``--limit`` may leave out. ``OF_HYPERVISORS`` lists the
+checks that fail while a hypervisor is down; such a failure runs no role.
 
-A failure means that the site is broken, unless ``OUTSIDE`` names the check (an outside party has
-failed), or ``LIMIT`` (a configured limit is reached), or the check itself says otherwise, with
-:mod:`b2ct.verify.failure`. Only a broken site runs roles, and stops deployments and maintenance.
-``NOT_NEEDED`` has the checks of the site on which no step of maintenance depends.
-``ROOT_CAUSES`` has those whose failure makes others fail; reports show them first.
+A failure means that the site is broken, unless the check is listed in ``OUTSIDE`` (an outside party
+has failed) or ``LIMIT`` (a configured limit is reached), or reports another cause with
+:mod:`b2ct.verify.failure`. Only a broken site reruns roles, and stops deployments and maintenance.
+``NOT_NEEDED`` lists the checks on which no maintenance step depends. ``ROOT_CAUSES`` lists the
+checks whose failure makes others fail; reports show them first.
 
-They are read without importing the file: only the process that runs the checks imports it.
+The constants are read without importing the file: only the process that runs the checks imports it.
 """
 
 from __future__ import annotations
@@ -39,9 +39,9 @@ from b2ct.errors import B2ctError
 from b2ct.node.causes import Cause
 from b2ct.text.suggest import did_you_mean
 
-_OF_CAUSES = ("OUTSIDE", "LIMIT", "NOT_NEEDED", "ROOT_CAUSES")
-_OF_CHECKS = ("LATER", "OF_OTHERS", "ALSO", "OF_HYPERVISORS", *_OF_CAUSES)
-_CONSTANTS = frozenset({"GROUPS", "UNITS", "ROLES", *_OF_CHECKS})
+_CAUSE_CONSTANTS = ("OUTSIDE", "LIMIT", "NOT_NEEDED", "ROOT_CAUSES")
+_CHECK_LIST_CONSTANTS = ("LATER", "OF_OTHERS", "ALSO", "OF_HYPERVISORS", *_CAUSE_CONSTANTS)
+_CONSTANTS = frozenset({"GROUPS", "UNITS", "ROLES", *_CHECK_LIST_CONSTANTS})
 
 
 @dataclass(frozen=True)
@@ -61,17 +61,17 @@ class Area:
     limit: tuple[str, ...] = ()
     not_needed: tuple[str, ...] = ()
     root_causes: tuple[str, ...] = ()
-    #: The names of its functions.
+    #: The names of the file's test functions.
     checks: tuple[str, ...] = ()
 
     def cause(self, check: str) -> Cause:
-        """Return what the constants say that the failure of a check means."""
+        """Return the cause that the ``OUTSIDE`` and ``LIMIT`` constants give a failed check."""
         names = {check, check.partition("[")[0]}
         if names.intersection(self.outside):
             return Cause.OUTSIDE
         return Cause.LIMIT if names.intersection(self.limit) else Cause.SITE
 
-    def menders(self, check: str) -> tuple[str, ...]:
+    def repair_roles(self, check: str) -> tuple[str, ...]:
         """Return the roles that can make a failed check pass."""
         function = check.partition("[")[0]
         roles = list(self.roles)
@@ -83,84 +83,107 @@ class Area:
         return tuple(roles)
 
     def concerns(self, groups: Iterable[str]) -> bool:
-        """Whether the area checks a host that is in these groups."""
+        """Return whether the area applies to a host in any of these groups."""
         return not set(self.groups).isdisjoint(groups)
 
 
 def areas(folders: Iterable[Path]) -> tuple[Area, ...]:
-    """Return the areas of the files in some folders; refuse a file that names no groups."""
-    every = [
-        _area(file)
+    """Return the areas in these folders; refuse duplicate names and missing ``GROUPS``."""
+    all_areas = [
+        _read_area(file)
         for folder in folders
         if folder.is_dir()
         for file in sorted(folder.glob("test_*.py"))
     ]
-    seen: dict[str, Area] = {}
-    for area in every:
-        other = seen.setdefault(area.name, area)
-        if other is not area:
+    areas_by_name: dict[str, Area] = {}
+    for area in all_areas:
+        first_area = areas_by_name.setdefault(area.name, area)
+        if first_area is not area:
             raise B2ctError(
-                f"{area.file} and {other.file} have the same name",
+                f"{area.file} and {first_area.file} have the same name",
                 "rename one of them",
             )
-    return tuple(every)
+    return tuple(all_areas)
 
 
 def select_areas(available: tuple[Area, ...], names: Iterable[str]) -> tuple[Area, ...]:
-    """Return the named areas, or all without names; refuse an unknown name."""
-    selected = list(names)
-    known = [area.name for area in available]
-    for name in selected:
-        if name not in known:
-            hint = did_you_mean(name, known) or f"there are: {', '.join(known) or 'none'}"
+    """Return the named areas, or all if ``names`` is empty; refuse an unknown name."""
+    selected_names = list(names)
+    available_names = [area.name for area in available]
+    for name in selected_names:
+        if name not in available_names:
+            hint = (
+                did_you_mean(name, available_names)
+                or f"there are: {', '.join(available_names) or 'none'}"
+            )
             raise B2ctError(f"unknown area of checks {name!r}", hint)
-    return tuple(area for area in available if not selected or area.name in selected)
+    return tuple(area for area in available if not selected_names or area.name in selected_names)
 
 
-def _area(file: Path) -> Area:
+def _read_area(file: Path) -> Area:
+    """Build an Area from a check file's constants and functions, without importing it."""
     try:
         tree = ast.parse(file.read_text(encoding="utf-8"), str(file))
     except (OSError, ValueError, SyntaxError) as error:
         raise B2ctError(f"cannot read the checks {file}: {error}") from None
     name = file.stem.removeprefix("test_")
-    constants = {"GROUPS": (), "UNITS": (), "ROLES": (name,)} | _constants(tree)
-    groups = _names(file, "GROUPS", constants["GROUPS"])
+    constants = {"GROUPS": (), "UNITS": (), "ROLES": (name,)} | _read_constants(tree)
+    groups = _string_tuple(file, "GROUPS", constants["GROUPS"])
     if not groups:
         raise B2ctError(
             f"{file} does not name the groups that it checks",
             'add a line such as: GROUPS = ("all",)',
         )
-    units = _names(file, "UNITS", constants["UNITS"])
-    roles = _names(file, "ROLES", constants["ROLES"])
-    # The site's own checks may have used such a name for something else, as in LIMIT = 90.
-    constants |= {it: () for it in _OF_CAUSES if "test" not in repr(constants.get(it))}
-    more = (_names(file, it, constants.get(it, ())) for it in _OF_CHECKS)
-    area = Area(name, file, _today(Kind.GROUP, groups), units, _today(Kind.ROLE, roles), *more)
+    units = _string_tuple(file, "UNITS", constants["UNITS"])
+    roles = _string_tuple(file, "ROLES", constants["ROLES"])
+    # A site's own check file may use one of these names for something else, as in LIMIT = 90.
+    constants |= {
+        constant: () for constant in _CAUSE_CONSTANTS if "test" not in repr(constants.get(constant))
+    }
+    check_lists = (
+        _string_tuple(file, constant, constants.get(constant, ()))
+        for constant in _CHECK_LIST_CONSTANTS
+    )
+    area = Area(
+        name,
+        file,
+        _current_names(Kind.GROUP, groups),
+        units,
+        _current_names(Kind.ROLE, roles),
+        *check_lists,
+    )
     functions = (node.name for node in ast.walk(tree) if isinstance(node, ast.FunctionDef))
     return replace(area, checks=tuple(name for name in functions if name.startswith("test")))
 
 
-def _today(kind: Kind, names: tuple[str, ...]) -> tuple[str, ...]:
+def _current_names(kind: Kind, names: tuple[str, ...]) -> tuple[str, ...]:
+    """Replace the old names of renamed groups or roles with their current names."""
     return tuple(plain_aliases(kind).get(name, name) for name in names)
 
 
-def _constants(tree: ast.Module) -> dict[str, object]:
+def _read_constants(tree: ast.Module) -> dict[str, object]:
+    """Return the module's area constants by name; None for a value that is no literal."""
     constants: dict[str, object] = {}
-    for line in tree.body:
-        targets = line.targets if isinstance(line, ast.Assign) else []
-        if isinstance(line, ast.AnnAssign):
-            targets = [line.target]
+    for statement in tree.body:
+        targets = statement.targets if isinstance(statement, ast.Assign) else []
+        if isinstance(statement, ast.AnnAssign):
+            targets = [statement.target]
         for target in targets:
             if isinstance(target, ast.Name) and target.id in _CONSTANTS:
-                assert isinstance(line, ast.Assign | ast.AnnAssign)
+                assert isinstance(statement, ast.Assign | ast.AnnAssign)
                 try:
-                    constants[target.id] = ast.literal_eval(line.value) if line.value else ()
+                    constants[target.id] = (
+                        ast.literal_eval(statement.value) if statement.value else ()
+                    )
                 except ValueError:
                     constants[target.id] = None
     return constants
 
 
-def _names(file: Path, what: str, value: object) -> tuple[str, ...]:
+def _string_tuple(file: Path, constant: str, value: object) -> tuple[str, ...]:
+    """Return a constant's value as a tuple of strings, or raise B2ctError."""
     if isinstance(value, tuple | list) and all(isinstance(name, str) for name in value):
         return tuple(value)
-    raise B2ctError(f"{file}: {what} must be a tuple of strings", f'write: {what} = ("cache",)')
+    raise B2ctError(
+        f"{file}: {constant} must be a tuple of strings", f'write: {constant} = ("cache",)'
+    )

@@ -1,7 +1,7 @@
 """Programs that use a site's services as their real clients do.
 
-They run on a node, also with Python 3.6, and read passwords there: none is in an argument.
-Each ends with a message if an answer is not the one that the real client needs.
+They run on a node, even with Python 3.6, and read passwords there, so that no password is in an
+argument. Each exits with an error message if a response is not what the real client needs.
 """
 
 from __future__ import annotations
@@ -13,40 +13,40 @@ from testinfra.host import Host
 
 from b2ct.node.packing import script
 
-#: The command line tools, from another machine.
+#: Acts as OpenNebula's command line tools on a workstation.
 XMLRPC: Final = script("client_rpc")
 
-#: A call that the filter refuses. Without the filter, oned refuses its login.
+#: Makes a call that the API filter refuses. Without the filter, oned refuses its login instead.
 FILTERED: Final = script("client_filtered")
 
-#: A browser.
+#: Acts as a browser that uses FireEdge.
 FIREEDGE: Final = script("client_fireedge")
 
-#: A browser with the Sunstone of 6.10.
+#: Acts as a browser that uses the Ruby Sunstone of OpenNebula 6.10.
 SUNSTONE: Final = script("client_sunstone")
 
-#: ``oneflow list``.
+#: Acts as ``oneflow list``.
 ONEFLOW: Final = script("client_oneflow")
 
-#: Guests.
+#: Acts as a guest that calls OneGate.
 ONEGATE: Final = script("client_onegate")
 
 #: A shell script that tries the transfer drivers' logins, and prints a line for each that fails.
 TRANSFER: Final = Path(__file__).with_name("transfer_logins.sh").read_text("utf-8")
 
-#: A client of a cache.
+#: Acts as a client of a Squid cache.
 THROUGH_PROXY: Final = script("client_proxy")
 
-#: An ordinary user of rOCCI-server.
+#: Acts as an ordinary user of rOCCI-server.
 OCCI: Final = script("client_occi")
 
 
 def run(host: Host, program: str, *arguments: str) -> str:
     """Run one of the Python programs on a host, and return what it prints.
 
-    :raises AssertionError: with its message, if it fails.
+    :raises AssertionError: with the last line of the program's stderr, if it fails.
     """
-    done = host.run("python3 -c %s" + " %s" * len(arguments), program, *arguments)
-    if done.rc != 0:
-        raise AssertionError((done.stderr.strip().splitlines() or ["no answer"])[-1])
-    return str(done.stdout).strip()
+    result = host.run("python3 -c %s" + " %s" * len(arguments), program, *arguments)
+    if result.rc != 0:
+        raise AssertionError((result.stderr.strip().splitlines() or ["no answer"])[-1])
+    return str(result.stdout).strip()

@@ -1,4 +1,4 @@
-"""What the checks ask of each program that runs beside oned."""
+"""Assertions shared by the checks of the helper services that run beside oned."""
 
 from __future__ import annotations
 
@@ -14,14 +14,14 @@ from b2ct.opennebula.frontend import is_active
 from b2ct.verify.failure import assert_none
 
 
-def on_active_front_end(host: Host, variables: Mapping[str, Any]) -> None:
-    """Skip a check on any other node."""
+def skip_unless_active_frontend(host: Host, variables: Mapping[str, Any]) -> None:
+    """Skip the check unless this node is the active front-end."""
     if not variables["opennebula_frontend_address"] or not is_active(host.check_output, variables):
         pytest.skip("this is not the active front-end")
 
 
-def follows_oned(host: Host, variables: Mapping[str, Any], name: str) -> None:
-    """Assert that a program runs where oned does, and that only root reads its settings."""
+def assert_runs_with_oned(host: Host, variables: Mapping[str, Any], name: str) -> None:
+    """Assert that a helper service runs where oned does, and only root reads its settings."""
     if not variables["opennebula_frontend_address"]:
         pytest.skip("this is not a front-end")
     unit = host.service(f"b2ct-{name}.service")
@@ -32,23 +32,23 @@ def follows_oned(host: Host, variables: Mapping[str, Any], name: str) -> None:
         assert unit.is_running, f"b2ct-{name} does not run"
 
 
-def drivers_are_guarded(host: Host) -> None:
+def assert_drivers_guarded(host: Host) -> None:
     """Assert that oned's drivers start their scripts through the program storage_step."""
-    number = host.check_output("systemctl show --value --property=MainPID opennebula")
-    search = f"grep -qzF /route_steps.rb /proc/{int(number)}/environ"
+    pid = host.check_output("systemctl show --value --property=MainPID opennebula")
+    grep_command = f"grep -qzF /route_steps.rb /proc/{int(pid)}/environ"
     # In a container without CAP_SYS_PTRACE, only the owner of a process can read that file.
-    loaded = host.run(f"{search} || runuser -u oneadmin -- {search}")
+    loaded = host.run(f"{grep_command} || runuser -u oneadmin -- {grep_command}")
     assert loaded.rc == 0, "oned runs without the guard; run b2ct deploy, which restarts it"
 
 
-def has_no_problems(host: Host, variables: Mapping[str, Any], name: str) -> None:
-    """Assert that the last round of a program has gone well."""
-    on_active_front_end(host, variables)
+def assert_frontend_round_ok(host: Host, variables: Mapping[str, Any], name: str) -> None:
+    """Assert that a helper service's last round succeeded, on the active front-end only."""
+    skip_unless_active_frontend(host, variables)
     last_round_is_good(host, name)
 
 
 def last_round_is_good(host: Host, name: str) -> None:
-    """Assert the same on a node that should run the program."""
+    """Assert that a helper service's last round on this node reported no problems."""
     now, _, state = host.run(f"date +%s; cat {rounds.STATE.format(name)}").stdout.partition("\n")
     problems = rounds.problems_of(name, state, float(now))
     assert_none(Problem(f"b2ct-{name}: {problem}", problem.cause) for problem in problems)

@@ -33,20 +33,20 @@ from iso_builder.progress import Progress, silent
 #: Time limits for a single command and for a whole host, in seconds.
 COMMAND_LIMIT_S: Final = 60.0
 HOST_LIMIT_S: Final = 1800.0
-#: A server of the lab may be emulated, and share its processor. There libvirt's first answer
-#: takes over a minute, because it starts QEMU to learn what that can do.
-_LAB_PATIENCE: Final = 10
-_LOOK_S: Final = 0.5
+#: A lab server may be emulated and share its CPU. There, libvirt's first reply takes over a minute,
+#: because libvirt starts QEMU to probe its capabilities.
+_LAB_TIMEOUT_FACTOR: Final = 10
+_POLL_INTERVAL_S: Final = 0.5
 
 
 @dataclass(frozen=True)
 class Limits:
-    """How many hosts are checked at the same time, and the time limits in seconds.
+    """Options of a verification: hosts checked in parallel, and timeouts in seconds.
 
-    ``narrow`` is for a selection of areas: hosts that they do not concern are left out. Otherwise
-    a host without checks is a failure. Without ``explain``, a failed assertion does not show its
-    values, and the checks start sooner. ``old_checks`` also runs those with earlier names,
-    and ``advice`` the slow ones that only warn.
+    Set ``narrow`` when only some areas are selected: hosts that they do not apply to are then left
+    out. Otherwise a host without checks is a failure. Without ``explain``, a failed assertion does
+    not show its values, and the checks start sooner. ``old_checks`` also runs the checks under
+    their old names, and ``advice`` also runs the slow checks that only warn.
     """
 
     workers: int = 8
@@ -59,12 +59,14 @@ class Limits:
 
 
 def find_areas(site_folder: Path, names: Iterable[str]) -> tuple[Area, ...]:
-    """Return the areas of b2ct's own checks and of those of the site's admin.
+    """Return the named areas (default: all) of b2ct's checks and the site's own checks.
 
     :raises B2ctError: a file names no groups, or a name is unknown.
     """
-    own = (site_folder / SITE_CHECKS).resolve()  # pytest names each file by its absolute path
-    selected = select_areas(areas((BUILTIN_CHECKS, own)), names)
+    site_checks = (
+        site_folder / SITE_CHECKS
+    ).resolve()  # pytest names each file by its absolute path
+    selected = select_areas(areas((BUILTIN_CHECKS, site_checks)), names)
     if not selected:
         raise B2ctError("no checks were found, so nothing would be verified")
     return selected
@@ -91,21 +93,21 @@ def verify(
     ]
     if not plain.has_site(site) and not limits.narrow:
         plan = [
-            (target, tuple(area for area in mine if plain.is_used(area, target)))
-            for target, mine in plan
+            (target, tuple(area for area in host_areas if plain.is_used(area, target)))
+            for target, host_areas in plan
         ]
-    if not any(mine for _, mine in plan):
+    if not any(host_areas for _, host_areas in plan):
         names = ", ".join(area.name for area in available)
         raise B2ctError(f"these checks do not apply to any of the hosts: {names}")
     if limits.narrow:
-        plan = [(target, mine) for target, mine in plan if mine]
-    begun = datetime.now(UTC)
+        plan = [(target, host_areas) for target, host_areas in plan if host_areas]
+    started_at = datetime.now(UTC)
     epoch = time.time()
     hosts = run_areas(site, fleet, plan, limits, progress, shared=shared)
     has_reach = plain.has_site(site) and any(area.name == reach.AREA for area in available)
     return Report(
         site=site.site.name,
-        begun=begun,
+        begun=started_at,
         seconds=time.time() - epoch,
         version=__version__,
         hosts=hosts,
@@ -122,23 +124,26 @@ def run_areas(
     *,
     shared: Path | None = None,
 ) -> tuple[HostResult, ...]:
-    """Return a result for each part of a plan, which may name a host more than once.
+    """Run each (host, areas) entry of a plan, and return one result per entry.
 
-    Parts that are the same share their checks.
+    A plan may name a host more than once. Identical entries split their checks between them.
     """
     epoch = time.time()
-    # The owner of shared connections ends leftover processes: it may have started other programs.
-    cleaning = nullcontext() if shared else contained()
+    # With shared connections, the caller ends leftover processes: it may have started other
+    # programs.
+    process_cleanup = nullcontext() if shared else contained()
     shared = shared if len(fleet.targets) <= MAX_CONNECTIONS else None
     with nullcontext(shared) if shared else socket_folder() as sockets:
         runs = []
-        parts = Counter(target.name for target, _ in plan)
+        entries_per_host = Counter(target.name for target, _ in plan)
         keys = [(target.name, host_areas) for target, host_areas in plan]
         for index, (target, host_areas) in enumerate(plan):
             shard_index = keys[:index].count(keys[index])
             shard_count = keys.count(keys[index])
-            factor = _LAB_PATIENCE if target.variables.get("b2ct_lab") else 1
-            host = Host(SessionBackend(target.connection, sockets, limits.command_s * factor))
+            timeout_factor = _LAB_TIMEOUT_FACTOR if target.variables.get("b2ct_lab") else 1
+            host = Host(
+                SessionBackend(target.connection, sockets, limits.command_s * timeout_factor)
+            )
             job = Job(
                 site,
                 target,
@@ -151,13 +156,15 @@ def run_areas(
                 advice=limits.advice,
                 share=(shard_index, shard_count),
             )
-            runs.append(_Run(job, limits, log_out=not shared and parts[target.name] == 1))
-        with cleaning:
+            runs.append(
+                _HostRun(job, limits, log_out=not shared and entries_per_host[target.name] == 1)
+            )
+        with process_cleanup:
             _run_all(runs, limits, progress)
     return tuple(run.result() for run in runs)
 
 
-class _Run:
+class _HostRun:
     """The process that checks one host, and the results that it has sent."""
 
     def __init__(self, job: Job, limits: Limits, *, log_out: bool) -> None:
@@ -171,14 +178,17 @@ class _Run:
         self.pipe: Connection | None = None
 
     def start(self) -> None:
+        """Fork the worker process, and open the pipe through which it sends results."""
         context = multiprocessing.get_context("fork")
-        self.pipe, theirs = context.Pipe(duplex=False)
+        self.pipe, child_pipe = context.Pipe(duplex=False)
         self._deadline = time.monotonic() + self._limits.host_s
-        self._process = context.Process(target=_child, args=(self._job, theirs), daemon=True)
+        self._process = context.Process(
+            target=_worker_main, args=(self._job, child_pipe), daemon=True
+        )
         self._process.start()
-        theirs.close()
+        child_pipe.close()
 
-    def read(self) -> bool:
+    def read_results(self) -> bool:
         """Read the results that have arrived; return whether the host is done."""
         assert self.pipe is not None
         assert self._process is not None
@@ -188,64 +198,74 @@ class _Run:
         except (EOFError, OSError):
             self._process.join()
             if self._process.exitcode:
-                self._fail(f"the checks ended with code {self._process.exitcode}")
+                self._record_failure(f"the checks ended with code {self._process.exitcode}")
             return True
         if time.monotonic() > self._deadline:
             self.kill()
-            self._fail(f"the checks did not end within {self._limits.host_s:.0f} s")
+            self._record_failure(f"the checks did not end within {self._limits.host_s:.0f} s")
             return True
         return False
 
     def kill(self) -> None:
+        """Terminate the worker process; kill it if it is still alive after five seconds."""
         if self._process is not None and self._process.is_alive():
             self._process.terminate()
             self._process.join(5)
             if self._process.is_alive():
                 self._process.kill()
 
-    def _fail(self, why: str) -> None:
-        now = time.time() - self._job.epoch
+    def _record_failure(self, reason: str) -> None:
+        """Add a failed check that says why the worker process did not finish."""
+        elapsed_s = time.time() - self._job.epoch
         title = "The checks run to their end"
         self._checks.append(
-            Check(self.target.name, CONNECTION, "ended", title, Outcome.FAILED, now, 0.0, why)
+            Check(
+                self.target.name, CONNECTION, "ended", title, Outcome.FAILED, elapsed_s, 0.0, reason
+            )
         )
 
     def close(self) -> None:
+        """Close the host's ssh connection, unless it is shared."""
         backend = self._job.host.backend
         assert isinstance(backend, NodeBackend)
         if self._log_out:
             backend.close()
 
     def result(self) -> HostResult:
+        """Return the host's result, with the checks under old names kept separately."""
         target = self.target
-        old = tuple(one for one in self._checks if successor_checks(one.area, one.name))
-        checks = tuple(one for one in self._checks if one not in old)
-        return HostResult(target.name, target.groups, target.connection.address, checks, old)
+        old_checks = tuple(
+            check for check in self._checks if successor_checks(check.area, check.name)
+        )
+        checks = tuple(check for check in self._checks if check not in old_checks)
+        return HostResult(target.name, target.groups, target.connection.address, checks, old_checks)
 
 
-def _child(job: Job, pipe: Connection) -> None:
+def _worker_main(job: Job, pipe: Connection) -> None:
+    """Run a host's checks in the forked process, and send each result through the pipe."""
     lead_group()
     worker.run(job, pipe.send)
     pipe.close()
 
 
-def _run_all(runs: list[_Run], limits: Limits, progress: Progress) -> None:
+def _run_all(runs: list[_HostRun], limits: Limits, progress: Progress) -> None:
+    """Run the hosts' worker processes to their end, at most ``limits.workers`` at a time."""
     waiting = list(runs)
-    done = 0
-    running: list[_Run] = []
+    finished_count = 0
+    running: list[_HostRun] = []
     try:
         while waiting or running:
             while waiting and len(running) < max(limits.workers, 1):
                 run = waiting.pop(0)
                 run.start()
                 running.append(run)
-            wait([run.pipe for run in running if run.pipe is not None], _LOOK_S)
+            wait([run.pipe for run in running if run.pipe is not None], _POLL_INTERVAL_S)
             for run in list(running):
-                if run.read():
+                if run.read_results():
                     running.remove(run)
                     run.close()
-                    done += 1
-            progress("verify", done, len(runs))
+                    finished_count += 1
+            progress("verify", finished_count, len(runs))
     finally:
         for run in running:
             run.kill()

@@ -1,4 +1,4 @@
-"""For checks whose failure can have several causes: say which one it has."""
+"""Let a check report the cause of its failure, where several causes are possible."""
 
 from __future__ import annotations
 
@@ -11,9 +11,9 @@ from b2ct.node.causes import Cause, Problem, worst
 
 
 class CheckError(AssertionError):
-    """A check has failed, and knows why. This outranks the constants of its file.
+    """A check failure with an explicit cause, which overrides the check file's constants.
 
-    :param units: those whose journal explains it, in the place of ``UNITS``.
+    :param units: the systemd units whose journal explains the failure, instead of ``UNITS``.
     """
 
     def __init__(self, message: str, cause: Cause, units: tuple[str, ...] = ()) -> None:
@@ -23,14 +23,16 @@ class CheckError(AssertionError):
 
 
 def assert_none(problems: Iterable[Problem], separator: str = "\n") -> None:
-    """Fail with the most serious cause of some problems, if there are any."""
-    if found := list(problems):
-        raise CheckError(separator.join(found), worst(problem.cause for problem in found))
+    """If there are problems, raise a CheckError that lists them, with the worst cause."""
+    if problem_list := list(problems):
+        raise CheckError(
+            separator.join(problem_list), worst(problem.cause for problem in problem_list)
+        )
 
 
 @contextlib.contextmanager
 def outside() -> Iterator[None]:
-    """Blame an outside party for an assertion that fails in the block."""
+    """Attribute any assertion that fails in the block to an outside party."""
     try:
         yield
     except (AssertionError, pytest.fail.Exception) as error:

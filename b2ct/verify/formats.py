@@ -17,21 +17,21 @@ from b2ct.opennebula.trial.report import step_lines
 from b2ct.text.console import human_count, human_time
 from b2ct.verify.model import CONNECTION, Check, HostResult, Outcome, Report
 
-_MARKS = {Outcome.PASSED: "ok    ", Outcome.FAILED: "FAILED", Outcome.SKIPPED: "skipped"}
+_OUTCOME_LABELS = {Outcome.PASSED: "ok    ", Outcome.FAILED: "FAILED", Outcome.SKIPPED: "skipped"}
 
 
 def text(report: Report, *, verbose: bool = True, all_details: bool = False) -> str:
-    """Return a line for each check; unless ``verbose``, only the number of the passed ones.
+    """Return the report as text; without ``verbose``, passed checks are only counted.
 
-    :param all_details: also for failures that may follow from another one.
+    :param all_details: also explain the failures that may follow from a root cause.
     """
-    alike = {check: checks for checks in report.failures for check in checks}
+    same_failures = {check: checks for checks in report.failures for check in checks}
     root_causes = [check for check in report.failed if check.is_root_cause and not all_details]
-    lines = list(_root_causes(root_causes))
+    lines = list(_root_cause_lines(root_causes))
     for host in report.hosts:
-        lines += _host(host, alike, root_causes, verbose=verbose)
+        lines += _host_lines(host, same_failures, root_causes, verbose=verbose)
     lines += leftovers.format_report(report.leftovers, report.not_searched).splitlines()
-    lines += _reach(report, verbose=verbose)
+    lines += _reach_lines(report, verbose=verbose)
     lines.append(summary(report))
     return "\n".join(lines) + "\n"
 
@@ -42,12 +42,15 @@ def summary(report: Report) -> str:
     failed = report.count(Outcome.FAILED)
     skipped = report.count(Outcome.SKIPPED)
     causes = Counter(check.cause_text for check in report.failed if check.cause_text)
-    because = "; ".join(f"{count} because {cause}" for cause, count in causes.items())
-    counts = [f"{passed} passed", f"{failed} failed" + (f" ({because})" if because else "")]
+    cause_counts = "; ".join(f"{count} because {cause}" for cause, count in causes.items())
+    counts = [
+        f"{passed} passed",
+        f"{failed} failed" + (f" ({cause_counts})" if cause_counts else ""),
+    ]
     if skipped:
         counts.append(f"{skipped} skipped")
-    if warned := sum(check.warns for check in report.checks):
-        counts.append(f"{warned} with a warning")
+    if warning_count := sum(check.warns for check in report.checks):
+        counts.append(f"{warning_count} with a warning")
     verdict = "accepted" if report.good else "NOT accepted"
     return (
         f"{report.site}: {verdict}: {human_count(len(report.checks), 'check')} on"
@@ -56,63 +59,65 @@ def summary(report: Report) -> str:
     )
 
 
-def _reach(report: Report, *, verbose: bool) -> Iterator[str]:
-    """Iterate over the lines about who reaches what; unless ``verbose``, without the ports."""
-    for one in report.reach:
-        yield f"virtual machines on the network {one.network}"
+def _reach_lines(report: Report, *, verbose: bool) -> Iterator[str]:
+    """Yield the lines on what each network's VMs can reach; open ports only if ``verbose``."""
+    for reach in report.reach:
+        yield f"virtual machines on the network {reach.network}"
         yield from wrap(
-            f"{one.summary} {one.evidence}", 100, initial_indent="  ", subsequent_indent="  "
+            f"{reach.summary} {reach.evidence}", 100, initial_indent="  ", subsequent_indent="  "
         )
         if verbose:
-            for opened in one.open:
-                hosts = ", ".join(opened.hosts)
-                yield f"  open    {opened.service}, {opened.ports_text}: {hosts}"
+            for opening in reach.open:
+                hosts = ", ".join(opening.hosts)
+                yield f"  open    {opening.service}, {opening.ports_text}: {hosts}"
         yield from (
-            f"  OPEN    {trial}" for trial in one.tried if trial.reached and not trial.listed
+            f"  OPEN    {trial}" for trial in reach.tried if trial.reached and not trial.listed
         )
         yield ""
 
 
-def _root_causes(checks: Sequence[Check]) -> Iterator[str]:
+def _root_cause_lines(checks: Sequence[Check]) -> Iterator[str]:
+    """Yield the "Fix this first" section, which explains each root cause."""
     if not checks:
         return
     yield "Fix this first; other failures may follow from it (--html and --json explain each):"
-    journals: set[str] = set()
+    shown_journals: set[str] = set()
     for check in checks:
         yield f"  {check.host}: {check.detail}"
-        yield from _explanation(check, journals)
+        yield from _explanation_lines(check, shown_journals)
     yield ""
 
 
-def _may_follow(check: Check, root_causes: Iterable[Check]) -> bool:
-    """Whether a root cause is on the host of a failure, or on one that its message names."""
+def _may_be_symptom(check: Check, root_causes: Iterable[Check]) -> bool:
+    """Return whether a root cause is on the failed check's host, or on one that it names."""
     hosts = {check.host, *re.findall(r"[\w-]+", check.detail)}
     return any(cause.host in hosts for cause in root_causes)
 
 
-def _host(
+def _host_lines(
     host: HostResult,
-    alike: Mapping[Check, Sequence[Check]],
+    same_failures: Mapping[Check, Sequence[Check]],
     root_causes: Sequence[Check],
     *,
     verbose: bool,
 ) -> Iterator[str]:
+    """Yield a host's section of the text report: a heading, then its checks."""
     roles = ", ".join(group for group in host.groups if group != "all")
     yield f"{host.host} ({host.address}; {roles})" if roles else f"{host.host} ({host.address})"
     passed = host.count(Outcome.PASSED)
-    journals: set[str] = set()
+    shown_journals: set[str] = set()
     for check in host.checks:
-        if check.outcome is Outcome.FAILED and _may_follow(check, root_causes):
-            # Without its remedy, which would not fix the cause.
+        if check.outcome is Outcome.FAILED and _may_be_symptom(check, root_causes):
+            # Show the symptom without its remedy, which would not fix the root cause.
             symptom = shorten(re.split(r"; |\n", check.detail)[0], 100, placeholder=" …")
             yield f"  FAILED  {check.area}: {check.title}: {symptom} ({check.ident})"
         elif verbose or check.warns or check.outcome is not Outcome.PASSED:
             group = [
                 other
-                for other in alike.get(check, (check,))
-                if other is check or not _may_follow(other, root_causes)
+                for other in same_failures.get(check, (check,))
+                if other is check or not _may_be_symptom(other, root_causes)
             ]
-            yield from _check(check, group, journals)
+            yield from _check_lines(check, group, shown_journals)
     if not verbose:
         yield f"  {passed} of {human_count(len(host.checks), 'check')} passed"
     if not passed and not host.count(Outcome.FAILED):
@@ -120,42 +125,50 @@ def _host(
     yield ""
 
 
-def _check(check: Check, alike: Sequence[Check], journals: set[str]) -> Iterator[str]:
-    """Iterate over the lines of a check; explain a failure of several hosts at the first one."""
-    took = f" ({check.seconds:.1f} s)" if check.seconds >= 1 else ""
-    skipped = f": {check.detail}" if check.outcome is Outcome.SKIPPED and check.detail else ""
-    others = ", ".join(dict.fromkeys(one.host for one in alike if one.host != check.host))
-    where = ""
-    if others:
-        where = f" (also on {others})" if check is alike[0] else f" (as on {alike[0].host})"
-    mark = "warning" if check.warns else _MARKS[check.outcome]
-    yield f"  {mark}  {check.area}: {check.title}{skipped}{took}{where}"
+def _check_lines(
+    check: Check, same_failures: Sequence[Check], shown_journals: set[str]
+) -> Iterator[str]:
+    """Yield a check's lines; a failure on several hosts is explained only at the first."""
+    duration = f" ({check.seconds:.1f} s)" if check.seconds >= 1 else ""
+    skip_reason = f": {check.detail}" if check.outcome is Outcome.SKIPPED and check.detail else ""
+    other_hosts = ", ".join(
+        dict.fromkeys(other.host for other in same_failures if other.host != check.host)
+    )
+    hosts_note = ""
+    if other_hosts:
+        hosts_note = (
+            f" (also on {other_hosts})"
+            if check is same_failures[0]
+            else f" (as on {same_failures[0].host})"
+        )
+    label = "warning" if check.warns else _OUTCOME_LABELS[check.outcome]
+    yield f"  {label}  {check.area}: {check.title}{skip_reason}{duration}{hosts_note}"
     if check.warns:
         yield indent(check.detail, "            ")
     for line in step_lines(check.steps):
         yield f"            {line}"
-    if check.outcome is not Outcome.FAILED or check is not alike[0]:
+    if check.outcome is not Outcome.FAILED or check is not same_failures[0]:
         return
     if check.detail:
         yield indent(check.detail, "            ")
-    yield from _explanation(check, journals)
+    yield from _explanation_lines(check, shown_journals)
 
 
-def _explanation(check: Check, journals: set[str]) -> Iterator[str]:
-    """Iterate over a failure's name, cause and journal; ``journals`` are those already shown."""
+def _explanation_lines(check: Check, shown_journals: set[str]) -> Iterator[str]:
+    """Yield a failure's check name and cause, and its journal unless already shown."""
     if check.area != CONNECTION:
         yield f"          check: {check.ident}"
     if check.cause_text:
         yield f"          cause: {check.cause_text}"
-    if check.journal and check.journal not in journals:
-        journals.add(check.journal)
+    if check.journal and check.journal not in shown_journals:
+        shown_journals.add(check.journal)
         yield "          from the journal:"
         yield indent(check.journal, "          | ", lambda _: True)
 
 
 def json_text(report: Report) -> str:
     """Return the whole report as JSON; durations are in seconds."""
-    shown = {
+    document = {
         "site": report.site,
         "accepted": report.good,
         "begun": report.begun.isoformat(timespec="seconds"),
@@ -168,17 +181,18 @@ def json_text(report: Report) -> str:
                 "address": host.address,
                 "groups": host.groups,
                 "accepted": host.good,
-                "checks": [_row(check) for check in host.checks + host.old_checks],
+                "checks": [_check_as_json(check) for check in host.checks + host.old_checks],
             }
             for host in report.hosts
         ],
         **leftovers.as_json(report.leftovers, report.not_searched),
-        "reach": [asdict(one) for one in report.reach],
+        "reach": [asdict(reach) for reach in report.reach],
     }
-    return json.dumps(with_old_keys("verify", shown), indent=2, ensure_ascii=False) + "\n"
+    return json.dumps(with_old_keys("verify", document), indent=2, ensure_ascii=False) + "\n"
 
 
-def _row(check: Check) -> dict[str, object]:
+def _check_as_json(check: Check) -> dict[str, object]:
+    """Return a check's entry in the JSON report; an old name gets a ``same_as`` key."""
     same_as = successor_checks(check.area, check.name)
     cause = check.cause.value if check.outcome is Outcome.FAILED else None
     row: dict[str, object] = {}
@@ -191,20 +205,21 @@ def _row(check: Check) -> dict[str, object]:
 
 
 #: Characters that are not allowed in XML 1.0, not even escaped.
-_FORBIDDEN = re.compile("[^\t\n\r\u0020-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
+_XML_FORBIDDEN = re.compile("[^\t\n\r\u0020-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
 
 
 def junit(report: Report) -> str:
     """Return the report as JUnit XML."""
     cases = (check for host in report.hosts for check in host.checks + host.old_checks)
-    root = Xml.Element("testsuites", {"name": report.site, **_counts(cases)})
+    root = Xml.Element("testsuites", {"name": report.site, **_junit_counts(cases)})
     for host in report.hosts:
-        root.append(_suite(host, report))
+        root.append(_junit_suite(host, report))
     Xml.indent(root)
     return '<?xml version="1.0" encoding="utf-8"?>\n' + Xml.tostring(root, "unicode") + "\n"
 
 
-def _suite(host: HostResult, report: Report) -> Xml.Element:
+def _junit_suite(host: HostResult, report: Report) -> Xml.Element:
+    """Return the ``testsuite`` element of one host."""
     cases = host.checks + host.old_checks
     suite = Xml.Element(
         "testsuite",
@@ -212,7 +227,7 @@ def _suite(host: HostResult, report: Report) -> Xml.Element:
             "name": host.host,
             "hostname": host.host,
             "timestamp": report.begun.strftime("%Y-%m-%dT%H:%M:%S"),
-            **_counts(cases),
+            **_junit_counts(cases),
         },
     )
     for check in cases:
@@ -221,35 +236,37 @@ def _suite(host: HostResult, report: Report) -> Xml.Element:
             "testcase",
             {
                 "classname": f"{host.host}.{check.area}",
-                "name": _clean(check.title),
+                "name": _xml_safe(check.title),
                 "time": f"{check.seconds:.3f}",
             },
         )
         if check.outcome is Outcome.FAILED:
-            first = check.detail.partition("\n")[0]
-            attributes = {"message": _clean(first), "type": check.cause.value}
+            first_line = check.detail.partition("\n")[0]
+            attributes = {"message": _xml_safe(first_line), "type": check.cause.value}
             failure = Xml.SubElement(case, "failure", attributes)
-            failure.text = _clean(check.detail)
+            failure.text = _xml_safe(check.detail)
             if check.journal:
-                Xml.SubElement(case, "system-out").text = _clean(check.journal)
+                Xml.SubElement(case, "system-out").text = _xml_safe(check.journal)
         elif check.outcome is Outcome.SKIPPED:
-            Xml.SubElement(case, "skipped", {"message": _clean(check.detail)})
+            Xml.SubElement(case, "skipped", {"message": _xml_safe(check.detail)})
         elif check.warns:
-            Xml.SubElement(case, "system-out").text = _clean(check.detail)
+            Xml.SubElement(case, "system-out").text = _xml_safe(check.detail)
     return suite
 
 
-def _counts(checks: Iterable[Check]) -> dict[str, str]:
-    found = tuple(checks)
-    outcomes = [check.outcome for check in found]
+def _junit_counts(checks: Iterable[Check]) -> dict[str, str]:
+    """Return the JUnit attributes that count these checks and sum their durations."""
+    all_checks = tuple(checks)
+    outcomes = [check.outcome for check in all_checks]
     return {
-        "tests": str(len(found)),
+        "tests": str(len(all_checks)),
         "failures": str(outcomes.count(Outcome.FAILED)),
         "errors": "0",
         "skipped": str(outcomes.count(Outcome.SKIPPED)),
-        "time": f"{sum(check.seconds for check in found):.3f}",
+        "time": f"{sum(check.seconds for check in all_checks):.3f}",
     }
 
 
-def _clean(text: str) -> str:
-    return _FORBIDDEN.sub("\N{REPLACEMENT CHARACTER}", text)
+def _xml_safe(text: str) -> str:
+    """Replace the characters that XML 1.0 forbids with U+FFFD."""
+    return _XML_FORBIDDEN.sub("\N{REPLACEMENT CHARACTER}", text)

@@ -1,4 +1,4 @@
-"""Which failed checks stop a deployment or a step of maintenance."""
+"""Decide which failed checks stop a deployment or a maintenance step."""
 
 from __future__ import annotations
 
@@ -12,25 +12,26 @@ from b2ct.verify.model import CAUSE_TEXT, Check, Outcome
 
 
 def refuse_unknown(ignored: Iterable[str], areas: Iterable[Area]) -> None:
-    """Refuse a name given to ``--ignore-check`` that no check has."""
-    known = [f"{area.name}.{name}" for area in areas for name in area.checks]
+    """Raise B2ctError if a name given to ``--ignore-check`` matches no check."""
+    known_checks = [f"{area.name}.{name}" for area in areas for name in area.checks]
     for name in ignored:
-        if name.partition("[")[0] not in known:
-            qualified = [check for check in known if check.partition(".")[2] == name]
-            hint = did_you_mean(next(iter(qualified), name), known, at_most=0)
-            form = "write AREA.NAME, with area and name as in: b2ct verify SITE --json -"
-            raise B2ctError(f"--ignore-check: unknown check {name!r}", hint or form)
+        if name.partition("[")[0] not in known_checks:
+            qualified = [check for check in known_checks if check.partition(".")[2] == name]
+            hint = did_you_mean(next(iter(qualified), name), known_checks, at_most=0)
+            syntax_hint = "write AREA.NAME, with area and name as in: b2ct verify SITE --json -"
+            raise B2ctError(f"--ignore-check: unknown check {name!r}", hint or syntax_hint)
 
 
 def is_named(check: Check, idents: Collection[str]) -> bool:
-    """Whether a check is among some names of the form ``AREA.NAME``."""
+    """Return whether ``idents`` lists a check as ``AREA.NAME``, with or without parameters."""
     return check.ident in idents or check.ident.partition("[")[0] in idents
 
 
 def not_failing(checks: Collection[Check]) -> set[tuple[str, str]]:
-    """Return host and name of the checks whose later failure would be a new one.
+    """Return (host, check ID) for each check whose later failure would count as new.
 
-    A standby skips what the active node fails, and inherits that failure with the services.
+    A skipped check is left out if it fails on another host: a standby skips checks that the active
+    node fails, and inherits those failures when it takes over the services.
     """
     failing = {check.ident for check in checks if check.outcome is Outcome.FAILED}
     return {
@@ -41,7 +42,7 @@ def not_failing(checks: Collection[Check]) -> set[tuple[str, str]]:
 
 
 def excuse(check: Check, ignored: Collection[str]) -> str:
-    """Return why a failed check neither stops anything nor runs a role; empty if it does."""
+    """Return why a failed check is tolerated, or "" if it stops work and reruns roles."""
     if check.cause is not Cause.SITE:
         return CAUSE_TEXT[check.cause]
     if is_named(check, ignored):
@@ -52,10 +53,10 @@ def excuse(check: Check, ignored: Collection[str]) -> str:
 def excuse_in_step(
     check: Check, area: Area | None, ignored: Collection[str], needs: Collection[str]
 ) -> str:
-    """Return why a failed check does not stop a step of maintenance; empty if it does.
+    """Return why a maintenance step tolerates a failed check, or "" if it must stop.
 
-    :param area: None if the host could not be checked, which nothing excuses.
-    :param needs: the areas that the step needs; all if it names none.
+    ``area`` is None if the host could not be checked, which is never tolerated. ``needs`` has the
+    areas that the step depends on; if it is empty, the step depends on all.
     """
     if area is None:
         return ""

@@ -1,4 +1,4 @@
-"""The job of checking one host, which the worker and the fixtures of the checks share."""
+"""The Job: the data for checking one host, shared by the worker and the checks' fixtures."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from b2ct.verify.areas import Area
 
 @dataclass(frozen=True)
 class Job:
-    """One host and the checks that concern it. ``epoch`` is when the verification began."""
+    """One host and the areas to check on it. ``epoch`` is the verification's start time."""
 
     site: Site
     target: Target
@@ -29,27 +29,27 @@ class Job:
     explain: bool = True
     old_checks: bool = True
     advice: bool = True
-    #: Which of how many equal parts of the checks it runs.
+    #: (index, count): the checks are split into ``count`` equal shards, and this job runs one.
     share: tuple[int, int] = 0, 1
 
     @contextlib.contextmanager
-    def open(self, kind: type[Hosts], names: Iterable[str]) -> Iterator[Hosts]:
+    def open(self, hosts_class: type[Hosts], names: Iterable[str]) -> Iterator[Hosts]:
         """Open connections to several hosts, for checks that compare them.
 
-        The connections are this job's own: another job could close shared ones.
+        This job gets its own connections, because another job could close shared ones.
         """
         with socket_folder() as sockets:
             connections = {name: self.fleet.connection_to(name) for name in names}
-            yield kind(self.site, connections, sockets)
+            yield hosts_class(self.site, connections, sockets)
 
 
-#: The property with which a check records a :class:`b2ct.opennebula.trial.report.Step`.
+#: The pytest property under which a check records a :class:`b2ct.opennebula.trial.report.Step`.
 STEP = "step"
-#: The property with which a check that passes records what the admin should know.
+#: The pytest property under which a passing check records a warning for the admin.
 WARNING = "warning"
-#: The property with which a check adds what it has found to its title, such as a version.
+#: The pytest property with which a check appends a finding, such as a version, to its title.
 SUBJECT = "subject"
-#: The property with which a check records a :class:`b2ct.verify.model.Trial`.
+#: The pytest property under which a check records a :class:`b2ct.verify.model.Trial`.
 TRIAL = "trial"
-#: The key under which the fixtures find the job.
+#: The key of the Job in pytest's stash, where the fixtures look it up.
 JOB = pytest.StashKey[Job]()

@@ -11,9 +11,9 @@ from b2ct.leftovers.model import Leftover, Unknown
 from b2ct.node.causes import Cause
 from b2ct.opennebula.trial.report import Step
 
-#: The area of the check that a host can be reached at all.
+#: The area name of the check that a host is reachable at all.
 CONNECTION = "connection"
-#: For people, what a failure means.
+#: The text that reports show for each cause of a failure.
 CAUSE_TEXT = {
     Cause.SITE: "this site is broken",
     Cause.OUTSIDE: "an outside party has failed",
@@ -31,7 +31,7 @@ class Outcome(StrEnum):
 
 @dataclass(frozen=True)
 class Trial:
-    """A TCP connection that was tried from behind NAT. ``listed``: it is meant to be open."""
+    """A TCP connection attempt from behind NAT. ``listed`` means that site.yml allows it."""
 
     target: str
     address: str
@@ -45,7 +45,7 @@ class Trial:
 
 @dataclass(frozen=True)
 class Opening:
-    """Ports of a service that virtual machines can reach; all of them with the protocol ``all``."""
+    """A service's ports that VMs can reach. The protocol ``all`` means every port."""
 
     service: str
     hosts: tuple[str, ...]
@@ -54,13 +54,13 @@ class Opening:
 
     @property
     def ports_text(self) -> str:
-        """The protocol and the ports, for people."""
+        """The protocol and the ports as text, such as ``tcp 80, 443``."""
         return f"{self.protocol} {', '.join(self.ports)}" if self.ports else "all ports"
 
 
 @dataclass(frozen=True)
 class Reach:
-    """What the machines of a virtual network can reach by site.yml, and what was tried of it.
+    """What site.yml lets the VMs of a virtual network reach, and the connections tried.
 
     ``kind`` is nat, service, routed, bridged or unknown.
     """
@@ -73,7 +73,7 @@ class Reach:
 
     @property
     def evidence(self) -> str:
-        """What the trials have shown, in one sentence."""
+        """One sentence that sums up the results of the connection attempts."""
         if not self.tried:
             return "Not tried: this follows from site.yml."
         closed = [probe for probe in self.tried if not probe.listed]
@@ -88,15 +88,15 @@ class Reach:
 
 @dataclass(frozen=True)
 class Check:
-    """One check on one host.
+    """The result of one check on one host.
 
-    ``title`` is the line that an admin reads; ``name`` is the function's. ``begun`` counts
-    seconds from the start of the verification. ``detail`` says what failed, why it was
-    skipped, or of what a passed check warns; ``journal`` is the end of the journal of the units
-    concerned. ``steps`` are the parts of a long check, with their times; ``trials`` are the
-    connections that it has tried. ``cause`` says what its failure means, and ``is_root_cause``
-    that it makes other checks fail. A failure that site.yml accepts counts as passed, and has the
-    reason in ``accepted_because``.
+    ``title`` is the line that an admin reads; ``name`` is the test function's name. ``begun``
+    counts seconds from the start of the verification. ``detail`` is the failure message, the reason
+    for skipping, or a passed check's warning. ``journal`` is the tail of the relevant units'
+    journal. ``steps`` are the timed parts of a long check; ``trials`` are the connections that it
+    tried. ``cause`` classifies its failure, and ``is_root_cause`` says that the failure makes other
+    checks fail. A failure that site.yml accepts counts as passed, and has the reason in
+    ``accepted_because``.
     """
 
     host: str
@@ -116,12 +116,12 @@ class Check:
 
     @property
     def ident(self) -> str:
-        """The name by which ``--ignore-check`` names it."""
+        """The check's ID, ``AREA.NAME``, as ``--ignore-check`` takes it."""
         return f"{self.area}.{self.name}"
 
     @property
     def cause_text(self) -> str:
-        """What its failure means, unless the site is broken."""
+        """The failure's cause as text; empty for the default cause, a broken site."""
         return "" if self.cause is Cause.SITE else CAUSE_TEXT[self.cause]
 
     @property
@@ -130,7 +130,7 @@ class Check:
         return f"{self.title}: {' '.join(self.detail.split())}"
 
     def is_among(self, names: Collection[str]) -> bool:
-        """Whether a constant of its file names it, with or without its parameters."""
+        """Return whether ``names`` lists this check, with or without its parameters."""
         return self.name in names or self.name.partition("[")[0] in names
 
     @property
@@ -143,7 +143,8 @@ class Check:
 class HostResult:
     """All checks of one host, in the order in which they ran.
 
-    ``old_checks`` repeat some of them under earlier names, for programs; they decide nothing.
+    ``old_checks`` repeat some checks under their old names, for programs that read the report. They
+    do not affect the verdict.
     """
 
     host: str
@@ -153,7 +154,7 @@ class HostResult:
     old_checks: tuple[Check, ...] = ()
 
     def count(self, outcome: Outcome) -> int:
-        """Return how many checks ended so."""
+        """Return how many of the host's checks have this outcome."""
         return sum(check.outcome is outcome for check in self.checks)
 
     @property
@@ -162,15 +163,15 @@ class HostResult:
         return not self.count(Outcome.FAILED) and bool(self.count(Outcome.PASSED))
 
     def worst(self, area: str) -> Outcome | None:
-        """Return the outcome of an area; None where nothing of it was checked."""
-        found = {check.outcome for check in self.checks if check.area == area}
+        """Return an area's overall outcome: failed, else passed, else skipped, else None."""
+        outcomes = {check.outcome for check in self.checks if check.area == area}
         order = (Outcome.FAILED, Outcome.PASSED, Outcome.SKIPPED)
-        return next((outcome for outcome in order if outcome in found), None)
+        return next((outcome for outcome in order if outcome in outcomes), None)
 
 
 @dataclass(frozen=True)
 class Report:
-    """One verification of a site."""
+    """The results of one verification of a site."""
 
     site: str
     begun: datetime
@@ -188,9 +189,9 @@ class Report:
 
     @property
     def areas(self) -> tuple[str, ...]:
-        """The areas that were checked, the connection first."""
-        found = {check.area for check in self.checks}
-        return tuple(sorted(found, key=lambda area: (area != CONNECTION, area)))
+        """The names of the checked areas, sorted, with ``connection`` first."""
+        names = {check.area for check in self.checks}
+        return tuple(sorted(names, key=lambda area: (area != CONNECTION, area)))
 
     @property
     def failed(self) -> tuple[Check, ...]:
@@ -201,17 +202,19 @@ class Report:
     @property
     def failures(self) -> tuple[tuple[Check, ...], ...]:
         """The failed checks, grouped: the same failure on several hosts is one group."""
-        alike: dict[tuple[str, str, str], list[Check]] = {}
+        groups: dict[tuple[str, str, str], list[Check]] = {}
         for check in self.failed:
-            alike.setdefault((check.area, check.title, check.detail), []).append(check)
-        return tuple(map(tuple, alike.values()))
+            groups.setdefault((check.area, check.title, check.detail), []).append(check)
+        return tuple(map(tuple, groups.values()))
 
     @property
     def good(self) -> bool:
-        """Whether the site is accepted: every host checked, nothing failed, no former access."""
-        access = any(one.access for one in self.leftovers)
-        return bool(self.hosts) and all(host.good for host in self.hosts) and not access
+        """Whether the site is accepted: every host passed, and no leftover gives access."""
+        has_leftover_access = any(leftover.access for leftover in self.leftovers)
+        return (
+            bool(self.hosts) and all(host.good for host in self.hosts) and not has_leftover_access
+        )
 
     def count(self, outcome: Outcome) -> int:
-        """Return how many checks ended so."""
+        """Return how many checks of all hosts have this outcome."""
         return sum(host.count(outcome) for host in self.hosts)

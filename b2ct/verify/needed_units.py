@@ -9,7 +9,7 @@ from typing import Final
 from b2ct.verify.areas import BUILTIN_CHECKS, areas
 
 #: Patterns for the units that no area of checks names in its ``UNITS``.
-_NEEDED: Final = (
+_NEEDED_PATTERNS: Final = (
     *("b2ct*", "opennebula*", "*.mount", "*.automount", "*.swap"),
     # Storage and clusters.
     *("ceph*", "dlm*", "dm-event*", "drbd*", "iscsi*", "lvm*", "md*", "nfs*", "open-iscsi*"),
@@ -27,11 +27,12 @@ _NEEDED: Final = (
 def is_needed(unit: str) -> bool:
     """Whether the failure of a unit, such as ``squid.service``, is known to harm a site."""
     names = {unit, unit.rpartition(".")[0]}
-    if not names.isdisjoint(_of_areas()):
+    if not names.isdisjoint(_units_of_areas()):
         return True
-    return any(fnmatch(unit, pattern) for pattern in _NEEDED)
+    return any(fnmatch(unit, pattern) for pattern in _NEEDED_PATTERNS)
 
 
 @cache
-def _of_areas() -> frozenset[str]:
+def _units_of_areas() -> frozenset[str]:
+    """Return the units that the built-in check files list in ``UNITS``."""
     return frozenset(unit for area in areas([BUILTIN_CHECKS]) for unit in area.units)

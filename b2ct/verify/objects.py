@@ -1,4 +1,4 @@
-"""The objects of a running OpenNebula beside those of the site, for the checks."""
+"""Pair the objects of a running OpenNebula with those that site.yml defines, for the checks."""
 
 from __future__ import annotations
 
@@ -14,8 +14,8 @@ if TYPE_CHECKING:
     from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.pools import Pools
     from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.record import Comparison
 
-#: The role's lists, and the tags of their objects.
-TAGS = {
+#: The XML tag of the objects in each ``opennebula_objects_*`` list.
+XML_TAGS = {
     "clusters": "CLUSTER",
     "hosts": "HOST",
     "datastores": "DATASTORE",
@@ -28,16 +28,16 @@ TAGS = {
     "hooks": "HOOK",
     "backup_jobs": "BACKUPJOB",
 }
-AGAIN = "run the stage opennebula again"
+REDEPLOY_HINT = "run the stage opennebula again"
 
 
-def noun(kind: str) -> str:
-    """Return the word for one object of a list of the role."""
+def singular_kind(kind: str) -> str:
+    """Return a list's name in the singular: ``security_groups`` gives ``security group``."""
     return kind.removesuffix("s").replace("_", " ")
 
 
-class Cloud:
-    """The objects that oned has, and those that the site wants."""
+class CloudObjects:
+    """The objects that oned has (``pools``) and those that site.yml defines (``variables``)."""
 
     def __init__(self, pools: Element, variables: Mapping[str, Any]) -> None:
         self.pools = pools
@@ -52,33 +52,38 @@ class Cloud:
 
     @cached_property
     def compared(self) -> Comparison:
-        """Both beside the record of what b2ct has made."""
+        """The comparison of oned's objects, site.yml and the record of what b2ct created."""
         try:
             return compare(self.pools, self.variables)
         except B2ctError as error:
             raise AssertionError(f"{error}; {error.hint}" if error.hint else str(error)) from None
 
     def find(self, kind: str, name: str | None, owner: str | None = None) -> Element | None:
-        """Return the object that a deployment takes for a name."""
-        return self.objects.find(noun(kind), name or "", owner or "")
+        """Return oned's object with this name, looked up as a deployment does; else None."""
+        return self.objects.find(singular_kind(kind), name or "", owner or "")
 
-    def names(self, kind: str, numbers: Iterable[str | None]) -> list[str]:
-        """Return the sorted names of objects."""
-        known = {one.findtext("ID"): one.findtext("NAME") for one in self.pools.findall(TAGS[kind])}
-        return sorted(str(known.get(number, number)) for number in numbers)
+    def names(self, kind: str, object_ids: Iterable[str | None]) -> list[str]:
+        """Return the sorted names of the objects with these IDs; an unknown ID is kept."""
+        name_by_id = {
+            element.findtext("ID"): element.findtext("NAME")
+            for element in self.pools.findall(XML_TAGS[kind])
+        }
+        return sorted(str(name_by_id.get(object_id, object_id)) for object_id in object_ids)
 
-    def wanted(self, kind: str) -> list[tuple[Mapping[str, Any], Element]]:
-        """Return the site's objects of a kind, each with that of oned; fail if one is missing."""
-        listed = self.variables.get(f"opennebula_objects_{kind}")
-        assert listed is not None, (
+    def site_objects(self, kind: str) -> list[tuple[Mapping[str, Any], Element]]:
+        """Return (spec, oned's element) for each site object of a kind; fail if one is missing."""
+        specs = self.variables.get(f"opennebula_objects_{kind}")
+        assert specs is not None, (
             f"the site's {kind} have attributes from the vault: give its password, and check the"
             " vault with b2ct check"
         )
-        found = [(one, self.find(kind, one["name"], one.get("owner"))) for one in listed]
+        pairs = [(spec, self.find(kind, spec["name"], spec.get("owner"))) for spec in specs]
         missing = [
-            one["name"] for one, there in found if there is None and "consent_hint" not in one
+            spec["name"]
+            for spec, element in pairs
+            if element is None and "consent_hint" not in spec
         ]
         assert not missing, (
-            f"{kind.replace('_', ' ')} missing in OpenNebula: {', '.join(missing)}; {AGAIN}"
+            f"{kind.replace('_', ' ')} missing in OpenNebula: {', '.join(missing)}; {REDEPLOY_HINT}"
         )
-        return [(one, there) for one, there in found if there is not None]
+        return [(spec, element) for spec, element in pairs if element is not None]

@@ -1,4 +1,4 @@
-"""Compare what firewalls open. nftables lists adjacent ports and subnets as one range."""
+"""Compare sets of firewall rules, although nftables merges adjacent ports and subnets."""
 
 from __future__ import annotations
 
@@ -6,11 +6,11 @@ from collections.abc import Collection, Iterator
 from ipaddress import ip_network
 from typing import NamedTuple
 
-#: A rule as (protocol, port or range, source); an empty source is any.
+#: A rule as (protocol, port or range, source); an empty source means any address.
 Rule = tuple[str, str, str]
 
 
-class _Area(NamedTuple):
+class _Rectangle(NamedTuple):
     """A range of ports for a range of source addresses. Each ``_end`` is exclusive."""
 
     port_start: int
@@ -23,15 +23,18 @@ class _Area(NamedTuple):
         return self.port_start >= self.port_end or self.address_start >= self.address_end
 
 
-def _read(rule: Rule) -> tuple[tuple[object, ...], _Area]:
-    """Return with which rules one can be compared, and what it opens."""
+def _parse_rule(rule: Rule) -> tuple[tuple[object, ...], _Rectangle]:
+    """Return a rule's comparison key, and the ports and source addresses that it opens.
+
+    Only rules with the same key (protocol and IP version) can cover each other.
+    """
     protocol, port, source = rule
     ports = (port or "0").split("-")
     sources = (source or "::").split("-")
     try:
         first = ip_network(sources[0], strict=False)
         last = ip_network(sources[-1], strict=False)
-        rectangle = _Area(
+        rectangle = _Rectangle(
             port_start=int(ports[0]),
             port_end=int(ports[-1]) + 1,
             address_start=int(first[0]),
@@ -39,39 +42,40 @@ def _read(rule: Rule) -> tuple[tuple[object, ...], _Area]:
         )
     except ValueError:
         # A rule that cannot be parsed is comparable only with itself.
-        return rule, _Area(0, 1, 0, 1)
+        return rule, _Rectangle(0, 1, 0, 1)
     return (protocol, first.version if source else None), rectangle
 
 
-def _without(one: _Area, other: _Area) -> Iterator[_Area]:
-    overlap = _Area(
-        port_start=max(one.port_start, other.port_start),
-        port_end=min(one.port_end, other.port_end),
-        address_start=max(one.address_start, other.address_start),
-        address_end=min(one.address_end, other.address_end),
+def _subtract(whole: _Rectangle, cutout: _Rectangle) -> Iterator[_Rectangle]:
+    """Yield the rectangles that remain of ``whole`` after ``cutout`` is removed."""
+    overlap = _Rectangle(
+        port_start=max(whole.port_start, cutout.port_start),
+        port_end=min(whole.port_end, cutout.port_end),
+        address_start=max(whole.address_start, cutout.address_start),
+        address_end=min(whole.address_end, cutout.address_end),
     )
     if overlap.is_empty:
-        yield one
+        yield whole
         return
     remainders = (
-        one._replace(port_end=overlap.port_start),
-        one._replace(port_start=overlap.port_end),
-        overlap._replace(address_start=one.address_start, address_end=overlap.address_start),
-        overlap._replace(address_start=overlap.address_end, address_end=one.address_end),
+        whole._replace(port_end=overlap.port_start),
+        whole._replace(port_start=overlap.port_end),
+        overlap._replace(address_start=whole.address_start, address_end=overlap.address_start),
+        overlap._replace(address_start=overlap.address_end, address_end=whole.address_end),
     )
     yield from (remainder for remainder in remainders if not remainder.is_empty)
 
 
-def beyond(rules: Collection[Rule], others: Collection[Rule]) -> list[Rule]:
-    """Return the rules that open something which all the others together do not."""
-    known = list(map(_read, others))
-    found = []
+def uncovered_rules(rules: Collection[Rule], others: Collection[Rule]) -> list[Rule]:
+    """Return the ``rules`` that open a port or source which ``others`` do not cover."""
+    parsed_others = list(map(_parse_rule, others))
+    uncovered = []
     for rule in sorted({*rules} - {*others}):
-        key, rectangle = _read(rule)
+        key, rectangle = _parse_rule(rule)
         remainders = [rectangle]
-        for other_key, cutout in known:
+        for other_key, cutout in parsed_others:
             if other_key == key:
-                remainders = [part for whole in remainders for part in _without(whole, cutout)]
+                remainders = [part for whole in remainders for part in _subtract(whole, cutout)]
         if remainders:
-            found.append(rule)
-    return found
+            uncovered.append(rule)
+    return uncovered

@@ -1,4 +1,4 @@
-"""The acceptance report: one self-contained HTML page with its pictures, and its signature."""
+"""The acceptance report: a self-contained HTML page with SVG charts, and its GPG signature."""
 
 from __future__ import annotations
 
@@ -18,19 +18,19 @@ from b2ct.text.console import human_time
 from b2ct.verify.model import Check, HostResult, Outcome, Report
 from iso_builder.atomic import atomic_output
 
-#: Sizes in the pictures, in pixels.
+#: Sizes in the charts, in pixels.
 _WIDTH: Final = 1000
-_ROW: Final = 26
-_TOP: Final = 8
-_AXIS: Final = 30
-#: Width of a letter at 12 px, generously.
-_LETTER: Final = 7.6
-_SLOWEST: Final = 8
-#: The least seconds that the picture of a virtual machine's start shows.
-_AIM_S: Final = 60.0
-#: Possible steps of the time axis in seconds, and the largest number of steps.
-_STEPS: Final = (0.1, 0.2, 0.5, 1, 2, 5, 10, 20, 30, 60, 120, 300, 600, 1800, 3600)
-_TICKS: Final = 8
+_ROW_HEIGHT: Final = 26
+_TOP_MARGIN: Final = 8
+_AXIS_HEIGHT: Final = 30
+#: A generous estimate of a letter's width at 12 px.
+_LETTER_WIDTH: Final = 7.6
+_SLOWEST_COUNT: Final = 8
+#: The time axis of a VM's start chart spans at least this many seconds.
+_MIN_START_AXIS_S: Final = 60.0
+#: Possible tick intervals of the time axis in seconds, and the largest number of ticks.
+_TICK_INTERVALS_S: Final = (0.1, 0.2, 0.5, 1, 2, 5, 10, 20, 30, 60, 120, 300, 600, 1800, 3600)
+_MAX_TICKS: Final = 8
 _VERDICTS: Final = {
     Outcome.PASSED: "passed",
     Outcome.FAILED: "FAILED",
@@ -39,14 +39,14 @@ _VERDICTS: Final = {
 
 
 def html(report: Report, site: Site) -> str:
-    """Return the page."""
+    """Return the acceptance report as an HTML page."""
     return page_template("b2ct.verify").render(
         report=replace(report, hosts=tuple(map(_with_causes, report.hosts))),
         picture=picture(site),
         networks=svg(picture(site), titled=False),
         timeline=timeline(report),
-        slowest=slowest(report),
-        first_minutes=[first_minute(check.steps) for check in report.checks if check.steps],
+        slowest=slowest_checks_chart(report),
+        first_minutes=[vm_start_chart(check.steps) for check in report.checks if check.steps],
         outcomes=list(Outcome),
         verdicts=_VERDICTS,
         took=human_time(report.seconds),
@@ -54,6 +54,7 @@ def html(report: Report, site: Site) -> str:
 
 
 def _with_causes(host: HostResult) -> HostResult:
+    """Return a host's result with each failure's cause appended to its detail."""
     checks = (
         replace(check, detail=f"{check.detail}\ncause: {check.cause_text}")
         if check.cause_text
@@ -64,84 +65,89 @@ def _with_causes(host: HostResult) -> HostResult:
 
 
 def timeline(report: Report) -> str:
-    """Return a picture with a row for each host, and a bar for the duration of each check."""
-    left = 16 + max((len(host.host) for host in report.hosts), default=0) * _LETTER
+    """Return an SVG chart with a row for each host, and a bar for each check's duration."""
+    left = 16 + max((len(host.host) for host in report.hosts), default=0) * _LETTER_WIDTH
     ends = [check.begun + check.seconds for check in report.checks]
-    total = max([*ends, report.seconds, 0.1])
-    scale = (_WIDTH - left - 20) / total
-    bottom = _TOP + _ROW * len(report.hosts)
-    parts = list(_axis(total, left, scale, bottom))
-    for number, host in enumerate(report.hosts):
-        parts += _row(host, _TOP + _ROW * number, left, scale)
-    return _svg(parts, bottom + _AXIS, "When each check ran on each host")
+    total_s = max([*ends, report.seconds, 0.1])
+    scale = (_WIDTH - left - 20) / total_s
+    bottom = _TOP_MARGIN + _ROW_HEIGHT * len(report.hosts)
+    parts = list(_time_axis(total_s, left, scale, bottom))
+    for row_index, host in enumerate(report.hosts):
+        parts += _timeline_row(host, _TOP_MARGIN + _ROW_HEIGHT * row_index, left, scale)
+    return _svg(parts, bottom + _AXIS_HEIGHT, "When each check ran on each host")
 
 
-def slowest(report: Report) -> str:
-    """Return a picture with a bar for each of the slowest checks."""
-    checks = sorted(report.checks, key=lambda check: -check.seconds)[:_SLOWEST]
-    most = max([check.seconds for check in checks], default=0) or 1
+def slowest_checks_chart(report: Report) -> str:
+    """Return an SVG chart with a bar for each of the slowest checks."""
+    checks = sorted(report.checks, key=lambda check: -check.seconds)[:_SLOWEST_COUNT]
+    longest_s = max([check.seconds for check in checks], default=0) or 1
     parts = []
-    for number, check in enumerate(checks):
-        y = _TOP + 42 * number
-        words = f"{check.host} · {check.area}: {check.title}"
-        length = max((_WIDTH - 110) * check.seconds / most, 2)
-        parts.append(f'<text x="0" y="{y + 12}">{escape(words[:120])}</text>')
+    for row_index, check in enumerate(checks):
+        y = _TOP_MARGIN + 42 * row_index
+        label = f"{check.host} · {check.area}: {check.title}"
+        bar_width = max((_WIDTH - 110) * check.seconds / longest_s, 2)
+        parts.append(f'<text x="0" y="{y + 12}">{escape(label[:120])}</text>')
         parts.append(
             f'<rect class="v-{check.outcome.value}" x="0" y="{y + 18}" rx="3"'
-            f' width="{length:.1f}" height="12"/>'
+            f' width="{bar_width:.1f}" height="12"/>'
         )
         parts.append(
-            f'<text class="v-quiet" x="{length + 8:.1f}" y="{y + 29}">{check.seconds:.2f} s</text>'
+            f'<text class="v-quiet" x="{bar_width + 8:.1f}" y="{y + 29}">{check.seconds:.2f} s</text>'
         )
-    return _svg(parts, _TOP + 42 * len(checks), "The checks that took longest")
+    return _svg(parts, _TOP_MARGIN + 42 * len(checks), "The checks that took longest")
 
 
-def first_minute(steps: Sequence[Step]) -> str:
-    """Return a picture of a virtual machine's start: a row for each step, on a scale in seconds."""
-    left = 16 + max(len(step.title) for step in steps) * _LETTER
-    total = max(sum(step.seconds for step in steps), _AIM_S)
-    scale = (_WIDTH - left - 70) / total
-    bottom = _TOP + _ROW * len(steps)
-    parts = list(_axis(total, left, scale, bottom))
-    begun = 0.0
-    for number, step in enumerate(steps):
-        x = left + begun * scale
-        y = _TOP + _ROW * number
+def vm_start_chart(steps: Sequence[Step]) -> str:
+    """Return an SVG chart of a VM's start, with a bar for each step on a time axis."""
+    left = 16 + max(len(step.title) for step in steps) * _LETTER_WIDTH
+    total_s = max(sum(step.seconds for step in steps), _MIN_START_AXIS_S)
+    scale = (_WIDTH - left - 70) / total_s
+    bottom = _TOP_MARGIN + _ROW_HEIGHT * len(steps)
+    parts = list(_time_axis(total_s, left, scale, bottom))
+    elapsed_s = 0.0
+    for row_index, step in enumerate(steps):
+        x = left + elapsed_s * scale
+        y = _TOP_MARGIN + _ROW_HEIGHT * row_index
         width = max(step.seconds * scale, 1.5)
         parts.append(f'<text x="0" y="{y + 17}">{escape(step.title)}</text>')
         parts.append(
             f'<rect class="v-passed" x="{x:.1f}" y="{y + 5}" rx="2" width="{width:.1f}"'
-            f' height="{_ROW - 10}"/>'
+            f' height="{_ROW_HEIGHT - 10}"/>'
         )
-        after = x + width + 8
+        label_x = x + width + 8
         parts.append(
-            f'<text class="v-quiet" x="{after:.1f}" y="{y + 17}">{step.seconds:.1f} s</text>'
+            f'<text class="v-quiet" x="{label_x:.1f}" y="{y + 17}">{step.seconds:.1f} s</text>'
         )
-        begun += step.seconds
-    return _svg(parts, bottom + _AXIS, "How long each step of the start took")
+        elapsed_s += step.seconds
+    return _svg(parts, bottom + _AXIS_HEIGHT, "How long each step of the start took")
 
 
-def _axis(total: float, left: float, scale: float, bottom: int) -> Iterator[str]:
-    step = next((step for step in _STEPS if total / step <= _TICKS), _STEPS[-1])
-    for number in range(int(total / step) + 1):
-        x = left + number * step * scale
-        yield f'<line class="v-grid" x1="{x:.1f}" y1="{_TOP}" x2="{x:.1f}" y2="{bottom + 4}"/>'
-        label = f"{number * step:g} s"
+def _time_axis(total_s: float, left: float, scale: float, bottom: int) -> Iterator[str]:
+    """Yield the SVG grid lines and labels of a time axis; ``scale`` is pixels per second."""
+    interval_s = next(
+        (interval_s for interval_s in _TICK_INTERVALS_S if total_s / interval_s <= _MAX_TICKS),
+        _TICK_INTERVALS_S[-1],
+    )
+    for tick in range(int(total_s / interval_s) + 1):
+        x = left + tick * interval_s * scale
+        yield f'<line class="v-grid" x1="{x:.1f}" y1="{_TOP_MARGIN}" x2="{x:.1f}" y2="{bottom + 4}"/>'
+        label = f"{tick * interval_s:g} s"
         yield f'<text class="v-quiet" x="{x:.1f}" y="{bottom + 20}">{label}</text>'
 
 
-def _row(host: HostResult, y: int, left: float, scale: float) -> Iterator[str]:
+def _timeline_row(host: HostResult, y: int, left: float, scale: float) -> Iterator[str]:
+    """Yield the SVG elements of a host's timeline row: its name, and a bar per check."""
     yield f'<text x="0" y="{y + 17}" class="v-name">{escape(host.host)}</text>'
     for check in host.checks:
         x = left + check.begun * scale
         width = max(check.seconds * scale, 1.5)
         yield (
             f'<rect class="v-{check.outcome.value}" x="{x:.1f}" y="{y + 5}" rx="2"'
-            f' width="{width:.1f}" height="{_ROW - 10}"><title>{_title(check)}</title></rect>'
+            f' width="{width:.1f}" height="{_ROW_HEIGHT - 10}"><title>{_tooltip(check)}</title></rect>'
         )
 
 
-def _title(check: Check) -> str:
+def _tooltip(check: Check) -> str:
     return escape(f"{check.area}: {check.title}: {check.outcome.value}, {check.seconds:.2f} s")
 
 
@@ -159,18 +165,18 @@ def sign(file: Path, key: str) -> Path:
 
     :raises B2ctError: gpg is not there, or cannot sign with this key.
     """
-    target = file.with_name(f"{file.name}.asc")
-    with atomic_output(target) as part:
+    signature_file = file.with_name(f"{file.name}.asc")
+    with atomic_output(signature_file) as temporary_file:
         argv = ["gpg", "--yes", "--armor", "--local-user", key]
-        argv += ["--output", str(part), "--detach-sign", "--", str(file)]
+        argv += ["--output", str(temporary_file), "--detach-sign", "--", str(file)]
         try:
-            done = subprocess.run(argv, capture_output=True, text=True, check=False)
+            result = subprocess.run(argv, capture_output=True, text=True, check=False)
         except FileNotFoundError:
             raise B2ctError("gpg is not installed", "install the package gpg") from None
-        if done.returncode:
-            output = done.stderr.strip().splitlines()
+        if result.returncode:
+            output = result.stderr.strip().splitlines()
             raise B2ctError(
                 f"gpg cannot sign with {key}: {output[-1] if output else 'no reason is given'}",
                 "name one of your keys, see: gpg --list-secret-keys",
             )
-    return target
+    return signature_file

@@ -18,11 +18,11 @@ from b2ct.remote.fleet import Fleet, Target
 from b2ct.text import debug
 from b2ct.verify.areas import BUILTIN_CHECKS, Area
 
-_FILE_NAMES: Final = ("hosts.ini", "hosts.yml", "hosts.yaml", "hosts")
+_INVENTORY_FILE_NAMES: Final = ("hosts.ini", "hosts.yml", "hosts.yaml", "hosts")
 #: A line that only a site file has, and one that a YAML inventory has.
 _SITE_LINE: Final = re.compile(r"(?m)^plugin:.*b2ct|^site:")
 _INVENTORY_LINE: Final = re.compile(r"(?m)^ +(hosts|children):")
-#: A site runs these roles on every node. A plain inventory may leave them out.
+#: With a site.yml, these roles run on every node. A plain inventory may leave them out.
 _OPTIONAL_ROLES: Final = frozenset({"base", "hardware", "monitoring", "network", "tls"})
 #: These areas check what only b2ct's own commands create.
 _SITE_AREAS: Final = frozenset(
@@ -33,7 +33,7 @@ _SECRET_NAME: Final = re.compile(r"_(passwords?|secrets|logins?|webhook)$|^(vpn|
 
 
 class NoSite:
-    """Takes the place of the site, and skips each check that reads more than its name."""
+    """A placeholder for the Site, which skips each check that reads more than its name."""
 
     def __init__(self, name: str) -> None:
         self.site = SimpleNamespace(name=name)
@@ -53,16 +53,16 @@ def has_site(site: object) -> bool:
 
 
 def inventory_file(path: Path) -> Path | None:
-    """Return the plain inventory that a path names; None if it may be a site."""
+    """Return the plain inventory file at or in ``path``; None if it may be a site."""
     try:
         if path.is_dir():
-            files = (path / name for name in ("site.yml", *_FILE_NAMES))
+            files = (path / name for name in ("site.yml", *_INVENTORY_FILE_NAMES))
             path = next((file for file in files if file.exists()), path)
         if path.name == "site.yml" or not path.is_file():
             return None
         text = path.read_text(encoding="utf-8", errors="replace")
     except (OSError, ValueError):
-        return None  # the loader of sites explains it
+        return None  # the site loader reports the error
     if _SITE_LINE.search(text):
         return None
     is_ini = path.suffix == ".ini" or re.search(r"(?m)^\[[\w:]+\]", text)
@@ -70,7 +70,10 @@ def inventory_file(path: Path) -> Path | None:
 
 
 def is_used(area: Area, target: Target) -> bool:
-    """Whether an area applies to a host. An optional role counts if a variable of it is set."""
+    """Return whether an area applies to a host of a plain inventory.
+
+    An optional role's area applies only if a variable of that role differs from its default.
+    """
     if area.file.parent != BUILTIN_CHECKS:
         return True
     if area.name not in _OPTIONAL_ROLES:
@@ -80,19 +83,19 @@ def is_used(area: Area, target: Target) -> bool:
 
 
 def prepared(fleet: Fleet) -> Fleet:
-    """Return the hosts with what the inventory plugin would have provided."""
+    """Return the fleet with the groups and variables that the inventory plugin would add."""
     if not fleet.targets:
         raise B2ctError(
             "the inventory has no hosts",
             "see docs/guides/use-plain-ansible.md, Use a plain inventory",
         )
     groups = {"control": (), "hypervisor": (), **fleet.groups}
-    targets = tuple(_prepared(target, groups) for target in fleet.targets)
+    targets = tuple(_prepared_target(target, groups) for target in fleet.targets)
     return replace(fleet, targets=targets, groups=groups)
 
 
 class _Variables(dict[str, Any]):
-    """A host's variables. A check that reads one which could not be expanded says why it fails."""
+    """A host's variables; reading one that is unset or unexpandable raises a B2ctError."""
 
     def __missing__(self, name: str) -> NoReturn:
         raise B2ctError(
@@ -101,7 +104,8 @@ class _Variables(dict[str, Any]):
         )
 
 
-def _prepared(target: Target, groups: dict[str, tuple[str, ...]]) -> Target:
+def _prepared_target(target: Target, groups: dict[str, tuple[str, ...]]) -> Target:
+    """Return a host with the roles' fallback variables set, and its secrets registered."""
     variables = _Variables(target.variables)
     # The roles have the same fallbacks.
     if not variables.get("opennebula_node_frontends"):
@@ -110,7 +114,7 @@ def _prepared(target: Target, groups: dict[str, tuple[str, ...]]) -> Target:
         variables["opennebula_node_peers"] = [*groups["control"], *groups["hypervisor"]]
     if variables.get("rocci_enabled") is None:
         variables["rocci_enabled"] = bool(variables.get("rocci_names"))
-    # Here a secret need not come from a variable named vault_*.
+    # In a plain inventory, a secret need not come from a variable named vault_*.
     values = [value for name, value in variables.items() if _SECRET_NAME.search(name)]
     secrets = [leaf for leaf in leaves(values) if leaf and isinstance(leaf, str)]
     debug.hide(secrets)

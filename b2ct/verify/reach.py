@@ -1,4 +1,4 @@
-"""Who reaches what: for each network of virtual machines, what site.yml opens to it."""
+"""Derive from site.yml which hosts and ports the VMs of each virtual network can reach."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from b2ct.model import ResolvedNode, Site
 from b2ct.model.service import Ports
 from b2ct.verify.model import HostResult, Opening, Reach
 
-#: The area of the check that tries it.
+#: The area of the check that probes these connections.
 AREA: Final = "reach"
 _SSH: Final = Ports("ssh", (SSH_PORT,), ())
 _SUMMARIES: Final = {
@@ -33,71 +33,85 @@ _SUMMARIES: Final = {
 
 
 def reaches(site: Site, hosts: Iterable[HostResult]) -> tuple[Reach, ...]:
-    """Return what the machines of each virtual network can reach, and what was tried of it."""
-    trials = tuple(one for host in hosts for check in host.checks for one in check.trials)
-    opened = all_open_ports(site)
-    found = []
-    for name, one in wirings(site).items():
-        below = underlying_network(site, one)
-        kind = _kind(site, below)
+    """Return what the VMs of each virtual network can reach, and the connections tried."""
+    trials = tuple(trial for host in hosts for check in host.checks for trial in check.trials)
+    node_ports = all_open_ports(site)
+    results = []
+    for name, wiring in wirings(site).items():
+        site_network = underlying_network(site, wiring)
+        kind = _network_kind(site, site_network)
         openings: Iterable[Opening] = ()
         if kind == "nat":
-            openings = _behind_nat(site, opened)
-        elif below is not None:
-            openings = _of_nodes(site, below, opened, routed=kind != "bridged")
+            openings = _nat_openings(site, node_ports)
+        elif site_network is not None:
+            openings = _node_openings(site, site_network, node_ports, routed=kind != "bridged")
         tried = trials if kind == "nat" else ()
-        found.append(Reach(name, kind, _SUMMARIES[kind], _merged(openings), tried))
-    return tuple(found)
+        results.append(Reach(name, kind, _SUMMARIES[kind], _merge_by_service(openings), tried))
+    return tuple(results)
 
 
-def _kind(site: Site, below: str | None) -> str:
-    if below is None:
+def _network_kind(site: Site, site_network: str | None) -> str:
+    """Classify a site network as nat, service, routed or bridged; None gives unknown."""
+    if site_network is None:
         return "unknown"
-    network = site.networks[below]
+    network = site.networks[site_network]
     if network.nat:
         return "nat"
-    if below in site.service_networks:
+    if site_network in site.service_networks:
         return "service"
-    # Without a gateway, IPv6 has the router that advertises itself.
+    # IPv6 needs no configured gateway: a router can advertise itself.
     return "routed" if network.ipv6 or (network.ipv4 and network.ipv4.gateway) else "bridged"
 
 
-def _behind_nat(site: Site, opened: list[tuple[ResolvedNode, Ports]]) -> Iterable[Opening]:
-    names = {node.address: name for name, node in site.resolved.items()}
-    for row in vm_network.nat_exceptions(site, opened):
-        host = names.get(row["address"], row["address"])
-        yield Opening(row["name"], (host,), row["protocol"], tuple(row["ports"]))
+def _nat_openings(site: Site, node_ports: list[tuple[ResolvedNode, Ports]]) -> Iterable[Opening]:
+    """Yield the hosts and ports that the gateway opens to VMs behind NAT."""
+    node_by_address = {node.address: name for name, node in site.resolved.items()}
+    for rule in vm_network.nat_exceptions(site, node_ports):
+        host = node_by_address.get(rule["address"], rule["address"])
+        yield Opening(rule["name"], (host,), rule["protocol"], tuple(rule["ports"]))
 
 
-def _of_nodes(
-    site: Site, below: str, opened: list[tuple[ResolvedNode, Ports]], *, routed: bool
+def _node_openings(
+    site: Site, site_network: str, node_ports: list[tuple[ResolvedNode, Ports]], *, routed: bool
 ) -> Iterable[Opening]:
-    network = site.networks[below]
-    subnets = [side.subnet for side in (network.ipv4, network.ipv6) if side is not None]
+    """Yield the ports that the nodes' firewalls open to VMs on a site network."""
+    network = site.networks[site_network]
+    subnets = [
+        ip_settings.subnet
+        for ip_settings in (network.ipv4, network.ipv6)
+        if ip_settings is not None
+    ]
     ssh_ports = [(node, _SSH) for node in site.resolved.values()]
-    for node, one in (*ssh_ports, *opened):
-        link = node.link_on(below)
+    for node, service in (*ssh_ports, *node_ports):
+        link = node.link_on(site_network)
         is_attached = link is not None and link.ip_versions
-        if not one.ports or not (routed or is_attached):
+        if not service.ports or not (routed or is_attached):
             continue
         # A VM can take any address of its subnet. A host name stands for a node with DHCP.
-        sources = [ip_network(text, strict=False) for text in one.sources if _is_numeric(text)]
-        if not one.sources or any(mine.overlaps(other) for mine in subnets for other in sources):
-            yield Opening(one.name, (node.name,), one.protocol, tuple(map(str, one.ports)))
+        sources = [
+            ip_network(text, strict=False) for text in service.sources if _is_ip_address(text)
+        ]
+        if not service.sources or any(
+            subnet.overlaps(source) for subnet in subnets for source in sources
+        ):
+            yield Opening(
+                service.name, (node.name,), service.protocol, tuple(map(str, service.ports))
+            )
 
 
-def _is_numeric(text: str) -> bool:
+def _is_ip_address(text: str) -> bool:
+    """Return whether a firewall source is an IP address or subnet, not a host name."""
     return ":" in text or not any(map(str.isalpha, text))
 
 
-def _merged(openings: Iterable[Opening]) -> tuple[Opening, ...]:
+def _merge_by_service(openings: Iterable[Opening]) -> tuple[Opening, ...]:
     """Return one opening for each service, with all its hosts."""
-    hosts: dict[tuple[str, str, tuple[str, ...]], dict[str, None]] = {}
-    for one in openings:
-        hosts.setdefault((one.service, one.protocol, one.ports), {}).update(
-            dict.fromkeys(one.hosts)
+    hosts_by_service: dict[tuple[str, str, tuple[str, ...]], dict[str, None]] = {}
+    for opening in openings:
+        hosts_by_service.setdefault((opening.service, opening.protocol, opening.ports), {}).update(
+            dict.fromkeys(opening.hosts)
         )
     return tuple(
-        Opening(service, tuple(named), protocol, ports)
-        for (service, protocol, ports), named in hosts.items()
+        Opening(service, tuple(host_names), protocol, ports)
+        for (service, protocol, ports), host_names in hosts_by_service.items()
     )

@@ -1,4 +1,4 @@
-"""Which systemd units must run on a node. `b2ct status` and `b2ct verify` both ask this."""
+"""Find the systemd units that must run on a node, for `b2ct status` and `b2ct verify`."""
 
 from __future__ import annotations
 
@@ -13,8 +13,8 @@ from b2ct.model import Family, Site
 from b2ct.remote.fleet import Target
 
 CHECK: Final = "units.test_needed_units_run"
-#: These must run while a unit that wants them does. So b2ct's own units need no list.
-_HELPERS: Final = (
+#: These units must run whenever a unit that wants them runs, so b2ct's own units need no list.
+_HELPER_UNITS: Final = (
     "b2ct-*",
     *(f"opennebula-{name}.service" for name in ("hem", "ssh-agent", "guacd", "novnc")),
 )
@@ -28,23 +28,23 @@ Properties = Mapping[str, str]
 
 @dataclass(frozen=True)
 class StoppedUnit:
-    """A unit that should run. ``state`` completes a sentence, as ``has failed`` does."""
+    """A unit that should run but does not. ``state`` is a phrase such as ``has failed``."""
 
     name: str
     state: str
 
     @property
     def check(self) -> str:
-        """The name by which site.yml accepts only this unit."""
+        """The check name with which site.yml can accept the failure of this unit alone."""
         return f"{CHECK}[{self.name.removesuffix('.service')}]"
 
     def __str__(self) -> str:
         return f"{self.name} {self.state}"
 
 
-def question(site: Site, target: Target) -> str:
+def query_command(site: Site, target: Target) -> str:
     """Return the shell command whose output :func:`stopped_units` reads."""
-    units = [*_required(site, target, has_vip=True), *_HELPERS]
+    units = [*_required_units(site, target, has_vip=True), *_HELPER_UNITS]
     command = shlex.join(["systemctl", "show", "--all", f"--property={_PROPERTIES}", *units])
     ha_pair = resolve_ha_pair(site)
     if ha_pair is None or target.name not in site.ha_nodes:
@@ -52,36 +52,41 @@ def question(site: Site, target: Target) -> str:
     return f"{vip_query_command(ha_pair.address.ip)} | sed 's/.*/{_HAS_VIP}/'; {command}"
 
 
-def stopped_units(site: Site, target: Target, answer: str) -> list[StoppedUnit] | None:
+def stopped_units(site: Site, target: Target, output: str) -> list[StoppedUnit] | None:
     """Return the units that should run and do not, causes before their effects.
 
     :return: None if systemd has not answered.
     """
     units: dict[str, Properties] = {}
-    for block in answer.split("\n\n"):
+    for block in output.split("\n\n"):
         assignments = (line.partition("=") for line in block.splitlines())
         properties = {key: value for key, _, value in assignments}
         for name in f"{properties.get('Id', '')} {properties.get('Names', '')}".split():
             units[name] = properties
     if not units:
         return None
-    required = _required(site, target, has_vip=_HAS_VIP in answer)
+    required = _required_units(site, target, has_vip=_HAS_VIP in output)
     helpers = [
         name
         for name in sorted(units)
-        if name.startswith("b2ct-") or name in _HELPERS
+        if name.startswith("b2ct-") or name in _HELPER_UNITS
         if _is_wanted(units[name], units)
     ]
     needed = {name: units.get(name, {}) for name in (*required, *helpers)}
-    return [StoppedUnit(name, _state(unit)) for name, unit in needed.items() if not _runs(unit)]
+    return [
+        StoppedUnit(name, _stopped_state_text(unit))
+        for name, unit in needed.items()
+        if not _is_running(unit)
+    ]
 
 
-def _runs(unit: Properties) -> bool:
+def _is_running(unit: Properties) -> bool:
     is_restarting = unit.get("SubState", "").startswith("auto-restart")
     return unit.get("ActiveState") in {"active", "activating", "reloading"} and not is_restarting
 
 
-def _state(unit: Properties) -> str:
+def _stopped_state_text(unit: Properties) -> str:
+    """Describe why a unit is not running, in a phrase such as ``is stopped``."""
     if unit.get("LoadState", "not-found") == "not-found":
         return "is not installed"
     if unit["ActiveState"] == "failed":
@@ -90,42 +95,44 @@ def _state(unit: Properties) -> str:
 
 
 def _is_wanted(unit: Properties, units: Mapping[str, Properties]) -> bool:
-    """Whether a helper is meant to run now, unlike one that a timer, socket or reboot starts."""
+    """Return whether a helper unit should run now, not only by a timer, socket or reboot."""
     if unit.get("LoadState") == "not-found" or unit.get("TriggeredBy"):
         return False
     if unit.get("Type") == "oneshot":
         was_stopped = unit.get("InactiveEnterTimestampMonotonic", "0") != "0"
         if unit.get("RemainAfterExit") != "yes" or not was_stopped:
             return False
-    wanting = unit.get("WantedBy", "").split()
-    return any(name.endswith(".target") or _runs(units.get(name, {})) for name in wanting)
+    wanted_by = unit.get("WantedBy", "").split()
+    return any(name.endswith(".target") or _is_running(units.get(name, {})) for name in wanted_by)
 
 
-def _required(site: Site, target: Target, *, has_vip: bool) -> list[str]:
-    """Return the units that site.yml calls for on a node, each after those that it needs."""
+def _required_units(site: Site, target: Target, *, has_vip: bool) -> list[str]:
+    """Return the units that site.yml requires on a node, each after its dependencies."""
     release = site.resolved[target.name].release
     if release.legacy:
         return []
     is_el = release.family is Family.EL
-    # A variable that needs facts or the vault is missing here, and then calls for no unit.
+    # Variables that need facts or the vault are missing here; they read as empty and require no
+    # unit.
     target = replace(target, variables=defaultdict(tuple, target.variables))
     names = (
-        *_of_system(target, is_el=is_el),
-        *_of_clusters(target),
-        *_of_cloud(site, target, is_el=is_el, has_vip=has_vip),
-        *_of_services(target),
-        *_of_monitoring(target, is_el=is_el),
+        *_system_units(target, is_el=is_el),
+        *_cluster_units(target),
+        *_cloud_units(site, target, is_el=is_el, has_vip=has_vip),
+        *_service_units(target),
+        *_monitoring_units(target, is_el=is_el),
     )
     return list(dict.fromkeys(name if "." in name else f"{name}.service" for name in names))
 
 
-def _of_system(target: Target, *, is_el: bool) -> Iterator[str]:
+def _system_units(target: Target, *, is_el: bool) -> Iterator[str]:
     yield "chronyd" if is_el else "chrony"
     if target.variables["base_firewall"]:
         yield "firewalld" if is_el else "nftables"
 
 
-def _of_clusters(target: Target) -> Iterator[str]:
+def _cluster_units(target: Target) -> Iterator[str]:
+    """Yield the units that a node needs for SAN access, clustering, HA and LVS."""
     groups = set(target.groups)
     variables = target.variables
     if "san" in groups:
@@ -148,7 +155,8 @@ def _of_clusters(target: Target) -> Iterator[str]:
         yield "keepalived"
 
 
-def _of_cloud(site: Site, target: Target, *, is_el: bool, has_vip: bool) -> Iterator[str]:
+def _cloud_units(site: Site, target: Target, *, is_el: bool, has_vip: bool) -> Iterator[str]:
+    """Yield the units that a node needs as database, front-end or hypervisor."""
     groups = target.groups
     variables = target.variables
     if "database" in groups and variables["mariadb_member"] == "arbitrator":
@@ -166,7 +174,8 @@ def _of_cloud(site: Site, target: Target, *, is_el: bool, has_vip: bool) -> Iter
         yield "libvirtd"
 
 
-def _of_services(target: Target) -> Iterator[str]:
+def _service_units(target: Target) -> Iterator[str]:
+    """Yield the units that a node needs for Squid, CVMFS, rOCCI, Slurm and ARC."""
     groups = target.groups
     variables = target.variables
     if "cache" in groups:
@@ -186,7 +195,7 @@ def _of_services(target: Target) -> Iterator[str]:
         yield from ("arc-arex", "arc-arex-ws")
 
 
-def _of_monitoring(target: Target, *, is_el: bool) -> Iterator[str]:
+def _monitoring_units(target: Target, *, is_el: bool) -> Iterator[str]:
     variables = target.variables
     if not variables["monitoring_enabled"]:
         return

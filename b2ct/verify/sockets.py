@@ -8,15 +8,15 @@ from dataclasses import dataclass
 
 from testinfra.host import Host
 
-#: From here on, a UDP port is that of a client, such as a resolver.
-_FIRST_EPHEMERAL = 32768
-_ANY_ADDRESS = {"0.0.0.0": ("127.0.0.1",), "::": ("::1",), "*": ("127.0.0.1", "::1")}  # noqa: S104 - as ss prints it
-_UNIT = r"/([^/\s@]+)(?:@[^/\s]*)?\.(?:service|socket)(?=/|\s|$)"
+#: From this number up, a UDP port belongs to a client, such as a resolver.
+_FIRST_EPHEMERAL_PORT = 32768
+_LOOPBACKS_BY_WILDCARD = {"0.0.0.0": ("127.0.0.1",), "::": ("::1",), "*": ("127.0.0.1", "::1")}  # noqa: S104 - as ss prints it
+_UNIT_PATTERN = r"/([^/\s@]+)(?:@[^/\s]*)?\.(?:service|socket)(?=/|\s|$)"
 
 
 @dataclass(frozen=True)
 class Listener:
-    """A socket. ``port`` is 0 for a Unix socket, and ``unit`` and ``program`` may be empty."""
+    """A listening socket. ``port`` is 0 for a Unix socket; ``unit``, ``program`` may be empty."""
 
     unit: str
     protocol: str
@@ -26,10 +26,10 @@ class Listener:
 
     @property
     def targets(self) -> list[str]:
-        """Its addresses for ``b2ct-guard knock``."""
+        """The socket's addresses, as arguments for ``b2ct-guard knock``."""
         if self.protocol == "unix":
             return [f"unix:{self.address}"]
-        addresses = _ANY_ADDRESS.get(self.address, (self.address,))
+        addresses = _LOOPBACKS_BY_WILDCARD.get(self.address, (self.address,))
         return [f"{self.protocol}:{address}:{self.port}" for address in addresses]
 
     def __str__(self) -> str:
@@ -37,45 +37,50 @@ class Listener:
 
 
 def listeners(host: Host) -> Iterator[Listener]:
-    """Yield the TCP, UDP and Unix sockets that wait for clients."""
-    # A process may end meanwhile.
-    groups = host.run("grep -Hs . /proc/[0-9]*/cgroup").stdout
-    units = dict(re.findall(rf"(?m)^/proc/(\d+)/cgroup:.*{_UNIT}", groups))
+    """Yield the host's listening TCP, UDP and Unix sockets."""
+    # Ignore grep's exit code: a process may end while it runs.
+    cgroups = host.run("grep -Hs . /proc/[0-9]*/cgroup").stdout
+    unit_by_pid = dict(re.findall(rf"(?m)^/proc/(\d+)/cgroup:.*{_UNIT_PATTERN}", cgroups))
     options = "--no-header --listening --numeric --processes --extended --tcp --udp --unix"
-    # In a container, even root sees only the sockets of its own processes.
-    listed = host.check_output(f"cd / && ss {options} && runuser -u oneadmin -- ss {options}")
-    for line in listed.splitlines():
-        kind, state, _, _, place, *_ = line.split()
-        # Only with cgroup v2 does ss tell the cgroup.
-        of_processes = [units[pid] for pid in re.findall(r"pid=(\d+)", line) if pid in units]
-        unit = next(iter(re.findall(rf"cgroup:\S*{_UNIT}", line) + of_processes), "")
+    # Run ss as oneadmin too: in a container, even root sees only its own processes' sockets.
+    output = host.check_output(f"cd / && ss {options} && runuser -u oneadmin -- ss {options}")
+    for line in output.splitlines():
+        kind, state, _, _, local_address, *_ = line.split()
+        # ss prints the cgroup only with cgroup v2, so fall back on the units of the processes.
+        process_units = [
+            unit_by_pid[pid] for pid in re.findall(r"pid=(\d+)", line) if pid in unit_by_pid
+        ]
+        unit = next(iter(re.findall(rf"cgroup:\S*{_UNIT_PATTERN}", line) + process_units), "")
         program = next(iter(re.findall(r'users:\(\("(.*?)"', line)), "")
         if kind == "u_str" and state == "LISTEN":
-            yield Listener(unit, "unix", place, 0)
+            yield Listener(unit, "unix", local_address, 0)
         elif kind in ("tcp", "udp"):
-            address, _, port = place.rpartition(":")
-            if kind == "tcp" or (port.isdecimal() and int(port) < _FIRST_EPHEMERAL):
+            address, _, port = local_address.rpartition(":")
+            if kind == "tcp" or (port.isdecimal() and int(port) < _FIRST_EPHEMERAL_PORT):
                 bare_address = address.partition("%")[0].strip("[]")
                 yield Listener(unit, kind, bare_address, int(port), program)
 
 
 def without_consoles(sockets: Iterable[Listener]) -> list[Listener]:
     """Leave out the SSH tunnels that FireEdge opens for consoles (server/utils/sshTunnel.js)."""
-    every = list(sockets)
-    # ss lists a socket once for each account that asks, and names its program only for one.
+    all_listeners = list(sockets)
+    # Match by port: ss lists a socket once per account that runs it, and names the program only
+    # once.
     tunnels = {
         (listener.protocol, listener.port)
-        for listener in every
+        for listener in all_listeners
         if (listener.unit, listener.program) == ("opennebula-fireedge", "ssh")
     }
-    return [listener for listener in every if (listener.protocol, listener.port) not in tunnels]
+    return [
+        listener for listener in all_listeners if (listener.protocol, listener.port) not in tunnels
+    ]
 
 
 def open_to_users(host: Host, candidates: list[Listener]) -> list[str]:
     """Return the sockets to which an unprivileged account can connect."""
     targets = sorted({target for listener in candidates for target in listener.targets})
     command = "cd / && runuser -u nobody -- /usr/local/sbin/b2ct-guard knock" + " %s" * len(targets)
-    done = host.run(command, *targets)
-    assert done.rc == 0, f"{done.stderr.strip()[-200:]}; run the stage opennebula"
-    reached = set(done.stdout.splitlines())
+    result = host.run(command, *targets)
+    assert result.rc == 0, f"{result.stderr.strip()[-200:]}; run the stage opennebula"
+    reached = set(result.stdout.splitlines())
     return sorted({str(listener) for listener in candidates if reached & set(listener.targets)})

@@ -1,4 +1,4 @@
-"""The trial of a tunnel. With a wrong MTU a ping works and TCP hangs, so it sends much."""
+"""Test VPN tunnels with a large transfer: with a wrong MTU, ping works but TCP hangs."""
 
 from __future__ import annotations
 
@@ -12,24 +12,30 @@ from b2ct.node.causes import Cause, Problem
 from b2ct.node.packing import script
 from b2ct.verify.failure import assert_none
 
-#: Prints a fault, or nothing. The far end says whether it finds our ssh port closed, then echoes.
-TRIAL: Final = script("probe_tunnel")
-_LIMIT_S: Final = 20
-#: How the faults begin that are the far end's.
-_OF_FAR_END: Final = ("it does not answer", "it gives an unknown answer")
+#: Prints a fault, or nothing. The remote end reports whether our ssh port is closed to it, then
+#: echoes the data.
+PROBE_SCRIPT: Final = script("probe_tunnel")
+_TIMEOUT_S: Final = 20
+#: A fault that starts with one of these texts is the remote end's.
+_REMOTE_FAULT_PREFIXES: Final = ("it does not answer", "it gives an unknown answer")
 
 
 def faults(host: Host, address: str) -> list[str]:
-    """Try the tunnel to an address, and return what is wrong."""
-    done = host.run("python3 -c %s %s %s %s", TRIAL, address, str(TUNNEL_ECHO_PORT), str(_LIMIT_S))
-    has_crashed = not done.stdout and done.rc
-    return str(done.stderr if has_crashed else done.stdout).splitlines()
+    """Probe the tunnel to an address from the host; return one message per fault."""
+    result = host.run(
+        "python3 -c %s %s %s %s", PROBE_SCRIPT, address, str(TUNNEL_ECHO_PORT), str(_TIMEOUT_S)
+    )
+    has_crashed = not result.stdout and result.rc
+    return str(result.stderr if has_crashed else result.stdout).splitlines()
 
 
 def assert_sound(host: Host, addresses: Mapping[str, str]) -> None:
-    """Try the tunnel to each of some addresses, which have the names of their sites or clouds."""
+    """Assert that each tunnel works; ``addresses`` maps site or cloud names to addresses."""
     assert_none(
-        Problem(f"{name}: {fault}", Cause.OUTSIDE if fault.startswith(_OF_FAR_END) else Cause.SITE)
+        Problem(
+            f"{name}: {fault}",
+            Cause.OUTSIDE if fault.startswith(_REMOTE_FAULT_PREFIXES) else Cause.SITE,
+        )
         for name, address in addresses.items()
         for fault in faults(host, address)
     )

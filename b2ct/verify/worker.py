@@ -37,50 +37,55 @@ from b2ct.verify.plain import has_site
 Send = Callable[[Check], None]
 
 _JOURNAL_LINES: Final = 25
-#: Lines of a failure's message that a report shows.
+#: A report shows at most this many lines of a failure's message.
 _DETAIL_LINES: Final = 20
-_WIDTH: Final = 400
-#: Errors whose text is written for the admin. Others are faults of the check, and show their place.
-_IN_WORDS: Final = (
+_MAX_LINE_LENGTH: Final = 400
+#: Errors with a message written for the admin. Any other error is a bug in the check, and is
+#: reported with its file and line.
+_USER_FACING_ERRORS: Final = (
     B2ctError,
     OneError,
     NotReachableError,
     CommandTimeoutError,
     pytest.fail.Exception,
 )
-#: How testinfra prints the result of a command.
-_TEXT = r"""(?:'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*")"""
-_COMMAND = re.compile(
-    rf"CommandResult\(.*?exit_status=(?P<code>\d+), command=b(?P<command>{_TEXT}),"
-    rf" _stdout=b?(?P<out>{_TEXT}), _stderr=b?(?P<err>{_TEXT})\)",
+#: These two patterns match testinfra's repr of a command's result.
+_STRING_LITERAL = r"""(?:'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*")"""
+_COMMAND_RESULT = re.compile(
+    rf"CommandResult\(.*?exit_status=(?P<code>\d+), command=b(?P<command>{_STRING_LITERAL}),"
+    rf" _stdout=b?(?P<out>{_STRING_LITERAL}), _stderr=b?(?P<err>{_STRING_LITERAL})\)",
     re.DOTALL,
 )
 #: The commands with which testinfra reads files.
-_READS = re.compile(r"(?:cat --|stat -Lc \S+|ls -1 -q --) (?P<path>.+)")
-#: ``assert False`` / `` +  where False = <service x>.is_running``
-_WHERE = re.compile(
+_FILE_READ_COMMAND = re.compile(r"(?:cat --|stat -Lc \S+|ls -1 -q --) (?P<path>.+)")
+#: Matches pytest's explanation: ``assert False`` / `` +  where False = <service x>.is_running``
+_WHERE_CLAUSE = re.compile(
     r"^assert (?:not )?(?P<value>True|False|None|\d+)\n \+  where (?P=value) = (?P<what>[^\n]+)"
 )
-_INTERNAL = re.compile(r"testinfra\.|b2ct://|<class '")
+_TESTINFRA_INTERNALS = re.compile(r"testinfra\.|b2ct://|<class '")
 
 
 def run(job: Job, send: Send) -> None:
-    """Check a host, and send every result."""
-    writer = _Writer(job, send)
-    if not _reachable(job, writer):
+    """Run a host's checks, and pass each result to ``send``."""
+    writer = _ResultWriter(job, send)
+    if not _check_connection(job, writer):
         return
-    plugin = _Plugin(job, writer)
+    plugin = _ResultPlugin(job, writer)
     with tempfile.TemporaryFile("w+") as output:
-        code = _pytest(job, plugin, output)
+        exit_code = _run_pytest(job, plugin, output)
         output.seek(0)
-        lines = output.read().strip().splitlines()[-_DETAIL_LINES:]
-    good = {pytest.ExitCode.OK, pytest.ExitCode.TESTS_FAILED, pytest.ExitCode.NO_TESTS_COLLECTED}
+        output_tail = output.read().strip().splitlines()[-_DETAIL_LINES:]
+    normal_exit_codes = {
+        pytest.ExitCode.OK,
+        pytest.ExitCode.TESTS_FAILED,
+        pytest.ExitCode.NO_TESTS_COLLECTED,
+    }
     shard_index, shard_count = job.share
     is_last_shard = shard_index + 1 == shard_count
-    if code not in good and not plugin.broken:
+    if exit_code not in normal_exit_codes and not plugin.has_collect_error:
         title = "The checks can be run"
-        writer.add(CONNECTION, "run", title, Outcome.FAILED, detail="\n".join(lines))
-    elif not plugin.seen and is_last_shard:  # any other shard may be empty
+        writer.add(CONNECTION, "run", title, Outcome.FAILED, detail="\n".join(output_tail))
+    elif not plugin.result_count and is_last_shard:  # any other shard may be empty
         writer.add(
             CONNECTION,
             "some",
@@ -90,8 +95,8 @@ def run(job: Job, send: Send) -> None:
         )
 
 
-class _Writer:
-    """Send results to the parent, without secrets."""
+class _ResultWriter:
+    """Send check results to the parent process, with secrets redacted."""
 
     def __init__(self, job: Job, send: Send) -> None:
         self._job = job
@@ -114,6 +119,7 @@ class _Writer:
         is_root_cause: bool = False,
         accepted_because: str = "",
     ) -> None:
+        """Send the result of a check that has just ended, with secrets redacted."""
         self._send(
             Check(
                 host=self._job.target.name,
@@ -134,25 +140,27 @@ class _Writer:
         )
 
 
-def _reachable(job: Job, writer: _Writer) -> bool:
-    begun = time.perf_counter()
+def _check_connection(job: Job, writer: _ResultWriter) -> bool:
+    """Check that commands run as root on the host; report it, and return whether they do."""
+    started_at = time.perf_counter()
     title = "The host answers, and commands can run as root"
     if job.target.connection.local:
         title = "Commands can run as root on the local host"
     problem = ""
     try:
-        answer = job.host.run("id -u")
-        if answer.failed or (job.target.connection.become and answer.stdout.strip() != "0"):
-            problem = f"id -u gave {answer.stdout.strip() or answer.stderr!r} instead of 0"
+        result = job.host.run("id -u")
+        if result.failed or (job.target.connection.become and result.stdout.strip() != "0"):
+            problem = f"id -u gave {result.stdout.strip() or result.stderr!r} instead of 0"
     except (NotReachableError, CommandTimeoutError, OSError) as error:
         problem = str(error)
     outcome = Outcome.FAILED if problem else Outcome.PASSED
-    seconds = time.perf_counter() - begun
+    seconds = time.perf_counter() - started_at
     writer.add(CONNECTION, "reachable", title, outcome, seconds=seconds, detail=problem)
     return not problem
 
 
-def _pytest(job: Job, plugin: _Plugin, output: Any) -> int:  # noqa: ANN401 - a text stream
+def _run_pytest(job: Job, plugin: _ResultPlugin, output: Any) -> int:  # noqa: ANN401 - a text stream
+    """Run the job's check files in an isolated pytest session; return its exit code."""
     from b2ct.verify.checks import conftest
 
     for name in ("PYTEST_ADDOPTS", "PYTEST_PLUGINS"):
@@ -172,35 +180,35 @@ def _pytest(job: Job, plugin: _Plugin, output: Any) -> int:  # noqa: ANN401 - a 
         return int(pytest.main(arguments, plugins=[plugin, conftest]))
 
 
-class _Plugin:
+class _ResultPlugin:
     """A pytest plugin that passes the job to the fixtures, and the results to the writer."""
 
-    def __init__(self, job: Job, writer: _Writer) -> None:
+    def __init__(self, job: Job, writer: _ResultWriter) -> None:
         self._job = job
         self._writer = writer
         self._areas = {area.file: area for area in job.areas}
-        self._parts: list[tuple[pytest.CallInfo[None], pytest.TestReport]] = []
+        self._phases: list[tuple[pytest.CallInfo[None], pytest.TestReport]] = []
         self._journals: dict[tuple[str, ...], str] = {}
-        self._lost = ""
-        self.seen = 0
-        self.broken = False
+        self._connection_error = ""
+        self.result_count = 0
+        self.has_collect_error = False
 
     def pytest_configure(self, config: pytest.Config) -> None:
         config.stash[JOB] = self._job
 
     def pytest_ignore_collect(self, collection_path: Path) -> bool | None:
-        """For each file that it is given, pytest would look at all files beside it."""
+        """Ignore Python files outside the job; pytest would scan each given file's siblings."""
         return (collection_path.suffix == ".py" and collection_path not in self._areas) or None
 
     @pytest.hookimpl(wrapper=True)
     def pytest_make_collect_report(
         self, collector: pytest.Collector
     ) -> Generator[None, pytest.CollectReport, pytest.CollectReport]:
-        """A file of checks that cannot be read is a failure of its area."""
+        """Report a check file that cannot be collected as a failure of its area."""
         report = yield
         if report.failed:
-            self.broken = True
-            self.seen += 1
+            self.has_collect_error = True
+            self.result_count += 1
             area = collector.path.stem.removeprefix("test_")
             title = "The checks of this area can be read"
             text = "\n".join(report.longreprtext.splitlines()[-_DETAIL_LINES:])
@@ -208,6 +216,7 @@ class _Plugin:
         return report
 
     def pytest_collection_modifyitems(self, items: list[pytest.Item]) -> None:
+        """Keep only this job's shard of the checks, and drop old names unless requested."""
         if not self._job.old_checks:
             items[:] = [
                 item
@@ -220,25 +229,32 @@ class _Plugin:
         items[:] = items[start:end]
 
     def pytest_runtest_setup(self) -> None:
-        if self._lost:
-            pytest.fail(f"not checked, the host stopped answering: {self._lost}", pytrace=False)
+        """Fail the remaining checks at once after the connection to the host is lost."""
+        if self._connection_error:
+            pytest.fail(
+                f"not checked, the host stopped answering: {self._connection_error}", pytrace=False
+            )
 
     @pytest.hookimpl(wrapper=True)
     def pytest_runtest_makereport(
         self, item: pytest.Item, call: pytest.CallInfo[None]
     ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
+        """Collect a check's setup, call and teardown reports, then send its result."""
         report = yield
-        self._parts.append((call, report))
+        self._phases.append((call, report))
         if report.when == "teardown":
-            self._finish(item)
-            self._parts = []
+            self._report_result(item)
+            self._phases = []
         return report
 
-    def _finish(self, item: pytest.Item) -> None:
-        self.seen += 1
-        seconds = sum(call.duration for call, _ in self._parts)
-        bad = next(((call, report) for call, report in self._parts if report.failed), None)
-        left = next((report for _, report in self._parts if report.skipped), None)
+    def _report_result(self, item: pytest.Item) -> None:
+        """Combine a check's setup, call and teardown reports into one result, and send it."""
+        self.result_count += 1
+        seconds = sum(call.duration for call, _ in self._phases)
+        failed_phase = next(
+            ((call, report) for call, report in self._phases if report.failed), None
+        )
+        skipped_report = next((report for _, report in self._phases if report.skipped), None)
         area = self._areas[item.path]
         warnings = [str(value) for name, value in item.user_properties if name == WARNING]
         outcome = Outcome.PASSED
@@ -246,29 +262,31 @@ class _Plugin:
         journal = ""
         cause = Cause.SITE
         accepted_because = ""
-        if bad is not None:
+        if failed_phase is not None:
             outcome = Outcome.FAILED
-            failed_call, failed_report = bad
-            detail = self._reason(failed_call, failed_report)
+            failed_call, failed_report = failed_phase
+            detail = self._failure_message(failed_call, failed_report)
             error = failed_call.excinfo.value if failed_call.excinfo else None
             if accepted_because := self._reason_to_accept(area, item.name):
                 outcome = Outcome.PASSED
                 detail = f"fails, but site.yml accepts it: {accepted_because}\n{detail}"
-            elif error and not self._lost:
+            elif error and not self._connection_error:
                 cause = cause_of(area, item.name, error)
                 own_units = error.units if isinstance(error, CheckError) else ()
                 journal = self._journal(own_units or area.units)
-        elif left is not None:
+        elif skipped_report is not None:
             outcome = Outcome.SKIPPED
-            detail = _why_skipped(left)
+            detail = _skip_reason(skipped_report)
         steps = tuple(value for name, value in item.user_properties if name == STEP)
         trials = tuple(value for name, value in item.user_properties if name == TRIAL)
         function_name = item.name.partition("[")[0]
         is_root_cause = (
-            outcome is Outcome.FAILED and not self._lost and function_name in area.root_causes
+            outcome is Outcome.FAILED
+            and not self._connection_error
+            and function_name in area.root_causes
         )
-        # A check may quote what users of the cloud have written.
-        safe_lines = [printable(one.expandtabs(), 1 << 14) for one in detail.split("\n")]
+        # Replace control characters: a check may quote text that users of the cloud have written.
+        safe_lines = [printable(line.expandtabs(), 1 << 14) for line in detail.split("\n")]
         self._writer.add(
             area.name,
             item.name,
@@ -285,8 +303,11 @@ class _Plugin:
         )
 
     def _reason_to_accept(self, area: Area, check: str) -> str:
-        """A check that could not ask its host is never accepted."""
-        if self._lost or not has_site(self._job.site):
+        """Return site.yml's reason for accepting this check's failure, or "" if it has none.
+
+        A failure is never accepted after the connection to the host was lost.
+        """
+        if self._connection_error or not has_site(self._job.site):
             return ""
         for name in (check, *successor_checks(area.name, check)):
             ident = f"{area.name}.{name}"
@@ -294,37 +315,41 @@ class _Plugin:
                 return reason
         return ""
 
-    def _reason(self, call: pytest.CallInfo[None], report: pytest.TestReport) -> str:
+    def _failure_message(self, call: pytest.CallInfo[None], report: pytest.TestReport) -> str:
+        """Return a failed check's message for the admin; also record a lost connection."""
         if call.excinfo is None:
             return report.longreprtext
         error = call.excinfo.value
         if isinstance(error, NotReachableError):
-            self._lost = str(error)
+            self._connection_error = str(error)
         elif isinstance(error, CommandTimeoutError):
-            self._lost = self._lost or self._probe()
-        # When a command of testinfra's own fails, the error can be of several types.
-        command = command_failure(str(error))
-        if command:
-            # pytest adds the command to a check's own message, which has the remedy.
-            own = re.split(r"(?:^|\n)\s*assert ", str(error), maxsplit=1)[0]
-            own = "" if "CommandResult(" in own else plain(own)
-            is_said = own and command.rpartition(": ")[2] in own
-            text = own if is_said else f"{own}\n{command}"
-        elif isinstance(error, _IN_WORDS):
+            self._connection_error = self._connection_error or self._probe_connection()
+        # When one of testinfra's internal commands fails, the error can be of several types.
+        command_error = command_failure(str(error))
+        if command_error:
+            # pytest appends the command to the check's own message. Keep that message: it has the
+            # remedy.
+            check_message = re.split(r"(?:^|\n)\s*assert ", str(error), maxsplit=1)[0]
+            check_message = (
+                "" if "CommandResult(" in check_message else clean_assertion_message(check_message)
+            )
+            includes_output = check_message and command_error.rpartition(": ")[2] in check_message
+            text = check_message if includes_output else f"{check_message}\n{command_error}"
+        elif isinstance(error, _USER_FACING_ERRORS):
             hint = error.hint if isinstance(error, B2ctError) else ""
             text = f"{error}; {hint}" if hint else str(error)
         elif isinstance(error, AssertionError):
-            text = plain(str(error)) or "the check failed"
+            text = clean_assertion_message(str(error)) or "the check failed"
         else:
             text = f"{type(error).__name__}: {error}"
-        where = call.excinfo.traceback[-1]
-        lines = [line[:_WIDTH] for line in text.strip().splitlines()[:_DETAIL_LINES]]
-        if not command and not isinstance(error, (AssertionError, *_IN_WORDS)):
-            lines.append(f"({Path(where.path).name}:{where.lineno + 1})")
+        last_frame = call.excinfo.traceback[-1]
+        lines = [line[:_MAX_LINE_LENGTH] for line in text.strip().splitlines()[:_DETAIL_LINES]]
+        if not command_error and not isinstance(error, (AssertionError, *_USER_FACING_ERRORS)):
+            lines.append(f"({Path(last_frame.path).name}:{last_frame.lineno + 1})")
         return "\n".join(lines)
 
-    def _probe(self) -> str:
-        """Return why the host no longer answers; an empty text if it does."""
+    def _probe_connection(self) -> str:
+        """Return why the host no longer answers, or "" if it still does."""
         try:
             self._job.host.run("true")
         except (NotReachableError, CommandTimeoutError) as error:
@@ -332,22 +357,24 @@ class _Plugin:
         return ""
 
     def _journal(self, units: tuple[str, ...]) -> str:
-        if not units or self._lost:
+        """Return the cached tail of these units' journal; "" if the connection is lost."""
+        if not units or self._connection_error:
             return ""
         if units not in self._journals:
-            self._journals[units] = _tail(self._job, units)
+            self._journals[units] = _read_journal_tail(self._job, units)
         return self._journals[units]
 
 
 def cause_of(area: Area, check: str, error: BaseException) -> Cause:
-    """Return what the failure of a check means. A bug in the check is nobody else's fault."""
+    """Return the cause of a check's failure. A bug in the check counts as the site's fault."""
     if isinstance(error, CheckError):
         return error.cause
     is_verdict = isinstance(error, AssertionError | pytest.fail.Exception | CommandTimeoutError)
     return area.cause(check) if is_verdict else Cause.SITE
 
 
-def _tail(job: Job, units: tuple[str, ...]) -> str:
+def _read_journal_tail(job: Job, units: tuple[str, ...]) -> str:
+    """Return the last journal lines of these units, or the reason why they cannot be read."""
     options = " ".join(job.host.backend.quote("-u %s", unit) for unit in units)
     try:
         journal = job.host.run(
@@ -371,7 +398,7 @@ def _title_of(item: pytest.Item) -> str:
     return f"{title} ({', '.join(subjects)})" if subjects else title
 
 
-def _why_skipped(report: pytest.TestReport) -> str:
+def _skip_reason(report: pytest.TestReport) -> str:
     if isinstance(report.longrepr, tuple):
         _file, _line, reason = report.longrepr
         return str(reason).removeprefix("Skipped: ")
@@ -379,28 +406,30 @@ def _why_skipped(report: pytest.TestReport) -> str:
 
 
 def command_failure(text: str) -> str:
-    """Return the failed command and its output; an empty text if no command is in ``text``."""
-    found = _COMMAND.search(text)
-    if found is None:
+    """Describe the failed testinfra command quoted in ``text``; "" if there is none."""
+    match = _COMMAND_RESULT.search(text)
+    if match is None:
         return ""
-    command = _unquoted(found["command"])
-    output = _unquoted(found["err"]) or _unquoted(found["out"])
-    read = _READS.fullmatch(command)
-    if read is not None and output.endswith("No such file or directory"):
-        return f"{read['path']} does not exist"
-    failure = f"'{command}' ended with code {found['code']}"
+    command = _unquoted(match["command"])
+    output = _unquoted(match["err"]) or _unquoted(match["out"])
+    file_read = _FILE_READ_COMMAND.fullmatch(command)
+    if file_read is not None and output.endswith("No such file or directory"):
+        return f"{file_read['path']} does not exist"
+    failure = f"'{command}' ended with code {match['code']}"
     return f"{failure}: {output}" if output else failure
 
 
-def plain(text: str) -> str:
+def clean_assertion_message(text: str) -> str:
     """Return the message of an assertion without testinfra's internals."""
-    where = _WHERE.match(text)
-    if where is not None and not _INTERNAL.search(where["what"]):
-        return f"{where['what']} is {where['value']}"
+    where_match = _WHERE_CLAUSE.match(text)
+    if where_match is not None and not _TESTINFRA_INTERNALS.search(where_match["what"]):
+        return f"{where_match['what']} is {where_match['value']}"
     # The message of the check comes first; the expression that pytest adds explains nothing.
     message = re.split(r"\n\s*assert ", text, maxsplit=1)[0]
-    kept = [line.strip() for line in message.splitlines() if not _INTERNAL.search(line)]
-    return "\n".join(kept).strip()
+    kept_lines = [
+        line.strip() for line in message.splitlines() if not _TESTINFRA_INTERNALS.search(line)
+    ]
+    return "\n".join(kept_lines).strip()
 
 
 def _unquoted(literal: str) -> str:

@@ -45,7 +45,7 @@ _DIALECTS: dict[Dialect, _DialectModule] = {
 
 
 def dialect_of(text: str) -> Dialect | None:
-    """Return the dialect of a menu, found from its text; None if it is not a known one.
+    """Detect a menu's dialect from its text; return None if it is unknown.
 
     The file name does not help: ``BOOT.conf`` is grub legacy on EL 6 and grub 2 on EL 7.
     """
@@ -61,7 +61,7 @@ def read_entries(text: str, dialect: Dialect) -> tuple[MenuEntry, ...]:
 
 
 def label_references(text: str, dialect: Dialect) -> tuple[LabelReference, ...]:
-    """Return every place where the menu names a volume by its label, without comments."""
+    """Return every reference to a volume label in the menu, ignoring comments."""
     return _DIALECTS[dialect].label_references(text)
 
 
@@ -73,7 +73,7 @@ def relabel(text: str, dialect: Dialect, old: str, new: str) -> str:
 def edit(text: str, dialect: Dialect, change: BootChange) -> str:
     """Add the plan's entries at the top of the menu, with the first one as default.
 
-    The vendor's entries stay below them (the rescue entry among them), their labels moved.
+    The original entries, including the rescue entry, stay below them and get the new volume label.
     Raises :class:`~iso_builder.errors.MediaError` when the menu has no entry that starts an
     installer, or when a kernel command line would be too long.
     """

@@ -26,7 +26,7 @@ _QUOTED_REFERENCE = re.compile(
 
 @dataclass(frozen=True)
 class Word:
-    """One argument and its position in the line."""
+    """One kernel argument and its position in the command line."""
 
     text: str
     start: int
@@ -34,7 +34,7 @@ class Word:
 
     @property
     def name(self) -> str:
-        """What stands before the ``=``, without quotes."""
+        """The part before the ``=``, without quotes."""
         return self.text.lstrip('"').partition("=")[0]
 
 
@@ -51,15 +51,15 @@ def has_argument(text: str, *names: str) -> bool:
 
 def remove_arguments(text: str, *names: str) -> str:
     """Remove the arguments with these names, each with the white space before it."""
-    kept = []
+    kept_parts = []
     position = 0
     for word in words(text):
         if word.name in names:
-            kept.append(text[position : word.start].rstrip())
+            kept_parts.append(text[position : word.start].rstrip())
             position = word.end
-    kept.append(text[position:])
-    joined = "".join(kept)
-    # An argument at the very beginning leaves the white space that followed it.
+    kept_parts.append(text[position:])
+    joined = "".join(kept_parts)
+    # Removing the first argument leaves the white space that followed it, so strip that.
     return joined.lstrip() if text[:1].strip() else joined
 
 
@@ -72,11 +72,11 @@ def append(text: str, more: str) -> str:
 
 def label_pattern(label: str) -> str:
     """Return a regular expression for a label whose characters may be escaped as ``\\x20``."""
-    spelt = []
+    alternatives = []
     for character in label:
         escaped = "".join(f"\\\\x{byte:02x}" for byte in character.encode())
-        spelt.append(f"(?:{re.escape(character)}|(?i:{escaped}))")
-    return "".join(spelt)
+        alternatives.append(f"(?:{re.escape(character)}|(?i:{escaped}))")
+    return "".join(alternatives)
 
 
 def move_label(text: str, old: str, new: str) -> str:

@@ -11,7 +11,7 @@ from iso_builder.plan import BootEntry
 
 SIGNATURE = re.compile(r"(?m)^\s*(?:menuentry|submenu)\s+[\"'\S].*\{")
 
-_BEGIN = re.compile(
+_ENTRY_HEADER = re.compile(
     r"^\s*(?P<kind>menuentry|submenu)\s+(?P<title>'[^']*'|\"[^\"]*\"|\S+)(?P<rest>.*)$"
 )
 _ID = re.compile(r"(?:--id[= ]|\$menuentry_id_option\s+)\s*['\"]?(?P<id>[^\s'\"{]+)")
@@ -22,8 +22,8 @@ _SEARCH = re.compile(
     r"""(?x)^(?P<lead>\s*search(?:\.fs_label\s+|\s+(?:.*\s)?(?:-l|--label|--fs-label)[\s=]+))
     (?P<label>'[^']*'|"[^"]*"|(?:\\[ ]|[^\s'"])+)"""
 )
-# -l may stand before the other options, and the label is then the last word.
-_SEARCH_LAST = re.compile(
+# -l may come before the other options; the label is then the last argument.
+_SEARCH_LABEL_LAST = re.compile(
     r"""(?x)^(?P<lead>\s*search\s+(?:.*\s)?(?:-l|--label|--fs-label)\s+(?:--?[A-Za-z][\w-]*(?:=\S+)?\s+)+)
     (?P<label>'[^']*'|"[^"]*"|(?!-)(?:\\[ ]|[^\s'"])+)\s*$"""
 )
@@ -38,11 +38,13 @@ def _quoted(text: str) -> str:
     return "'" + text.replace("'", "'\\''") + "'"
 
 
-def _search(line: str) -> re.Match[str] | None:
-    return _SEARCH_LAST.match(line) or _SEARCH.match(line)
+def _match_search(line: str) -> re.Match[str] | None:
+    """Match a ``search`` command that names a volume label."""
+    return _SEARCH_LABEL_LAST.match(line) or _SEARCH.match(line)
 
 
-def _default(lines: list[str]) -> str:
+def _default_entry(lines: list[str]) -> str:
+    """Return the value of ``set default=``, or ``0`` if the menu does not set it."""
     for line in lines:
         match = _SET.match(line)
         if match and match["name"] == "default":
@@ -50,27 +52,28 @@ def _default(lines: list[str]) -> str:
     return "0"
 
 
-def _read_one(lines: list[str], first: int, last: int) -> MenuEntry:
-    begin = _BEGIN.match(lines[first])
-    assert begin is not None
-    ident = _ID.search(begin["rest"])
+def _parse_entry(lines: list[str], first: int, last: int) -> MenuEntry:
+    """Parse the ``menuentry`` block from line index ``first`` to ``last``, inclusive."""
+    header = _ENTRY_HEADER.match(lines[first])
+    assert header is not None
+    id_match = _ID.search(header["rest"])
     kernel = command_line = ""
     initrds: tuple[str, ...] = ()
-    line = first
-    for number in range(first, last + 1):
-        if match := _KERNEL.match(lines[number]):
+    kernel_line = first
+    for line_index in range(first, last + 1):
+        if match := _KERNEL.match(lines[line_index]):
             kernel = match["kernel"]
             command_line = match["args"].strip()
-            line = number
-        elif match := _INITRD.match(lines[number]):
+            kernel_line = line_index
+        elif match := _INITRD.match(lines[line_index]):
             initrds = tuple(match["files"].split())
     return MenuEntry(
-        ident=ident["id"] if ident else "",
-        title=_unquoted(begin["title"]),
+        ident=id_match["id"] if id_match else "",
+        title=_unquoted(header["title"]),
         kernel=kernel,
         command_line=command_line,
         initrds=initrds,
-        line=line + 1,
+        line=kernel_line + 1,
         first=first,
         last=last,
     )
@@ -79,94 +82,95 @@ def _read_one(lines: list[str], first: int, last: int) -> MenuEntry:
 def read_entries(text: str) -> tuple[MenuEntry, ...]:
     """Return every ``menuentry`` of the file, including those of submenus."""
     lines = text.splitlines()
-    default = _default(lines)
+    default = _default_entry(lines)
     entries: list[MenuEntry] = []
-    blocks: list[tuple[str, int]] = []  # the kind and first line of each open brace
-    top = 0  # how many entries and submenus the main menu has so far
-    numbers: dict[int, str] = {}
-    for number, line in enumerate(lines):
+    open_blocks: list[tuple[str, int]] = []  # the kind and first line of each open brace
+    top_level_count = 0  # how many entries and submenus the main menu has so far
+    position_by_line: dict[int, str] = {}
+    for line_index, line in enumerate(lines):
         stripped = line.split(" #")[0].strip()
         if stripped.startswith("#"):
             continue
         if stripped.endswith("{") or stripped.endswith("{ true }"):
-            begin = _BEGIN.match(line)
-            kind = begin["kind"] if begin else ""
-            if kind and not blocks:
-                numbers[number] = str(top)
-                top += 1
+            header = _ENTRY_HEADER.match(line)
+            kind = header["kind"] if header else ""
+            if kind and not open_blocks:
+                position_by_line[line_index] = str(top_level_count)
+                top_level_count += 1
             if stripped.endswith("{"):
-                blocks.append((kind, number))
+                open_blocks.append((kind, line_index))
             elif kind == "menuentry":
-                entries.append(_read_one(lines, number, number))
-        elif stripped == "}" and blocks:
-            kind, first = blocks.pop()
+                entries.append(_parse_entry(lines, line_index, line_index))
+        elif stripped == "}" and open_blocks:
+            kind, first = open_blocks.pop()
             if kind == "menuentry":
-                entries.append(_read_one(lines, first, number))
+                entries.append(_parse_entry(lines, first, line_index))
     entries.sort(key=lambda entry: entry.first)
     marked_entries = []
     for entry in entries:
         # The default entry is named by its position, its ID or its title.
-        entry_names = (numbers.get(entry.first, "-"), entry.ident or "-", entry.title)
+        entry_names = (position_by_line.get(entry.first, "-"), entry.ident or "-", entry.title)
         marked_entries.append(model.with_default(entry, default in entry_names))
     return tuple(marked_entries)
 
 
 def label_references(text: str) -> tuple[LabelReference, ...]:
     """Return the labels in ``search`` commands and kernel command lines."""
-    found = []
-    for number, line in enumerate(text.splitlines()):
-        if match := _search(line):
-            found.append(LabelReference(number + 1, "search", _unquoted(match["label"])))
+    references = []
+    for line_index, line in enumerate(text.splitlines()):
+        if match := _match_search(line):
+            references.append(LabelReference(line_index + 1, "search", _unquoted(match["label"])))
         elif match := _KERNEL.match(line):
-            found += [
-                LabelReference(number + 1, name, label)
+            references += [
+                LabelReference(line_index + 1, name, label)
                 for name, label in commandline.labels(match["args"])
             ]
-    return tuple(found)
+    return tuple(references)
 
 
 def relabel(text: str, old: str, new: str) -> str:
     """Replace the label in ``search`` commands and kernel command lines."""
-    out = []
+    output_lines = []
     for line in text.splitlines(keepends=True):
-        match = _search(line)
+        match = _match_search(line)
         if match and _unquoted(match["label"]) == old:
             quote = match["label"][0]
             new_label = f"{quote}{new}{quote}" if quote in "'\"" else new
             start, end = match.span("label")
-            out.append(line[:start] + new_label + line[end:])
+            output_lines.append(line[:start] + new_label + line[end:])
         elif _KERNEL.match(line):
-            out.append(commandline.move_label(line, old, new))
+            output_lines.append(commandline.move_label(line, old, new))
         else:
-            out.append(line)
-    return "".join(out)
+            output_lines.append(line)
+    return "".join(output_lines)
 
 
-def _written(
-    lines: list[str], vendor: MenuEntry, change: BootChange, entry: BootEntry
+def _render_entry(
+    lines: list[str], original: MenuEntry, change: BootChange, entry: BootEntry
 ) -> list[str]:
-    begin = _BEGIN.match(lines[vendor.first])
-    assert begin is not None
-    rest = re.sub(_ID, "", begin["rest"]).strip()
+    """Return the lines of a b2ct entry: a copy of ``original`` with new title and arguments."""
+    header = _ENTRY_HEADER.match(lines[original.first])
+    assert header is not None
+    header_tail = re.sub(_ID, "", header["rest"]).strip()
     title = _quoted(model.printable_title(entry.title))
-    out = [f"menuentry {title} --id {model.OWN}{entry.ident} {rest}"]
-    for line in lines[vendor.first + 1 : vendor.last]:
+    output_lines = [f"menuentry {title} --id {model.OWN}{entry.ident} {header_tail}"]
+    for line in lines[original.first + 1 : original.last]:
         body = line.strip()
         if match := _KERNEL.match(body):
             if body.endswith("\\"):
                 raise MediaError(
-                    f"the kernel command line of {vendor.title!r} goes on in a second line",
+                    f"the kernel command line of {original.title!r} goes on in a second line",
                     UNKNOWN_LAYOUT_HINT,
                 )
             args = change.command_line(match["args"].strip(), entry)
             body = f"{match['lead']}{match['kernel']} {args}"
         elif _INITRD.match(body) and entry.initrds:
             body = f"{body.rstrip()} {' '.join(entry.initrds)}"
-        out.append(f"\t{body}")
-    return [*out, "}"]
+        output_lines.append(f"\t{body}")
+    return [*output_lines, "}"]
 
 
-# The UEFI loaders of the systems that this medium installs. None of these folders is on the medium.
+# The UEFI loaders of the systems that this medium installs. The medium has none of these folders.
 _LOCAL_LOADERS = (
     *(f"/EFI/{name}/shimx64.efi" for name in ("almalinux", "rocky", "centos", "redhat", "debian")),
     "/EFI/debian/grubx64.efi",
@@ -175,7 +179,7 @@ _LOCAL_LOADERS = (
 # would show its set-up screen instead of booting from the disk (UEFI 2.10, section 3.1.1). With Red
 # Hat's GRUB, `exit 1` continues with the next boot option; others ignore the 1. In BIOS, start the
 # first disk that is not the medium; `root` names the medium.
-_LOCAL = f"""\
+_LOCAL_BOOT_ENTRY = f"""\
 menuentry '{model.LOCAL_TITLE}' --id {model.OWN}local {{
 	if [ "$grub_platform" = "efi" ]; then
 		for loader in {" ".join(_LOCAL_LOADERS)}; do
@@ -197,15 +201,16 @@ menuentry '{model.LOCAL_TITLE}' --id {model.OWN}local {{
 
 
 def menu(change: BootChange, lines: list[str], vendor: MenuEntry) -> list[str]:
-    """Return the lines of all our entries, made from the entry ``vendor`` of the file ``lines``."""
+    """Return the lines of b2ct's entries, modelled on the entry ``vendor`` in ``lines``."""
     title = _quoted(model.printable_title(change.plan.title))
-    out = [f"menuentry {title} --id {model.OWN}title {{ true }}"]
+    output_lines = [f"menuentry {title} --id {model.OWN}title {{ true }}"]
     for entry in change.plan.entries:
-        out += _written(lines, vendor, change, entry)
-    return [*out, *_LOCAL.splitlines()]
+        output_lines += _render_entry(lines, vendor, change, entry)
+    return [*output_lines, *_LOCAL_BOOT_ENTRY.splitlines()]
 
 
-def _serial(console: str) -> list[str]:
+def _serial_console_lines(console: str) -> list[str]:
+    """Return the GRUB commands that enable a serial console; none for another device."""
     port = model.serial_port(console)
     if port is None:
         return []
@@ -219,28 +224,30 @@ def _serial(console: str) -> list[str]:
 
 
 def edit(text: str, change: BootChange) -> str:
-    """See :func:`iso_builder.bootconfig.edit`."""
+    """Add the plan's entries to a grub.cfg; see :func:`iso_builder.bootconfig.edit`."""
     plan = change.plan
     lines = relabel(text, change.old_label, plan.label).splitlines()
     entries = read_entries("\n".join(lines))
-    vendor = model.template(entries)
-    ours = menu(change, lines, vendor)
-    dropped = model.dropped_lines(entries, change)
-    begin = next((n for n, line in enumerate(lines) if _BEGIN.match(line)), None)
-    if begin is None:
+    template_entry = model.template(entries)
+    new_entries = menu(change, lines, template_entry)
+    dropped_lines = model.dropped_lines(entries, change)
+    first_entry_line = next(
+        (line_index for line_index, line in enumerate(lines) if _ENTRY_HEADER.match(line)), None
+    )
+    if first_entry_line is None:
         raise MediaError("the grub.cfg has no menu entry", UNKNOWN_LAYOUT_HINT)
-    kernels = model.kernel_lines(entries)
-    head = [
-        *_serial(plan.serial or ""),
+    kernel_lines = model.kernel_lines(entries)
+    settings = [
+        *_serial_console_lines(plan.serial or ""),
         f'set default="{model.OWN}{plan.entries[0].ident}"',
         f"set timeout={plan.timeout_s}",
         "",
     ]
-    out: list[str] = []
-    for number, line in enumerate(lines):
-        if number == begin:
-            out += [*head, *ours]
-        if number in dropped or _SET.match(line):
+    output_lines: list[str] = []
+    for line_index, line in enumerate(lines):
+        if line_index == first_entry_line:
+            output_lines += [*settings, *new_entries]
+        if line_index in dropped_lines or _SET.match(line):
             continue
-        out.append(change.vendor_line(line) if number in kernels else line)
-    return "\n".join(out) + "\n"
+        output_lines.append(change.vendor_line(line) if line_index in kernel_lines else line)
+    return "\n".join(output_lines) + "\n"

@@ -20,7 +20,8 @@ _OPTION = re.compile(r"^\s*(?P<name>default|timeout|fallback|hiddenmenu)\b(?P<va
 _LOCAL_TITLE = f"{model.LOCAL_TITLE} (restarts: take the medium out)"
 
 
-def _default(lines: list[str]) -> int:
+def _default_index(lines: list[str]) -> int:
+    """Return the index that the ``default`` option names; 0 if it is missing or no number."""
     for line in lines:
         match = _OPTION.match(line)
         if match and match["name"] == "default":
@@ -29,8 +30,8 @@ def _default(lines: list[str]) -> int:
     return 0
 
 
-def _ident(title: str, lines: list[str]) -> str:
-    """Return the ident of our own entries, from a comment: this GRUB has no names for entries."""
+def _own_entry_id(title: str, lines: list[str]) -> str:
+    """Return the ID in a b2ct entry's comment, or "": GRUB legacy has no entry IDs."""
     for line in lines:
         if match := re.match(rf"\s*#\s*({model.OWN}\S+)", line):
             return match[1]
@@ -40,31 +41,33 @@ def _ident(title: str, lines: list[str]) -> str:
 def read_entries(text: str) -> tuple[MenuEntry, ...]:
     """Return every ``title`` entry of the file."""
     lines = text.splitlines()
-    default = _default(lines)
-    starts = [number for number, line in enumerate(lines) if _TITLE.match(line)]
+    default = _default_index(lines)
+    title_lines = [
+        line_index for line_index, line_text in enumerate(lines) if _TITLE.match(line_text)
+    ]
     entries = []
-    for index, first in enumerate(starts):
-        end = starts[index + 1] if index + 1 < len(starts) else len(lines)
+    for index, first in enumerate(title_lines):
+        end = title_lines[index + 1] if index + 1 < len(title_lines) else len(lines)
         title = _TITLE.match(lines[first])
         assert title is not None
         kernel = command_line = ""
         initrds: tuple[str, ...] = ()
-        line = first
-        for number in range(first, end):
-            if match := _KERNEL.match(lines[number]):
+        kernel_line = first
+        for line_index in range(first, end):
+            if match := _KERNEL.match(lines[line_index]):
                 kernel = match["kernel"]
                 command_line = match["args"].strip()
-                line = number
-            elif match := _INITRD.match(lines[number]):
+                kernel_line = line_index
+            elif match := _INITRD.match(lines[line_index]):
                 initrds = tuple(match["files"].split())
         entries.append(
             MenuEntry(
-                ident=_ident(title["title"], lines[first:end]),
+                ident=_own_entry_id(title["title"], lines[first:end]),
                 title=title["title"],
                 kernel=kernel,
                 command_line=command_line,
                 initrds=initrds,
-                line=line + 1,
+                line=kernel_line + 1,
                 first=first,
                 last=end - 1,
                 is_default=index == default,
@@ -91,40 +94,45 @@ def relabel(text: str, old: str, new: str) -> str:
     )
 
 
-def _written(
-    lines: list[str], vendor: MenuEntry, change: BootChange, entry: BootEntry
+def _render_entry(
+    lines: list[str], original: MenuEntry, change: BootChange, entry: BootEntry
 ) -> list[str]:
+    """Return the lines of a b2ct entry: a copy of ``original`` with new title and arguments."""
     if entry.initrds:
         raise MediaError(
             f"the UEFI boot loader of EL 6 loads one initrd only (entry {entry.title!r})",
             "leave the additional initrds out, or use a newer release",
         )
-    out = [f"title {model.printable_title(entry.title)}", f"\t# {model.OWN}{entry.ident}"]
-    for line in lines[vendor.first + 1 : vendor.last + 1]:
+    output_lines = [f"title {model.printable_title(entry.title)}", f"\t# {model.OWN}{entry.ident}"]
+    for line in lines[original.first + 1 : original.last + 1]:
         body = line.strip()
         if match := _KERNEL.match(body):
             args = change.command_line(match["args"].strip(), entry)
             body = f"{match['lead']}{match['kernel']} {args}".rstrip()
         if body:
-            out.append(f"\t{body}")
-    return out
+            output_lines.append(f"\t{body}")
+    return output_lines
 
 
 def edit(text: str, change: BootChange) -> str:
-    """See :func:`iso_builder.bootconfig.edit`."""
+    """Add the plan's entries to a GRUB legacy menu; see :func:`iso_builder.bootconfig.edit`."""
     plan = change.plan
     lines = relabel(text, change.old_label, plan.label).splitlines()
     entries = read_entries("\n".join(lines))
-    vendor = model.template(entries)
-    ours = [line for entry in plan.entries for line in _written(lines, vendor, change, entry)]
-    ours += [f"title {_LOCAL_TITLE}", f"\t# {model.OWN}local", "\treboot"]
-    dropped = model.dropped_lines(entries, change)
-    kernels = model.kernel_lines(entries)
-    out: list[str] = []
-    for number, line in enumerate(lines):
-        if number == entries[0].first:
-            out += ["default=0", f"timeout={plan.timeout_s}", *ours]
-        if number in dropped or (_OPTION.match(line) and number < entries[0].first):
+    template_entry = model.template(entries)
+    new_entries = [
+        line
+        for entry in plan.entries
+        for line in _render_entry(lines, template_entry, change, entry)
+    ]
+    new_entries += [f"title {_LOCAL_TITLE}", f"\t# {model.OWN}local", "\treboot"]
+    dropped_lines = model.dropped_lines(entries, change)
+    kernel_lines = model.kernel_lines(entries)
+    output_lines: list[str] = []
+    for line_index, line in enumerate(lines):
+        if line_index == entries[0].first:
+            output_lines += ["default=0", f"timeout={plan.timeout_s}", *new_entries]
+        if line_index in dropped_lines or (_OPTION.match(line) and line_index < entries[0].first):
             continue
-        out.append(change.vendor_line(line) if number in kernels else line)
-    return "\n".join(out) + "\n"
+        output_lines.append(change.vendor_line(line) if line_index in kernel_lines else line)
+    return "\n".join(output_lines) + "\n"

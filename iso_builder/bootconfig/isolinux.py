@@ -10,10 +10,19 @@ from iso_builder.plan import BootEntry
 
 SIGNATURE = re.compile(r"(?im)^\s*(?:label\s+\S+|append\s+\S+)\s*$|^\s*default\s+\S+\.c32\s*$")
 
-_KERNELS = ("kernel", "linux")
-# Keywords that belong to the entry begun by the last `label`.
-_OF_ENTRY = (*_KERNELS, "append", "initrd", "localboot", "com32", "boot", "ipappend", "sysappend")
-_MENU_OF_ENTRY = (
+_KERNEL_KEYWORDS = ("kernel", "linux")
+# Keywords that belong to the entry that the last `label` line started.
+_ENTRY_KEYWORDS = (
+    *_KERNEL_KEYWORDS,
+    "append",
+    "initrd",
+    "localboot",
+    "com32",
+    "boot",
+    "ipappend",
+    "sysappend",
+)
+_ENTRY_MENU_KEYWORDS = (
     "label",
     "default",
     "indent",
@@ -26,67 +35,69 @@ _MENU_OF_ENTRY = (
 )
 
 
-def _keyword(line: str) -> tuple[str, str]:
-    """Return a line's lower-case keyword (with the word after ``menu``) and the text after it."""
+def _split_keyword(line: str) -> tuple[str, str]:
+    """Split a line into its lower-case keyword, such as ``menu label``, and its value."""
     match = re.match(r"\s*(\S+)\s*(.*?)\s*$", line)
     if not match or match[1].startswith("#"):
         return "", ""
-    word = match[1].lower()
-    rest = match[2]
-    if word in ("menu", "text") and rest:
-        second, _, rest = rest.partition(" ")
-        return f"{word} {second.lower()}", rest.strip()
-    return word, rest
+    keyword = match[1].lower()
+    value = match[2]
+    if keyword in ("menu", "text") and value:
+        subkeyword, _, value = value.partition(" ")
+        return f"{keyword} {subkeyword.lower()}", value.strip()
+    return keyword, value
 
 
-def _keywords(lines: list[str]) -> list[tuple[str, str]]:
-    """Return keyword and text of every line; lines of help texts have no keyword."""
-    found = []
+def _split_lines(lines: list[str]) -> list[tuple[str, str]]:
+    """Return (keyword, value) for every line; lines of help text get the keyword ``help``."""
+    pairs = []
     in_help = False
     for line in lines:
-        keyword, rest = _keyword(line)
+        keyword, value = _split_keyword(line)
         if in_help and keyword != "endtext":
             keyword = "help"
-            rest = ""
+            value = ""
         in_help = keyword == "text help" or (in_help and keyword != "endtext")
-        found.append((keyword, rest))
-    return found
+        pairs.append((keyword, value))
+    return pairs
 
 
-def _belongs(keyword: str) -> bool:
-    word, _, second = keyword.partition(" ")
-    if word == "menu":
-        return second in _MENU_OF_ENTRY
-    return word in (*_OF_ENTRY, "text", "help", "endtext")
+def _belongs_to_entry(keyword: str) -> bool:
+    """Return whether a keyword is part of an entry, rather than a setting of the menu."""
+    first_word, _, subkeyword = keyword.partition(" ")
+    if first_word == "menu":
+        return subkeyword in _ENTRY_MENU_KEYWORDS
+    return first_word in (*_ENTRY_KEYWORDS, "text", "help", "endtext")
 
 
-def _entry(lines: list[str], first: int, last: int) -> MenuEntry:
+def _parse_entry(lines: list[str], first: int, last: int) -> MenuEntry:
+    """Parse the ``label`` entry from line index ``first`` to ``last``, inclusive."""
     ident = title = kernel = command_line = ""
     initrds: tuple[str, ...] = ()
-    line = first
+    append_line = first
     is_default = False
-    for number in range(first, last + 1):
-        keyword, rest = _keyword(lines[number])
+    for line_index in range(first, last + 1):
+        keyword, value = _split_keyword(lines[line_index])
         if keyword == "label":
-            ident = rest
+            ident = value
         elif keyword == "menu label":
-            title = rest.replace("^", "")
+            title = value.replace("^", "")
         elif keyword == "menu default":
             is_default = True
-        elif keyword in _KERNELS:
-            kernel = rest
+        elif keyword in _KERNEL_KEYWORDS:
+            kernel = value
         elif keyword == "initrd":
-            initrds = tuple(rest.split(","))
+            initrds = tuple(value.split(","))
         elif keyword == "append":
-            command_line = rest
-            line = number
+            command_line = value
+            append_line = line_index
     return MenuEntry(
         ident=ident,
         title=title or ident,
         kernel=kernel,
         command_line=command_line,
         initrds=initrds,
-        line=line + 1,
+        line=append_line + 1,
         first=first,
         last=last,
         is_default=is_default,
@@ -98,34 +109,34 @@ def read_entries(text: str) -> tuple[MenuEntry, ...]:
     lines = text.splitlines()
     spans: list[list[int]] = []  # the first and last line of each entry
     default = ""
-    is_open = False
-    for number, (keyword, rest) in enumerate(_keywords(lines)):
+    in_entry = False
+    for line_index, (keyword, value) in enumerate(_split_lines(lines)):
         if keyword == "label":
-            spans.append([number, number])
-            is_open = True
-        elif keyword == "default" and not is_open:
-            default = rest
-        elif _belongs(keyword) and is_open:
-            spans[-1][1] = number
+            spans.append([line_index, line_index])
+            in_entry = True
+        elif keyword == "default" and not in_entry:
+            default = value
+        elif _belongs_to_entry(keyword) and in_entry:
+            spans[-1][1] = line_index
         elif keyword.startswith("menu"):
-            is_open = False
-    entries = [_entry(lines, first, last) for first, last in spans]
+            in_entry = False
+    entries = [_parse_entry(lines, first, last) for first, last in spans]
     if not any(entry.is_default for entry in entries):
         entries = [model.with_default(entry, entry.ident == default) for entry in entries]
     return tuple(entries)
 
 
-def _is_command(line: str) -> bool:
-    keyword, _ = _keyword(line)
-    return keyword in ("append", *_KERNELS)
+def _has_kernel_arguments(line: str) -> bool:
+    keyword, _ = _split_keyword(line)
+    return keyword in ("append", *_KERNEL_KEYWORDS)
 
 
 def label_references(text: str) -> tuple[LabelReference, ...]:
     """Return the labels in ``append`` lines, including the global one."""
     references = []
     for line_number, line in enumerate(text.splitlines(), 1):
-        if _is_command(line):
-            _, arguments = _keyword(line)
+        if _has_kernel_arguments(line):
+            _, arguments = _split_keyword(line)
             for name, label in commandline.labels(arguments):
                 references.append(LabelReference(line_number, name, label))
     return tuple(references)
@@ -134,55 +145,61 @@ def label_references(text: str) -> tuple[LabelReference, ...]:
 def relabel(text: str, old: str, new: str) -> str:
     """Replace the label in every ``append`` line."""
     return "".join(
-        commandline.move_label(line, old, new) if _is_command(line) else line
+        commandline.move_label(line, old, new) if _has_kernel_arguments(line) else line
         for line in text.splitlines(keepends=True)
     )
 
 
-def _written(
-    lines: list[str], vendor: MenuEntry, change: BootChange, entry: BootEntry
+def _render_entry(
+    lines: list[str], original: MenuEntry, change: BootChange, entry: BootEntry
 ) -> list[str]:
-    """Return one of our entries: the vendor's with another title and command line."""
+    """Return the lines of a b2ct entry: a copy of ``original`` with new title and arguments."""
     indent = "  "
-    out = [f"label {model.OWN}{entry.ident}"]
-    out.append(f"{indent}menu label {model.printable_title(entry.title).replace('^', '')}")
+    output_lines = [f"label {model.OWN}{entry.ident}"]
+    output_lines.append(f"{indent}menu label {model.printable_title(entry.title).replace('^', '')}")
     if entry is change.plan.entries[0]:
-        out.append(f"{indent}menu default")
+        output_lines.append(f"{indent}menu default")
     has_append = False
-    more = ",".join(entry.initrds)
-    for number in range(vendor.first, vendor.last + 1):
-        keyword, rest = _keyword(lines[number])
+    extra_initrds = ",".join(entry.initrds)
+    for line_index in range(original.first, original.last + 1):
+        keyword, value = _split_keyword(lines[line_index])
         if keyword == "append":
             has_append = True
-            if more and not vendor.initrds:
-                rest = re.sub(r"(?<!\S)initrd=\S+", lambda match: f"{match[0]},{more}", rest)
-            out.append(f"{indent}append {change.command_line(rest, entry)}")
+            if extra_initrds and not original.initrds:
+                value = re.sub(
+                    r"(?<!\S)initrd=\S+", lambda match: f"{match[0]},{extra_initrds}", value
+                )
+            output_lines.append(f"{indent}append {change.command_line(value, entry)}")
         elif keyword == "initrd":
-            out.append(f"{indent}initrd {rest},{more}" if more else f"{indent}initrd {rest}")
-        elif keyword in _OF_ENTRY:
-            out.append(f"{indent}{keyword} {rest}")
+            output_lines.append(
+                f"{indent}initrd {value},{extra_initrds}"
+                if extra_initrds
+                else f"{indent}initrd {value}"
+            )
+        elif keyword in _ENTRY_KEYWORDS:
+            output_lines.append(f"{indent}{keyword} {value}")
     if not has_append:
-        out.append(f"{indent}append {change.command_line('', entry)}")
-    out.append("")
-    return out
+        output_lines.append(f"{indent}append {change.command_line('', entry)}")
+    output_lines.append("")
+    return output_lines
 
 
 def menu(change: BootChange, lines: list[str], vendor: MenuEntry) -> list[str]:
-    """Return the lines of all our entries, made from the entry ``vendor`` of the file ``lines``."""
-    out = []
+    """Return the lines of b2ct's entries, modelled on the entry ``vendor`` in ``lines``."""
+    output_lines = []
     for entry in change.plan.entries:
-        out += _written(lines, vendor, change, entry)
-    out += [
+        output_lines += _render_entry(lines, vendor, change, entry)
+    output_lines += [
         f"label {model.OWN}local",
         f"  menu label {model.LOCAL_TITLE}",
         "  localboot 0xffff",
         "",
     ]
-    return out
+    return output_lines
 
 
-def _kept(keyword: str, in_submenu: bool, has_serial: bool) -> bool:
-    """Return whether to keep a line of the vendor's, which our own lines do not replace."""
+def _keeps_original_line(keyword: str, in_submenu: bool, has_serial: bool) -> bool:
+    """Return whether an original line stays, because no setting of b2ct replaces it."""
     if keyword in ("menu default", "menu hidden", "menu autoboot", "ontimeout", "totaltimeout"):
         return False
     if keyword in ("timeout", "menu title"):
@@ -191,39 +208,45 @@ def _kept(keyword: str, in_submenu: bool, has_serial: bool) -> bool:
 
 
 def edit(text: str, change: BootChange) -> str:
-    """See :func:`iso_builder.bootconfig.edit`."""
+    """Add the plan's entries to an isolinux.cfg; see :func:`iso_builder.bootconfig.edit`."""
     plan = change.plan
     lines = relabel(text, change.old_label, plan.label).splitlines()
     entries = read_entries("\n".join(lines))
-    ours = menu(change, lines, model.template(entries))
-    dropped = model.dropped_lines(entries, change)
+    new_entries = menu(change, lines, model.template(entries))
+    dropped_lines = model.dropped_lines(entries, change)
     port = model.serial_port(plan.serial) if plan.serial else None
     # isolinux counts tenths of seconds, and 0 would wait for ever.
-    head = [
+    settings = [
         f"timeout {max(plan.timeout_s * 10, 1)}",
         f"menu title {model.printable_title(plan.title)}",
     ]
-    keywords = _keywords(lines)
-    begin = next(n for n, (word, _) in enumerate(keywords) if word in ("label", "menu begin"))
-    out: list[str] = []
+    keywords = _split_lines(lines)
+    first_entry_line = next(
+        line_index
+        for line_index, (line_keyword, _) in enumerate(keywords)
+        if line_keyword in ("label", "menu begin")
+    )
+    output_lines: list[str] = []
     if port:
         unit, baud_rate = port
-        out.append(f"serial {unit} {baud_rate}")
-    kernels = model.kernel_lines(entries)
-    depth = 0
-    for number, (line, (keyword, rest)) in enumerate(zip(lines, keywords, strict=True)):
-        if number == begin:
-            out += [*head, "", *ours]
+        output_lines.append(f"serial {unit} {baud_rate}")
+    kernel_lines = model.kernel_lines(entries)
+    submenu_depth = 0
+    for line_index, (line, (keyword, value)) in enumerate(zip(lines, keywords, strict=True)):
+        if line_index == first_entry_line:
+            output_lines += [*settings, "", *new_entries]
         if keyword == "menu begin":
-            depth += 1
+            submenu_depth += 1
         elif keyword == "menu end":
-            depth -= 1
-        if number in dropped:
+            submenu_depth -= 1
+        if line_index in dropped_lines:
             continue
-        if not _kept(keyword, in_submenu=depth > 0, has_serial=port is not None):
+        if not _keeps_original_line(
+            keyword, in_submenu=submenu_depth > 0, has_serial=port is not None
+        ):
             continue
-        if keyword == "default" and not rest.lower().endswith(".c32"):
-            out.append(f"default {model.OWN}{plan.entries[0].ident}")
+        if keyword == "default" and not value.lower().endswith(".c32"):
+            output_lines.append(f"default {model.OWN}{plan.entries[0].ident}")
         else:
-            out.append(change.vendor_line(line) if number in kernels else line)
-    return "\n".join(out) + "\n"
+            output_lines.append(change.vendor_line(line) if line_index in kernel_lines else line)
+    return "\n".join(output_lines) + "\n"

@@ -12,7 +12,7 @@ from iso_builder.bootconfig import commandline
 from iso_builder.errors import UNKNOWN_LAYOUT_HINT, MediaError
 from iso_builder.plan import BootEntry, MediaPlan
 
-#: Idents of our own entries begin with this, so that a second edit replaces them.
+#: The IDs of b2ct's own entries start with this prefix, so that a second edit replaces them.
 OWN = "b2ct-"
 
 LOCAL_TITLE = "Boot from the local disk"
@@ -22,7 +22,7 @@ _LONGEST_COMMAND_LINE = 2047
 
 
 class Dialect(StrEnum):
-    """A language of boot menus."""
+    """The syntax of a boot menu."""
 
     ISOLINUX = "isolinux"
     GRUB2 = "grub2"
@@ -33,9 +33,9 @@ class Dialect(StrEnum):
 class MenuEntry:
     """One entry of a menu.
 
-    ``command_line`` is the kernel's, as written in the file (isolinux: the ``append`` text,
-    with its ``initrd=``). ``line`` is its 1-based line, that of the title for entries that
-    start no kernel. ``first`` and ``last`` are the 0-based lines of the whole entry.
+    ``command_line`` is the kernel command line as written in the file (isolinux: the ``append``
+    text, with its ``initrd=``). ``line`` is its 1-based line number, or the title's for entries
+    that start no kernel. ``first`` and ``last`` are the 0-based lines of the whole entry.
     """
 
     ident: str
@@ -50,7 +50,7 @@ class MenuEntry:
 
     @property
     def is_own(self) -> bool:
-        """Whether an earlier edit of this library wrote it."""
+        """Whether an earlier edit by this library added the entry."""
         return self.ident.startswith(OWN)
 
     @property
@@ -60,12 +60,12 @@ class MenuEntry:
 
     @property
     def is_rescue(self) -> bool:
-        """Whether it starts the vendor's rescue system."""
+        """Whether the entry starts the distribution's rescue system."""
         return commandline.has_argument(self.command_line, "rescue", "inst.rescue")
 
     @property
     def is_installer(self) -> bool:
-        """Whether it starts a kernel with an initrd to install from."""
+        """Whether the entry starts an installer: a kernel with an initrd, not for rescue."""
         has_initrd = bool(self.initrds) or commandline.has_argument(self.command_line, "initrd")
         return bool(self.kernel) and has_initrd and not self.is_rescue
 
@@ -81,7 +81,7 @@ class LabelReference:
 
 @dataclass(frozen=True)
 class BootChange:
-    """The parameters of an edit. ``old_label`` is the volume label of the base.
+    """The parameters of a menu edit. ``old_label`` is the base ISO's volume label.
 
     ``kickstart_argument`` is ``inst.ks``, or ``ks`` for EL 6. Without ``media_check``
     no entry checks the medium any more.
@@ -93,6 +93,7 @@ class BootChange:
     media_check: bool = True
 
     def _with_console(self, text: str) -> str:
+        """Return a kernel command line with the plan's serial console, if it has one."""
         if not self.plan.serial:
             return text
         # The installer shows its own dialog on the last console.
@@ -100,13 +101,13 @@ class BootChange:
         return commandline.append(text, f"console=tty0 console={self.plan.serial}")
 
     def vendor_line(self, line: str) -> str:
-        """Return a line with a vendor's kernel command line, adapted to this change."""
+        """Return an original entry's kernel line with this change's console and media check."""
         if not self.media_check:
             line = commandline.remove_arguments(line, *commandline.MEDIA_CHECK)
         return self._with_console(line)
 
     def command_line(self, vendor: str, entry: BootEntry) -> str:
-        """Return the vendor's command line with the plan's arguments."""
+        """Return the original command line ``vendor`` with ``entry``'s arguments added."""
         text = commandline.remove_arguments(vendor, "ks", "inst.ks")
         if not self.media_check:
             text = commandline.remove_arguments(text, *commandline.MEDIA_CHECK)
@@ -149,7 +150,7 @@ def serial_port(console: str) -> tuple[int, int] | None:
 
 
 def template(entries: Iterable[MenuEntry]) -> MenuEntry:
-    """Return the vendor's entry from which ours are made: the default, or the first installer."""
+    """Return the original installer entry that b2ct copies: the default, else the first."""
     candidates = [entry for entry in entries if entry.is_installer and not entry.is_own]
     if not candidates:
         raise MediaError(
@@ -160,35 +161,39 @@ def template(entries: Iterable[MenuEntry]) -> MenuEntry:
 
 
 def duplicate_checks(entries: Iterable[MenuEntry]) -> list[MenuEntry]:
-    """Return entries that differ from another one only by the check of the medium."""
-    listed = list(entries)
+    """Return the entries that differ from another entry only by their media check."""
+    all_entries = list(entries)
 
-    def bare(entry: MenuEntry) -> tuple[str, str, tuple[str, ...]]:
+    def without_media_check(entry: MenuEntry) -> tuple[str, str, tuple[str, ...]]:
         text = commandline.remove_arguments(entry.command_line, *commandline.MEDIA_CHECK)
         return entry.kernel, " ".join(text.split()), entry.initrds
 
-    unchecked = {bare(entry) for entry in listed if not entry.checks_medium}
-    return [entry for entry in listed if entry.checks_medium and bare(entry) in unchecked]
+    unchecked = {without_media_check(entry) for entry in all_entries if not entry.checks_medium}
+    return [
+        entry
+        for entry in all_entries
+        if entry.checks_medium and without_media_check(entry) in unchecked
+    ]
 
 
 def dropped_lines(entries: Iterable[MenuEntry], change: BootChange) -> set[int]:
     """Return the 0-based lines of the entries that an edit removes."""
-    listed = list(entries)
-    useless = [] if change.media_check else duplicate_checks(listed)
+    all_entries = list(entries)
+    duplicates = [] if change.media_check else duplicate_checks(all_entries)
     line_indexes: set[int] = set()
-    for entry in listed:
-        if entry.is_own or entry in useless:
+    for entry in all_entries:
+        if entry.is_own or entry in duplicates:
             line_indexes.update(range(entry.first, entry.last + 1))
     return line_indexes
 
 
 def kernel_lines(entries: Iterable[MenuEntry]) -> set[int]:
-    """Return the 0-based lines of the vendor's kernel command lines."""
+    """Return the 0-based numbers of the kernel lines of installer and rescue entries."""
     return {entry.line - 1 for entry in entries if entry.is_installer or entry.is_rescue}
 
 
 def with_default(entry: MenuEntry, is_default: bool) -> MenuEntry:
-    """Return the entry with another default flag."""
+    """Return a copy of the entry with ``is_default`` set as given."""
     return replace(entry, is_default=is_default)
 
 

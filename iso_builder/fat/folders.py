@@ -1,4 +1,4 @@
-"""The bytes of FAT folder entries, short and long."""
+"""Encode FAT directory entries: 8.3 (short) entries and long-name entries."""
 
 from __future__ import annotations
 
@@ -7,12 +7,12 @@ from datetime import UTC, datetime
 
 from iso_builder.fat.names import is_stored_short
 
-_ENTRY = struct.Struct("<11sBBBHHHHHHHI")
-_LABEL = 0x08
-_FOLDER = 0x10
-_FILE = 0x20
-_LONG = 0x0F
-_UNITS = 13
+_SHORT_ENTRY = struct.Struct("<11sBBBHHHHHHHI")
+_ATTR_VOLUME_LABEL = 0x08
+_ATTR_DIRECTORY = 0x10
+_ATTR_ARCHIVE = 0x20
+_ATTR_LONG_NAME = 0x0F
+_UTF16_UNITS_PER_ENTRY = 13
 
 
 def dos_time(timestamp: int) -> tuple[int, int]:
@@ -25,53 +25,80 @@ def dos_time(timestamp: int) -> tuple[int, int]:
     return date, time
 
 
-def _short(short: bytes, attribute: int, cluster: int, size: int, timestamp: int) -> bytes:
+def _short_entry(
+    short_name: bytes, attribute: int, cluster: int, size: int, timestamp: int
+) -> bytes:
+    """Return the 32-byte directory entry for an 8.3 name."""
     date, time = dos_time(timestamp)
-    return _ENTRY.pack(
-        short, attribute, 0, 0, time, date, date, cluster >> 16, time, date, cluster & 0xFFFF, size
+    return _SHORT_ENTRY.pack(
+        short_name,
+        attribute,
+        0,
+        0,
+        time,
+        date,
+        date,
+        cluster >> 16,
+        time,
+        date,
+        cluster & 0xFFFF,
+        size,
     )
 
 
 def label_entry(label: str, timestamp: int) -> bytes:
     """Return the entry of the root folder that carries the volume label."""
-    return _short(f"{label:<11}".encode("ascii"), _LABEL, 0, 0, timestamp)
+    return _short_entry(f"{label:<11}".encode("ascii"), _ATTR_VOLUME_LABEL, 0, 0, timestamp)
 
 
 def dot_entries(own: int, parent: int, timestamp: int) -> bytes:
-    """Return "." and ".."; ``parent`` is 0 when it is the root folder."""
-    dot = _short(b".          ", _FOLDER, own, 0, timestamp)
-    dot_dot = _short(b"..         ", _FOLDER, parent, 0, timestamp)
+    """Return the "." and ".." entries from first clusters; ``parent`` is 0 for the root."""
+    dot = _short_entry(b".          ", _ATTR_DIRECTORY, own, 0, timestamp)
+    dot_dot = _short_entry(b"..         ", _ATTR_DIRECTORY, parent, 0, timestamp)
     return dot + dot_dot
 
 
 def folder_entry(name: str, short: bytes, cluster: int, timestamp: int) -> bytes:
-    """Return the entries of a folder within its parent."""
-    return _long(name, short) + _short(short, _FOLDER, cluster, 0, timestamp)
+    """Return the long-name and 8.3 entries that list a folder in its parent."""
+    return _long_name_entries(name, short) + _short_entry(
+        short, _ATTR_DIRECTORY, cluster, 0, timestamp
+    )
 
 
 def file_entry(name: str, short: bytes, cluster: int, size: int, timestamp: int) -> bytes:
-    """Return the entries of a file; an empty one has cluster 0."""
-    return _long(name, short) + _short(short, _FILE, cluster, size, timestamp)
+    """Return the long-name and 8.3 entries of a file; an empty file has cluster 0."""
+    return _long_name_entries(name, short) + _short_entry(
+        short, _ATTR_ARCHIVE, cluster, size, timestamp
+    )
 
 
-def _long(name: str, short: bytes) -> bytes:
-    if is_stored_short(name, short):
+def _long_name_entries(name: str, short_name: bytes) -> bytes:
+    """Return the long-name entries for ``name``, last part first; none if 8.3 is enough."""
+    if is_stored_short(name, short_name):
         return b""
     checksum = 0
-    for byte in short:
+    for byte in short_name:
         checksum = ((checksum & 1) << 7) + (checksum >> 1) + byte & 0xFF
-    text = name.encode("utf-16-le")
-    bytes_per_entry = 2 * _UNITS
-    count = -(-len(text) // bytes_per_entry)
-    if len(text) % bytes_per_entry:
-        text = (text + b"\0\0").ljust(count * bytes_per_entry, b"\xff")
+    encoded_name = name.encode("utf-16-le")
+    bytes_per_entry = 2 * _UTF16_UNITS_PER_ENTRY
+    entry_count = -(-len(encoded_name) // bytes_per_entry)
+    if len(encoded_name) % bytes_per_entry:
+        encoded_name = (encoded_name + b"\0\0").ljust(entry_count * bytes_per_entry, b"\xff")
     entries = []
-    for number in range(count, 0, -1):
-        part = text[(number - 1) * bytes_per_entry : number * bytes_per_entry]
-        order = number | (0x40 if number == count else 0)  # 0x40 marks the last part
+    for sequence in range(entry_count, 0, -1):
+        part = encoded_name[(sequence - 1) * bytes_per_entry : sequence * bytes_per_entry]
+        order_byte = sequence | (0x40 if sequence == entry_count else 0)  # 0x40 marks the last part
         entries.append(
             struct.pack(
-                "<B10sBBB12sH4s", order, part[:10], _LONG, 0, checksum, part[10:22], 0, part[22:]
+                "<B10sBBB12sH4s",
+                order_byte,
+                part[:10],
+                _ATTR_LONG_NAME,
+                0,
+                checksum,
+                part[10:22],
+                0,
+                part[22:],
             )
         )
     return b"".join(entries)

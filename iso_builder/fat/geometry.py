@@ -9,27 +9,27 @@ from iso_builder.fat.tree import FatTree
 
 SECTOR = 512
 FAT_COPIES = 2
-#: Readers tell the FAT width by the number of clusters. Microsoft asks writers to stay 16 or
-#: more clusters away from the borders (4,085 and 65,525), because readers are off by some.
-_FAT16_CLUSTERS = (4_101, 65_508)
-_FAT32_CLUSTERS = (65_600, 0x0FFF_FFF0)
+#: Drivers infer the FAT width from the cluster count. Microsoft asks writers to stay at least 16
+#: clusters away from the limits (4,085 and 65,525), because some drivers are off by a few.
+_FAT16_CLUSTER_RANGE = (4_101, 65_508)
+_FAT32_CLUSTER_RANGE = (65_600, 0x0FFF_FFF0)
 #: Above this size FAT32 wastes less and is what firmware expects.
-_FAT16_SIZE = 256 << 20
-#: The number of sectors of a partition has 32 bits.
-_SECTORS_LIMIT = (1 << 32) - 1
-#: Volume size in bytes up to which FAT32 has this many sectors per cluster (Windows' own table).
+_FAT16_MAX_BYTES = 256 << 20
+#: An MBR partition's sector count is a 32-bit field.
+_MAX_SECTORS = (1 << 32) - 1
+#: Pairs of (largest volume size in bytes, sectors per cluster) for FAT32, as Windows uses them.
 _FAT32_CLUSTER_TABLE = ((260 << 20, 1), (8 << 30, 8), (16 << 30, 16), (32 << 30, 32))
 
 
 @dataclass(frozen=True)
 class Geometry:
-    """The parts of a volume. Lengths and positions are sectors of 512 bytes."""
+    """The layout of a FAT volume. Lengths and positions are in sectors of 512 bytes."""
 
     bits: int  #: 16 or 32: the width of a FAT entry
     sectors_per_cluster: int
     reserved: int
     fat_sectors: int
-    root_entries: int  #: of the fixed root folder; 0 on FAT32
+    root_entries: int  #: size of the fixed root folder; 0 on FAT32
     total_sectors: int
 
     @property
@@ -39,12 +39,12 @@ class Geometry:
 
     @property
     def root_sector(self) -> int:
-        """Where the fixed root folder begins (FAT16)."""
+        """The first sector of the fixed root folder (FAT16)."""
         return self.reserved + FAT_COPIES * self.fat_sectors
 
     @property
     def data_sector(self) -> int:
-        """Where cluster 2, the first one, begins."""
+        """The first sector of the data area, which starts with cluster 2."""
         return self.root_sector + self.root_entries * 32 // SECTOR
 
     @property
@@ -61,7 +61,7 @@ class Geometry:
         return -(-size // self.cluster_bytes)
 
     def needed(self, tree: FatTree) -> int:
-        """Return the number of clusters for a tree."""
+        """Return the number of clusters that a tree's files and folders occupy."""
         total = sum(self.clusters_for(file.source.size) for file in tree.files())
         for folder in tree.walk():
             is_root = folder is tree.root
@@ -81,47 +81,52 @@ def choose_geometry(
     :param bits: 16 or 32; None: FAT16 for small volumes.
     :raises MediaError: when ``size`` is too small (or too large) for a FAT volume of the tree.
     """
-    content = sum(file.source.size for file in tree.files())
-    aim = max(size or 0, content + slack)
+    content_bytes = sum(file.source.size for file in tree.files())
+    target_bytes = max(size or 0, content_bytes + slack)
     if bits is None:
-        bits = 16 if aim <= _FAT16_SIZE else 32
-    root_size = -(-tree.root.entry_count(is_root=True) // 16) * 16
-    root_entries = max(512, root_size) if bits == 16 else 0
-    lowest, highest = _FAT16_CLUSTERS if bits == 16 else _FAT32_CLUSTERS
-    per_cluster = _cluster_sectors(bits, aim)
+        bits = 16 if target_bytes <= _FAT16_MAX_BYTES else 32
+    needed_root_entries = -(-tree.root.entry_count(is_root=True) // 16) * 16
+    root_entries = max(512, needed_root_entries) if bits == 16 else 0
+    min_clusters, max_clusters = _FAT16_CLUSTER_RANGE if bits == 16 else _FAT32_CLUSTER_RANGE
+    per_cluster = _sectors_per_cluster(bits, target_bytes)
     probe = Geometry(bits, per_cluster, 0, 0, root_entries, 0)
-    clusters = max(lowest, probe.needed(tree) + probe.clusters_for(slack))
-    if clusters > highest and bits == 16:  # tens of thousands of small files
+    clusters = max(min_clusters, probe.needed(tree) + probe.clusters_for(slack))
+    if clusters > max_clusters and bits == 16:  # tens of thousands of small files
         return choose_geometry(tree, slack=slack, size=size, bits=32)
-    least = _with_clusters(bits, per_cluster, root_entries, clusters)
-    mib = (1 << 20) // SECTOR
-    rounded_up_to_mib = -(-least.total_sectors // mib) * mib
+    minimal = _geometry_for_clusters(bits, per_cluster, root_entries, clusters)
+    sectors_per_mib = (1 << 20) // SECTOR
+    rounded_up_to_mib = -(-minimal.total_sectors // sectors_per_mib) * sectors_per_mib
     sectors = size // SECTOR if size is not None else rounded_up_to_mib
-    if sectors < least.total_sectors:
-        needed_mib = _mib(least.total_sectors)
+    if sectors < minimal.total_sectors:
+        needed_mib = _sectors_to_mib(minimal.total_sectors)
         raise MediaError(
             f"the content needs {needed_mib} MiB, but the requested size leaves"
             f" {sectors * SECTOR >> 20} MiB",
             f"ask for {needed_mib + 1} MiB or more, or leave --size out",
         )
-    if sectors > _SECTORS_LIMIT:
+    if sectors > _MAX_SECTORS:
         raise MediaError("an MBR partition ends below 2 TiB", "ask for a smaller --size")
-    geometry = _with_sectors(least, sectors)
-    if geometry.clusters > highest:
+    geometry = _grow_to_sectors(minimal, sectors)
+    if geometry.clusters > max_clusters:
         raise MediaError(
-            f"{_mib(sectors)} MiB is too much for a FAT{bits} volume", "ask for a smaller --size"
+            f"{_sectors_to_mib(sectors)} MiB is too much for a FAT{bits} volume",
+            "ask for a smaller --size",
         )
     return geometry
 
 
-def _mib(sectors: int) -> int:
+def _sectors_to_mib(sectors: int) -> int:
+    """Convert a sector count to MiB, rounding up."""
     return -(-sectors * SECTOR // (1 << 20))
 
 
-def _cluster_sectors(bits: int, size: int) -> int:
+def _sectors_per_cluster(bits: int, size: int) -> int:
+    """Return the sectors per cluster for a FAT16 or FAT32 volume of ``size`` bytes."""
     if bits == 32:
-        return next((n for limit, n in _FAT32_CLUSTER_TABLE if size <= limit), 64)
-    _, max_clusters = _FAT16_CLUSTERS
+        return next(
+            (sectors for max_bytes, sectors in _FAT32_CLUSTER_TABLE if size <= max_bytes), 64
+        )
+    _, max_clusters = _FAT16_CLUSTER_RANGE
     per_cluster = 1
     # Use half of the limit: rounding small files up to clusters may double their size.
     while size > per_cluster * SECTOR * max_clusters // 2 and per_cluster < 64:
@@ -130,42 +135,47 @@ def _cluster_sectors(bits: int, size: int) -> int:
 
 
 def _alignment(per_cluster: int) -> int:
-    """Return the unit in sectors for reserved area and FATs, so that 4 KiB pages stay aligned."""
+    """Return the sectors to which reserved area and FATs are rounded, for 4 KiB alignment."""
     return max(8, per_cluster)
 
 
 def _fat_sectors(bits: int, per_cluster: int, clusters: int) -> int:
-    need = -(-(clusters + 2) * (bits // 8) // SECTOR)
-    unit = _alignment(per_cluster)
-    return -(-need // unit) * unit
+    """Return the length of one FAT for this many clusters, in sectors and aligned."""
+    min_sectors = -(-(clusters + 2) * (bits // 8) // SECTOR)
+    alignment = _alignment(per_cluster)
+    return -(-min_sectors // alignment) * alignment
 
 
-def _reserved(bits: int, per_cluster: int) -> int:
+def _reserved_sectors(bits: int, per_cluster: int) -> int:
     # FAT32 keeps boot sector, FSInfo and their copies there: 32 sectors are usual.
     return max(32, per_cluster) if bits == 32 else _alignment(per_cluster)
 
 
-def _with_clusters(bits: int, per_cluster: int, root_entries: int, clusters: int) -> Geometry:
-    reserved = _reserved(bits, per_cluster)
-    fat = _fat_sectors(bits, per_cluster, clusters)
+def _geometry_for_clusters(
+    bits: int, per_cluster: int, root_entries: int, clusters: int
+) -> Geometry:
+    """Return the smallest geometry that has this many data clusters."""
+    reserved = _reserved_sectors(bits, per_cluster)
+    fat_sectors = _fat_sectors(bits, per_cluster, clusters)
     root_sectors = root_entries * 32 // SECTOR
-    total = reserved + FAT_COPIES * fat + root_sectors + clusters * per_cluster
-    return Geometry(bits, per_cluster, reserved, fat, root_entries, total)
+    total = reserved + FAT_COPIES * fat_sectors + root_sectors + clusters * per_cluster
+    return Geometry(bits, per_cluster, reserved, fat_sectors, root_entries, total)
 
 
-def _with_sectors(least: Geometry, sectors: int) -> Geometry:
-    """Grow ``least`` to ``sectors``; its FATs grow until they cover all clusters.
+def _grow_to_sectors(minimal: Geometry, sectors: int) -> Geometry:
+    """Grow the geometry ``minimal`` to ``sectors``, enlarging its FATs to cover all clusters.
 
-    A few sectors more can cost more FAT than they give clusters: then the volume ends where
-    the FAT of ``least`` ends and the last sectors stay unused.
+    For a small increase, larger FATs can cost more clusters than are gained. The volume then keeps
+    the FATs of ``minimal`` and ends at the last cluster that they cover; the other sectors stay
+    unused.
     """
-    grown = replace(least, total_sectors=sectors)
+    grown = replace(minimal, total_sectors=sectors)
     while True:
-        need = _fat_sectors(least.bits, least.sectors_per_cluster, grown.clusters)
-        if need <= grown.fat_sectors:
+        needed_fat_sectors = _fat_sectors(minimal.bits, minimal.sectors_per_cluster, grown.clusters)
+        if needed_fat_sectors <= grown.fat_sectors:
             break
-        grown = replace(grown, fat_sectors=need)
-    covered = least.fat_sectors * SECTOR // (least.bits // 8) - 2
-    end = least.data_sector + covered * least.sectors_per_cluster
-    capped = replace(least, total_sectors=min(sectors, end))
+        grown = replace(grown, fat_sectors=needed_fat_sectors)
+    covered_clusters = minimal.fat_sectors * SECTOR // (minimal.bits // 8) - 2
+    last_covered_sector = minimal.data_sector + covered_clusters * minimal.sectors_per_cluster
+    capped = replace(minimal, total_sectors=min(sectors, last_covered_sector))
     return grown if grown.clusters >= capped.clusters else capped

@@ -13,8 +13,8 @@ from iso_builder.sources import Source
 FILE_LIMIT = (4 << 30) - 1
 _ENTRY = 32
 #: A folder may have 65,536 entries of 32 bytes.
-_FOLDER_LIMIT = 65536
-_SHOWN = 20
+_MAX_FOLDER_ENTRIES = 65536
+_MAX_LISTED_PROBLEMS = 20
 
 
 @dataclass(frozen=True)
@@ -44,12 +44,12 @@ class Folder:
         """Return how many 32-byte entries this folder needs at most, including long names."""
         fixed = 1 if is_root else 2  # the label, or "." and ".."
         # Each name takes one short entry, and one long entry per 13 UTF-16 code units.
-        long_entries = sum(-(-_units(name) // 13) for name in self.names)
+        long_entries = sum(-(-_utf16_length(name) // 13) for name in self.names)
         return fixed + len(self.names) + long_entries
 
 
 class FatTree:
-    """A checked tree. ``root`` is the root folder."""
+    """The files and folders of a volume, validated for FAT. ``root`` is the root folder."""
 
     def __init__(self, files: Mapping[str, Source], folders: Iterable[str] = ()) -> None:
         """Build the tree of ``files`` (absolute POSIX path -> source) and empty ``folders``.
@@ -60,27 +60,28 @@ class FatTree:
         self.root = Folder("/", "")
         self._problems: list[str] = []
         for path in sorted(folders):
-            self._folder(path.strip("/").split("/") if path.strip("/") else [])
+            self._ensure_folder(path.strip("/").split("/") if path.strip("/") else [])
         for path, source in sorted(files.items()):
-            self._file(path, source)
+            self._add_file(path, source)
         self._check_folders()
         if self._problems:
-            raise _refusal(self._problems)
+            raise _problems_error(self._problems)
 
     def walk(self) -> Iterator[Folder]:
         """Yield every folder, each after its parent."""
-        waiting = [self.root]
-        while waiting:
-            folder = waiting.pop()
+        pending = [self.root]
+        while pending:
+            folder = pending.pop()
             yield folder
-            waiting.extend(reversed(folder.folders.values()))
+            pending.extend(reversed(folder.folders.values()))
 
     def files(self) -> Iterator[File]:
         """Yield every file."""
         for folder in self.walk():
             yield from folder.files.values()
 
-    def _folder(self, parts: list[str]) -> Folder:
+    def _ensure_folder(self, parts: list[str]) -> Folder:
+        """Return the folder with these path components; create it and its parents if needed."""
         folder = self.root
         for name in parts:
             if name not in folder.folders:
@@ -90,34 +91,36 @@ class FatTree:
             folder = folder.folders[name]
         return folder
 
-    def _file(self, path: str, source: Source) -> None:
+    def _add_file(self, path: str, source: Source) -> None:
+        """Add a file, and record a problem if FAT cannot hold its name or size."""
         *parents, name = path.strip("/").split("/")
         self._check_name(path, name)
         if source.size > FILE_LIMIT:
             self._problems.append(
                 f"{path}: {source.size / 1e9:.1f} GB, but a file on FAT ends below 4 GiB"
             )
-        self._folder(parents).files[name] = File(path, name, source)
+        self._ensure_folder(parents).files[name] = File(path, name, source)
 
     def _check_name(self, path: str, name: str) -> None:
         if problem := name_problem(name):
             self._problems.append(f"{_printable(path)}: {problem}")
 
     def _check_folders(self) -> None:
+        """Record name collisions, and folders with more entries than FAT allows."""
         for folder in self.walk():
-            seen: dict[str, str] = {}
+            name_by_fold: dict[str, str] = {}
             for name in folder.names:
-                other = seen.setdefault(fold(name), name)
+                first_name = name_by_fold.setdefault(fold(name), name)
                 if name in folder.folders and name in folder.files:
                     self._problems.append(f"{folder.folders[name].path}: is a file and a folder")
-                elif other != name:
+                elif first_name != name:
                     path = f"{folder.path.rstrip('/')}/{name}"
-                    self._problems.append(f"{path}: differs only by case from {other}")
-            if folder.entry_count(is_root=folder is self.root) > _FOLDER_LIMIT:
+                    self._problems.append(f"{path}: differs only by case from {first_name}")
+            if folder.entry_count(is_root=folder is self.root) > _MAX_FOLDER_ENTRIES:
                 self._problems.append(f"{folder.path}: has more names than a FAT folder holds")
 
 
-def _units(name: str) -> int:
+def _utf16_length(name: str) -> int:
     return len(name.encode("utf-16-le", "surrogatepass")) // 2
 
 
@@ -125,13 +128,14 @@ def _printable(path: str) -> str:
     return path.encode("utf-8", "backslashreplace").decode("utf-8")
 
 
-def _refusal(problems: list[str]) -> MediaError:
+def _problems_error(problems: list[str]) -> MediaError:
+    """Return the MediaError that lists the first distinct problems of a tree."""
     problems = list(dict.fromkeys(problems))
-    shown = problems[:_SHOWN]
-    if len(problems) > _SHOWN:
-        shown.append(f"and {len(problems) - _SHOWN} more")
+    lines = problems[:_MAX_LISTED_PROBLEMS]
+    if len(problems) > _MAX_LISTED_PROBLEMS:
+        lines.append(f"and {len(problems) - _MAX_LISTED_PROBLEMS} more")
     return MediaError(
-        "these files cannot go on a USB key with FAT:\n  " + "\n  ".join(shown),
+        "these files cannot go on a USB key with FAT:\n  " + "\n  ".join(lines),
         "write the ISO itself to the USB key (b2ct iso build, then b2ct usb write), or use a base"
         " without these files",
     )

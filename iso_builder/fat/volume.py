@@ -23,7 +23,7 @@ from iso_builder.sources import Data, FileRange
 #: Sector of the copy of the FAT32 boot sector within the volume.
 BACKUP_BOOT_SECTOR = 6
 _FSINFO_SECTOR = 1
-_MEDIA = 0xF8
+_MEDIA_DESCRIPTOR = 0xF8
 #: int 18h (let the firmware try the next device), then halt for ever.
 NOT_BOOTABLE = bytes.fromhex("cd18f4ebfd")
 _SIGNATURE = b"\x55\xaa"
@@ -31,17 +31,18 @@ _SIGNATURE = b"\x55\xaa"
 
 @dataclass
 class _Allocation:
-    """First clusters of everything, in the order of allocation."""
+    """The first cluster of each path, and the (first, count) runs in allocation order."""
 
-    first: dict[str, int] = field(default_factory=dict)
+    first_cluster: dict[str, int] = field(default_factory=dict)
     runs: list[tuple[int, int]] = field(default_factory=list)
     next_free: int = 2
 
-    def take(self, path: str, clusters: int) -> None:
+    def allocate(self, path: str, clusters: int) -> None:
+        """Give a path the next ``clusters`` free clusters; an empty file gets cluster 0."""
         if not clusters:
-            self.first[path] = 0
+            self.first_cluster[path] = 0
             return
-        self.first[path] = self.next_free
+        self.first_cluster[path] = self.next_free
         self.runs.append((self.next_free, clusters))
         self.next_free += clusters
 
@@ -59,8 +60,8 @@ def write_volume(
 ) -> None:
     """Write the volume into the open file ``target``, from byte ``start`` on.
 
-    The place must contain zeros: empty parts of the volume are not written, so that the image stays
-    sparse. ``serial`` is the volume's 32-bit number, ``timestamp`` the Unix time that
+    That region must contain zeros: empty parts of the volume are not written, so that the image
+    stays sparse. ``serial`` is the volume's 32-bit serial number, ``timestamp`` the Unix time that
     every file gets.
 
     :raises MediaError: when a source cannot be read or is shorter than its size.
@@ -68,101 +69,108 @@ def write_volume(
     allocation = _allocate(tree, geometry)
     if allocation.next_free - 2 > geometry.clusters:
         raise AssertionError("the geometry does not hold the tree")
-    boot = _boot_sector(geometry, label=label, serial=serial, hidden=start // SECTOR)
-    write_all(target, boot, start)
+    boot_sector = _boot_sector(geometry, label=label, serial=serial, hidden_sectors=start // SECTOR)
+    write_all(target, boot_sector, start)
     if geometry.bits == 32:
-        info = _fsinfo(geometry.clusters + 2 - allocation.next_free, allocation.next_free)
-        write_all(target, info, start + _FSINFO_SECTOR * SECTOR)
-        write_all(target, boot + info, start + BACKUP_BOOT_SECTOR * SECTOR)
-    table = _fat(geometry, allocation)
-    for copy in range(FAT_COPIES):
-        offset = geometry.reserved + copy * geometry.fat_sectors
-        write_all(target, table, start + offset * SECTOR)
+        fsinfo = _fsinfo_sector(geometry.clusters + 2 - allocation.next_free, allocation.next_free)
+        write_all(target, fsinfo, start + _FSINFO_SECTOR * SECTOR)
+        write_all(target, boot_sector + fsinfo, start + BACKUP_BOOT_SECTOR * SECTOR)
+    table = _fat_bytes(geometry, allocation)
+    for fat_index in range(FAT_COPIES):
+        fat_sector = geometry.reserved + fat_index * geometry.fat_sectors
+        write_all(target, table, start + fat_sector * SECTOR)
     for folder in tree.walk():
         content = _folder_bytes(folder, tree, allocation, label, timestamp)
         if folder is tree.root and geometry.bits == 16:
-            place = geometry.root_sector * SECTOR
+            folder_offset = geometry.root_sector * SECTOR
         else:
-            place = geometry.offset(allocation.first[folder.path])
-        write_all(target, content, start + place)
+            folder_offset = geometry.offset(allocation.first_cluster[folder.path])
+        write_all(target, content, start + folder_offset)
     _write_files(target, start, tree, geometry, allocation, progress=progress)
 
 
 def _in_reading_order(tree: FatTree) -> list[File]:
     """Return the files in the order of their positions in the source, for sequential reading."""
 
-    def place(file: File) -> tuple[str, int, str]:
+    def source_position(file: File) -> tuple[str, int, str]:
         source = file.source
         if isinstance(source, FileRange):
             return str(source.path), source.offset, file.path
         return "", 0, file.path
 
-    return sorted(tree.files(), key=place)
+    return sorted(tree.files(), key=source_position)
 
 
 def _allocate(tree: FatTree, geometry: Geometry) -> _Allocation:
+    """Allocate contiguous clusters for each folder, then for each file in reading order."""
     allocation = _Allocation()
     for folder in tree.walk():
         is_root = folder is tree.root
         if is_root and geometry.bits == 16:
-            allocation.first[folder.path] = 0
+            allocation.first_cluster[folder.path] = 0
             continue
         size = 32 * folder.entry_count(is_root=is_root)
-        allocation.take(folder.path, geometry.clusters_for(size))
+        allocation.allocate(folder.path, geometry.clusters_for(size))
     for file in _in_reading_order(tree):
-        allocation.take(file.path, geometry.clusters_for(file.source.size))
+        allocation.allocate(file.path, geometry.clusters_for(file.source.size))
     return allocation
 
 
-def _boot_sector(geometry: Geometry, *, label: str, serial: int, hidden: int) -> bytes:
-    wide = geometry.bits == 32
-    small_total = geometry.total_sectors if geometry.total_sectors < 65536 and not wide else 0
-    common = struct.pack(
+def _boot_sector(geometry: Geometry, *, label: str, serial: int, hidden_sectors: int) -> bytes:
+    """Return the boot sector; ``hidden_sectors`` is the volume's start on the disk."""
+    is_fat32 = geometry.bits == 32
+    total_sectors_16 = (
+        geometry.total_sectors if geometry.total_sectors < 65536 and not is_fat32 else 0
+    )
+    bpb = struct.pack(
         "<3s8sHBHBHHBHHHII",
-        b"\xeb\x58\x90" if wide else b"\xeb\x3c\x90",
+        b"\xeb\x58\x90" if is_fat32 else b"\xeb\x3c\x90",
         b"MSWIN4.1",
         SECTOR,
         geometry.sectors_per_cluster,
         geometry.reserved,
         FAT_COPIES,
         geometry.root_entries,
-        small_total,
-        _MEDIA,
-        0 if wide else geometry.fat_sectors,
-        63,  # sectors a track and heads: what firmware without LBA assumes for disks
+        total_sectors_16,
+        _MEDIA_DESCRIPTOR,
+        0 if is_fat32 else geometry.fat_sectors,
+        63,  # sectors per track, then heads: what firmware without LBA assumes
         255,
-        hidden,
-        0 if small_total else geometry.total_sectors,
+        hidden_sectors,
+        0 if total_sectors_16 else geometry.total_sectors,
     )
-    extended = struct.pack(
+    extended_bpb = struct.pack(
         "<BBBI11s8s",
         0x80,
         0,
         0x29,
         serial & 0xFFFF_FFFF,
         f"{label:<11}".encode("ascii"),
-        b"FAT32   " if wide else b"FAT16   ",
+        b"FAT32   " if is_fat32 else b"FAT16   ",
     )
-    if wide:
-        common += struct.pack(
+    if is_fat32:
+        bpb += struct.pack(
             "<IHHIHH12x", geometry.fat_sectors, 0, 0, 2, _FSINFO_SECTOR, BACKUP_BOOT_SECTOR
         )
-    return (common + extended + NOT_BOOTABLE).ljust(SECTOR - 2, b"\0") + _SIGNATURE
+    return (bpb + extended_bpb + NOT_BOOTABLE).ljust(SECTOR - 2, b"\0") + _SIGNATURE
 
 
-def _fsinfo(free: int, next_free: int) -> bytes:
-    hint = next_free if free else 0xFFFF_FFFF
-    return struct.pack("<4s480x4sII12x4s", b"RRaA", b"rrAa", free, hint, b"\0\0" + _SIGNATURE)
+def _fsinfo_sector(free_clusters: int, next_free: int) -> bytes:
+    """Return the FAT32 FSInfo sector, with the free cluster count and the next free cluster."""
+    hint = next_free if free_clusters else 0xFFFF_FFFF
+    return struct.pack(
+        "<4s480x4sII12x4s", b"RRaA", b"rrAa", free_clusters, hint, b"\0\0" + _SIGNATURE
+    )
 
 
-def _fat(geometry: Geometry, allocation: _Allocation) -> bytes:
-    """Return the used beginning of the FAT; what follows is zeros."""
-    end = 0x0FFF_FFFF if geometry.bits == 32 else 0xFFFF
-    code = "I" if geometry.bits == 32 else "H"
-    table = array(code, [end & ~0xFF | _MEDIA, end])
+def _fat_bytes(geometry: Geometry, allocation: _Allocation) -> bytes:
+    """Return the used start of the file allocation table; the rest of it is zeros."""
+    end_of_chain = 0x0FFF_FFFF if geometry.bits == 32 else 0xFFFF
+    type_code = "I" if geometry.bits == 32 else "H"
+    table = array(type_code, [end_of_chain & ~0xFF | _MEDIA_DESCRIPTOR, end_of_chain])
     for first, count in allocation.runs:
         table.extend(range(first + 1, first + count))
-        table.append(end)
+        table.append(end_of_chain)
     if sys.byteorder == "big":
         table.byteswap()
     return table.tobytes()
@@ -171,23 +179,28 @@ def _fat(geometry: Geometry, allocation: _Allocation) -> bytes:
 def _folder_bytes(
     folder: Folder, tree: FatTree, allocation: _Allocation, label: str, timestamp: int
 ) -> bytes:
+    """Return a folder's directory entries: the label or dot entries, then its children."""
     if folder is tree.root:
-        parts = [folders.label_entry(label, timestamp)]
+        entries = [folders.label_entry(label, timestamp)]
     else:
         parent = folder.path.rpartition("/")[0]
-        above = allocation.first[parent] if parent else 0
-        parts = [folders.dot_entries(allocation.first[folder.path], above, timestamp)]
+        parent_cluster = allocation.first_cluster[parent] if parent else 0
+        entries = [
+            folders.dot_entries(allocation.first_cluster[folder.path], parent_cluster, timestamp)
+        ]
     names = folder.names
-    for name, short in zip(names, short_names(names), strict=True):
+    for name, short_name in zip(names, short_names(names), strict=True):
         child = folder.folders.get(name)
         if child is not None:
-            first = allocation.first[child.path]
-            parts.append(folders.folder_entry(name, short, first, timestamp))
+            first_cluster = allocation.first_cluster[child.path]
+            entries.append(folders.folder_entry(name, short_name, first_cluster, timestamp))
         else:
             file = folder.files[name]
-            first = allocation.first[file.path]
-            parts.append(folders.file_entry(name, short, first, file.source.size, timestamp))
-    return b"".join(parts)
+            first_cluster = allocation.first_cluster[file.path]
+            entries.append(
+                folders.file_entry(name, short_name, first_cluster, file.source.size, timestamp)
+            )
+    return b"".join(entries)
 
 
 def _write_files(
@@ -199,29 +212,36 @@ def _write_files(
     *,
     progress: Progress,
 ) -> None:
-    total = sum(file.source.size for file in tree.files())
-    done = 0
+    """Copy the content of each file to its clusters, and report progress."""
+    total_bytes = sum(file.source.size for file in tree.files())
+    copied_bytes = 0
 
-    def moved(count: int) -> None:
-        nonlocal done
-        done += count
-        progress("copying files", done, total)
+    def report_progress(count: int) -> None:
+        nonlocal copied_bytes
+        copied_bytes += count
+        progress("copying files", copied_bytes, total_bytes)
 
-    with ExitStack() as opened:
-        handles: dict[Path, int] = {}
-        for file, place in _placed(tree, geometry, allocation):
+    with ExitStack() as open_source:
+        fd_by_path: dict[Path, int] = {}
+        for file, file_offset in _files_with_offsets(tree, geometry, allocation):
             source = file.source
             if isinstance(source, Data):
-                write_all(target, source.content, start + place)
-                moved(source.size)
+                write_all(target, source.content, start + file_offset)
+                report_progress(source.size)
                 continue
-            if source.path not in handles:
-                # One source at a time: they come sorted by path, and there may be thousands.
-                opened.close()
-                handles = {source.path: _open(source.path)}
-                opened.callback(os.close, handles[source.path])
+            if source.path not in fd_by_path:
+                # Keep one source open at a time: files come sorted by source, and there may be
+                # thousands.
+                open_source.close()
+                fd_by_path = {source.path: _open_source(source.path)}
+                open_source.callback(os.close, fd_by_path[source.path])
             copied = copy_range(
-                handles[source.path], source.offset, target, start + place, source.size, moved=moved
+                fd_by_path[source.path],
+                source.offset,
+                target,
+                start + file_offset,
+                source.size,
+                moved=report_progress,
             )
             if copied != source.size:
                 raise MediaError(
@@ -230,15 +250,16 @@ def _write_files(
                 )
 
 
-def _placed(
+def _files_with_offsets(
     tree: FatTree, geometry: Geometry, allocation: _Allocation
 ) -> Iterator[tuple[File, int]]:
+    """Yield each non-empty file with its byte offset in the volume, in reading order."""
     for file in _in_reading_order(tree):
         if file.source.size:
-            yield file, geometry.offset(allocation.first[file.path])
+            yield file, geometry.offset(allocation.first_cluster[file.path])
 
 
-def _open(path: Path) -> int:
+def _open_source(path: Path) -> int:
     try:
         return os.open(path, os.O_RDONLY)
     except OSError as error:

@@ -1,4 +1,4 @@
-"""The action plugin ``b2ct.cloud.config_file``: a template whose comments change nothing."""
+"""The action plugin ``b2ct.cloud.config_file``: a template that ignores changed comments."""
 
 from __future__ import annotations
 
@@ -6,22 +6,23 @@ from typing import Any
 
 from ansible.plugins.action import ActionBase
 
-_ATTRIBUTES = ("owner", "group", "mode")
+_FILE_ATTRIBUTES = ("owner", "group", "mode")
 
 
 def settings(text: str, path: str = "") -> list[str]:
-    """Return the lines of a text without empty ones and comments; in doubt, a line is kept.
+    """Return the lines of a configuration that are neither empty nor comments.
 
-    Programs differ in what they make of a comment in or with a continued line.
+    Continued lines are always kept, because programs differ in how they treat a comment in or next
+    to them.
     """
     lines = text.split("\n")
-    comments = ("#", "Description=") if "/systemd/" in path else ("#",)
+    comment_prefixes = ("#", "Description=") if "/systemd/" in path else ("#",)
     return [
         line
-        for before, line in zip(["", *lines], lines, strict=False)
-        if (line.strip() and not line.strip().startswith(comments))
+        for previous_line, line in zip(["", *lines], lines, strict=False)
+        if (line.strip() and not line.strip().startswith(comment_prefixes))
         or line.startswith("#!")
-        or before.endswith("\\")
+        or previous_line.endswith("\\")
         or line.endswith("\\")
     ]
 
@@ -30,25 +31,30 @@ class ActionModule(ActionBase):
     """Runs ``template``, unless that would change only comments."""
 
     def run(self, tmp: Any = None, task_vars: Any = None) -> dict[str, Any]:  # noqa: ANN401 - Ansible has no types
-        """Return the result of ``template``, or that of setting only owner and mode."""
+        """Run ``template``; if only comments would change, set just owner, group and mode."""
         super().run(tmp, task_vars)
-        trial = self._template(task_vars, check_mode=True, diff=True)
-        # Ansible's diff lacks the texts if they are large, binary or secret: then they differ.
-        texts = trial["diff"][0] if isinstance(trial.get("diff"), list) and trial["diff"] else {}
-        before = texts.get("before")
-        after = texts.get("after")
-        given = self._task.args
-        path = str(given.get("dest"))
+        dry_run = self._run_template(task_vars, check_mode=True, diff=True)
+        # Ansible's diff omits large, binary and secret texts; such files count as changed.
+        diff = (
+            dry_run["diff"][0] if isinstance(dry_run.get("diff"), list) and dry_run["diff"] else {}
+        )
+        before = diff.get("before")
+        after = diff.get("after")
+        task_args = self._task.args
+        path = str(task_args.get("dest"))
         if before and after and before != after and settings(before, path) == settings(after, path):
-            attributes = {name: given[name] for name in _ATTRIBUTES if name in given}
+            attributes = {name: task_args[name] for name in _FILE_ATTRIBUTES if name in task_args}
             arguments = {"dest": path, "state": "file", **attributes}
             return dict(self._execute_module("ansible.legacy.file", arguments, task_vars=task_vars))
-        if trial.get("changed"):
-            return self._template(task_vars, check_mode=self._task.check_mode, diff=self._task.diff)
-        trial.pop("diff", None)
-        return trial
+        if dry_run.get("changed"):
+            return self._run_template(
+                task_vars, check_mode=self._task.check_mode, diff=self._task.diff
+            )
+        dry_run.pop("diff", None)
+        return dry_run
 
-    def _template(self, task_vars: Any, *, check_mode: bool, diff: bool) -> dict[str, Any]:  # noqa: ANN401 - Ansible has no types
+    def _run_template(self, task_vars: Any, *, check_mode: bool, diff: bool) -> dict[str, Any]:  # noqa: ANN401 - Ansible has no types
+        """Run the ``template`` action with this task's arguments, and the given check and diff."""
         task = self._task.copy()
         task.check_mode = check_mode
         task.diff = diff

@@ -11,15 +11,15 @@ from ansible.plugins.action import ActionBase
 
 PROGRAM = "/usr/libexec/b2ct/network-transaction"
 #: A connection that breaks while the network changes must fail soon.
-_SSH = "-o ControlPath=none -o ServerAliveInterval=3 -o ServerAliveCountMax=2"
-_CONNECT_SECONDS = 5
-#: Ansible has the same limit for sudo. A host that misses it is reached, and only busy.
-_SLOW_SUDO = "waiting for privilege escalation"
-_BUSY_SECONDS = 25
+_SSH_OPTIONS = "-o ControlPath=none -o ServerAliveInterval=3 -o ServerAliveCountMax=2"
+_CONNECT_TIMEOUT_S = 5
+#: Ansible applies the same timeout to sudo. A host that misses it there is reachable, only busy.
+_SUDO_TIMEOUT_MESSAGE = "waiting for privilege escalation"
+_BUSY_HOST_TIMEOUT_S = 25
 
 
 class ActionModule(ActionBase):
-    """Tries repeatedly, each time over a new connection."""
+    """Confirm a network change on a host, retrying each time over a new connection."""
 
     _VALID_ARGS = frozenset({"id", "expect", "timeout"})
     TRANSFERS_FILES = False
@@ -44,42 +44,44 @@ class ActionModule(ActionBase):
         return {**outcome, **self._try(**arguments)}
 
     def _try(self, id: str, expect: str, timeout: int) -> dict[str, Any]:
+        """Poll until change ``id`` has the state ``expect``, confirming it if that is expected."""
         result: dict[str, Any] = {"changed": False, "attempts": 0, "reached": False}
-        end = time.monotonic() + timeout
-        error = "no attempt was made"
-        while time.monotonic() < end:
+        deadline = time.monotonic() + timeout
+        last_error = "no attempt was made"
+        while time.monotonic() < deadline:
             result["attempts"] += 1
             try:
-                answer = self._ask("state")
+                state = self._run_transaction("state")
                 result["reached"] = True
-                if answer == f"pending {id} applied" and expect == "confirmed":
-                    # This connection may be older than the change; the next one is not.
-                    answer = self._ask("confirm", id) or f"confirmed {id}"
+                if state == f"pending {id} applied" and expect == "confirmed":
+                    # This connection may predate the change, so confirm over a new one.
+                    state = self._run_transaction("confirm", id) or f"confirmed {id}"
             except AnsibleConnectionFailure as failure:
-                answer = " ".join(str(failure).split())
-                if _SLOW_SUDO in answer:
-                    self._connection.set_option("timeout", _BUSY_SECONDS)
-            if answer == f"{expect} {id}":
+                state = " ".join(str(failure).split())
+                if _SUDO_TIMEOUT_MESSAGE in state:
+                    self._connection.set_option("timeout", _BUSY_HOST_TIMEOUT_S)
+            if state == f"{expect} {id}":
                 return result
-            error = answer
-            if answer in {f"undone {id}", f"confirmed {id}"}:
+            last_error = state
+            if state in {f"undone {id}", f"confirmed {id}"}:
                 break
             time.sleep(1)
-        message = f"the change is not {expect}: {error}"
-        return {**result, "failed": True, "msg": message, "last_error": error}
+        message = f"the change is not {expect}: {last_error}"
+        return {**result, "failed": True, "msg": message, "last_error": last_error}
 
-    def _ask(self, *words: str) -> str:
-        """Return the last line that the program on the host prints, over a new connection."""
-        answer = self._low_level_execute_command(shlex.join([PROGRAM, *words]), sudoable=True)
-        lines = (answer["stdout"].strip() or answer["stderr"].strip()).splitlines()
+    def _run_transaction(self, *arguments: str) -> str:
+        """Run network-transaction over a new connection; return its last line of output."""
+        result = self._low_level_execute_command(shlex.join([PROGRAM, *arguments]), sudoable=True)
+        lines = (result["stdout"].strip() or result["stderr"].strip()).splitlines()
         if lines:
             return str(lines[-1])
-        return "" if answer["rc"] == 0 else f"exit code {answer['rc']}"
+        return "" if result["rc"] == 0 else f"exit code {result['rc']}"
 
     def _prefer_new_connections(self) -> None:
+        """Turn off ssh connection sharing and shorten the timeouts for this task."""
         if self._connection.transport != "ssh":
             return
         # ssh uses the first value of an option, so these come before those of the site.
         configured = self._connection.get_option("ssh_args") or ""
-        self._connection.set_option("ssh_args", f"{_SSH} {configured}".strip())
-        self._connection.set_option("timeout", _CONNECT_SECONDS)
+        self._connection.set_option("ssh_args", f"{_SSH_OPTIONS} {configured}".strip())
+        self._connection.set_option("timeout", _CONNECT_TIMEOUT_S)

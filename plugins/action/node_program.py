@@ -1,4 +1,4 @@
-"""The action plugin ``b2ct.cloud.node_program``: the programs' package, and one entry point."""
+"""The action plugin ``b2ct.cloud.node_program``: install a node program and its package."""
 
 from __future__ import annotations
 
@@ -12,12 +12,12 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.node import packing
 
 
 class ActionModule(ActionBase):
-    """Runs ``copy`` for both files."""
+    """Copy the archive of all node programs, and the entry point script of one of them."""
 
     def run(self, tmp: Any = None, task_vars: Any = None) -> dict[str, Any]:  # noqa: ANN401 - Ansible has no types
-        """Return the result for the entry point; it counts as changed with the package, too."""
+        """Return the entry point's ``copy`` result, as changed if either file has changed."""
         super().run(tmp, task_vars)
-        _, given = self.validate_argument_spec(
+        _, options = self.validate_argument_spec(
             {
                 "name": {"type": "str", "required": True},
                 "dest": {"type": "str", "required": True},
@@ -27,26 +27,33 @@ class ActionModule(ActionBase):
             }
         )
         try:
-            script = packing.entry_point(given["name"], given["interpreter"])
+            script = packing.entry_point(options["name"], options["interpreter"])
         except KeyError:
-            raise AnsibleActionFail(f"the package has no program {given['name']!r}") from None
-        place = Path(packing.ARCHIVE)
+            raise AnsibleActionFail(f"the package has no program {options['name']!r}") from None
+        archive_path = Path(packing.ARCHIVE)
         with tempfile.TemporaryDirectory() as folder:
-            archive = Path(folder, place.name)
+            archive = Path(folder, archive_path.name)
             entry = Path(folder, "entry")
             archive.write_bytes(packing.archive(packing.sources()))
             entry.write_text(script, encoding="utf-8")
             # With a final slash, copy creates the folder.
-            common = {"dest": f"{place.parent}/", "directory_mode": "0755", "mode": "0644"}
-            package = self._copy(task_vars, archive, False, group="root", **common)
-            if package.get("failed"):
-                return package
-            own = {key: given[key] for key in ("dest", "group", "mode")}
-            result = self._copy(task_vars, entry, self._task.diff, **own)
-        changed = bool(package.get("changed") or result.get("changed"))
+            archive_arguments = {
+                "dest": f"{archive_path.parent}/",
+                "directory_mode": "0755",
+                "mode": "0644",
+            }
+            package_result = self._run_copy(
+                task_vars, archive, False, group="root", **archive_arguments
+            )
+            if package_result.get("failed"):
+                return package_result
+            entry_arguments = {key: options[key] for key in ("dest", "group", "mode")}
+            result = self._run_copy(task_vars, entry, self._task.diff, **entry_arguments)
+        changed = bool(package_result.get("changed") or result.get("changed"))
         return result | {"changed": changed, "package": packing.ARCHIVE}
 
-    def _copy(self, task_vars: Any, file: Path, diff: bool, **arguments: str) -> dict[str, Any]:  # noqa: ANN401 - Ansible has no types
+    def _run_copy(self, task_vars: Any, file: Path, diff: bool, **arguments: str) -> dict[str, Any]:  # noqa: ANN401 - Ansible has no types
+        """Run the ``copy`` action for a local file, with root as the owner."""
         task = self._task.copy()
         task.args = {"src": str(file), "owner": "root", **arguments}
         task.diff = diff

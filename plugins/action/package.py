@@ -1,4 +1,4 @@
-"""The action plugin ``b2ct.cloud.package``: asks dpkg or rpm before it starts apt or dnf."""
+"""The action plugin ``b2ct.cloud.package``: query dpkg or rpm before starting apt or dnf."""
 
 from __future__ import annotations
 
@@ -20,21 +20,21 @@ _FINISH_DPKG = (
 
 
 class ActionModule(package.ActionModule):
-    """Runs ``ansible.builtin.package``, unless all is installed."""
+    """Run ``ansible.builtin.package``, unless all packages are installed already."""
 
     def run(self, tmp: Any = None, task_vars: Any = None) -> dict[str, Any]:  # noqa: ANN401 - Ansible has no types
-        """Return no change, or the result of the package manager's module."""
-        _, given = self.validate_argument_spec(
+        """Return "unchanged" if all packages are installed; else run the package module."""
+        _, options = self.validate_argument_spec(
             {
                 "name": {"type": "list", "elements": "str", "required": True},
                 "state": {"choices": ["present"]},
             }
         )
-        names = given["name"]
+        names = options["name"]
         query = _QUERIES.get(task_vars["ansible_facts"].get("pkg_mgr"))
         if query and names and all(re.fullmatch(r"\w[\w.+-]*", name) for name in names):
-            asked = self._low_level_execute_command(query.format(" ".join(names)))
-            if asked["rc"] == 0:
+            query_result = self._low_level_execute_command(query.format(" ".join(names)))
+            if query_result["rc"] == 0:
                 return {"changed": False}
         if query == _QUERIES["apt"] and not self._task.check_mode:
             self._low_level_execute_command(_FINISH_DPKG)

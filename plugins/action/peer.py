@@ -1,4 +1,4 @@
-"""The action plugin ``b2ct.cloud.peer``: asks another node, which need not answer."""
+"""The action plugin ``b2ct.cloud.peer``: query another node, which may be unreachable."""
 
 from __future__ import annotations
 
@@ -10,12 +10,12 @@ from ansible.plugins.action import ActionBase
 
 
 class ActionModule(ActionBase):
-    """Returns whether the node answers, instead of making the asking node unreachable."""
+    """Report whether a delegate node answers, without marking the task's host unreachable."""
 
     _requires_connection = True
 
     def run(self, tmp: Any = None, task_vars: Any = None) -> dict[str, Any]:  # noqa: ANN401
-        """Return ``answers`` and ``exists``, and the facts that were asked for."""
+        """Return ``answers``, whether ``path`` ``exists``, and any requested facts."""
         result: dict[str, Any] = super().run(tmp, task_vars)
         _, options = self.validate_argument_spec(
             {
@@ -28,18 +28,18 @@ class ActionModule(ActionBase):
         path = options["path"]
         subset = options["gather_subset"]
         try:
-            test = f"test -e {shlex.quote(path)}" if path else "true"
-            code = self._low_level_execute_command(test, sudoable=bool(path))["rc"]
-            seen = {}
+            test_command = f"test -e {shlex.quote(path)}" if path else "true"
+            exit_code = self._low_level_execute_command(test_command, sudoable=bool(path))["rc"]
+            setup_result = {}
             if subset:
-                seen = self._execute_module(
+                setup_result = self._execute_module(
                     "ansible.legacy.setup", {"gather_subset": subset}, task_vars=task_vars
                 )
             if options["close"]:
                 self._connection.reset()
         except AnsibleError as error:
             return result | {"msg": " ".join(str(error).split())}
-        if seen.get("failed") or seen.get("unreachable"):
-            return result | {"msg": str(seen.get("msg"))}
-        facts = seen.get("ansible_facts", {})
-        return result | {"answers": True, "exists": code == 0, "ansible_facts": facts}
+        if setup_result.get("failed") or setup_result.get("unreachable"):
+            return result | {"msg": str(setup_result.get("msg"))}
+        facts = setup_result.get("ansible_facts", {})
+        return result | {"answers": True, "exists": exit_code == 0, "ansible_facts": facts}

@@ -18,9 +18,9 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.precheck import (
     too_new,
 )
 
-#: With more nodes, each connection is closed at once, as after a wave: it takes 2 MB.
-MOST_OPEN = 60
-_ROUNDS = 3
+#: With more nodes, each connection is closed at once, as after a deploy wave: each takes 2 MB.
+MAX_OPEN_CONNECTIONS = 60
+_CLOCK_SAMPLES = 3
 _PYTHONS = ("python3", "/usr/bin/python3", "/usr/libexec/platform-python")
 
 
@@ -36,79 +36,88 @@ class ActionModule(ActionBase):
         self._options = dict(self._task.args)
         secrets = self._options.pop("secrets", None) or ()
         optional = boolean(self._options.pop("optional", False))
-        result["secrets"] = list(_unfit(secrets, task_vars or {}))
+        result["secrets"] = list(_secret_problems(secrets, task_vars or {}))
         try:
-            result["problems"] = list(self._problems(result, task_vars or {}))
-            if len((task_vars or {}).get("ansible_play_hosts_all", ())) > MOST_OPEN:
+            result["problems"] = list(self._find_node_problems(result, task_vars or {}))
+            if len((task_vars or {}).get("ansible_play_hosts_all", ())) > MAX_OPEN_CONNECTIONS:
                 self._connection.reset()
         except AnsibleConnectionFailure as error:
             result["left_out"] = optional
-            result["problems"] = [_no_login(str(error), _login_by_hand(task_vars or {}))]
+            result["problems"] = [_connection_problem(str(error), _ssh_command(task_vars or {}))]
         return result
 
-    def _problems(
+    def _find_node_problems(
         self, result: dict[str, Any], task_vars: dict[str, Any]
     ) -> Iterator[dict[str, str]]:
+        """Yield the node's problems with Python, sudo and the precheck module's findings.
+
+        Also store the clock measurement in ``result``.
+        """
         self._low_level_execute_command("true", sudoable=False)  # opens the connection
-        result["clock"] = self._clock()
+        result["clock"] = self._measure_clock_offset()
         yield from too_new(__version__, self._options)
         python = task_vars.get("ansible_python_interpreter")
         interpreters = [python] if python and not str(python).startswith("auto") else _PYTHONS
-        looks = " || ".join(f"command -v {name}" for name in interpreters)
-        if self._low_level_execute_command(looks, sudoable=False)["rc"] != 0:
+        lookup_command = " || ".join(f"command -v {name}" for name in interpreters)
+        if self._low_level_execute_command(lookup_command, sudoable=False)["rc"] != 0:
             name = str(python).rpartition("/")[2] if len(interpreters) == 1 else "python3"
             yield problem("it has no Python 3", f"install the package {name}")
             return
-        message = self._not_root()
+        message = self._become_error()
         if message:
             remedy = "give the account sudo without a password, or run with -K"
             if "Incorrect sudo password" in message:
                 remedy = "use -K with the account's password; ansible_become_password overrides it"
             yield problem(f"Ansible cannot become root: {message}", remedy)
             return
-        seen = self._execute_module(
+        module_result = self._execute_module(
             module_name="b2ct.cloud.precheck", module_args=self._options, task_vars=task_vars
         )
-        if seen.get("unreachable"):
-            raise AnsibleConnectionFailure(str(seen.get("msg")))
-        if "seen" not in seen:
-            why = seen.get("module_stderr") or seen.get("msg") or "no reason is given"
-            yield problem(f"it cannot be checked: {_one_line(why)}", "run again with -vvv")
+        if module_result.get("unreachable"):
+            raise AnsibleConnectionFailure(str(module_result.get("msg")))
+        if "seen" not in module_result:
+            reason = (
+                module_result.get("module_stderr")
+                or module_result.get("msg")
+                or "no reason is given"
+            )
+            yield problem(f"it cannot be checked: {_one_line(reason)}", "run again with -vvv")
             return
-        yield from find_problems(seen["seen"], self._options)
+        yield from find_problems(module_result["seen"], self._options)
 
-    def _not_root(self) -> str:
+    def _become_error(self) -> str:
+        """Return why Ansible cannot become root on the node, or "" if it can."""
         try:
-            done = self._low_level_execute_command("id -u", sudoable=True)
+            result = self._low_level_execute_command("id -u", sudoable=True)
         except AnsibleConnectionFailure:
             raise
         except AnsibleError as error:
             return _one_line(error)
-        if done["rc"] == 0 and done["stdout"].split()[-1:] == ["0"]:
+        if result["rc"] == 0 and result["stdout"].split()[-1:] == ["0"]:
             return ""
-        return _one_line(done["stderr"] or done["stdout"] or f"id -u gave code {done['rc']}")
+        return _one_line(result["stderr"] or result["stdout"] or f"id -u gave code {result['rc']}")
 
-    def _clock(self) -> list[float]:
-        """Return the least and the greatest seconds that the node's clock may be ahead."""
-        best = None
-        for _ in range(_ROUNDS):
+    def _measure_clock_offset(self) -> list[float]:
+        """Return the lower and upper bound of the seconds by which the node's clock is ahead."""
+        tightest_bounds = None
+        for _ in range(_CLOCK_SAMPLES):
             before = time.time()
             output = self._low_level_execute_command("date +%s.%N", sudoable=False)["stdout"]
             after = time.time()
-            theirs = float(output.split()[-1])
-            if best is None or after - before < best[1] - best[0]:
-                best = (theirs - after, theirs - before)
-        assert best is not None
-        return list(best)
+            node_time = float(output.split()[-1])
+            if tightest_bounds is None or after - before < tightest_bounds[1] - tightest_bounds[0]:
+                tightest_bounds = (node_time - after, node_time - before)
+        assert tightest_bounds is not None
+        return list(tightest_bounds)
 
 
-def _unfit(
+def _secret_problems(
     secrets: Sequence[Mapping[str, Any]], task_vars: Mapping[str, Any]
 ) -> Iterator[dict[str, str]]:
     """Yield the problems of the secrets that the node's roles need, without their values."""
     if not secrets:
         return
-    # The inventory that names them comes from the same package.
+    # b2ct is importable here: the inventory plugin that names the secrets is part of it.
     from b2ct.inventory.secrets import check_required_secret
 
     variables = task_vars["hostvars"][task_vars["inventory_hostname"]]
@@ -123,43 +132,47 @@ def _unfit(
         name = secret["name"]
         keys = tuple(secret.get("keys") or ())
         for variable in secret.get("variables") or [name]:
-            value = _value(variables, variable)
-            lines = bool(secret.get("lines"))
-            for fault in check_required_secret(name, value, str(vault), keys, lines=lines):
+            value = _expanded_variable(variables, variable)
+            is_multiline = bool(secret.get("lines"))
+            for fault in check_required_secret(name, value, str(vault), keys, lines=is_multiline):
                 yield problem(fault.message, fault.hint)
 
 
-def _value(variables: Mapping[str, Any], name: str) -> Any:  # noqa: ANN401
+def _expanded_variable(variables: Mapping[str, Any], name: str) -> Any:  # noqa: ANN401
     """Return a variable, expanded and decrypted; None if it refers to an undefined one."""
     try:
         value = variables.get(name)
     except AnsibleError:
         return None
     # Before Ansible 2.19 a template that cannot be expanded stays as it is.
-    unknown = isinstance(value, str) and value.startswith("{{ vault_")
-    return None if unknown else _plain(value)
+    is_unexpanded = isinstance(value, str) and value.startswith("{{ vault_")
+    return None if is_unexpanded else _as_plain_strings(value)
 
 
-def _plain(value: Any) -> Any:  # noqa: ANN401
+def _as_plain_strings(value: Any) -> Any:  # noqa: ANN401
+    """Convert a value, or each value of a mapping, to a plain str; None stays None."""
     if isinstance(value, Mapping):
-        return {str(key): _plain(part) for key, part in value.items()}
+        return {str(key): _as_plain_strings(item) for key, item in value.items()}
     return None if value is None else str(value)
 
 
-def _login_by_hand(variables: Mapping[str, Any]) -> str:
+def _ssh_command(variables: Mapping[str, Any]) -> str:
+    """Return the ssh command with which an admin can try the login manually."""
     port = f"-p {variables['ansible_port']} " if variables.get("ansible_port") else ""
     return f"ssh {port}{variables.get('ansible_host') or variables.get('inventory_hostname')}"
 
 
-def _no_login(error: str, login: str) -> dict[str, str]:
-    reason, remedy = diagnose(error.split("via ssh: ", 1)[-1], login)
+def _connection_problem(error: str, ssh_command: str) -> dict[str, str]:
+    """Return the problem and remedy for an ssh connection error."""
+    reason, remedy = diagnose(error.split("via ssh: ", 1)[-1], ssh_command)
     if remedy:
         return problem(f"ssh cannot log in: {_one_line(reason)}", remedy)
     return problem(
         f"it does not answer: {_one_line(error)}",
-        f"switch it on, look at its console, and try: {login}",
+        f"switch it on, look at its console, and try: {ssh_command}",
     )
 
 
 def _one_line(message: Any) -> str:  # noqa: ANN401
+    """Return a message on one line, cut to 300 characters."""
     return " ".join(str(message).split())[:300]

@@ -12,51 +12,73 @@ _VAULT = "vault.yml"
 
 
 class ActionModule(ActionBase):
-    """Runs on the controller only."""
+    """Combine the precheck results of all nodes into one report, on the Ansible controller."""
 
     _requires_connection = False
 
     def run(self, tmp: Any = None, task_vars: Any = None) -> dict[str, Any]:  # noqa: ANN401
-        """Fail if there is a problem."""
+        """Fail with all problems of nodes and secrets, unless only optional nodes are down.
+
+        With ``leave_out``, mark this node as unreachable instead.
+        """
         result: dict[str, Any] = super().run(tmp, task_vars)
-        if part := self._task.args.get("leave_out"):
+        if host_result := self._task.args.get("leave_out"):
             # Ansible runs no later play on an unreachable node, and ends with code 4.
-            lines = [f"{problem['what']}; {problem['remedy']}" for problem in part["problems"]]
+            lines = [
+                f"{problem['what']}; {problem['remedy']}" for problem in host_result["problems"]
+            ]
             return result | {"changed": False, "unreachable": True, "msg": "\n".join(lines)}
-        found = self._task.args["found"]
-        left_out = {host for host, part in found.items() if part.get("left_out")}
-        limit = float(self._task.args.get("clock_limit", 2.0))
-        measured = {host: part["clock"] for host, part in found.items() if "clock" in part}
-        wrong_clocks = clocks(measured, limit)
+        results_by_host = self._task.args["found"]
+        left_out = {
+            host for host, host_result in results_by_host.items() if host_result.get("left_out")
+        }
+        clock_limit_s = float(self._task.args.get("clock_limit", 2.0))
+        clock_offsets = {
+            host: host_result["clock"]
+            for host, host_result in results_by_host.items()
+            if "clock" in host_result
+        }
+        wrong_clocks = clocks(clock_offsets, clock_limit_s)
         problems = [
             {"host": host, **problem}
-            for host, part in found.items()
-            for problem in (*part["problems"], *wrong_clocks.get(host, ()))
+            for host, host_result in results_by_host.items()
+            for problem in (*host_result["problems"], *wrong_clocks.get(host, ()))
         ]
         # Several nodes may need the same secret; its problem is reported once.
-        secrets = [problem for part in found.values() for problem in part.get("secrets", ())]
-        unfit = [
-            {"host": _VAULT, "what": what, "remedy": remedy}
-            for what, remedy in dict.fromkeys((one["what"], one["remedy"]) for one in secrets)
+        secret_problems = [
+            problem
+            for host_result in results_by_host.values()
+            for problem in host_result.get("secrets", ())
         ]
-        hosts = len({problem["host"] for problem in problems})
-        problems = [*unfit, *problems]
+        vault_problems = [
+            {"host": _VAULT, "what": description, "remedy": remedy}
+            for description, remedy in dict.fromkeys(
+                (problem["what"], problem["remedy"]) for problem in secret_problems
+            )
+        ]
+        host_count = len({problem["host"] for problem in problems})
+        problems = [*vault_problems, *problems]
         result |= {"changed": False, "problems": problems}
         # b2ct deploy skips the precheck of unchanged nodes.
-        none_answers = left_out == set(found) and not (task_vars or {}).get("__b2ct_others_answer")
-        if none_answers or any(problem["host"] not in left_out for problem in problems):
+        all_unreachable = left_out == set(results_by_host) and not (task_vars or {}).get(
+            "__b2ct_others_answer"
+        )
+        if all_unreachable or any(problem["host"] not in left_out for problem in problems):
             lines = [
                 f"{problem['host']}: {problem['what']}; {problem['remedy']}" for problem in problems
             ]
-            places = [f"in {_VAULT}"] if unfit else []
-            places += [f"on {_count(hosts, 'node')}"] if hosts else []
-            counts = f"{_count(len(problems), 'problem')} {' and '.join(places)}"
+            places = [f"in {_VAULT}"] if vault_problems else []
+            places += [f"on {_pluralize(host_count, 'node')}"] if host_count else []
+            counts = f"{_pluralize(len(problems), 'problem')} {' and '.join(places)}"
             result["failed"] = True
             result["msg"] = "\n".join([f"{counts}; nothing was changed.", *lines])
         else:
-            result["msg"] = f"no problem on {_count(len(found) - len(left_out), 'node')}"
+            result["msg"] = (
+                f"no problem on {_pluralize(len(results_by_host) - len(left_out), 'node')}"
+            )
         return result
 
 
-def _count(number: int, what: str) -> str:
-    return f"{number} {what}{'' if number == 1 else 's'}"
+def _pluralize(count: int, noun: str) -> str:
+    """Return a count with its noun, such as ``1 node`` or ``2 nodes``."""
+    return f"{count} {noun}{'' if count == 1 else 's'}"

@@ -1,4 +1,4 @@
-"""The action ``b2ct.cloud.wait_for_transfers``. A module alone could not show what it waits for."""
+"""The action ``b2ct.cloud.wait_for_transfers``: unlike a module, it can show its progress."""
 
 from __future__ import annotations
 
@@ -16,18 +16,23 @@ from ansible_collections.b2ct.cloud.plugins.modules.wait_for_transfers import OP
 
 
 class ActionModule(ActionBase):
-    """Runs the module until it finds no transfer."""
+    """Run the module repeatedly until oned has no transfer in progress."""
 
     def run(self, tmp: Any = None, task_vars: Any = None) -> dict[str, Any]:  # noqa: ANN401
-        """Wait, or fail with what is still busy."""
+        """Wait for oned's transfers to end; at the timeout, fail and list those still running."""
         result: dict[str, Any] = super().run(tmp, task_vars) | {"changed": False}
         options = self.validate_argument_spec(OPTIONS)[1]
         if self._task.check_mode:
             return result
-        # Ansible does not flush its standard output into a pipe.
+        # Show progress on stderr, because Ansible does not flush its standard output into a pipe.
         show = partial(Display().display, stderr=True)
         try:
-            wait(partial(self._look, task_vars), show, options["timeout"], options["ignore"])
+            wait(
+                partial(self._list_transfers, task_vars),
+                show,
+                options["timeout"],
+                options["ignore"],
+            )
         except BusyError as error:
             return result | {"failed": True, "msg": str(error)}
         except AnsibleConnectionFailure:
@@ -37,8 +42,9 @@ class ActionModule(ActionBase):
             result["warnings"] = [f"{delegate} is unreachable, so its transfers are unknown"]
         return result
 
-    def _look(self, task_vars: dict[str, Any]) -> dict[str, str]:
-        answer = self._execute_module("b2ct.cloud.wait_for_transfers", task_vars=task_vars)
-        if "transfers" not in answer:
-            raise AnsibleActionFail(f"cannot list oned's transfers: {answer.get('msg')}")
-        return dict(answer["transfers"])
+    def _list_transfers(self, task_vars: dict[str, Any]) -> dict[str, str]:
+        """Run the module once, and return the transfers in progress."""
+        module_result = self._execute_module("b2ct.cloud.wait_for_transfers", task_vars=task_vars)
+        if "transfers" not in module_result:
+            raise AnsibleActionFail(f"cannot list oned's transfers: {module_result.get('msg')}")
+        return dict(module_result["transfers"])

@@ -28,7 +28,7 @@ from ansible.plugins.callback import CallbackBase
 
 
 class CallbackModule(CallbackBase):
-    """Sets the keyword just before a task is handed to the worker of a host."""
+    """Force ``changed_when`` on tasks whose handlers an interrupted run may have missed."""
 
     CALLBACK_VERSION = 2.0
     CALLBACK_TYPE = "aggregate"
@@ -37,14 +37,17 @@ class CallbackModule(CallbackBase):
 
     def __init__(self, display: Any = None, options: Any = None) -> None:  # noqa: ANN401
         super().__init__(display=display, options=options)
-        record = os.environ.get("B2CT_CATCH_UP")
-        self.disabled = not record
-        self._unfinished = json.loads(Path(record).read_bytes()) if record else {}
-        #: The task that was marked last, and its own condition.
+        record_path = os.environ.get("B2CT_CATCH_UP")
+        self.disabled = not record_path
+        self._unfinished = json.loads(Path(record_path).read_bytes()) if record_path else {}
+        #: The task that was last forced to count as changed, and its original ``changed_when``.
         self._marked: tuple[Any, Any] | None = None
 
     def v2_runner_on_start(self, host: Any, task: Any) -> None:  # noqa: ANN401
-        """Mark the task for this host only: all hosts share the object."""
+        """Force ``changed_when`` for this host only, just before its worker gets the task.
+
+        All hosts share the task object, so the previous task's condition is restored first.
+        """
         from b2ct.deploy.catch_up import counts_as_changed
 
         if self._marked:

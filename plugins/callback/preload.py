@@ -1,4 +1,4 @@
-"""The callback plugin ``b2ct.cloud.preload``: loads once what each task would load again."""
+"""The callback plugin ``b2ct.cloud.preload``: load Jinja plugins once, not in every task."""
 
 # Ansible expects the imports below the documentation.
 # ruff: noqa: E402
@@ -24,8 +24,9 @@ from typing import Any
 from ansible import template
 from ansible.plugins.callback import CallbackBase
 
-#: It uses a filter and a test of both Ansible and Jinja. One of this collection loads all of them.
-_TEMPLATE = (
+#: Uses a filter and a test of both Ansible and Jinja. Using one filter of this collection loads all
+#: of its filters.
+_WARM_UP_TEMPLATE = (
     "{{ ['a'] | map('basename') | select('match', 'a') | list is defined }}"
     " {{ [] | b2ct.cloud.opennebula_entries([]) }}"
 )
@@ -40,6 +41,6 @@ class CallbackModule(CallbackBase):
     CALLBACK_NEEDS_ENABLED = True
 
     def v2_playbook_on_play_start(self, play: Any) -> None:  # noqa: ANN401 - Ansible has no types
-        """Render it for each play, because a role with its own plugins empties the caches."""
+        """Render the warm-up template per play: a role with its own plugins clears the caches."""
         trust = getattr(template, "trust_as_template", str)  # new in ansible-core 2.19
-        template.Templar(loader=play.get_loader()).template(trust(_TEMPLATE))
+        template.Templar(loader=play.get_loader()).template(trust(_WARM_UP_TEMPLATE))

@@ -10,7 +10,7 @@ import yaml
 
 from b2ct.derived.pair import active_node_units
 from b2ct.load import load_site
-from b2ct.verify.tunnels import TRIAL
+from b2ct.verify.tunnels import PROBE_SCRIPT
 from tests.lab.packages import install
 from tests.lab.pairs import PATIENCE_S, open_lab_pair
 from tests.lab.runs import SITES, b2ct, lab_of, played, until, with_vault
@@ -106,7 +106,7 @@ def test_a_worker_writes_its_home_through_its_tunnel(pair, tmp_path):
     on(pair, "far", "systemctl daemon-reload; systemctl start srv-batch.mount")
     on(pair, "far", "setpriv --reuid games cp /bin/bash /srv/batch/games; umount /srv/batch")
     on(pair, "control1", "cmp /bin/bash /srv/batch/games/bash")
-    assert on(pair, "control1", "python3 - 10.99.0.2 4483 120", TRIAL) == ""
+    assert on(pair, "control1", "python3 - 10.99.0.2 4483 120", PROBE_SCRIPT) == ""
 
 
 def test_heartbeat_starts_the_tunnel_to_another_site(pair):

@@ -20,7 +20,7 @@ from b2ct.collection.stages import STAGES
 from b2ct.errors import B2ctError
 from b2ct.lab.inventory import INVENTORY_FOLDER, write_inventory
 from b2ct.lab.lab import Lab
-from b2ct.verify.denials import SUMMARISE, read_denials
+from b2ct.verify.denials import SUMMARISE_PIPELINE, read_denials
 from tests.lab.real import served
 from tests.lab.runs import ANSIBLE, BOOT_ID, ROOT, b2ct, told
 from tests.selinux import guests, outside
@@ -84,7 +84,9 @@ class Run:
             output(self.lab, node, "systemctl is-active auditd && getenforce | grep Enforcing")
             log = output(self.lab, node, _LOG)
             self.lab.folder.with_name(f"audit-{node}.log").write_text(log)
-            denials = read_denials(output(self.lab, node, f"{_LOG} | LC_ALL=C {SUMMARISE}"))
+            denials = read_denials(
+                output(self.lab, node, f"{_LOG} | LC_ALL=C {SUMMARISE_PIPELINE}")
+            )
             found += [f"{node}: {denial}" for denial in denials if not is_noise(denial)]
         assert not found, "\n".join(["SELinux has denied:", *found])
 

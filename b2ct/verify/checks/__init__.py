@@ -1,1 +1,1 @@
-"""The checks that molecule and ``b2ct verify`` run: one file a role, ``test_<role>.py``."""
+"""The checks that molecule and ``b2ct verify`` run: one ``test_<role>.py`` per role."""

@@ -43,36 +43,36 @@ def variables(pytestconfig: pytest.Config) -> Mapping[str, Any]:
 
 @pytest.fixture(scope="session")
 def groups(pytestconfig: pytest.Config) -> Mapping[str, tuple[str, ...]]:
-    """Return the names of the hosts of every group of the site."""
+    """Return the host names in each inventory group of the site."""
     return pytestconfig.stash[JOB].fleet.groups
 
 
 @pytest.fixture(scope="session")
 def job(pytestconfig: pytest.Config) -> Job:
-    """Return everything known about the host that is verified."""
+    """Return the Job, which holds the site, the inventory and the host under test."""
     return pytestconfig.stash[JOB]
 
 
 @pytest.fixture(scope="module")
 def oned(host: Host, variables: Mapping[str, Any], job: Job) -> Iterator[Oned]:
-    """Return the oned of this front-end."""
+    """Return a client for this front-end's oned; skip the check on a standby."""
     if not is_active(host.check_output, variables):
         pytest.skip("this front-end is a standby")
-    front = Frontend.of(job.target.name, variables)
-    with job.open(RemoteHosts, [front.name]) as hosts, open_oned(hosts, front) as client:
+    frontend = Frontend.of(job.target.name, variables)
+    with job.open(RemoteHosts, [frontend.name]) as hosts, open_oned(hosts, frontend) as client:
         yield client
 
 
 @pytest.fixture(scope="module")
 def oned_datastores(host: Host, variables: Mapping[str, Any], job: Job) -> list[dict[str, Any]]:
-    """Return oned's datastores."""
+    """Return the datastores that oned lists; skip the check on a standby."""
     if not is_active(host.check_output, variables):
         pytest.skip("this front-end is a standby")
-    front = Frontend.of(job.target.name, variables)
-    words = (DATASTORES_SCRIPT, front.endpoint, front.auth_file, front.ca_file)
-    done = host.run("python3 -c %s %s %s %s", *words)
-    assert done.rc == 0, f"oned gives no answer: {done.stderr.strip().splitlines()[-1:]}"
-    return list(json.loads(done.stdout))
+    frontend = Frontend.of(job.target.name, variables)
+    arguments = (DATASTORES_SCRIPT, frontend.endpoint, frontend.auth_file, frontend.ca_file)
+    result = host.run("python3 -c %s %s %s %s", *arguments)
+    assert result.rc == 0, f"oned gives no answer: {result.stderr.strip().splitlines()[-1:]}"
+    return list(json.loads(result.stdout))
 
 
 @pytest.fixture
@@ -81,18 +81,22 @@ def warn(record_property: Callable[[str, object], None]) -> Callable[[str], None
     return partial(record_property, WARNING)
 
 
-def _old_fixture(old: str, new: str) -> object:
-    """Return a fixture with an old name. Checks that ask for it know the old variables."""
+def _fixture_alias(old: str, new: str) -> object:
+    """Return an alias of fixture ``new`` named ``old``; it adds the old variable names too."""
 
     @pytest.fixture(scope="session", name=old)
     def alias(request: pytest.FixtureRequest) -> object:
         value = request.getfixturevalue(new)
         if not isinstance(value, Mapping):
             return value
-        names = plain_aliases(Kind.VARIABLE).items()
-        return {then: value[now] for then, now in names if now in value} | dict(value)
+        renames = plain_aliases(Kind.VARIABLE).items()
+        return {
+            old_name: value[new_name] for old_name, new_name in renames if new_name in value
+        } | dict(value)
 
     return alias
 
 
-globals().update({old: _old_fixture(old, new) for old, new in plain_aliases(Kind.FIXTURE).items()})
+globals().update(
+    {old: _fixture_alias(old, new) for old, new in plain_aliases(Kind.FIXTURE).items()}
+)

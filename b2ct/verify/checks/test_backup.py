@@ -1,4 +1,4 @@
-"""Whether `b2ct backup` has run."""
+"""Check that `b2ct backup` has run recently."""
 
 from __future__ import annotations
 
@@ -16,8 +16,8 @@ ROLES = ()
 
 def test_the_backup_is_recent(host: Host, job: Job, warn: Callable[[str], None]) -> None:
     """The site has a recent backup"""
-    made = host.file(BACKUP_NOTE).exists
-    hours = age_s(host, BACKUP_NOTE, "run b2ct backup") // 3600 if made else None
-    note = host.file(BACKUP_NOTE).content_string if made else ""
-    if why := backup_problem(job.site.backup, hours, note):
-        warn(why)
+    has_backup = host.file(BACKUP_NOTE).exists
+    age_hours = age_s(host, BACKUP_NOTE, "run b2ct backup") // 3600 if has_backup else None
+    note = host.file(BACKUP_NOTE).content_string if has_backup else ""
+    if warning := backup_problem(job.site.backup, age_hours, note):
+        warn(warning)

@@ -10,7 +10,7 @@ from testinfra.host import Host
 from b2ct.model.clusters.ceph import CONFIGURATION
 
 GROUPS = ("ceph_client",)
-KEY = "/etc/ceph/b2ct.key"
+KEY_FILE = "/etc/ceph/b2ct.key"
 AS_ONEADMIN = "cd / && timeout 60 runuser -u oneadmin -- "
 
 
@@ -18,8 +18,8 @@ def test_pools(host: Host, variables: Mapping[str, Any]) -> None:
     """oneadmin can use Ceph's pools, as OpenNebula's drivers do"""
     user = variables["ceph_client_user"]
     for pool in variables["ceph_client_pools"]:
-        done = host.run(AS_ONEADMIN + "rbd --conf %s --id %s ls %s", CONFIGURATION, user, pool)
-        assert done.rc == 0, f"rbd ls {pool} fails: run the stage opennebula, which tells why"
+        result = host.run(AS_ONEADMIN + "rbd --conf %s --id %s ls %s", CONFIGURATION, user, pool)
+        assert result.rc == 0, f"rbd ls {pool} fails: run the stage opennebula, which tells why"
 
 
 def test_qemu(host: Host) -> None:
@@ -30,9 +30,15 @@ def test_qemu(host: Host) -> None:
 
 def test_key(host: Host, variables: Mapping[str, Any]) -> None:
     """libvirt has Ceph's key, and only root and oneadmin can read its file"""
-    file = host.file(KEY)
-    assert file.exists, f"{KEY} is missing: run the stage opennebula"
-    assert (file.user, file.group, file.mode) == ("root", "oneadmin", 0o640), f"{KEY} is too open"
-    same = 'known=$(virsh -q -c qemu:///system secret-get-value %s) && [ "$known" = "$(cat %s)" ]'
-    code = host.run(same, variables["ceph_client_libvirt_uuid"], KEY).rc
-    assert code == 0, "libvirt's secret is missing, or has another key: run the stage opennebula"
+    file = host.file(KEY_FILE)
+    assert file.exists, f"{KEY_FILE} is missing: run the stage opennebula"
+    assert (file.user, file.group, file.mode) == ("root", "oneadmin", 0o640), (
+        f"{KEY_FILE} is too open"
+    )
+    compare_command = (
+        'known=$(virsh -q -c qemu:///system secret-get-value %s) && [ "$known" = "$(cat %s)" ]'
+    )
+    exit_code = host.run(compare_command, variables["ceph_client_libvirt_uuid"], KEY_FILE).rc
+    assert exit_code == 0, (
+        "libvirt's secret is missing, or has another key: run the stage opennebula"
+    )

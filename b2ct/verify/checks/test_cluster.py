@@ -1,4 +1,4 @@
-"""Checks of the role ``cluster``: members with a majority, who can switch each other off."""
+"""Checks of the role ``cluster``: the members have quorum and can fence each other."""
 
 from __future__ import annotations
 
@@ -24,15 +24,15 @@ DLM_STONITH = "/usr/sbin/dlm_stonith"
 
 @pytest.fixture(scope="module")
 def state(host: Host) -> State:
-    """Return what this member sees of the cluster."""
-    done = host.run(CRM_MON)
-    assert done.rc == 0, f"the cluster does not answer: {done.stderr.strip() or done.stdout}"
-    return read_cluster(done.stdout)
+    """Return the cluster state that crm_mon reports on this member."""
+    result = host.run(CRM_MON)
+    assert result.rc == 0, f"the cluster does not answer: {result.stderr.strip() or result.stdout}"
+    return read_cluster(result.stdout)
 
 
 @pytest.fixture(scope="module")
 def fence(job: Job) -> fencing.FenceStatus:
-    """Return what this member's fencing devices answer, as `b2ct fence status` asks them."""
+    """Return the status of this member's fencing devices, as in `b2ct fence status`."""
     with job.open(ClusterMembers, job.site.cluster_nodes) as members:
         return fencing.query_fence_status(members, names=[job.target.name])
 
@@ -51,15 +51,17 @@ def test_quorum(variables: Mapping[str, Any], state: State) -> None:
 
 def test_links(host: Host, variables: Mapping[str, Any]) -> None:
     """Every link of this member reaches every other member."""
-    found = host.check_output("corosync-cfgtool -n")
-    cut = re.findall(r"LINK: (\d+) .*?-> (\S+?)\)?\s.*?(?:disabled|disconnected)", found)
-    assert cut == [], "; ".join(f"link {number} to {to} is cut" for number, to in cut)
-    links = len(re.findall(r"LINK: \d+ .*\bconnected\b", found))
+    output = host.check_output("corosync-cfgtool -n")
+    broken_links = re.findall(r"LINK: (\d+) .*?-> (\S+?)\)?\s.*?(?:disabled|disconnected)", output)
+    assert broken_links == [], "; ".join(
+        f"link {link_id} to {peer} is cut" for link_id, peer in broken_links
+    )
+    connected_count = len(re.findall(r"LINK: \d+ .*\bconnected\b", output))
     members = variables["cluster_members"]
-    # Expect one link per address of the other members; the first one stands in for this member.
+    # Expect one link per address of the other members. The first member's count replaces our own.
     address_counts = [len(member["addresses"]) for member in members.values()]
     expected = sum(address_counts) - address_counts[0]
-    assert links >= expected, f"{links} of {expected} links are connected"
+    assert connected_count >= expected, f"{connected_count} of {expected} links are connected"
 
 
 @pytest.mark.parametrize("name", fencing.CHECKS)
@@ -81,15 +83,17 @@ def test_dlm_learns_of_fencing(host: Host, variables: Mapping[str, Any]) -> None
     """The lock manager can ask Pacemaker whether a member is fenced."""
     if not variables["cluster_locks"]:
         pytest.skip("this cluster shares no file system")
-    harm = "so GFS2 would hang while a member is dead"
-    assert host.file(DLM_STONITH).exists, f"{DLM_STONITH} is missing, {harm}: reinstall dlm"
+    consequence = "so GFS2 would hang while a member is dead"
+    assert host.file(DLM_STONITH).exists, f"{DLM_STONITH} is missing, {consequence}: reinstall dlm"
     libraries = host.run("grep -aoE %s %s", r"libstonithd\.so\.[0-9]+", DLM_STONITH).stdout.split()
     if not libraries:
         pytest.skip(f"{DLM_STONITH} names no library of Pacemaker")
     for library, function in product(libraries, ("stonith_api_time", "stonith_api_kick")):
-        loaded = host.run("python3 -Ic %s", f"import ctypes; ctypes.CDLL({library!r}).{function}")
-        assert loaded.rc == 0, (
-            f"dlm_stonith cannot load {function} from {library}, {harm}:"
+        load_result = host.run(
+            "python3 -Ic %s", f"import ctypes; ctypes.CDLL({library!r}).{function}"
+        )
+        assert load_result.rc == 0, (
+            f"dlm_stonith cannot load {function} from {library}, {consequence}:"
             " run the stage storage again"
         )
 

@@ -1,4 +1,4 @@
-"""Checks of the role ``cvmfs_client``: repositories that are mounted on use, by the caches."""
+"""Checks of the role ``cvmfs_client``: repositories are mounted on demand, through the caches."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from b2ct.verify import clients
 GROUPS = ("cvmfs",)
 UNITS = ("autofs",)
 OF_OTHERS = ("test_caches_answer", "test_repositories")
-#: They cannot tell a broken cache from a Stratum 1 that is down.
+#: These checks cannot tell a broken cache from a Stratum 1 that is down.
 NOT_NEEDED = ("test_caches_answer", "test_repositories")
 
 
@@ -39,22 +39,25 @@ def test_configuration(
     assert proxy.removesuffix(";DIRECT") == (caches or "DIRECT"), (
         f"its proxies are {proxy}: deploy the stage cache"
     )
-    # As an earlier release has deployed it.
+    # Earlier releases configured the caches without the DIRECT fallback.
     if proxy == caches:
         warn("it mounts nothing while the caches are down: deploy the stage cache")
 
 
-def _use(host: Host, variables: Mapping[str, Any], what: str) -> dict[str, Any]:
+def _probe_cvmfs(host: Host, variables: Mapping[str, Any], mode: str) -> dict[str, Any]:
+    """Run the ``cvmfs_use`` script in mode ``servers`` or ``mounts``; return its report."""
     caches = variables["cvmfs_client_proxies"]
-    names = variables["cvmfs_client_repositories"]
-    return dict(json.loads(clients.run(host, script("cvmfs_use"), what, ",".join(caches), *names)))
+    repositories = variables["cvmfs_client_repositories"]
+    return dict(
+        json.loads(clients.run(host, script("cvmfs_use"), mode, ",".join(caches), *repositories))
+    )
 
 
 def test_caches_answer(host: Host, variables: Mapping[str, Any]) -> None:
     """Every cache gives this node every repository, and refuses none of their servers."""
     if not variables["cvmfs_client_proxies"] or not variables["cvmfs_client_repositories"]:
         pytest.skip("this node uses no cache")
-    problems = _use(host, variables, "servers")["problems"]
+    problems = _probe_cvmfs(host, variables, "servers")["problems"]
     assert problems == [], "; ".join(problems)
 
 
@@ -62,25 +65,27 @@ def test_repositories(
     host: Host, variables: Mapping[str, Any], warn: Callable[[str], None]
 ) -> None:
     """Every repository can be mounted and read, through a cache if the site has one."""
-    found = _use(host, variables, "mounts")
-    # After each restart of a cache, as in an update, its clients stay away for five minutes.
-    # test_caches_answer fails if they have a reason to. The count is as old as the mount.
-    left = tuple(f"{name} goes past the cache" for name in found["failovers"])
-    problems = [one for one in found["problems"] if not one.startswith(left)]
+    report = _probe_cvmfs(host, variables, "mounts")
+    # After a cache restarts, as in an update, its clients avoid it for five minutes, so failovers
+    # only warn. test_caches_answer catches a broken cache. Failovers count from mount time.
+    failover_prefixes = tuple(f"{name} goes past the cache" for name in report["failovers"])
+    problems = [
+        problem for problem in report["problems"] if not problem.startswith(failover_prefixes)
+    ]
     assert problems == [], "; ".join(problems)
-    for name, count in found["failovers"].items():
+    for name, count in report["failovers"].items():
         warn(f"{name} has left a cache since it was mounted ({count} failovers); see b2ct status")
 
 
 def test_packages_are_verified(host: Host) -> None:
     """Packages from the upstream CVMFS repository are installed only with a valid signature."""
-    apt = host.file("/etc/apt/sources.list.d/cernvm.sources")
-    dnf = host.file("/etc/yum.repos.d/cernvm.repo")
-    if apt.exists:
-        assert apt.contains("^Signed-By: /")
-        assert not apt.contains("[Tt]rusted: *yes")
+    apt_source = host.file("/etc/apt/sources.list.d/cernvm.sources")
+    dnf_repo = host.file("/etc/yum.repos.d/cernvm.repo")
+    if apt_source.exists:
+        assert apt_source.contains("^Signed-By: /")
+        assert not apt_source.contains("[Tt]rusted: *yes")
         return
-    if not dnf.exists:
+    if not dnf_repo.exists:
         pytest.fail("the upstream CVMFS repository is not set up")
-    assert dnf.contains("^gpgcheck=1$")
-    assert dnf.contains("^sslverify=1$")
+    assert dnf_repo.contains("^gpgcheck=1$")
+    assert dnf_repo.contains("^sslverify=1$")

@@ -27,19 +27,19 @@ def test_ce_needs_a_token(host: Host, variables: Mapping[str, Any]) -> None:
         assert host.service(unit).is_enabled, f"{unit} will not start at boot"
         assert host.service(unit).is_running, f"{unit} does not run"
     url = f"https://{variables['grid_name']}:{variables['grid_port']}/arex/rest/1.1/jobs"
-    answer = host.run(f"{_CURL} --include --connect-to ::localhost: %s", url)
-    assert answer.rc == 0, answer.stderr.strip()
-    http_status = answer.stdout.split()[1]
-    assert http_status == "403", answer.stdout.splitlines()[0]
+    result = host.run(f"{_CURL} --include --connect-to ::localhost: %s", url)
+    assert result.rc == 0, result.stderr.strip()
+    http_status = result.stdout.split()[1]
+    assert http_status == "403", result.stdout.splitlines()[0]
 
 
 def test_arc_is_behind_the_gate(host: Host) -> None:
     """ARC accepts the gate's tokens, and has no port of its own on the node"""
     assert '"arched"' not in host.check_output("ss -ltnp"), "stop arc-arex-ws, and deploy"
-    relay = "--insecure --unix-socket /run/b2ct-grid-relay.socket"
+    relay_options = "--insecure --unix-socket /run/b2ct-grid-relay.socket"
     url = "https://localhost/arex/rest/1.1/jobs"
-    answer = host.run(f"{_GATE} header | {_CURL} --fail --header @- {relay} {url}")
-    assert answer.rc == 0, f"{answer.stderr.strip()}; see /var/log/arc"
+    result = host.run(f"{_GATE} header | {_CURL} --fail --header @- {relay_options} {url}")
+    assert result.rc == 0, f"{result.stderr.strip()}; see /var/log/arc"
 
 
 def test_issuers_answer(host: Host) -> None:
@@ -50,11 +50,15 @@ def test_issuers_answer(host: Host) -> None:
 
 def test_homes_are_closed(host: Host, variables: Mapping[str, Any]) -> None:
     """No grid account can enter a batch user's home directory"""
-    homes = f"{BATCH_HOMES}/ -mindepth 1 -maxdepth 1 -type d ! -path {GRID_JOBS}"
+    find_arguments = f"{BATCH_HOMES}/ -mindepth 1 -maxdepth 1 -type d ! -path {GRID_JOBS}"
     for account in variables["grid_accounts"]:
-        login = f"grid-{account['name']}"
-        entered = host.check_output(f"cd / && runuser -u %s -- find {homes} -executable", login)
-        assert not entered, f"{login} can enter {', '.join(entered.split())}; use chmod o="
+        user_name = f"grid-{account['name']}"
+        accessible_homes = host.check_output(
+            f"cd / && runuser -u %s -- find {find_arguments} -executable", user_name
+        )
+        assert not accessible_homes, (
+            f"{user_name} can enter {', '.join(accessible_homes.split())}; use chmod o="
+        )
 
 
 def test_jobs_are_not_reported(host: Host, variables: Mapping[str, Any]) -> None:

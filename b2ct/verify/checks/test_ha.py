@@ -1,4 +1,4 @@
-"""Checks of the roles ``fence``, ``drbd`` and ``pair_heartbeat``: a pair that can take over."""
+"""Checks of the roles ``fence``, ``drbd`` and ``pair_heartbeat``: the HA pair can fail over."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ LATER = ("test_pair[both copies of every volume are connected and up to date]",)
 
 @pytest.fixture(scope="module")
 def status(job: Job) -> pair.PairStatus:
-    """Return what both nodes answer, as `b2ct ha status` asks them."""
+    """Return the status of both HA nodes, as `b2ct ha status` queries it."""
     with job.open(PairNodes, job.site.ha_nodes) as nodes:
         return pair.query_pair_status(nodes, fencing=True)
 
@@ -47,8 +47,8 @@ def test_secrets_are_root_s(host: Host, variables: Mapping[str, Any]) -> None:
     if variables["pair_heartbeat_nodes"]:
         files.append("/etc/ha.d/authkeys")
     for name in files:
-        found = host.file(name)
-        assert (found.user, found.mode) == ("root", 0o600), f"chmod 0600 {name}"
+        secret_file = host.file(name)
+        assert (secret_file.user, secret_file.mode) == ("root", 0o600), f"chmod 0600 {name}"
 
 
 def test_copies_are_compared(host: Host) -> None:

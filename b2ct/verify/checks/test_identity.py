@@ -1,4 +1,4 @@
-"""Checks of the role ``identity``: logins with the directory and with certificates."""
+"""Checks of the role ``identity``: logins with LDAP and with X.509 certificates."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from b2ct.node.user_text import printable
 from b2ct.opennebula.frontend import Frontend, is_active
 from b2ct.verify import clients
 from b2ct.verify.failure import outside
-from b2ct.verify.objects import AGAIN
+from b2ct.verify.objects import REDEPLOY_HINT
 
 GROUPS = ("identity",)
 UNITS = ("b2ct-x509",)
@@ -27,48 +27,59 @@ ALSO = (
 )
 OUTSIDE = ("test_the_directory_answers",)
 
-MAPPING = "/var/lib/one/b2ct-ldap-groups.yaml"
-_ASK = script("oned_identity")
+GROUP_MAPPING_FILE = "/var/lib/one/b2ct-ldap-groups.yaml"
+_IDENTITY_SCRIPT = script("oned_identity")
 
 
 @pytest.fixture(scope="module")
 def oned(host: Host, variables: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the drivers and groups of the running oned; nothing on a standby."""
+    """Return the auth drivers and groups of the running oned; an empty dict on a standby."""
     if not is_active(host.check_output, variables):
         return {}
-    front = Frontend.of("", variables)
-    return dict(json.loads(clients.run(host, _ASK, front.endpoint, front.auth_file, front.ca_file)))
+    frontend = Frontend.of("", variables)
+    return dict(
+        json.loads(
+            clients.run(
+                host, _IDENTITY_SCRIPT, frontend.endpoint, frontend.auth_file, frontend.ca_file
+            )
+        )
+    )
 
 
 @pytest.fixture
 def ldap(variables: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the site's directory."""
+    """Return the site's LDAP settings; skip the check if there are none."""
     return dict(variables["identity_ldap"] or pytest.skip("the site has no directory"))
 
 
 @pytest.fixture
 def authorities(variables: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the authorities of the site's users."""
+    """Return the CAs of the users' certificates; skip the check if there are none."""
     return dict(variables["identity_authorities"] or pytest.skip("no user has a certificate"))
 
 
-def _as_oneadmin(host: Host, program: str, warn: Callable[[str], None]) -> None:
-    done = host.run(f"cd / && runuser -u oneadmin -- /usr/local/sbin/{program}")
-    assert done.rc == 0, "; ".join(done.stderr.splitlines())
-    if done.stdout:
-        warn("; ".join(done.stdout.splitlines()))
+def _check_as_oneadmin(host: Host, program: str, warn: Callable[[str], None]) -> None:
+    """Run a program as oneadmin; fail on an error, and report its output as a warning."""
+    result = host.run(f"cd / && runuser -u oneadmin -- /usr/local/sbin/{program}")
+    assert result.rc == 0, "; ".join(result.stderr.splitlines())
+    if result.stdout:
+        warn("; ".join(result.stdout.splitlines()))
 
 
 @pytest.mark.usefixtures("ldap")
 def test_the_directory_answers(host: Host, warn: Callable[[str], None]) -> None:
     """Each LDAP server proves its identity, and lists users and the mapped groups"""
-    _as_oneadmin(host, "b2ct-directory", warn)
+    _check_as_oneadmin(host, "b2ct-directory", warn)
 
 
 def test_only_mapped_groups_get_in(host: Host, ldap: dict[str, Any], oned: dict[str, Any]) -> None:
     """OpenNebula authenticates with LDAP, and admits only the site's groups"""
-    assert host.file(MAPPING).exists, f"no group is mapped; {AGAIN}"
-    lines = [it for it in host.file(MAPPING).content_string.splitlines() if it[:1] not in "#"]
+    assert host.file(GROUP_MAPPING_FILE).exists, f"no group is mapped; {REDEPLOY_HINT}"
+    lines = [
+        line
+        for line in host.file(GROUP_MAPPING_FILE).content_string.splitlines()
+        if line[:1] not in "#"
+    ]
     # On a standby, the group IDs are unknown, so only the DNs are compared.
     present = {line if oned else line.rpartition(": ")[0] for line in lines}
     expected = set()
@@ -78,8 +89,10 @@ def test_only_mapped_groups_get_in(host: Host, ldap: dict[str, Any], oned: dict[
             group_id = oned["groups"].get(group["name"])
             entry += f': "{group_id}"'
         expected.add(entry)
-    wrong = ", ".join(sorted(present ^ expected))
-    assert not wrong, f"{MAPPING} differs from the site in {wrong}; {AGAIN}"
+    differences = ", ".join(sorted(present ^ expected))
+    assert not differences, (
+        f"{GROUP_MAPPING_FILE} differs from the site in {differences}; {REDEPLOY_HINT}"
+    )
 
 
 @pytest.mark.usefixtures("ldap")
@@ -88,27 +101,29 @@ def test_a_person_has_one_account(
 ) -> None:
     """Another spelling of an LDAP user name does not get another account"""
     driver = f"/var/lib/one/remotes/auth/{FIRST_LOGIN_DRIVER}/authenticate"
-    login = "<AUTHN><USERNAME>%61</USERNAME></AUTHN>"
-    done = host.run("cd / && echo %s | runuser -u oneadmin -- %s", login, driver)
-    is_refused = done.rc == 1 and "plain ASCII" in done.stderr
-    assert is_refused, f"the driver does not work: {done.stderr.strip()}; {AGAIN}"
+    auth_request = "<AUTHN><USERNAME>%61</USERNAME></AUTHN>"
+    result = host.run("cd / && echo %s | runuser -u oneadmin -- %s", auth_request, driver)
+    is_refused = result.rc == 1 and "plain ASCII" in result.stderr
+    assert is_refused, f"the driver does not work: {result.stderr.strip()}; {REDEPLOY_HINT}"
     if not oned:
         return
     is_used = oned["default"] == FIRST_LOGIN_DRIVER and FIRST_LOGIN_DRIVER in oned["drivers"]
-    assert is_used, f"oned's DEFAULT_AUTH is not {FIRST_LOGIN_DRIVER}; {AGAIN}"
-    if odd := [name for name in oned["people"] if not NAME.fullmatch(name)]:
+    assert is_used, f"oned's DEFAULT_AUTH is not {FIRST_LOGIN_DRIVER}; {REDEPLOY_HINT}"
+    if invalid_names := [name for name in oned["people"] if not NAME.fullmatch(name)]:
         warn(
             "these accounts of the directory can no longer log in, but their tokens go on:"
-            f" {printable(', '.join(odd))}; end them with b2ct user ban"
+            f" {printable(', '.join(invalid_names))}; end them with b2ct user ban"
         )
 
 
 @pytest.mark.usefixtures("authorities")
 def test_revocation_lists_are_current(host: Host, warn: Callable[[str], None]) -> None:
     """The CRLs are signed and current, and are fetched each hour"""
-    assert host.service("b2ct-x509.timer").is_running, f"b2ct-x509.timer is stopped; {AGAIN}"
+    assert host.service("b2ct-x509.timer").is_running, (
+        f"b2ct-x509.timer is stopped; {REDEPLOY_HINT}"
+    )
     with outside():
-        _as_oneadmin(host, "b2ct-x509 check", warn)
+        _check_as_oneadmin(host, "b2ct-x509 check", warn)
     if host.run("systemctl is-failed b2ct-x509.service").rc == 0:
         warn("the last fetch has failed; see: journalctl -u b2ct-x509")
 
@@ -118,10 +133,14 @@ def test_certificates_are_judged(
 ) -> None:
     """OpenNebula has the X.509 driver, with the site's CAs and subject DNs"""
     driver = f"/var/lib/one/remotes/auth/{CERTIFICATE_DRIVER}/authenticate"
-    done = host.run("cd / && echo '<AUTHN/>' | runuser -u oneadmin -- %s", driver)
-    is_refused = done.rc == 1 and "neither a login" in done.stderr
-    assert is_refused, f"the driver does not work: {done.stderr.strip()}; {AGAIN}"
-    present = json.loads(host.file("/etc/b2ct/identity/x509.json").content_string)
-    assert present["authorities"] == authorities, f"it has other CAs; {AGAIN}"
-    assert present["subjects"] == variables["identity_subjects"], f"it has other subjects; {AGAIN}"
-    assert not oned or CERTIFICATE_DRIVER in oned["drivers"], f"oned does not use it; {AGAIN}"
+    result = host.run("cd / && echo '<AUTHN/>' | runuser -u oneadmin -- %s", driver)
+    is_refused = result.rc == 1 and "neither a login" in result.stderr
+    assert is_refused, f"the driver does not work: {result.stderr.strip()}; {REDEPLOY_HINT}"
+    deployed = json.loads(host.file("/etc/b2ct/identity/x509.json").content_string)
+    assert deployed["authorities"] == authorities, f"it has other CAs; {REDEPLOY_HINT}"
+    assert deployed["subjects"] == variables["identity_subjects"], (
+        f"it has other subjects; {REDEPLOY_HINT}"
+    )
+    assert not oned or CERTIFICATE_DRIVER in oned["drivers"], (
+        f"oned does not use it; {REDEPLOY_HINT}"
+    )

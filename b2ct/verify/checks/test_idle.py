@@ -1,4 +1,4 @@
-"""Checks of the role ``idle``: idle machines are found, and their owners can be told."""
+"""Checks of the role ``idle``: idle VMs are detected, and their owners can be notified."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from b2ct.opennebula.idle import COMMAND, IdleReport
 
 GROUPS = ("idle",)
 UNITS = ("b2ct-idle",)
-#: They need the timer's next run, or a user.
+#: These pass only after the timer's next run, or after a user acts.
 LATER = ("test_timer_follows_oned", "test_no_machine_is_stuck")
 OUTSIDE = ("test_mail_server_accepts_the_sender",)
 NOT_NEEDED = ("test_no_machine_is_stuck",)
@@ -33,9 +33,9 @@ def test_no_machine_is_stuck(host: Host, variables: Mapping[str, Any]) -> None:
     """Idle VMs have an owner with a mail address, and fit on the front-end's disk"""
     if not is_active(host.check_output, variables):
         pytest.skip("this front-end is a standby")
-    answer = host.run(COMMAND)
-    assert answer.rc == 0, answer.stderr.strip()
-    problems = IdleReport(json.loads(answer.stdout)).problems
+    result = host.run(COMMAND)
+    assert result.rc == 0, result.stderr.strip()
+    problems = IdleReport(json.loads(result.stdout)).problems
     assert not problems, "\n".join(problems)
 
 
@@ -43,5 +43,5 @@ def test_mail_server_accepts_the_sender(host: Host, variables: Mapping[str, Any]
     """The mail server accepts the credentials and the sender of the mails to owners"""
     if not variables["idle_mail"]:
         pytest.skip("site.yml has no idle.mail")
-    answer = host.run(f"{COMMAND} --check-mail")
-    assert answer.rc == 0, f"{variables['idle_mail']['server']}: {answer.stderr.strip()}"
+    result = host.run(f"{COMMAND} --check-mail")
+    assert result.rc == 0, f"{variables['idle_mail']['server']}: {result.stderr.strip()}"

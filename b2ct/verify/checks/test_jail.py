@@ -1,4 +1,4 @@
-"""Checks of the role ``jail``: new machines are shut in, and can get out."""
+"""Checks of the role ``jail``: new VMs are quarantined, and can be released."""
 
 from __future__ import annotations
 
@@ -13,18 +13,18 @@ from b2ct.verify import companions
 
 GROUPS = ("jail",)
 UNITS = ("b2ct-jail",)
-#: It needs the next round, or somebody else.
+#: Passes only after the service's next round, or after someone else acts.
 LATER = ("test_last_round_has_no_problems",)
 
 
 def test_program_follows_oned(host: Host, variables: Mapping[str, Any]) -> None:
     """The quarantine service runs together with oned"""
-    companions.follows_oned(host, variables, "jail")
+    companions.assert_runs_with_oned(host, variables, "jail")
 
 
 def test_last_round_has_no_problems(host: Host, variables: Mapping[str, Any]) -> None:
     """All hypervisors know which VMs have left quarantine, and VMs can pass the check"""
-    companions.has_no_problems(host, variables, "jail")
+    companions.assert_frontend_round_ok(host, variables, "jail")
 
 
 def test_hook_can_shut_cards(host: Host, variables: Mapping[str, Any]) -> None:
@@ -35,6 +35,6 @@ def test_hook_can_shut_cards(host: Host, variables: Mapping[str, Any]) -> None:
     if not host.file(hook).exists:
         assert not host.file(hook.rpartition("/")[0]).exists, f"{hook} is missing"
         pytest.skip("OpenNebula has not copied its drivers here")
-    answer = host.run(f"printf '<VM/>' | base64 | runuser -u oneadmin -- {hook}")
-    assert answer.rc == 0, answer.stderr.strip()
+    result = host.run(f"printf '<VM/>' | base64 | runuser -u oneadmin -- {hook}")
+    assert result.rc == 0, result.stderr.strip()
     assert host.run("nft list table bridge b2ct_jail").rc == 0, "the hook has loaded no rules"

@@ -1,4 +1,4 @@
-"""Checks that what has left site.yml gives no more access."""
+"""Check that admins, users, keys and services removed from site.yml no longer give access."""
 
 from __future__ import annotations
 
@@ -15,11 +15,13 @@ ROLES = ("base",)
 
 def test_no_former_access(host: Host, job: Job) -> None:
     """Former admins, users, keys and services give no access"""
-    done = host.run(nodes.search_command(job.target, job.fleet))
-    answer = CommandResult(done.rc, done.stderr if done.rc else done.stdout)
-    standing = []
-    for one in nodes.parse_search_result(job.target.name, answer):
-        assert not isinstance(one, Unknown), one.reason
-        if one.access:
-            standing.append(f"{one.kind} {one.name}: {one.blocked or one.detail}")
-    assert not standing, "\n".join([*standing, "b2ct deploy withdraws this access"])
+    result = host.run(nodes.search_command(job.target, job.fleet))
+    probe_result = CommandResult(result.rc, result.stderr if result.rc else result.stdout)
+    remaining_access = []
+    for leftover in nodes.parse_search_result(job.target.name, probe_result):
+        assert not isinstance(leftover, Unknown), leftover.reason
+        if leftover.access:
+            remaining_access.append(
+                f"{leftover.kind} {leftover.name}: {leftover.blocked or leftover.detail}"
+            )
+    assert not remaining_access, "\n".join([*remaining_access, "b2ct deploy withdraws this access"])

@@ -1,4 +1,4 @@
-"""Checks of the role ``lvs``: service addresses that are there, and servers behind them."""
+"""Checks of the role ``lvs``: the virtual IPs are up, and the real servers behind them answer."""
 
 from __future__ import annotations
 
@@ -21,8 +21,8 @@ OF_OTHERS = (
 )
 
 Variables = Mapping[str, Any]
-#: Connects to an address and port, and says so. Python is there for Ansible's sake.
-CONNECT = """\
+#: Opens a TCP connection and prints "connected". Every node has Python, because Ansible needs it.
+CONNECT_SCRIPT = """\
 import socket, sys
 socket.create_connection((sys.argv[1], int(sys.argv[2])), 10).close()
 print("connected")
@@ -31,7 +31,7 @@ print("connected")
 
 @pytest.fixture
 def services(host: Host, variables: Variables) -> Sequence[Mapping[str, Any]]:
-    """Return the services that a director balances, with the marks that they have kept."""
+    """Return a director's services, each with its firewall mark from keepalived.conf."""
     if not variables["lvs_director"]:
         pytest.skip("this node is a server, not a director")
     marks = lvs_marks(host.run("cat %s", KEEPALIVED_CONF).stdout)
@@ -43,22 +43,26 @@ def services(host: Host, variables: Variables) -> Sequence[Mapping[str, Any]]:
 
 @pytest.fixture
 def held(variables: Variables) -> Sequence[str]:
-    """Return the addresses for which a server answers."""
-    found: Sequence[str] = variables["lvs_held_addresses"]
-    if not found:
+    """Return the VIPs that this real server holds; skip the check if it holds none."""
+    addresses: Sequence[str] = variables["lvs_held_addresses"]
+    if not addresses:
         pytest.skip("this node is a director, not a server")
-    return found
+    return addresses
 
 
-def _has(host: Host, address: str, device: str) -> bool:
+def _has_address(host: Host, address: str, device: str) -> bool:
     output = host.check_output("ip -oneline -4 address show dev %s", device)
     return f" {address}/" in output
 
 
-def _active(host: Host, variables: Variables, name: str) -> bool:
-    """Whether this director holds the addresses of a network."""
-    (instance,) = [one for one in variables["lvs_instances"] if one["name"] == name]
-    return all(_has(host, one, instance["interface"]) for one in instance["addresses"])
+def _is_active_director(host: Host, variables: Variables, instance_name: str) -> bool:
+    """Return whether this director holds all VIPs of the named VRRP instance."""
+    (instance,) = [
+        candidate for candidate in variables["lvs_instances"] if candidate["name"] == instance_name
+    ]
+    return all(
+        _has_address(host, address, instance["interface"]) for address in instance["addresses"]
+    )
 
 
 def test_director_runs(host: Host, services: Sequence[Mapping[str, Any]]) -> None:
@@ -69,8 +73,8 @@ def test_director_runs(host: Host, services: Sequence[Mapping[str, Any]]) -> Non
 
 def test_configuration_is_accepted(host: Host, services: Sequence[Mapping[str, Any]]) -> None:
     """keepalived accepts its configuration file."""
-    done = host.run("keepalived --config-test 2>&1")
-    assert done.rc == 0, done.stdout[-500:]
+    result = host.run("keepalived --config-test 2>&1")
+    assert result.rc == 0, result.stdout[-500:]
 
 
 def test_addresses_are_together(
@@ -78,8 +82,14 @@ def test_addresses_are_together(
 ) -> None:
     """A director holds all addresses of a network, or none of them."""
     for instance in variables["lvs_instances"]:
-        here = [one for one in instance["addresses"] if _has(host, one, instance["interface"])]
-        assert here in ([], list(instance["addresses"])), f"only {', '.join(here)} is here"
+        local_vips = [
+            address
+            for address in instance["addresses"]
+            if _has_address(host, address, instance["interface"])
+        ]
+        assert local_vips in ([], list(instance["addresses"])), (
+            f"only {', '.join(local_vips)} is here"
+        )
 
 
 def test_packets_are_marked(
@@ -93,16 +103,19 @@ def test_packets_are_marked(
             rf"meta mark set 0x0*{service['mark']:x} notrack",
             rules,
         )
-        answers = service["address"] in variables["lvs_held_addresses"] and any(
-            _is_me(host, server["address"]) for server in service["servers"]
+        is_real_server = service["address"] in variables["lvs_held_addresses"] and any(
+            _is_local_address(host, server["address"]) for server in service["servers"]
         )
-        due = _active(host, variables, service["instance"]) if answers else True
-        assert bool(mark) == due, (
-            f"{service['name']} is {'not ' if due else ''}marked: systemctl restart keepalived"
+        should_be_marked = (
+            _is_active_director(host, variables, service["instance"]) if is_real_server else True
+        )
+        assert bool(mark) == should_be_marked, (
+            f"{service['name']} is {'not ' if should_be_marked else ''}marked: systemctl restart"
+            " keepalived"
         )
 
 
-def _is_me(host: Host, address: str) -> bool:
+def _is_local_address(host: Host, address: str) -> bool:
     return f" {address}/" in host.check_output("ip -oneline -4 address show")
 
 
@@ -115,17 +128,23 @@ def test_servers_are_well(host: Host, services: Sequence[Mapping[str, Any]]) -> 
         assert f"-s {service.get('scheduler', 'wlc')}" in line, (
             f"{service['name']} is not in the kernel's table as it should be: {line or 'missing'}"
         )
-        found = dict(re.findall(rf"^-a -f {mark} -r ([\d.]+):\d+ -g -w (\d+)", table, re.M))
+        weight_by_address = dict(
+            re.findall(rf"^-a -f {mark} -r ([\d.]+):\d+ -g -w (\d+)", table, re.M)
+        )
         expected = [server for server in service["servers"] if server.get("weight", 1) != 0]
-        answering = [server for server in expected if found.get(server["address"], "0") != "0"]
+        answering = [
+            server for server in expected if weight_by_address.get(server["address"], "0") != "0"
+        ]
         if service.get("active_standby") and answering:
             expected = answering
         for server in expected:
-            assert found.get(server["address"], "0") != "0", (
+            assert weight_by_address.get(server["address"], "0") != "0", (
                 f"{server['name']} is left out of {service['name']}: its service does not answer"
             )
-        strangers = set(found) - {server["address"] for server in service["servers"]}
-        assert not strangers, f"{service['name']} has unknown servers: {strangers}"
+        unknown_servers = set(weight_by_address) - {
+            server["address"] for server in service["servers"]
+        }
+        assert not unknown_servers, f"{service['name']} has unknown servers: {unknown_servers}"
 
 
 def test_connections_are_told_to_the_other_director(
@@ -144,15 +163,17 @@ def test_kernel_gives_up_lost_servers(host: Host, services: Sequence[Mapping[str
 def test_addresses_are_held(host: Host, held: Sequence[str]) -> None:
     """A server has the VIPs, also after a reboot."""
     for address in held:
-        assert _has(host, address, "lo"), f"{address} is not on lo: systemctl restart b2ct-lvs-held"
+        assert _has_address(host, address, "lo"), (
+            f"{address} is not on lo: systemctl restart b2ct-lvs-held"
+        )
     assert host.service("b2ct-lvs-held").is_enabled, "systemctl enable b2ct-lvs-held"
 
 
 def test_addresses_are_not_told(host: Host, held: Sequence[str]) -> None:
     """A server does not announce the VIPs on the network (ARP)."""
-    for name, least in (("arp_ignore", 1), ("arp_announce", 2)):
+    for name, minimum in (("arp_ignore", 1), ("arp_announce", 2)):
         value = int(host.check_output(f"sysctl -n net.ipv4.conf.all.{name}"))
-        assert value >= least, f"net.ipv4.conf.all.{name} is {value}: run the stage lvs again"
+        assert value >= minimum, f"net.ipv4.conf.all.{name} is {value}: run the stage lvs again"
 
 
 def test_services_answer_here(host: Host, variables: Variables, held: Sequence[str]) -> None:
@@ -161,12 +182,14 @@ def test_services_answer_here(host: Host, variables: Variables, held: Sequence[s
     if not services:
         pytest.skip("only a director knows the ports")
     for service in services:
-        mine = any(_is_me(host, server["address"]) for server in service["servers"])
-        if mine:
-            done = host.run(
-                "python3 -c %s %s %s", CONNECT, service["address"], str(service["port"])
+        is_real_server = any(
+            _is_local_address(host, server["address"]) for server in service["servers"]
+        )
+        if is_real_server:
+            result = host.run(
+                "python3 -c %s %s %s", CONNECT_SCRIPT, service["address"], str(service["port"])
             )
-            assert done.rc == 0, f"{service['name']} does not answer: {done.stderr[-200:]}"
+            assert result.rc == 0, f"{service['name']} does not answer: {result.stderr[-200:]}"
 
 
 def test_services_answer_over_the_network(
@@ -177,12 +200,14 @@ def test_services_answer_over_the_network(
     for service in services:
         if service["address"] in variables["lvs_held_addresses"]:
             continue
-        if _active(host, variables, service["instance"]):
+        if _is_active_director(host, variables, service["instance"]):
             continue
         tested += 1
-        done = host.run("python3 -c %s %s %s", CONNECT, service["address"], str(service["port"]))
-        assert done.rc == 0, (
-            f"{service['name']} does not answer at {service['address']}: {done.stderr[-200:]}"
+        result = host.run(
+            "python3 -c %s %s %s", CONNECT_SCRIPT, service["address"], str(service["port"])
+        )
+        assert result.rc == 0, (
+            f"{service['name']} does not answer at {service['address']}: {result.stderr[-200:]}"
         )
     if not tested:
         pytest.skip("this director is the active one, or a server itself")

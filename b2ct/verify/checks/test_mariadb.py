@@ -1,4 +1,4 @@
-"""Checks of the role ``mariadb``: a database for its own machine, and its dumps."""
+"""Checks of the role ``mariadb``: a database for local use only, and its dumps."""
 
 from __future__ import annotations
 
@@ -17,50 +17,50 @@ from b2ct.verify.files import age_s
 
 GROUPS = ("database",)
 UNITS = ("mariadb", "garb", "garbd", "b2ct-database-backup")
-#: It needs the timer's next run.
+#: Passes only after the timer's next run.
 LATER = ("test_dumps_are_made",)
 NOT_NEEDED = ("test_dumps_are_made",)
 #: The last dump must be younger than this: a day, and two hours of grace.
-OLDEST_S = 26 * 3600
+MAX_DUMP_AGE_S = 26 * 3600
 ONED_CONF = "/etc/one/oned.conf"
-#: Runs MariaDB's client with the login of oned.conf. The password is in no list of arguments.
-AS_ONED = script("client_mariadb")
+#: Runs MariaDB's client with oned.conf's credentials, keeping the password off the command line.
+ONED_LOGIN_SCRIPT = script("client_mariadb")
 
 
 @pytest.fixture(autouse=True)
 def server(request: pytest.FixtureRequest, variables: Mapping[str, Any]) -> None:
-    """Skip the checks of a server on an arbitrator, and the other way round."""
+    """Skip server checks on a Galera arbitrator, and arbitrator checks on a server."""
     if "member" in request.node.name:
         return
-    arbitrates = variables["mariadb_member"] == "arbitrator"
-    if arbitrates != ("arbitrator" in request.node.name):
+    is_arbitrator = variables["mariadb_member"] == "arbitrator"
+    if is_arbitrator != ("arbitrator" in request.node.name):
         pytest.skip("this check does not apply to this kind of member")
 
 
 @pytest.fixture
 def running(host: Host, variables: Mapping[str, Any]) -> None:
-    """Skip the node of a failover pair that stands by."""
-    if not _is_here(host, variables):
+    """Skip the check on the standby node of an HA pair."""
+    if not _should_run_here(host, variables):
         pytest.skip("the other node of the HA pair has the database")
 
 
-def _is_here(host: Host, variables: Mapping[str, Any]) -> bool:
-    """Whether the server should run here: in a failover pair, where its data are mounted."""
+def _should_run_here(host: Host, variables: Mapping[str, Any]) -> bool:
+    """Return whether MariaDB should run here: in an HA pair, only where its data is mounted."""
     return not variables["mariadb_failover"] or host.run("mountpoint %s", MARIADB_DATA).rc == 0
 
 
-def _ask(host: Host, question: str) -> list[list[str]]:
+def _query(host: Host, sql: str) -> list[list[str]]:
     """Return the rows of a query that runs as root over the socket."""
-    done = host.run("mariadb --batch --skip-column-names --execute %s", question)
-    assert done.rc == 0, done.stderr.strip()
-    return [line.split("\t") for line in done.stdout.splitlines()]
+    result = host.run("mariadb --batch --skip-column-names --execute %s", sql)
+    assert result.rc == 0, result.stderr.strip()
+    return [line.split("\t") for line in result.stdout.splitlines()]
 
 
 def test_runs(host: Host, variables: Mapping[str, Any]) -> None:
     """MariaDB runs, and starts at boot."""
     if variables["mariadb_failover"]:
-        here = _is_here(host, variables)
-        assert host.service("mariadb").is_running == here, (
+        should_run = _should_run_here(host, variables)
+        assert host.service("mariadb").is_running == should_run, (
             "it must run exactly where its data is mounted"
         )
         assert not host.service("mariadb").is_enabled, "the HA pair starts it: systemctl disable it"
@@ -75,20 +75,22 @@ def test_is_not_in_the_network(host: Host, variables: Mapping[str, Any]) -> None
     port = variables["mariadb_port"]
     address = variables["mariadb_bind_address"]
     sockets = host.check_output("ss --no-header --listening --tcp --numeric")
-    places = set(re.findall(rf"(\S+):{port}\s", sockets))
-    assert places == {address}, f"it listens on {', '.join(sorted(places)) or 'nothing'}"
+    listen_addresses = set(re.findall(rf"(\S+):{port}\s", sockets))
+    assert listen_addresses == {address}, (
+        f"it listens on {', '.join(sorted(listen_addresses)) or 'nothing'}"
+    )
 
 
 @pytest.mark.usefixtures("running")
 def test_accounts(host: Host, variables: Mapping[str, Any]) -> None:
     """There are no anonymous accounts, and root can log in locally only."""
-    strange = _ask(
+    unsafe_accounts = _query(
         host,
         "SELECT User, Host FROM mysql.global_priv WHERE User = ''"
         " OR (User = 'root' AND Host <> 'localhost')",
     )
-    assert strange == [], f"remove these accounts: {strange}"
-    (plugin,) = _ask(
+    assert unsafe_accounts == [], f"remove these accounts: {unsafe_accounts}"
+    (plugin,) = _query(
         host,
         "SELECT JSON_VALUE(Priv, '$.plugin') FROM mysql.global_priv WHERE User = 'root'",
     )
@@ -98,21 +100,21 @@ def test_accounts(host: Host, variables: Mapping[str, Any]) -> None:
 @pytest.mark.usefixtures("running")
 def test_database(host: Host, variables: Mapping[str, Any]) -> None:
     """OpenNebula's database exists, with utf8mb4 and READ COMMITTED."""
-    schemas = _ask(
+    schemas = _query(
         host, "SELECT SCHEMA_NAME, DEFAULT_CHARACTER_SET_NAME FROM information_schema.SCHEMATA"
     )
     charsets = [charset for name, charset in schemas if name == variables["mariadb_database"]]
     assert charsets == ["utf8mb4"], f"it is in {charsets[0]}" if charsets else "it is missing"
-    assert _ask(host, "SELECT @@GLOBAL.tx_isolation") == [["READ-COMMITTED"]]
+    assert _query(host, "SELECT @@GLOBAL.tx_isolation") == [["READ-COMMITTED"]]
 
 
 @pytest.mark.usefixtures("running")
 def test_account_of_opennebula(host: Host, variables: Mapping[str, Any]) -> None:
     """OpenNebula's account has access to its own database only."""
-    privileges = _ask(host, "SELECT DISTINCT User, Db FROM mysql.db")
+    privileges = _query(host, "SELECT DISTINCT User, Db FROM mysql.db")
     databases = [database for user, database in privileges if user == variables["mariadb_user"]]
     assert databases == [variables["mariadb_database"]]
-    grants = _ask(host, f"SHOW GRANTS FOR '{variables['mariadb_user']}'@'localhost'")
+    grants = _query(host, f"SHOW GRANTS FOR '{variables['mariadb_user']}'@'localhost'")
     global_grants = [grant for grant, *_ in grants if " ON *.* " in grant]
     assert all(grant.startswith("GRANT USAGE ") for grant in global_grants), (
         "it has global privileges"
@@ -122,7 +124,7 @@ def test_account_of_opennebula(host: Host, variables: Mapping[str, Any]) -> None
 @pytest.mark.usefixtures("running")
 def test_oned_logs_in(host: Host) -> None:
     """oned's credentials open OpenNebula's database."""
-    if not host.file(ONED_CONF).exists or not clients.run(host, AS_ONED, ONED_CONF):
+    if not host.file(ONED_CONF).exists or not clients.run(host, ONED_LOGIN_SCRIPT, ONED_CONF):
         pytest.skip("no oned of this node uses MariaDB")
 
 
@@ -131,8 +133,8 @@ def test_dumps_are_private(host: Host, variables: Mapping[str, Any]) -> None:
     folder = variables["mariadb_backup_folder"]
     directory = host.file(folder)
     assert (directory.user, directory.mode) == ("root", 0o700)
-    loose = host.check_output("find %s -type f ! -perm 0600", folder)
-    assert loose == "", f"others may read: {loose}"
+    exposed_files = host.check_output("find %s -type f ! -perm 0600", folder)
+    assert exposed_files == "", f"others may read: {exposed_files}"
 
 
 @pytest.mark.usefixtures("running")
@@ -141,26 +143,26 @@ def test_dumps_are_made(host: Host, variables: Mapping[str, Any]) -> None:
     assert host.service("b2ct-database-backup.timer").is_running
     assert host.service("b2ct-database-backup.timer").is_enabled
     folder = variables["mariadb_backup_folder"]
-    dumps = f"{folder}/{variables['mariadb_database']}-daily-*.sql.gz"
-    last = host.run(f"ls -1 {dumps} 2>/dev/null | sort | tail -n 1")
-    file = last.stdout.strip()
-    age = age_s(host, file or folder, "run b2ct deploy --full")
-    if not file:
+    dump_pattern = f"{folder}/{variables['mariadb_database']}-daily-*.sql.gz"
+    listing = host.run(f"ls -1 {dump_pattern} 2>/dev/null | sort | tail -n 1")
+    last_dump = listing.stdout.strip()
+    age = age_s(host, last_dump or folder, "run b2ct deploy --full")
+    if not last_dump:
         # A new site has no dump before its first night.
-        assert age < OLDEST_S, f"{folder} has no dump"
+        assert age < MAX_DUMP_AGE_S, f"{folder} has no dump"
         return
-    assert age < OLDEST_S, f"the last dump is {age // 3600} hours old: {file}"
-    checked = host.run(
-        "cd %s && sha256sum --quiet --check %s", folder, f"{file.rpartition('/')[2]}.sha256"
+    assert age < MAX_DUMP_AGE_S, f"the last dump is {age // 3600} hours old: {last_dump}"
+    checksum_result = host.run(
+        "cd %s && sha256sum --quiet --check %s", folder, f"{last_dump.rpartition('/')[2]}.sha256"
     )
-    assert checked.rc == 0, f"{file} is damaged: {checked.stderr.strip()}"
+    assert checksum_result.rc == 0, f"{last_dump} is damaged: {checksum_result.stderr.strip()}"
 
 
 def test_cluster_is_whole(host: Host, variables: Mapping[str, Any]) -> None:
     """The Galera cluster has quorum and all its members, and this one is in sync."""
     if not variables["mariadb_galera"]:
         pytest.skip("a single server")
-    rows = _ask(host, "SHOW GLOBAL STATUS LIKE 'wsrep_%'")
+    rows = _query(host, "SHOW GLOBAL STATUS LIKE 'wsrep_%'")
     status = {row[0]: row[1] if len(row) > 1 else "" for row in rows}
     assert status["wsrep_cluster_status"] == "Primary"
     assert status["wsrep_local_state_comment"] == "Synced"
@@ -174,19 +176,21 @@ def test_member_speaks_tls_only(host: Host, variables: Mapping[str, Any]) -> Non
     if not variables["mariadb_galera"]:
         pytest.skip("a single server")
     folder = variables["mariadb_galera_certificate"]
-    place = f"{variables['mariadb_galera_address']}:{GALERA_PORTS[0]}"
-    ask = f"openssl s_client -connect {place} -verify_return_error -CAfile {folder}/../ca.pem"
-    # After a successful login the answer is in the binary protocol of Galera: keep text only.
-    done = host.run(
-        f"echo | {ask} -cert {folder}/cert.pem -key {folder}/key.pem 2>&1 | tr -cd '\\n -~'"
+    endpoint = f"{variables['mariadb_galera_address']}:{GALERA_PORTS[0]}"
+    s_client = (
+        f"openssl s_client -connect {endpoint} -verify_return_error -CAfile {folder}/../ca.pem"
     )
-    assert "Verify return code: 0 (ok)" in done.stdout, (
-        f"{place} shows no certificate from the site CA: {done.stdout.strip()[-200:]}"
+    # After a successful handshake, Galera replies in its binary protocol: keep only the text.
+    with_cert = host.run(
+        f"echo | {s_client} -cert {folder}/cert.pem -key {folder}/key.pem 2>&1 | tr -cd '\\n -~'"
+    )
+    assert "Verify return code: 0 (ok)" in with_cert.stdout, (
+        f"{endpoint} shows no certificate from the site CA: {with_cert.stdout.strip()[-200:]}"
     )
     # In TLS 1.3 the refusal comes after the handshake: wait for it.
-    plain = host.run(f"{{ echo; sleep 3; }} | {ask} 2>&1 | tr -cd '\\n -~'")
-    assert re.search(r"alert (certificate required|handshake failure)", plain.stdout), (
-        f"{place} accepts members without a certificate"
+    without_cert = host.run(f"{{ echo; sleep 3; }} | {s_client} 2>&1 | tr -cd '\\n -~'")
+    assert re.search(r"alert (certificate required|handshake failure)", without_cert.stdout), (
+        f"{endpoint} accepts members without a certificate"
     )
 
 

@@ -23,27 +23,27 @@ NOT_NEEDED = ("test_last_round_has_no_problems",)
 
 def test_program_follows_oned(host: Host, variables: Mapping[str, Any]) -> None:
     """The marketplace service runs together with oned"""
-    companions.follows_oned(host, variables, NAME)
+    companions.assert_runs_with_oned(host, variables, NAME)
 
 
 def test_last_round_has_no_problems(host: Host, variables: Mapping[str, Any]) -> None:
     """The marketplace is registered, bans are applied, and each appliance has its file"""
-    companions.has_no_problems(host, variables, NAME)
+    companions.assert_frontend_round_ok(host, variables, NAME)
 
 
 def test_size_is_limited(host: Host, variables: Mapping[str, Any]) -> None:
     """The marketplace driver runs through b2ct's guard, which limits its space"""
-    companions.on_active_front_end(host, variables)
-    companions.drivers_are_guarded(host)
+    companions.skip_unless_active_frontend(host, variables)
+    companions.assert_drivers_guarded(host)
 
 
 def test_nginx_serves_appliances(host: Host, variables: Mapping[str, Any]) -> None:
     """An appliance can be downloaded through nginx"""
-    companions.on_active_front_end(host, variables)
+    companions.skip_unless_active_frontend(host, variables)
     link = host.run("find -L %s -type f -print -quit", LINKS).stdout.strip()
     if not link:
         pytest.skip("no appliance is published")
     url = f"https://127.0.0.1/marketplace/{link.rpartition('/')[2]}"
     # The checks of the role tls cover the certificate.
-    answer = host.run("curl -sS --fail --head --insecure --noproxy '*' --max-time 30 %s", url)
-    assert answer.rc == 0, f"{url}: {answer.stderr.strip()}; see /var/log/nginx/error.log"
+    result = host.run("curl -sS --fail --head --insecure --noproxy '*' --max-time 30 %s", url)
+    assert result.rc == 0, f"{url}: {result.stderr.strip()}; see /var/log/nginx/error.log"

@@ -1,4 +1,4 @@
-"""Checks of the role ``nfs_client``: the folders are mounted, and will be again."""
+"""Checks of the role ``nfs_client``: the folders are mounted, and are remounted at boot."""
 
 from __future__ import annotations
 
@@ -15,53 +15,60 @@ GROUPS = ("nfs_client",)
 
 def test_folders_answer(host: Host, variables: Mapping[str, Any]) -> None:
     """Each NFS folder is mounted, and its server answers"""
-    limit = str(2 * variables["nfs_client_timeout"])
-    for one in variables["nfs_client_mounts"]:
-        path = one["path"]
-        source = one["source"]
-        # This mounts it if need be, and the kernel does not answer it from its cache.
-        done = host.run("timeout --signal=KILL %s stat --file-system %s", limit, path)
-        assert done.rc == 0, f"{path} cannot be used: check that {source} is there for this node"
-        listed = host.check_output("findmnt --raw --noheadings --output TARGET,SOURCE")
-        assert f"{path} {source}" in listed.splitlines(), (
+    timeout_s = str(2 * variables["nfs_client_timeout"])
+    for mount in variables["nfs_client_mounts"]:
+        path = mount["path"]
+        source = mount["source"]
+        # stat --file-system triggers the automount, and the kernel cannot answer it from its cache.
+        result = host.run("timeout --signal=KILL %s stat --file-system %s", timeout_s, path)
+        assert result.rc == 0, f"{path} cannot be used: check that {source} is there for this node"
+        mount_table = host.check_output("findmnt --raw --noheadings --output TARGET,SOURCE")
+        assert f"{path} {source}" in mount_table.splitlines(), (
             f"{source} is not mounted at {path}: run the stage storage"
         )
 
 
 def test_units(host: Host, variables: Mapping[str, Any], warn: Callable[[str], None]) -> None:
     """Each NFS folder is mounted at boot, and again when its server is back"""
-    for one in variables["nfs_client_mounts"]:
-        unit = host.check_output("systemd-escape --path %s", one["path"])
+    for mount in variables["nfs_client_mounts"]:
+        unit = host.check_output("systemd-escape --path %s", mount["path"])
         for name in (f"{unit}.mount", f"{unit}.automount"):
             state = host.run("systemctl is-enabled %s", name).stdout.strip()
             assert state == "enabled", f"{name} is not enabled: run the stage storage"
         if host.run("systemctl is-active %s", f"{unit}.automount").rc != 0:
-            warn(f"{one['path']} is not mounted on demand until the node's next start")
+            warn(f"{mount['path']} is not mounted on demand until the node's next start")
 
 
 def test_no_way_to_root(
     host: Host, variables: Mapping[str, Any], warn: Callable[[str], None]
 ) -> None:
     """Setuid programs and devices in NFS folders have no effect"""
-    for one in variables["nfs_client_mounts"]:
-        listed = host.run("findmnt --noheadings --output VFS-OPTIONS --mountpoint %s", one["path"])
+    for mount in variables["nfs_client_mounts"]:
+        result = host.run(
+            "findmnt --noheadings --output VFS-OPTIONS --mountpoint %s", mount["path"]
+        )
         # The first line may be that of the automount.
-        for line in listed.stdout.split()[-1:]:
-            present = {*line.split(","), *(f"no{option}" for option in one.get("options", ()))}
-            if missing := [option for option in ("nosuid", "nodev") if option not in present]:
-                warn(f"{one['path']} lacks {' and '.join(missing)} until the node's next start")
+        for line in result.stdout.split()[-1:]:
+            effective_options = {
+                *line.split(","),
+                *(f"no{option}" for option in mount.get("options", ())),
+            }
+            if missing := [
+                option for option in ("nosuid", "nodev") if option not in effective_options
+            ]:
+                warn(f"{mount['path']} lacks {' and '.join(missing)} until the node's next start")
 
 
 def test_owner(host: Host, variables: Mapping[str, Any]) -> None:
     """The NFS folders of datastores belong to oneadmin, who can write there"""
-    limit = str(2 * variables["nfs_client_timeout"])
+    timeout_s = str(2 * variables["nfs_client_timeout"])
     owner = str(variables["nfs_client_owner"])
-    for one in variables["nfs_client_mounts"]:
-        if one.get("datastore"):
+    for mount in variables["nfs_client_mounts"]:
+        if mount.get("datastore"):
             probe = "timeout --signal=KILL %s /usr/libexec/b2ct/nfs-probe %s try %s"
-            done = host.run(probe, limit, owner, one["path"])
-            reason = done.stderr.strip() or "the server does not answer"
-            assert done.rc == 0, f"{one['source']}: {reason}"
+            result = host.run(probe, timeout_s, owner, mount["path"])
+            reason = result.stderr.strip() or "the server does not answer"
+            assert result.rc == 0, f"{mount['source']}: {reason}"
 
 
 def test_root_gets_in(
@@ -71,13 +78,16 @@ def test_root_gets_in(
     if "hypervisor" not in job.target.groups:
         # The export may keep root out on other nodes: OpenNebula's drivers run as oneadmin.
         pytest.skip("libvirt runs only on hypervisors")
-    limit = str(2 * variables["nfs_client_timeout"])
+    timeout_s = str(2 * variables["nfs_client_timeout"])
     owner = variables["nfs_client_owner"]
-    for one in variables["nfs_client_mounts"]:
-        if one.get("datastore"):
-            look = "LC_ALL=C timeout --signal=KILL %s stat %s"
-            if "Permission denied" in host.run(look, limit, f"{one['path']}/.").stderr:
+    for mount in variables["nfs_client_mounts"]:
+        if mount.get("datastore"):
+            stat_command = "LC_ALL=C timeout --signal=KILL %s stat %s"
+            if (
+                "Permission denied"
+                in host.run(stat_command, timeout_s, f"{mount['path']}/.").stderr
+            ):
                 warn(
-                    f"root cannot enter {one['path']}, so no VM with a raw disk or a context"
-                    f" starts there; export {one['source']} with anongid={owner}"
+                    f"root cannot enter {mount['path']}, so no VM with a raw disk or a context"
+                    f" starts there; export {mount['source']} with anongid={owner}"
                 )

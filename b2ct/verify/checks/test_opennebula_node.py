@@ -15,16 +15,16 @@ from b2ct.model.paths import ONEADMIN_HOME
 GROUPS = ("hypervisor",)
 OF_HYPERVISORS = ("test_host_keys_are_known",)
 UNITS = ("libvirtd", "b2ct-hugepages", "b2ct-virtual-functions")
-#: Memory that is in use needs a restart of the node.
+#: If the memory is in use, huge pages can be reserved only after a reboot.
 LATER = ("test_large_pages",)
-#: Daemons of libvirt's parts. virtlogd and virtlockd serve libvirtd, too.
-MODULAR = r"virt(?:interface|network|nodedev|nwfilter|proxy|qemu|secret|storage)d"
+#: libvirt's modular daemons, except virtlogd and virtlockd, which libvirtd also uses.
+MODULAR_DAEMONS = r"virt(?:interface|network|nodedev|nwfilter|proxy|qemu|secret|storage)d"
 
 
 def test_virtualization(host: Host, variables: Mapping[str, Any]) -> None:
     """The CPU supports hardware virtualization"""
-    shown = host.run("grep -qwE 'vmx|svm' /proc/cpuinfo").rc == 0
-    assert shown or variables["opennebula_node_emulation"], (
+    has_cpu_flag = host.run("grep -qwE 'vmx|svm' /proc/cpuinfo").rc == 0
+    assert has_cpu_flag or variables["opennebula_node_emulation"], (
         "neither vmx nor svm: enable virtualization in the firmware"
     )
 
@@ -42,18 +42,18 @@ def test_libvirt(host: Host) -> None:
 
 def test_virsh(host: Host) -> None:
     """libvirt answers oneadmin, as OpenNebula's probes and drivers need it"""
-    # The probes connect read-only, which is another socket.
+    # The probes connect read-only, which uses a different socket.
     for options in ("--readonly --connect", "--connect"):
         command = f"virsh {options} qemu:///system version"
-        done = host.run(f"cd / && runuser -u oneadmin -- {command}")
-        assert done.rc == 0, f"{command} fails for oneadmin: {' '.join(done.stderr.split())}"
+        result = host.run(f"cd / && runuser -u oneadmin -- {command}")
+        assert result.rc == 0, f"{command} fails for oneadmin: {' '.join(result.stderr.split())}"
 
 
 def test_modular_daemons(host: Host) -> None:
     """libvirt's modular daemons, which would stop libvirtd, are masked"""
-    listed = host.run("systemctl list-unit-files --no-legend --no-pager 'virt*d*'").stdout
-    loose = re.findall(rf"(?m)^({MODULAR}\S*)\s+(?!masked)\S", listed)
-    assert not loose, f"not masked: {', '.join(loose)}; run the stage opennebula again"
+    unit_files = host.run("systemctl list-unit-files --no-legend --no-pager 'virt*d*'").stdout
+    unmasked = re.findall(rf"(?m)^({MODULAR_DAEMONS}\S*)\s+(?!masked)\S", unit_files)
+    assert not unmasked, f"not masked: {', '.join(unmasked)}; run the stage opennebula again"
 
 
 def test_machines_run_as_oneadmin(host: Host, variables: Mapping[str, Any]) -> None:
@@ -78,18 +78,22 @@ def test_oneadmin(host: Host, variables: Mapping[str, Any]) -> None:
     frontends = variables["opennebula_node_frontends"]
     if not frontends:
         return
-    keys = host.file(f"{ONEADMIN_HOME}/.ssh/authorized_keys")
-    assert (keys.user, keys.mode) == ("oneadmin", 0o600)
-    count = sum(1 for line in keys.content_string.splitlines() if line[:4] in ("ssh-", "ecds"))
-    assert count >= len(frontends), f"{count} keys for {len(frontends)} front-ends"
+    keys_file = host.file(f"{ONEADMIN_HOME}/.ssh/authorized_keys")
+    assert (keys_file.user, keys_file.mode) == ("oneadmin", 0o600)
+    key_count = sum(
+        1 for line in keys_file.content_string.splitlines() if line[:4] in ("ssh-", "ecds")
+    )
+    assert key_count >= len(frontends), f"{key_count} keys for {len(frontends)} front-ends"
 
 
 def test_datastore_folders(host: Host, variables: Mapping[str, Any]) -> None:
     """oneadmin can write to its home and to the folders of the datastores"""
     script = 'for folder; do test -d "$folder" -a -w "$folder" || echo "$folder"; done'
     folders = shlex.join([ONEADMIN_HOME, *variables["opennebula_node_datastore_folders"]])
-    closed = host.check_output("runuser -u oneadmin -- sh -c %s sh " + folders, script).split()
-    assert not closed, f"oneadmin cannot write to {', '.join(closed)}: run the stage opennebula"
+    unwritable = host.check_output("runuser -u oneadmin -- sh -c %s sh " + folders, script).split()
+    assert not unwritable, (
+        f"oneadmin cannot write to {', '.join(unwritable)}: run the stage opennebula"
+    )
 
 
 def test_datastore_volume(
@@ -125,12 +129,15 @@ def test_selinux(host: Host, variables: Mapping[str, Any]) -> None:
 
 def test_host_keys_are_known(host: Host, variables: Mapping[str, Any]) -> None:
     """The ssh host keys of all front-ends and hypervisors are known"""
-    known = host.run("cut -d ' ' -f 1 /etc/ssh/ssh_known_hosts").stdout.replace(",", " ").split()
+    known_hosts = (
+        host.run("cut -d ' ' -f 1 /etc/ssh/ssh_known_hosts").stdout.replace(",", " ").split()
+    )
     missing = [
         peer
         for peer in variables["opennebula_node_peers"]
         # The admin may have hashed the names.
-        if peer not in known and host.run("ssh-keygen -F %s -f /etc/ssh/ssh_known_hosts", peer).rc
+        if peer not in known_hosts
+        and host.run("ssh-keygen -F %s -f /etc/ssh/ssh_known_hosts", peer).rc
     ]
     assert not missing, f"unknown: {', '.join(missing)}; run the stage opennebula again"
 
@@ -148,9 +155,9 @@ def test_large_pages(host: Host, variables: Mapping[str, Any]) -> None:
 
 def test_virtual_functions(host: Host, variables: Mapping[str, Any]) -> None:
     """NICs have their configured number of virtual functions"""
-    for card in variables["opennebula_node_virtual_functions"]:
-        file = f"/sys/class/net/{card['device']}/device/sriov_numvfs"
-        enabled = int(host.file(file).content_string)
-        assert enabled == card["count"], (
-            f"{card['device']}: {enabled} functions, not {card['count']}"
+    for nic in variables["opennebula_node_virtual_functions"]:
+        file = f"/sys/class/net/{nic['device']}/device/sriov_numvfs"
+        vf_count = int(host.file(file).content_string)
+        assert vf_count == nic["count"], (
+            f"{nic['device']}: {vf_count} functions, not {nic['count']}"
         )

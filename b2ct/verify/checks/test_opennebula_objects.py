@@ -1,4 +1,4 @@
-"""Checks of the role ``opennebula_objects``: what the site says is inside OpenNebula."""
+"""Checks of the role ``opennebula_objects``: OpenNebula has the objects that site.yml defines."""
 
 from __future__ import annotations
 
@@ -30,18 +30,18 @@ from b2ct.opennebula.vms.guests import unmanaged_guests
 from b2ct.opennebula.vms.state import DRAINED, host_of
 from b2ct.remote.hosts import RemoteHosts
 from b2ct.verify.job import Job
-from b2ct.verify.objects import AGAIN, TAGS, Cloud, noun
+from b2ct.verify.objects import REDEPLOY_HINT, XML_TAGS, CloudObjects, singular_kind
 
 GROUPS = ("control",)
 OF_HYPERVISORS = ("test_hosts_are_on", "test_hosts_offer_their_pci_devices")
 UNITS = ("opennebula",)
-#: The front-end's role also lets that of the hypervisors run again.
+#: Rerunning the front-end's role also makes the hypervisors' role run again.
 ALSO = (
     "test_hosts_are_on opennebula_frontend",
     "test_hosts_offer_their_pci_devices opennebula_frontend",
 )
 NOT_NEEDED = ("test_bans_hold", "test_machines_are_backed_up")
-#: They need oned's next monitoring or backup, a download, or a user.
+#: These pass only after oned's next monitoring cycle or backup, a download, or a user's action.
 LATER = (
     "test_hosts_are_on",
     "test_hosts_offer_their_pci_devices",
@@ -51,163 +51,186 @@ LATER = (
     "test_machines_are_backed_up",
 )
 
-HOST_STATES = {
+HOST_STATE_TEXTS = {
     "0": "is not monitored yet",
     "3": "cannot be monitored",
     "4": "is disabled",
     "8": "is offline",
 }
-ON = "2"
-DISABLED = "4"
-OFFLINE = "8"
-#: The types of datastores, in the order of their numbers.
-TYPES = ("image", "system", "file", "backup")
+HOST_MONITORED = "2"
+HOST_DISABLED = "4"
+HOST_OFFLINE = "8"
+#: The datastore types, indexed by oned's TYPE number.
+DATASTORE_TYPES = ("image", "system", "file", "backup")
 
 
 @pytest.fixture(scope="module")
-def cloud(host: Host, variables: Mapping[str, Any]) -> Cloud:
-    """Return the objects of each kind that oned has."""
+def cloud(host: Host, variables: Mapping[str, Any]) -> CloudObjects:
+    """Return oned's objects together with their specifications from the inventory."""
     if not variables.get("opennebula_objects_here", True):
         pytest.skip("only the first control node checks this")
     if not is_active(host.check_output, variables):
         pytest.skip("this front-end is a standby")
-    done = host.run(
+    result = host.run(
         "python3 -c %s %s %s %s",
         pools_script(),
         variables["opennebula_objects_endpoint"],
         variables["opennebula_objects_auth_file"],
         variables["opennebula_objects_ca_file"] or "",
     )
-    reason = done.stderr.strip().rpartition("\n")[2]
-    assert done.rc == 0, f"oned gives no answer: {reason}"
-    return Cloud(parse_pools(done.stdout), variables)
+    reason = result.stderr.strip().rpartition("\n")[2]
+    assert result.rc == 0, f"oned gives no answer: {reason}"
+    return CloudObjects(parse_pools(result.stdout), variables)
 
 
-def _ids(there: Element, path: str) -> list[str | None]:
-    return [part.text for part in there.findall(f"{path}/ID")]
+def _child_ids(element: Element, path: str) -> list[str | None]:
+    """Return the texts of the ID elements below ``path``."""
+    return [child.text for child in element.findall(f"{path}/ID")]
 
 
-def _differences(one: Mapping[str, Any], there: Element, **present: object) -> list[str]:
-    """Return where oned's values differ from those that the site has, owner and rights included."""
-    present |= {
-        "owner": there.findtext("UNAME"),
-        "group": there.findtext("GNAME"),
-        "mode": permissions(there),
+def _differences(spec: Mapping[str, Any], element: Element, **actual: object) -> list[str]:
+    """Return a message for each value in which oned's object differs from its ``spec``.
+
+    ``actual`` holds oned's values by spec key. Owner, group and mode are added from ``element``.
+    """
+    actual |= {
+        "owner": element.findtext("UNAME"),
+        "group": element.findtext("GNAME"),
+        "mode": permissions(element),
     }
-    wanted = {
+    expected = {
         key: sorted(set(value)) if isinstance(value, list) else value
-        for key, value in one.items()
-        if key in present
+        for key, value in spec.items()
+        if key in actual
     }
     return [
-        f"{one['name']} has {key} {present[key]!r} instead of {value!r}"
-        for key, value in wanted.items()
-        if present[key] != value
+        f"{spec['name']} has {key} {actual[key]!r} instead of {value!r}"
+        for key, value in expected.items()
+        if actual[key] != value
     ]
 
 
-def _state(one: Mapping[str, Any], there: Element, *good: str) -> list[str]:
-    state = there.findtext("STATE")
-    error = there.findtext("TEMPLATE/ERROR")
-    return [] if state in good else [f"{one['name']} is in state {state}: {error}"]
+def _state_problems(spec: Mapping[str, Any], element: Element, *good_states: str) -> list[str]:
+    """Return a problem with oned's error if the object is in none of the given states."""
+    state = element.findtext("STATE")
+    error = element.findtext("TEMPLATE/ERROR")
+    return [] if state in good_states else [f"{spec['name']} is in state {state}: {error}"]
 
 
-def test_hosts_are_on(cloud: Cloud, warn: Callable[[str], None]) -> None:
+def test_hosts_are_on(cloud: CloudObjects, warn: Callable[[str], None]) -> None:
     """Every hypervisor is a host of OpenNebula and monitored"""
-    allowed = {None: ON, "enabled": ON, "disabled": DISABLED, "offline": OFFLINE}
-    wrong = []
-    for one, there in cloud.wanted("hosts"):
-        state = there.findtext("STATE", "")
-        error = there.findtext("TEMPLATE/ERROR")
-        sizes = [int(there.findtext(f"HOST_SHARE/{key}") or 0) for key in ("MAX_CPU", "MAX_MEM")]
-        if state == DISABLED and there.findtext(f"TEMPLATE/{DRAINED}"):
-            warn(f"{one['name']} is drained; b2ct node resume puts it back into service")
-        elif state != allowed[one.get("status")]:
-            words = HOST_STATES.get(state, f"is in state {state}")
-            wrong.append(f"{one['name']} {words}" + (f": {error}" if error else ""))
-        elif state == ON and min(sizes) <= 0:
-            wrong.append(f"{one['name']} offers no processors or no memory to virtual machines")
-        wrong += _differences(one, there, drivers=there.findtext("VM_MAD"))
-    assert not wrong, "; ".join(wrong)
+    state_by_status = {
+        None: HOST_MONITORED,
+        "enabled": HOST_MONITORED,
+        "disabled": HOST_DISABLED,
+        "offline": HOST_OFFLINE,
+    }
+    problems = []
+    for spec, element in cloud.site_objects("hosts"):
+        state = element.findtext("STATE", "")
+        error = element.findtext("TEMPLATE/ERROR")
+        capacities = [
+            int(element.findtext(f"HOST_SHARE/{key}") or 0) for key in ("MAX_CPU", "MAX_MEM")
+        ]
+        if state == HOST_DISABLED and element.findtext(f"TEMPLATE/{DRAINED}"):
+            warn(f"{spec['name']} is drained; b2ct node resume puts it back into service")
+        elif state != state_by_status[spec.get("status")]:
+            state_text = HOST_STATE_TEXTS.get(state, f"is in state {state}")
+            problems.append(f"{spec['name']} {state_text}" + (f": {error}" if error else ""))
+        elif state == HOST_MONITORED and min(capacities) <= 0:
+            problems.append(f"{spec['name']} offers no processors or no memory to virtual machines")
+        problems += _differences(spec, element, drivers=element.findtext("VM_MAD"))
+    assert not problems, "; ".join(problems)
 
 
-def test_guests_are_managed(cloud: Cloud, job: Job, warn: Callable[[str], None]) -> None:
+def test_guests_are_managed(cloud: CloudObjects, job: Job, warn: Callable[[str], None]) -> None:
     """OpenNebula manages all guests of the hypervisors"""
     if not job.advice:
         pytest.skip("a deployment does not ask: this only warns, and logs in to all hypervisors")
-    known = [host_of(there) for _, there in cloud.wanted("hosts")]
-    names = {one.name for one in known} & set(job.fleet.groups["all"])
+    oned_hosts = [host_of(element) for _, element in cloud.site_objects("hosts")]
+    names = {oned_host.name for oned_host in oned_hosts} & set(job.fleet.groups["all"])
     with job.open(RemoteHosts, names) as hosts:
-        found = [line for lines in unmanaged_guests(hosts, lambda: known) for line in lines]
-    # No failure: a restore leaves such guests, and ends with these checks.
-    if found:
-        warn("; ".join(found))
+        warnings = [line for lines in unmanaged_guests(hosts, lambda: oned_hosts) for line in lines]
+    # Only warn: a restore leaves unmanaged guests behind, and runs these checks at its end.
+    if warnings:
+        warn("; ".join(warnings))
 
 
-def test_hosts_offer_their_pci_devices(cloud: Cloud, job: Job) -> None:
+def test_hosts_offer_their_pci_devices(cloud: CloudObjects, job: Job) -> None:
     """OpenNebula knows the PCI devices that hypervisors pass through"""
-    wrong = []
-    for one, there in cloud.wanted("hosts"):
-        node = job.site.resolved.get(one["name"])
-        listed = there.findall("HOST_SHARE/PCI_DEVICES/PCI")
-        models = {f"{pci.findtext('VENDOR')}:{pci.findtext('DEVICE')}" for pci in listed}
-        own = node.kernel.passthrough if node else ()
-        wrong += [f"{one['name']} does not offer {model}" for model in own if model not in models]
-    assert not wrong, f"{'; '.join(wrong)}; hosts report every ten minutes, or: onehost forceupdate"
+    problems = []
+    for spec, element in cloud.site_objects("hosts"):
+        node = job.site.resolved.get(spec["name"])
+        pci_devices = element.findall("HOST_SHARE/PCI_DEVICES/PCI")
+        offered_models = {
+            f"{pci.findtext('VENDOR')}:{pci.findtext('DEVICE')}" for pci in pci_devices
+        }
+        expected_models = node.kernel.passthrough if node else ()
+        problems += [
+            f"{spec['name']} does not offer {model}"
+            for model in expected_models
+            if model not in offered_models
+        ]
+    assert not problems, (
+        f"{'; '.join(problems)}; hosts report every ten minutes, or: onehost forceupdate"
+    )
 
 
-def test_hosts_are_in_their_clusters(cloud: Cloud) -> None:
+def test_hosts_are_in_their_clusters(cloud: CloudObjects) -> None:
     """The site's clusters are there, and each host is in its own"""
-    cloud.wanted("clusters")
-    wrong = [
-        f"{one['name']} is in cluster {there.findtext('CLUSTER')!r}"
-        for one, there in cloud.wanted("hosts")
-        if one.get("cluster") not in (None, there.findtext("CLUSTER"))
+    cloud.site_objects("clusters")
+    problems = [
+        f"{spec['name']} is in cluster {element.findtext('CLUSTER')!r}"
+        for spec, element in cloud.site_objects("hosts")
+        if spec.get("cluster") not in (None, element.findtext("CLUSTER"))
     ]
-    assert not wrong, "; ".join(wrong)
+    assert not problems, "; ".join(problems)
 
 
-def test_datastores_are_there(cloud: Cloud) -> None:
+def test_datastores_are_there(cloud: CloudObjects) -> None:
     """The site's datastores have their types, drivers and clusters, and are enabled"""
-    wrong = []
-    for one, there in cloud.wanted("datastores"):
-        kept = one.get("update_tm_mad", "always") != "always"
-        wrong += _differences(
-            one,
-            there,
-            type=TYPES[int(there.findtext("TYPE", "0"))],
-            ds_mad=there.findtext("DS_MAD"),
-            tm_mad=one.get("tm_mad") if kept else there.findtext("TM_MAD"),
-            clusters=cloud.names("clusters", _ids(there, "CLUSTERS")),
+    problems = []
+    for spec, element in cloud.site_objects("datastores"):
+        keeps_tm_mad = spec.get("update_tm_mad", "always") != "always"
+        problems += _differences(
+            spec,
+            element,
+            type=DATASTORE_TYPES[int(element.findtext("TYPE", "0"))],
+            ds_mad=element.findtext("DS_MAD"),
+            tm_mad=spec.get("tm_mad") if keeps_tm_mad else element.findtext("TM_MAD"),
+            clusters=cloud.names("clusters", _child_ids(element, "CLUSTERS")),
         )
-        if there.findtext("STATE") != "0":
-            wrong.append(f"{one['name']} is disabled")
-    assert not wrong, "; ".join(wrong)
+        if element.findtext("STATE") != "0":
+            problems.append(f"{spec['name']} is disabled")
+    assert not problems, "; ".join(problems)
 
 
-def test_datastores_have_room(cloud: Cloud) -> None:
+def test_datastores_have_room(cloud: CloudObjects) -> None:
     """OpenNebula reaches the storage of the site's datastores, and finds free space"""
-    # The hosts, not oned, measure a system datastore that they do not share.
+    # A system datastore that is not shared is measured by the hosts, not by oned.
     stores = {
-        one["name"]: there
-        for one, there in cloud.wanted("datastores")
-        if there.findtext("TEMPLATE/SHARED") != "NO"
+        spec["name"]: element
+        for spec, element in cloud.site_objects("datastores")
+        if element.findtext("TEMPLATE/SHARED") != "NO"
     }
-    unknown = [name for name, there in stores.items() if there.findtext("TOTAL_MB") == "0"]
+    unmeasured = [name for name, element in stores.items() if element.findtext("TOTAL_MB") == "0"]
     # oned measures a new datastore at once, and a system datastore with a new driver later.
-    failed = [name for name in unknown if stores[name].findtext("TYPE") != "1"]
+    failed = [name for name in unmeasured if stores[name].findtext("TYPE") != "1"]
     assert not failed, f"oned cannot measure {', '.join(failed)}: read /var/log/one/oned.log"
     full = [
         name
-        for name, there in stores.items()
-        if name not in unknown and there.findtext("FREE_MB") == "0"
+        for name, element in stores.items()
+        if name not in unmeasured and element.findtext("FREE_MB") == "0"
     ]
     assert not full, f"no free space in {', '.join(full)}"
-    if unknown:
-        pytest.skip(f"oned has not measured {', '.join(unknown)} yet; it tries every five minutes")
+    if unmeasured:
+        pytest.skip(
+            f"oned has not measured {', '.join(unmeasured)} yet; it tries every five minutes"
+        )
 
 
-def _rules(rules: list[dict[str, Any]]) -> list[list[str]]:
+def _normalized_rules(rules: list[dict[str, Any]]) -> list[list[str]]:
+    """Return security group rules in a form that ignores order and letter case."""
     normalized = []
     for rule in rules:
         attributes = [f"{key}={value}".upper() for key, value in rule.items()]
@@ -215,265 +238,286 @@ def _rules(rules: list[dict[str, Any]]) -> list[list[str]]:
     return sorted(normalized)
 
 
-def test_networks_are_ready(cloud: Cloud) -> None:
+def test_networks_are_ready(cloud: CloudObjects) -> None:
     """The site's virtual networks are ready, with their drivers and security groups"""
-    wrong = []
-    for one, there in cloud.wanted("security_groups"):
-        wrong += _differences(one, there)
-        present = [{part.tag: part.text for part in rule} for rule in there.iter("RULE")]
-        if _rules(present) != _rules(one.get("rules", present)):
-            wrong.append(f"{one['name']} has other rules than in site.yml")
-    for one, there in cloud.wanted("networks"):
-        groups = filter(None, there.findtext("TEMPLATE/SECURITY_GROUPS", "").split(","))
-        wrong += _state(one, there, "1") + _differences(
-            one,
-            there,
-            vn_mad=there.findtext("VN_MAD"),
-            bridge=there.findtext("BRIDGE"),
-            clusters=cloud.names("clusters", _ids(there, "CLUSTERS")),
-            security_groups=cloud.names("security_groups", groups),
+    problems = []
+    for spec, element in cloud.site_objects("security_groups"):
+        problems += _differences(spec, element)
+        actual_rules = [{field.tag: field.text for field in rule} for rule in element.iter("RULE")]
+        if _normalized_rules(actual_rules) != _normalized_rules(spec.get("rules", actual_rules)):
+            problems.append(f"{spec['name']} has other rules than in site.yml")
+    for spec, element in cloud.site_objects("networks"):
+        group_ids = filter(None, element.findtext("TEMPLATE/SECURITY_GROUPS", "").split(","))
+        problems += _state_problems(spec, element, "1") + _differences(
+            spec,
+            element,
+            vn_mad=element.findtext("VN_MAD"),
+            bridge=element.findtext("BRIDGE"),
+            clusters=cloud.names("clusters", _child_ids(element, "CLUSTERS")),
+            security_groups=cloud.names("security_groups", group_ids),
         )
-    assert not wrong, "; ".join(wrong)
+    assert not problems, "; ".join(problems)
 
 
-def test_ranges_are_those_of_the_site(cloud: Cloud) -> None:
+def test_ranges_are_those_of_the_site(cloud: CloudObjects) -> None:
     """The virtual networks have the site's address ranges, no former ones, and share none"""
-    wrong = []
-    for one, there in cloud.wanted("networks"):
-        actual_ranges = [ranges.visible(pool_range) for pool_range in there.findall("AR_POOL/AR")]
-        for requested in requested_ranges(one):
+    problems = []
+    for spec, element in cloud.site_objects("networks"):
+        actual_ranges = [ranges.visible(pool_range) for pool_range in element.findall("AR_POOL/AR")]
+        for requested in requested_ranges(spec):
             exists = any(
                 ranges.is_same(requested, actual) and requested["SIZE"] == actual["SIZE"]
                 for actual in actual_ranges
             )
             if not exists:
-                wrong.append(f"{one['name']} lacks its range {ranges.shown(requested)}; {AGAIN}")
+                problems.append(
+                    f"{spec['name']} lacks its range {ranges.shown(requested)}; {REDEPLOY_HINT}"
+                )
     for orphan in lost.address_ranges(cloud.compared, named=True):
         network_name = orphan.name.rpartition("/")[0]
-        wrong.append(f"{network_name} still has the range {orphan.detail}; {AGAIN}")
-    wrong += conflicts.overlaps(cloud.compared, new=False)
-    assert not wrong, "; ".join(wrong)
+        problems.append(f"{network_name} still has the range {orphan.detail}; {REDEPLOY_HINT}")
+    problems += conflicts.overlaps(cloud.compared, new=False)
+    assert not problems, "; ".join(problems)
 
 
-def test_ranges_spare_the_servers(cloud: Cloud, job: Job) -> None:
+def test_ranges_spare_the_servers(cloud: CloudObjects, job: Job) -> None:
     """No virtual machine can get the address of a node or another server of the site"""
     bridges = {link.bridge for node in job.site.resolved.values() for link in node.links}
-    made = cloud.compared.record.of("network")
-    wrong = []
+    b2ct_network_keys = cloud.compared.record.of("network")
+    problems = []
     for network in cloud.pools.findall("VNET"):
-        untagged = (number_of(network, "ID"),) in made and not network.findtext("VLAN_ID")
-        if network.findtext("BRIDGE") not in bridges and not untagged:
+        is_own_untagged = (number_of(network, "ID"),) in b2ct_network_keys and not network.findtext(
+            "VLAN_ID"
+        )
+        if network.findtext("BRIDGE") not in bridges and not is_own_untagged:
             continue
         on_hold = {field.text for field in network.findall("AR_POOL/AR/LEASES/LEASE[VM='-1']/*")}
         for address_range in network.findall("AR_POOL/AR"):
             label = f"{address_range.findtext('AR_ID')} of {network.findtext('NAME')}"
             for address in sorted(map(str, held_addresses(job.site))):
-                single = {"IP6" if ":" in address else "IP": address}
-                if address not in on_hold and ranges.overlap(single, ranges.visible(address_range)):
-                    wrong.append(f"{address} is in the range {label}")
-    assert not wrong, (
-        f"{'; '.join(wrong)}. These are addresses of the site's servers: remove the range with"
+                one_address_range = {"IP6" if ":" in address else "IP": address}
+                if address not in on_hold and ranges.overlap(
+                    one_address_range, ranges.visible(address_range)
+                ):
+                    problems.append(f"{address} is in the range {label}")
+    assert not problems, (
+        f"{'; '.join(problems)}. These are addresses of the site's servers: remove the range with"
         " onevnet rmar, or keep each address back with onevnet hold"
     )
 
 
-def test_images_are_from_their_sources(cloud: Cloud, warn: Callable[[str], None]) -> None:
+def test_images_are_from_their_sources(cloud: CloudObjects, warn: Callable[[str], None]) -> None:
     """The site's images were made from the cloud images that it names"""
-    wrong = list(conflicts.other_origins(cloud.compared))
-    assert not wrong, "; ".join(wrong)
-    for words in conflicts.other_builds(cloud.compared):
-        warn(words)
+    problems = list(conflicts.other_origins(cloud.compared))
+    assert not problems, "; ".join(problems)
+    for warning in conflicts.other_builds(cloud.compared):
+        warn(warning)
 
 
-def test_images_are_ready(cloud: Cloud) -> None:
+def test_images_are_ready(cloud: CloudObjects) -> None:
     """The site's images have their data, and its templates are there"""
-    wrong = []
-    for one, there in cloud.wanted("images"):
-        wrong += _state(one, there, "1", "2", "8")  # ready, used, used as persistent
-        wrong += _differences(
-            one,
-            there,
-            datastore=there.findtext("DATASTORE"),
-            persistent=there.findtext("PERSISTENT") == "1",
+    problems = []
+    for spec, element in cloud.site_objects("images"):
+        problems += _state_problems(spec, element, "1", "2", "8")  # ready, used, used as persistent
+        problems += _differences(
+            spec,
+            element,
+            datastore=element.findtext("DATASTORE"),
+            persistent=element.findtext("PERSISTENT") == "1",
         )
-    for one, there in cloud.wanted("templates"):
-        wrong += _differences(one, there)
-    assert not wrong, "; ".join(wrong)
+    for spec, element in cloud.site_objects("templates"):
+        problems += _differences(spec, element)
+    assert not problems, "; ".join(problems)
 
 
-def _unplaced(cloud: Cloud, template: Element) -> str:
-    """Return why oned and its scheduler would place no machine of a template; empty if they do."""
+def _placement_problem(cloud: CloudObjects, template: Element) -> str:
+    """Return why no VM of a template can be scheduled, or "" if one can."""
     stores = []
     networks = []
-    for part, key, kind in (("DISK", "IMAGE", "images"), ("NIC", "NETWORK", "networks")):
-        for one in template.findall(f"TEMPLATE/{part}[{key}]"):
-            there = cloud.find(kind, one.findtext(key), one.findtext(f"{key}_UNAME"))
-            if there is None:
-                return f"OpenNebula has no {key.lower()} {one.findtext(key)!r}"
+    for section, key, kind in (("DISK", "IMAGE", "images"), ("NIC", "NETWORK", "networks")):
+        for reference in template.findall(f"TEMPLATE/{section}[{key}]"):
+            element = cloud.find(kind, reference.findtext(key), reference.findtext(f"{key}_UNAME"))
+            if element is None:
+                return f"OpenNebula has no {key.lower()} {reference.findtext(key)!r}"
             if kind == "networks":
-                networks.append(there)
-            elif (store := cloud.find("datastores", there.findtext("DATASTORE"))) is not None:
+                networks.append(element)
+            elif (store := cloud.find("datastores", element.findtext("DATASTORE"))) is not None:
                 stores.append(store)
-    clusters = {one.findtext("ID") for one in cloud.pools.findall("CLUSTER")}
-    clusters = clusters.intersection(*(_ids(one, "CLUSTERS") for one in stores + networks))
+    clusters = {cluster.findtext("ID") for cluster in cloud.pools.findall("CLUSTER")}
+    clusters = clusters.intersection(
+        *(_child_ids(resource, "CLUSTERS") for resource in stores + networks)
+    )
     if not clusters:
         return "its datastores and networks have no common cluster"
-    clusters &= {one.findtext("CLUSTER_ID") for one in cloud.pools.findall(f"HOST[STATE='{ON}']")}
+    clusters &= {
+        oned_host.findtext("CLUSTER_ID")
+        for oned_host in cloud.pools.findall(f"HOST[STATE='{HOST_MONITORED}']")
+    }
     if not clusters:
         return "no monitored host is in a cluster with its datastores and networks"
-    asked = template.findtext("TEMPLATE/TM_MAD_SYSTEM")
-    for system in cloud.pools.findall("DATASTORE[TYPE='1'][STATE='0']"):
-        driver = system.findtext("TM_MAD", "")
-        fits = all(
+    requested_driver = template.findtext("TEMPLATE/TM_MAD_SYSTEM")
+    for system_store in cloud.pools.findall("DATASTORE[TYPE='1'][STATE='0']"):
+        driver = system_store.findtext("TM_MAD", "")
+        supports_images = all(
             store.findtext("TM_MAD") == driver
             or store.findtext(f"TEMPLATE/CLONE_TARGET_{driver.upper()}")
             for store in stores
         )
-        is_usable = driver == asked if asked else fits
-        if is_usable and clusters & set(_ids(system, "CLUSTERS")):
+        is_usable = driver == requested_driver if requested_driver else supports_images
+        if is_usable and clusters & set(_child_ids(system_store, "CLUSTERS")):
             return ""
     return "its hosts have no system datastore whose transfer driver takes its images"
 
 
-def test_templates_can_be_placed(cloud: Cloud) -> None:
+def test_templates_can_be_placed(cloud: CloudObjects) -> None:
     """Each template has a host with its images, networks and a fitting system datastore"""
-    templates = cloud.wanted("templates")
-    if templates and not cloud.wanted("hosts"):
+    templates = cloud.site_objects("templates")
+    if templates and not cloud.site_objects("hosts"):
         pytest.skip("the site has no hypervisor")
-    wrong = [
-        f"{one['name']}: {why}" for one, there in templates if (why := _unplaced(cloud, there))
+    problems = [
+        f"{spec['name']}: {reason}"
+        for spec, element in templates
+        if (reason := _placement_problem(cloud, element))
     ]
-    assert not wrong, "; ".join(wrong)
+    assert not problems, "; ".join(problems)
 
 
-def test_people_are_there(cloud: Cloud) -> None:
+def test_people_are_there(cloud: CloudObjects) -> None:
     """The site's users are in their groups and have their drivers, and its hooks are there"""
-    wrong = []
-    for one, there in cloud.wanted("groups"):
-        wrong += _differences(one, there, admins=cloud.names("users", _ids(there, "ADMINS")))
-    for one, there in cloud.wanted("users"):
-        driver = there.findtext("AUTH_DRIVER")
-        present: dict[str, object] = {
+    problems = []
+    for spec, element in cloud.site_objects("groups"):
+        problems += _differences(
+            spec, element, admins=cloud.names("users", _child_ids(element, "ADMINS"))
+        )
+    for spec, element in cloud.site_objects("users"):
+        driver = element.findtext("AUTH_DRIVER")
+        actual: dict[str, object] = {
             "auth_driver": driver,
-            "enabled": there.findtext("ENABLED") == "1",
+            "enabled": element.findtext("ENABLED") == "1",
         }
-        if Bans.of_pools(cloud.pools).note(there):
-            del present["enabled"]
+        if Bans.of_pools(cloud.pools).note(element):
+            del actual["enabled"]
         if driver not in DIRECTORY_DRIVERS:
-            present["groups"] = cloud.names("groups", _ids(there, "GROUPS"))
-        wrong += _differences(one, there, **present)
-    for one, there in cloud.wanted("hooks"):
-        if "consent_hint" in one:  # a deployment does not change it
+            actual["groups"] = cloud.names("groups", _child_ids(element, "GROUPS"))
+        problems += _differences(spec, element, **actual)
+    for spec, element in cloud.site_objects("hooks"):
+        if "consent_hint" in spec:  # a deployment does not change it
             continue
-        command = there.findtext("TEMPLATE/COMMAND")
-        wrong += _differences(one, there, type=there.findtext("TYPE"), command=command)
-    assert not wrong, f"{'; '.join(wrong)}; {AGAIN}"
+        command = element.findtext("TEMPLATE/COMMAND")
+        problems += _differences(spec, element, type=element.findtext("TYPE"), command=command)
+    assert not problems, f"{'; '.join(problems)}; {REDEPLOY_HINT}"
 
 
-def test_bans_hold(cloud: Cloud, warn: Callable[[str], None]) -> None:
+def test_bans_hold(cloud: CloudObjects, warn: Callable[[str], None]) -> None:
     """Banned users are still disabled"""
     bans = Bans.of_pools(cloud.pools)
     enabled = {user.findtext("NAME", "") for user in bans.undone(cloud.pools.findall("USER"))}
-    # Users can write the mark of an earlier release into their own account.
-    if marked := ", ".join(sorted(enabled - bans.names())):
-        warn(f"banned, but enabled: {marked}; run b2ct user ban again, or b2ct user unban")
+    # Only warn about an earlier release's ban marker: users can write it into their own account.
+    if only_marked := ", ".join(sorted(enabled - bans.names())):
+        warn(f"banned, but enabled: {only_marked}; run b2ct user ban again, or b2ct user unban")
     banned = ", ".join(sorted(enabled & bans.names()))
     assert not banned, f"banned, but enabled: {banned}; run b2ct deploy, or b2ct user unban"
 
 
-def test_names_are_not_taken(cloud: Cloud, warn: Callable[[str], None]) -> None:
+def test_names_are_not_taken(cloud: CloudObjects, warn: Callable[[str], None]) -> None:
     """No object of a user has the name of one of the site's, and all objects can be read"""
-    # Only warnings: what users do to their own objects must not reject the site.
-    notes = []
-    for kind in TAGS:
+    # Only warn: what users do to their own objects must not fail the site's verification.
+    warnings = []
+    for kind in XML_TAGS:
         for spec in cloud.variables.get(f"opennebula_objects_{kind}") or ():
-            namesakes = cloud.objects.namesakes(noun(kind), spec["name"], spec.get("owner") or "")
-            notes += [f"{namesake}, and is not the site's" for namesake in namesakes]
-    if notes := [*notes, *cloud.objects.left_out.values()]:
-        warn("\n".join(notes))
+            namesakes = cloud.objects.namesakes(
+                singular_kind(kind), spec["name"], spec.get("owner") or ""
+            )
+            warnings += [f"{namesake}, and is not the site's" for namesake in namesakes]
+    if warnings := [*warnings, *cloud.objects.left_out.values()]:
+        warn("\n".join(warnings))
 
 
-def test_machines_are_backed_up(cloud: Cloud, warn: Callable[[str], None]) -> None:
+def test_machines_are_backed_up(cloud: CloudObjects, warn: Callable[[str], None]) -> None:
     """The site's backup jobs are there, and have saved their VMs"""
-    wrong = []
-    notes = []
-    for one, there in cloud.wanted("backup_jobs"):
-        (store,) = cloud.names("datastores", [there.findtext("TEMPLATE/DATASTORE_ID")])
-        wrong += _differences(one, there, datastore=store)
-        last = number_of(there, "LAST_BACKUP_TIME")
-        days = (time.time() - last) / 86400
-        has = set(there.findtext("TEMPLATE/BACKUP_VMS", "").split(",")) - {""}
-        waiting = _ids(there, "OUTDATED_VMS") + _ids(there, "BACKING_UP_VMS")
-        omitted_ids = [vm_id for vm_id in one.get("machines", ()) if str(vm_id) not in has]
-        found = []
-        if failed_ids := _ids(there, "ERROR_VMS"):
-            found.append(f"could not back up VM {', '.join(map(str, failed_ids))}")
-        if waiting and days > 1:
-            found.append(f"after a day has not reached VM {', '.join(map(str, waiting))}")
+    problems = []
+    warnings = []
+    for spec, element in cloud.site_objects("backup_jobs"):
+        (store,) = cloud.names("datastores", [element.findtext("TEMPLATE/DATASTORE_ID")])
+        problems += _differences(spec, element, datastore=store)
+        last_backup_time = number_of(element, "LAST_BACKUP_TIME")
+        days_since_backup = (time.time() - last_backup_time) / 86400
+        job_vm_ids = set(element.findtext("TEMPLATE/BACKUP_VMS", "").split(",")) - {""}
+        waiting_ids = _child_ids(element, "OUTDATED_VMS") + _child_ids(element, "BACKING_UP_VMS")
+        omitted_ids = [vm_id for vm_id in spec.get("machines", ()) if str(vm_id) not in job_vm_ids]
+        findings = []
+        if failed_ids := _child_ids(element, "ERROR_VMS"):
+            findings.append(f"could not back up VM {', '.join(map(str, failed_ids))}")
+        if waiting_ids and days_since_backup > 1:
+            findings.append(f"after a day has not reached VM {', '.join(map(str, waiting_ids))}")
         if omitted_ids:
-            found.append(f"lacks VM {', '.join(map(str, omitted_ids))}")
-        if not has:
-            found.append("has no VMs")
-        if last and days > (8 if "days" in one else 2):
-            found.append(f"has not run for {days:.0f} days")
-        if found:
-            see = f"see onebackupjob show {there.findtext('ID')}"
-            notes.append(f"the backup job {one['name']} {', '.join(found)}: {see}")
-    assert not wrong, f"{'; '.join(wrong)}; {AGAIN}"
-    if notes:
-        warn("; ".join(notes))
+            findings.append(f"lacks VM {', '.join(map(str, omitted_ids))}")
+        if not job_vm_ids:
+            findings.append("has no VMs")
+        if last_backup_time and days_since_backup > (8 if "days" in spec else 2):
+            findings.append(f"has not run for {days_since_backup:.0f} days")
+        if findings:
+            hint = f"see onebackupjob show {element.findtext('ID')}"
+            warnings.append(f"the backup job {spec['name']} {', '.join(findings)}: {hint}")
+    assert not problems, f"{'; '.join(problems)}; {REDEPLOY_HINT}"
+    if warnings:
+        warn("; ".join(warnings))
 
 
-def test_passwords_are_those_of_the_vault(cloud: Cloud) -> None:
+def test_passwords_are_those_of_the_vault(cloud: CloudObjects) -> None:
     """The site's users have the passwords of the vault"""
     passwords = cloud.variables.get("opennebula_objects_user_passwords")
     if passwords is None:
         pytest.skip("give the password of the vault to compare them")
-    wrong = []
-    for one, there in cloud.wanted("users"):
-        driver = there.findtext("AUTH_DRIVER")
-        password = passwords.get(one["name"])
+    problems = []
+    for spec, element in cloud.site_objects("users"):
+        driver = element.findtext("AUTH_DRIVER")
+        password = passwords.get(spec["name"])
         if password is None or driver not in ("core", "x509"):
             continue
         stored = _sha256(str(password)) if driver == "core" else escaped_subject(password)
-        if there.findtext("PROOF") != _sha256(cloud.pools.get("salt", "") + stored):
-            wrong.append(one["name"])
-    assert not wrong, f"another password than in the vault: {', '.join(wrong)}; {AGAIN}"
+        if element.findtext("PROOF") != _sha256(cloud.pools.get("salt", "") + stored):
+            problems.append(spec["name"])
+    assert not problems, (
+        f"another password than in the vault: {', '.join(problems)}; {REDEPLOY_HINT}"
+    )
 
 
 def _sha256(text: str) -> str:
     return hashlib.sha256(text.encode()).hexdigest()
 
 
-def test_quotas_and_rules_are_set(cloud: Cloud) -> None:
+def test_quotas_and_rules_are_set(cloud: CloudObjects) -> None:
     """The site's quotas and ACL rules are in force"""
     compared = cloud.compared
-    wrong = []
-    for wish in compared.limits():
-        _kind, whose, name, _option, limited, metric, limit = wish
-        if not compared.keys(wish):
-            scope = f" in {limited}" if limited else ""
-            what = f"{metric} {quotas.NAMES.get(limit, limit)}{scope}"
-            wrong.append(f"{whose} {name or 'quota'} lacks the limit {what}")
+    problems = []
+    for desired_limit in compared.limits():
+        _kind, holder_kind, name, _option, limited_object, metric, limit = desired_limit
+        if not compared.keys(desired_limit):
+            scope = f" in {limited_object}" if limited_object else ""
+            description = f"{metric} {quotas.NAMES.get(limit, limit)}{scope}"
+            problems.append(f"{holder_kind} {name or 'quota'} lacks the limit {description}")
     for rule in compared.objects("acl"):
-        exact = compared.keys(["rule", rule])
-        if not exact or exact != compared.keys(["rule", rule], exact=False):
-            what = f"{rule['users']} {'+'.join(rule['resources'])}/{rule.get('which', '*')}"
-            wrong.append(f"the rule {what} does not give exactly {'+'.join(rule['rights'])}")
-    assert not wrong, f"{'; '.join(wrong)}; {AGAIN}"
+        exact_keys = compared.keys(["rule", rule])
+        if not exact_keys or exact_keys != compared.keys(["rule", rule], exact=False):
+            description = f"{rule['users']} {'+'.join(rule['resources'])}/{rule.get('which', '*')}"
+            problems.append(
+                f"the rule {description} does not give exactly {'+'.join(rule['rights'])}"
+            )
+    assert not problems, f"{'; '.join(problems)}; {REDEPLOY_HINT}"
 
 
-def test_access_follows_the_site(cloud: Cloud) -> None:
+def test_access_follows_the_site(cloud: CloudObjects) -> None:
     """Access that b2ct gave and site.yml no longer grants is withdrawn, and that alone"""
     if not cloud.variables.get("opennebula_objects_whole_site"):
         pytest.skip("the role keeps no record here")
     compared = cloud.compared
-    wrong = [f"{one.kind} {one.name}: {one.detail}" for one in lost.access(compared)]
-    wrong += [
+    problems = [f"{orphan.kind} {orphan.name}: {orphan.detail}" for orphan in lost.access(compared)]
+    problems += [
         f"user {compared.pools.name('user', user)} is in site.yml again, and still disabled"
         for user in sorted(compared.record.locked)
         if ("user", user) in compared.named
     ]
     if compared.stored.number is None:
-        wrong.append("OpenNebula has no record of what b2ct made")
-    assert not wrong, f"{'; '.join(wrong)}; {AGAIN}"
+        problems.append("OpenNebula has no record of what b2ct made")
+    assert not problems, f"{'; '.join(problems)}; {REDEPLOY_HINT}"

@@ -1,4 +1,4 @@
-"""Which release of OpenNebula a node has."""
+"""Report which OpenNebula release a node has, and warn if b2ct is untested with it."""
 
 from __future__ import annotations
 

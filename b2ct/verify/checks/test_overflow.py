@@ -1,4 +1,4 @@
-"""Checks of the workers in other clouds: their tunnel, and the program that starts them."""
+"""Checks of cloud bursting: the remote workers' VPN, and the service that starts them."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from b2ct.verify import companions, tunnels
 GROUPS = ("overflow",)
 UNITS = ("b2ct-overflow", "b2ct-tunnel-workers")
 ROLES = ("workers_vpn", "batch")
-#: They need the other clouds.
+#: These checks depend on the remote clouds.
 LATER = ("test_last_round_has_no_problems", "test_large_transfer_and_closed_port")
 NOT_NEEDED = ("test_large_transfer_and_closed_port",)
 
@@ -37,7 +37,9 @@ def test_last_round_has_no_problems(host: Host) -> None:
 def test_large_transfer_and_closed_port(host: Host) -> None:
     """A large transfer crosses the VPN of a worker in each cloud, and a closed port is closed"""
     clouds = json.loads(host.check_output(REPORT_COMMAND))["clouds"]
-    newest = {name: one["addresses"][-1] for name, one in clouds.items() if one["addresses"]}
-    if not newest:
+    newest_addresses = {
+        name: cloud["addresses"][-1] for name, cloud in clouds.items() if cloud["addresses"]
+    }
+    if not newest_addresses:
         pytest.skip("no worker runs in another cloud; submit a job to its partition first")
-    tunnels.assert_sound(host, newest)
+    tunnels.assert_sound(host, newest_addresses)

@@ -16,7 +16,7 @@ UNITS = ("corosync-qdevice", "corosync-qnetd")
 OF_OTHERS = ("test_vote",)
 OF_HYPERVISORS = ("test_vote",)
 
-_DEPLOY = "run the stage storage again"
+_REDEPLOY_HINT = "run the stage storage again"
 
 
 @pytest.fixture
@@ -28,10 +28,14 @@ def is_arbitrator(job: Job, variables: Mapping[str, Any]) -> bool:
 def test_starts_at_boot(host: Host, is_arbitrator: bool) -> None:
     """The quorum device starts at boot."""
     if is_arbitrator:
-        assert host.service("corosync-qnetd").is_enabled, f"corosync-qnetd is disabled: {_DEPLOY}"
+        assert host.service("corosync-qnetd").is_enabled, (
+            f"corosync-qnetd is disabled: {_REDEPLOY_HINT}"
+        )
     else:
-        wanted = host.check_output("systemctl show --value --property Wants pacemaker")
-        assert "corosync-qdevice.service" in wanted, f"Pacemaker does not start it: {_DEPLOY}"
+        pacemaker_wants = host.check_output("systemctl show --value --property Wants pacemaker")
+        assert "corosync-qdevice.service" in pacemaker_wants, (
+            f"Pacemaker does not start it: {_REDEPLOY_HINT}"
+        )
 
 
 def test_arbitrator(host: Host, is_arbitrator: bool) -> None:
@@ -41,7 +45,7 @@ def test_arbitrator(host: Host, is_arbitrator: bool) -> None:
     status = host.run("corosync-qnetd-tool -s")
     assert status.rc == 0, "start it: systemctl start corosync-qnetd"
     is_required = "Required (client certificate required)" in status.stdout
-    assert is_required, f"it does not require TLS: {_DEPLOY}"
+    assert is_required, f"it does not require TLS: {_REDEPLOY_HINT}"
 
 
 def test_vote(host: Host, variables: Mapping[str, Any], is_arbitrator: bool) -> None:

@@ -1,4 +1,4 @@
-"""Whether the site is closed to the virtual machines behind NAT, tried from their network."""
+"""Check that VMs behind NAT cannot reach the site's equipment, by probing from their network."""
 
 from __future__ import annotations
 
@@ -20,13 +20,13 @@ from b2ct.verify.model import Trial
 
 GROUPS = ("vm_network",)
 UNITS = ("b2ct-vm-gateway",)
-# It takes seconds, so `b2ct deploy` does not run it.
+# The probe takes seconds, so `b2ct deploy` does not run this check.
 ROLES = ()
 
 #: Acts as a VM on the bridge, and prints the targets that answer.
-KNOCK = script("probe_reach")
-#: Two runs at once would use the same address. A lock on the node's namespace leaves no file.
-_LOCK = "/proc/self/ns/net"
+PROBE_SCRIPT = script("probe_reach")
+#: Two runs at once would use the same address. Locking the network namespace leaves no file.
+_LOCK_PATH = "/proc/self/ns/net"
 
 
 def test_site_is_closed(
@@ -41,22 +41,29 @@ def test_site_is_closed(
         variables["vm_network_start_gateway"] or is_active(host.check_output, variables)
     ):
         pytest.skip("it is tried on the gateway")
-    own = spare_address(job.site)
-    if own is None:
+    probe_address = spare_address(job.site)
+    if probe_address is None:
         pytest.skip("it needs an address of the subnet that is not in vm_ranges")
     targets = {}
     # In reverse, so that the first title of a duplicate address and port wins.
-    for endpoint in reversed([*_targets(job.site, variables, gateway)]):
-        if address := _resolved(host, endpoint.host):
+    for endpoint in reversed([*_probe_targets(job.site, variables, gateway)]):
+        if address := _resolve_ipv4(host, endpoint.host):
             targets[address, endpoint.port] = endpoint.title
-    words = [f"{address}:{port}" for address, port in targets]
-    done = host.run(
-        "flock --wait 30 %s python3 -c %s %s %s %s" + " %s" * len(words),
-        *(_LOCK, KNOCK, variables["vm_network_bridge"], str(own), gateway, *words),
+    target_arguments = [f"{address}:{port}" for address, port in targets]
+    result = host.run(
+        "flock --wait 30 %s python3 -c %s %s %s %s" + " %s" * len(target_arguments),
+        *(
+            _LOCK_PATH,
+            PROBE_SCRIPT,
+            variables["vm_network_bridge"],
+            str(probe_address),
+            gateway,
+            *target_arguments,
+        ),
     )
-    if done.rc:
-        pytest.fail(f"nothing was tried: {done.stderr.strip() or 'it took too long'}")
-    answered = json.loads(done.stdout)
+    if result.rc:
+        pytest.fail(f"nothing was tried: {result.stderr.strip() or 'it took too long'}")
+    answered = json.loads(result.stdout)
     trials = []
     for (address, port), title in targets.items():
         is_listed = _is_listed(variables, address, port)
@@ -64,26 +71,29 @@ def test_site_is_closed(
     trials.reverse()
     for trial in trials:
         record_property(TRIAL, trial)
-    wrong = [str(one) for one in trials if one.reached and not one.listed]
-    assert not wrong, (
+    violations = [str(trial) for trial in trials if trial.reached and not trial.listed]
+    assert not violations, (
         "Run the stage opennebula again. If site.yml has only the name of a device or server, add"
-        " its subnet under networks. It reaches:\n" + "\n".join(wrong)
+        " its subnet under networks. It reaches:\n" + "\n".join(violations)
     )
 
 
-def _targets(site: Site, variables: Mapping[str, Any], gateway: str) -> Iterator[Endpoint]:
-    """Iterate over the site's own equipment, and over the nodes' ports that are listed."""
+def _probe_targets(site: Site, variables: Mapping[str, Any], gateway: str) -> Iterator[Endpoint]:
+    """Yield the endpoints to probe: gateway, site equipment and the nodes' allowed ports."""
     yield Endpoint("the gateway", gateway, SSH_PORT)
     yield from infrastructure_endpoints(site)
-    nodes = {node.address: name for name, node in site.resolved.items()}
+    node_by_address = {node.address: name for name, node in site.resolved.items()}
     for rule in variables["vm_network_open_ports"]:
-        if rule["address"] in nodes and rule["protocol"] == "tcp":
-            single = (int(port) for port in rule["ports"] if str(port).isdecimal())
-            yield from (Endpoint(nodes[rule["address"]], rule["address"], port) for port in single)
+        if rule["address"] in node_by_address and rule["protocol"] == "tcp":
+            single_ports = (int(port) for port in rule["ports"] if str(port).isdecimal())
+            yield from (
+                Endpoint(node_by_address[rule["address"]], rule["address"], port)
+                for port in single_ports
+            )
 
 
-def _resolved(host: Host, name: str) -> str:
-    """Return the IPv4 address of a host; an empty text if it has none."""
+def _resolve_ipv4(host: Host, name: str) -> str:
+    """Return the IPv4 address of ``name`` as the host resolves it, or "" if it has none."""
     if parse_ipv4(name):
         return name
     if not name or ":" in name:
@@ -92,11 +102,12 @@ def _resolved(host: Host, name: str) -> str:
 
 
 def _is_listed(variables: Mapping[str, Any], address: str, port: int) -> bool:
+    """Return whether ``vm_network_open_ports`` allows TCP to this address and port."""
     for rule in variables["vm_network_open_ports"]:
         if IPv4Address(address) not in IPv4Network(rule["address"], strict=False):
             continue
         ranges = [str(text).split("-") for text in rule["ports"]]
-        inside = any(int(ends[0]) <= port <= int(ends[-1]) for ends in ranges)
-        if rule["protocol"] == "all" or (rule["protocol"] == "tcp" and inside):
+        is_in_range = any(int(bounds[0]) <= port <= int(bounds[-1]) for bounds in ranges)
+        if rule["protocol"] == "all" or (rule["protocol"] == "tcp" and is_in_range):
             return True
     return False

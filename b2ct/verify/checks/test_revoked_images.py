@@ -1,4 +1,4 @@
-"""Whether a publisher has revoked images that the cloud uses."""
+"""Check that no image in OpenNebula was revoked by its publisher."""
 
 from __future__ import annotations
 
@@ -22,48 +22,51 @@ UNITS = ("opennebula",)
 ROLES = ()
 NOT_NEEDED = ("test_no_image_is_revoked",)
 
-#: Prints the images whose SHA256 is among the arguments, each with the machines that run from it.
-USED = script("oned_image_use")
-_MOST_NUMBERS = 10
+#: Prints the images whose SHA256 is among the arguments, each with the VMs that run from it.
+IMAGE_USE_SCRIPT = script("oned_image_use")
+_MAX_LISTED_VMS = 10
 
 
 def test_no_image_is_revoked(host: Host, variables: Mapping[str, Any], job: Job) -> None:
     """No image in OpenNebula was revoked by its publisher"""
     if not is_active(host.check_output, variables):
         pytest.skip("this front-end is a standby")
-    unknown = "; ".join(refresh_revocations(job.site))
+    caveats = "; ".join(refresh_revocations(job.site))
     revoked = revocations()
     if not revoked:
-        pytest.skip(unknown or "no publisher is known that has revoked an image")
-    front = Frontend.of(job.target.name, variables)
-    where = (front.endpoint, front.auth_file, front.ca_file)
-    words = " %s" * (len(where) + len(revoked))
-    done = host.run(f"python3 -c %s{words}", USED, *where, *revoked)
-    assert done.rc == 0, f"oned gives no answer: {done.stderr.strip()[-300:]}"
-    images, left_out = json.loads(done.stdout)
-    used = [_advice(one, revoked[one["sha256"]]) for one in images if one["ours"]]
-    # A user's clone has the attribute, but users can also write it: it must not reject the site.
-    copies = [
-        f"the image {one['id']} of {one['owner']} may be a copy of a revoked one"
-        for one in images
-        if not one["ours"]
+        pytest.skip(caveats or "no publisher is known that has revoked an image")
+    frontend = Frontend.of(job.target.name, variables)
+    connection = (frontend.endpoint, frontend.auth_file, frontend.ca_file)
+    placeholders = " %s" * (len(connection) + len(revoked))
+    result = host.run(f"python3 -c %s{placeholders}", IMAGE_USE_SCRIPT, *connection, *revoked)
+    assert result.rc == 0, f"oned gives no answer: {result.stderr.strip()[-300:]}"
+    images, left_out = json.loads(result.stdout)
+    revoked_messages = [
+        _revocation_message(image, revoked[image["sha256"]]) for image in images if image["ours"]
     ]
-    unknown = "; ".join(filter(None, (unknown, *copies, *left_out)))
-    footer = [f"There may be more: {unknown}"] if unknown else []
-    assert not used, "\n".join([*used, *footer])
-    if unknown:
-        pytest.skip(f"no image is revoked as far as known: {unknown}")
+    # A user's clone has the SHA256 attribute, but users can also forge it: do not fail for those.
+    copies = [
+        f"the image {image['id']} of {image['owner']} may be a copy of a revoked one"
+        for image in images
+        if not image["ours"]
+    ]
+    caveats = "; ".join(filter(None, (caveats, *copies, *left_out)))
+    footer = [f"There may be more: {caveats}"] if caveats else []
+    assert not revoked_messages, "\n".join([*revoked_messages, *footer])
+    if caveats:
+        pytest.skip(f"no image is revoked as far as known: {caveats}")
 
 
-def _advice(image: Mapping[str, Any], reason: str) -> str:
+def _revocation_message(image: Mapping[str, Any], reason: str) -> str:
+    """Return a message that names a revoked image and its VMs, and says how to replace it."""
     name = image["name"]
-    machines = image["machines"]
-    told = f"The image {name!r} was revoked: {reason}. "
-    if machines:
-        numbers = " ".join(sorted(machines, key=int)[:_MOST_NUMBERS])
-        more = " …" if len(machines) > _MOST_NUMBERS else ""
-        told += f"{human_count(len(machines), 'VM')} run from it: {numbers}{more}. "
+    vm_ids = image["machines"]
+    message = f"The image {name!r} was revoked: {reason}. "
+    if vm_ids:
+        listed_ids = " ".join(sorted(vm_ids, key=int)[:_MAX_LISTED_VMS])
+        ellipsis = " …" if len(vm_ids) > _MAX_LISTED_VMS else ""
+        message += f"{human_count(len(vm_ids), 'VM')} run from it: {listed_ids}{ellipsis}. "
     return (
-        f"{told}If site.yml lists it, name another image there and deploy. Replace the VMs, and"
+        f"{message}If site.yml lists it, name another image there and deploy. Replace the VMs, and"
         f" remove the old image: sudo -u oneadmin oneimage delete {name!r}"
     )

@@ -20,8 +20,8 @@ SOCKET = "/run/rocci/puma.sock"
 GATE_SOCKET = "/run/b2ct-rocci-gate/socket"
 DISK_SIZE_PATCH = "/opt/rocci/server/config/initializers/disk_size.rb"
 
-#: Asks at a socket that nginx uses, and prints the status.
-ASK = script("probe_socket")
+#: Sends a request to a Unix socket that nginx uses, and prints the HTTP status.
+SOCKET_PROBE_SCRIPT = script("probe_socket")
 
 
 def test_asks_for_a_login(host: Host, variables: Mapping[str, Any]) -> None:
@@ -29,7 +29,7 @@ def test_asks_for_a_login(host: Host, variables: Mapping[str, Any]) -> None:
     if not variables["rocci_enabled"]:
         pytest.skip("the site has no rOCCI-server here")
     assert host.service("rocci").is_running, "start it: systemctl start rocci"
-    status = host.check_output("python3 -c %s %s", ASK, SOCKET)
+    status = host.check_output("python3 -c %s %s", SOCKET_PROBE_SCRIPT, SOCKET)
     assert status == "401", f"it answers with status {status}"
 
 
@@ -38,7 +38,7 @@ def test_gate_answers(host: Host, variables: Mapping[str, Any]) -> None:
     if not variables["rocci_enabled"]:
         pytest.skip("the site has no rOCCI-server here")
     assert host.service("b2ct-rocci-gate").is_running, "b2ct-rocci-gate is not running: deploy"
-    status = host.check_output("python3 -c %s %s", ASK, GATE_SOCKET)
+    status = host.check_output("python3 -c %s %s", SOCKET_PROBE_SCRIPT, GATE_SOCKET)
     assert status == "401", f"it answers with status {status}"
 
 
@@ -56,10 +56,10 @@ def test_user_logs_in(host: Host, variables: Mapping[str, Any]) -> None:
         pytest.skip("OpenNebula is not set up on this node")
     url = f"https://{variables['rocci_names'][0]}:{variables['rocci_port']}"
     address = variables["rocci_address"] or variables["opennebula_frontend_address"]
-    # With client authorities nginx demands a user's certificate, which the node does not have.
+    # With client CAs, nginx demands a user certificate, which the node lacks: use the socket.
     socket = SOCKET if variables["rocci_client_authorities"] else ""
-    oned = variables["rocci_endpoint"]
-    clients.run(host, clients.OCCI, url, address, ONEADMIN_HOME, socket, oned)
+    oned_endpoint = variables["rocci_endpoint"]
+    clients.run(host, clients.OCCI, url, address, ONEADMIN_HOME, socket, oned_endpoint)
 
 
 def test_handles_restricted_disk_sizes(

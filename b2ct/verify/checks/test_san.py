@@ -1,4 +1,4 @@
-"""Checks of the role ``san``: all disks on all paths, and the file system on every member."""
+"""Checks of the role ``san``: every LUN has all its paths, and every member mounts GFS2."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def shared(variables: Mapping[str, Any]) -> str:
 
 @pytest.fixture(scope="module")
 def member(job: Job) -> san.MemberStatus:
-    """Return what this member answers, as `b2ct san status` asks it."""
+    """Return this member's SAN status, as `b2ct san status` queries it."""
     name = job.target.name
     with job.open(ClusterMembers, [name]) as members:
         return san.query_san_status(members, [name]).members[0]
@@ -53,23 +53,27 @@ def test_queueing(host: Host, variables: Mapping[str, Any]) -> None:
     listing = host.check_output("multipathd show maps raw format %s", "%w %Q")
     in_effect = dict(re.findall(r"(?m)^(\S+) +(.*?) *$", listing))
     # A LUN with one path has no map, and another check reports missing paths.
-    wrong = [
+    mismatches = [
         f"{name} has '{in_effect[lun['wwid']]}'"
         for name, lun in luns.items()
         if in_effect.get(lun["wwid"], expected) != expected
     ]
-    assert not wrong, (
-        f"multipathd's queueing is not '{expected}': {', '.join(wrong)}; run the stage storage,"
-        " and look for no_path_retry in /etc/multipath/conf.d"
+    assert not mismatches, (
+        f"multipathd's queueing is not '{expected}': {', '.join(mismatches)}; run the stage"
+        " storage, and look for no_path_retry in /etc/multipath/conf.d"
     )
 
 
 def test_volume(host: Host, variables: Mapping[str, Any], shared: str) -> None:
     """The kernel sees the current size of the shared volume."""
     volume = f"{variables['san_volume_group']}/{variables['san_filesystem']}"
-    size = host.check_output("lvs --noheadings --nosuffix --units b --options lv_size %s", volume)
-    known = host.check_output("blockdev --getsize64 /dev/%s", volume)
-    assert int(known) == int(size), f"{known} of {size.strip()} bytes; lvchange --refresh {volume}"
+    lvm_size = host.check_output(
+        "lvs --noheadings --nosuffix --units b --options lv_size %s", volume
+    )
+    kernel_size = host.check_output("blockdev --getsize64 /dev/%s", volume)
+    assert int(kernel_size) == int(lvm_size), (
+        f"{kernel_size} of {lvm_size.strip()} bytes; lvchange --refresh {volume}"
+    )
 
 
 def test_owner(host: Host, variables: Mapping[str, Any], shared: str) -> None:
@@ -83,10 +87,10 @@ def test_mount_point(host: Host, shared: str, warn: Callable[[str], None]) -> No
     """Without the shared file system, OpenNebula cannot write to the member's own disk."""
     script = ["sh", "-c", role_program("san", "mount-point.sh"), "mount-point.sh"]
     command = shlex.join(["unshare", "--mount", *script, "show", shared, FILE_SYSTEM])
-    state, _, hidden = host.check_output(command).partition("\n")
-    if hidden:
+    state, _, hidden_files = host.check_output(command).partition("\n")
+    if hidden_files:
         warn(
-            f"{hidden} is on the member's own disk, hidden by the mount"
+            f"{hidden_files} is on the member's own disk, hidden by the mount"
             " (see docs/guides/repair-the-san.md, Files hidden by the GFS2 mount)"
         )
     assert state == "protected", (
@@ -97,11 +101,13 @@ def test_mount_point(host: Host, shared: str, warn: Callable[[str], None]) -> No
 def test_journals(host: Host, variables: Mapping[str, Any], shared: str) -> None:
     """The shared file system has a journal for each member."""
     device = f"/dev/{variables['san_volume_group']}/{variables['san_filesystem']}"
-    found = host.run("gfs2_edit -p jindex %s", device)
-    assert found.rc == 0, found.stderr.strip()
-    count = len(set(re.findall(r"\bjournal(\d+)\b", found.stdout)))
+    result = host.run("gfs2_edit -p jindex %s", device)
+    assert result.rc == 0, result.stderr.strip()
+    journal_count = len(set(re.findall(r"\bjournal(\d+)\b", result.stdout)))
     needed = max(len(variables["san_members"]), int(variables["san_journals"]))
-    assert count >= needed, f"{count} of {needed}; b2ct deploy SITE --stage storage adds them"
+    assert journal_count >= needed, (
+        f"{journal_count} of {needed}; b2ct deploy SITE --stage storage adds them"
+    )
 
 
 # Written by tools/old-names: change b2ct/compat/old_names.py.

@@ -1,4 +1,4 @@
-"""Checks of SBD: disks that all members read, and a watchdog over each member."""
+"""Checks of SBD fencing: every member reads the SBD disks, and has an armed watchdog."""
 
 from __future__ import annotations
 
@@ -15,13 +15,13 @@ from b2ct.verify.job import Job
 GROUPS = ("sbd",)
 UNITS = ("sbd", "pacemaker")
 ROLES = ("cluster",)
-#: It needs a restart of the member.
+#: Passes only after the member is restarted.
 LATER = ("test_file_is_in_use",)
 
 
 @pytest.fixture(scope="module")
 def member(job: Job) -> sbd.SbdStatus:
-    """Return what this member answers, as `b2ct fence status` asks it."""
+    """Return this member's SBD status, as `b2ct fence status` queries it."""
     name = job.target.name
     with job.open(ClusterMembers, [name]) as members:
         return sbd.query_sbd_status(members, [name])[0]
@@ -36,8 +36,8 @@ def test_member(member: sbd.SbdStatus, job: Job, name: str) -> None:
 
 def test_starts_with_the_cluster(host: Host) -> None:
     """SBD starts whenever Corosync does."""
-    needed = host.check_output("systemctl show --value --property Requires corosync")
-    assert "sbd.service" in needed.split(), "enable it: systemctl enable sbd"
+    required_units = host.check_output("systemctl show --value --property Requires corosync")
+    assert "sbd.service" in required_units.split(), "enable it: systemctl enable sbd"
 
 
 def test_pacemaker_waits(host: Host, variables: Mapping[str, Any]) -> None:
@@ -45,18 +45,22 @@ def test_pacemaker_waits(host: Host, variables: Mapping[str, Any]) -> None:
     query = "crm_attribute --query --name %s --default 0 --quiet"
     timeout = host.check_output(query, "stonith-timeout").rstrip("s")
     assert int(timeout) > variables["cluster_sbd_msgwait"] * 1.2, f"stonith-timeout is {timeout} s"
-    diskless = host.check_output(query, "stonith-watchdog-timeout").rstrip("s")
-    assert diskless == "0", "set it to 0: crm_attribute --name stonith-watchdog-timeout --update 0"
+    watchdog_timeout = host.check_output(query, "stonith-watchdog-timeout").rstrip("s")
+    assert watchdog_timeout == "0", (
+        "set it to 0: crm_attribute --name stonith-watchdog-timeout --update 0"
+    )
 
 
 def test_file_is_in_use(host: Host) -> None:
     """SBD was restarted after its last change of configuration."""
-    daemon = host.check_output("systemctl show --value --property MainPID sbd")
-    age = host.check_output("ps -o etimes= -p %s", daemon)
-    started = int(host.check_output("date +%s")) - int(age)
-    place = host.check_output("ls /etc/default/sbd /etc/sysconfig/sbd 2>/dev/null; true").split()[0]
-    written = int(host.check_output("stat --format %%Y %s", place))
-    assert written <= started, f"{place} is newer: restart the member at a quiet time"
+    pid = host.check_output("systemctl show --value --property MainPID sbd")
+    uptime_s = host.check_output("ps -o etimes= -p %s", pid)
+    started_at = int(host.check_output("date +%s")) - int(uptime_s)
+    config_file = host.check_output(
+        "ls /etc/default/sbd /etc/sysconfig/sbd 2>/dev/null; true"
+    ).split()[0]
+    modified_at = int(host.check_output("stat --format %%Y %s", config_file))
+    assert modified_at <= started_at, f"{config_file} is newer: restart the member at a quiet time"
 
 
 # Written by tools/old-names: change b2ct/compat/old_names.py.

@@ -1,4 +1,4 @@
-"""Whether a hypervisor can apply security groups, with the programs that OpenNebula calls."""
+"""Check that a hypervisor can apply security groups with the programs that OpenNebula calls."""
 
 from __future__ import annotations
 
@@ -15,23 +15,27 @@ from b2ct.verify.plain import has_site
 GROUPS = ("hypervisor",)
 ROLES = ("opennebula_node",)
 
-#: Each kind of rule that the driver makes, in a network namespace that ends with the script.
-RULES = Path(__file__).with_name("security_group_rules.sh").read_text("utf-8")
+#: Creates each kind of rule that the driver uses. It runs in a temporary network namespace.
+RULES_SCRIPT = Path(__file__).with_name("security_group_rules.sh").read_text("utf-8")
 
 
 @pytest.fixture(autouse=True)
 def _is_needed(job: Job) -> None:
+    """Skip the check if no virtual network of the site has a filtering driver."""
     if not has_site(job.site):
         return
-    if not any(one.vn_mad in FILTERING_DRIVERS for one in virtual_networks(job.site).values()):
+    if not any(
+        network.vn_mad in FILTERING_DRIVERS for network in virtual_networks(job.site).values()
+    ):
         pytest.skip("no virtual network of site.yml has a driver that filters")
 
 
 def test_bridges_are_filtered(host: Host) -> None:
     """The kernel takes the rules of security groups, and applies them on bridges"""
-    done = host.run("unshare --net sh -euc %s", RULES)
-    assert done.rc == 0, (
-        f"{done.stderr.strip()}: run the stage opennebula again; if the kernel was updated, restart"
+    result = host.run("unshare --net sh -euc %s", RULES_SCRIPT)
+    assert result.rc == 0, (
+        f"{result.stderr.strip()}: run the stage opennebula again; if the kernel was"
+        " updated, restart"
     )
     for name in ("iptables", "ip6tables"):
         key = f"net.bridge.bridge-nf-call-{name}"

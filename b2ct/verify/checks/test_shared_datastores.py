@@ -27,18 +27,20 @@ def test_folders_are_shared(oned_datastores: list[dict[str, Any]], job: Job) -> 
         pytest.skip("no datastore has a shared transfer driver")
     names = {name for store in stores for name in store.nodes} & set(job.fleet.groups["all"])
     with job.open(RemoteHosts, names) as hosts:
-        found = [line for store in stores for line in sharing_problems(hosts, store)]
-    assert not found, "\n".join(["mount the same file system on all its hosts:", *found])
+        findings = [line for store in stores for line in sharing_problems(hosts, store)]
+    assert not findings, "\n".join(["mount the same file system on all its hosts:", *findings])
 
 
 def test_volume_groups(oned_datastores: list[dict[str, Any]], job: Job) -> None:
     """All hosts of an LVM datastore have the volume group that its driver looks for"""
-    groups = volume_groups(oned_datastores)
-    if not groups:
+    nodes_by_group = volume_groups(oned_datastores)
+    if not nodes_by_group:
         pytest.skip("no datastore has an LVM driver")
-    names = {name for hosts in groups.values() for name in hosts} & set(job.fleet.groups["all"])
+    names = {name for hosts in nodes_by_group.values() for name in hosts} & set(
+        job.fleet.groups["all"]
+    )
     with job.open(RemoteHosts, names) as hosts:
-        found = []
-        for group, nodes in groups.items():
-            found += lvm_problems(hosts, group, nodes)
-    assert not found, "\n".join(["its name must end with the ID of the datastore:", *found])
+        findings = []
+        for group, nodes in nodes_by_group.items():
+            findings += lvm_problems(hosts, group, nodes)
+    assert not findings, "\n".join(["its name must end with the ID of the datastore:", *findings])

@@ -1,4 +1,4 @@
-"""Checks of the role ``squid``: a cache that works, for the site only, and fits its disk."""
+"""Checks of the role ``squid``: the cache works, serves only the site, and fits on its disk."""
 
 from __future__ import annotations
 
@@ -19,8 +19,9 @@ from b2ct.verify.job import Job
 GROUPS = ("cache",)
 UNITS = ("squid", "frontier-squid")
 
-#: Asks the squid on the same machine and prints the status. Python is there for Ansible's sake.
-ASK = """\
+#: Fetches a URL through the local Squid and prints the HTTP status. Every node has Python, because
+#: Ansible needs it.
+HTTP_STATUS_SCRIPT = """\
 import http.client, sys
 connection = http.client.HTTPConnection("127.0.0.1", int(sys.argv[1]), timeout=20)
 connection.request("GET", sys.argv[2], headers={"Host": sys.argv[2].split("/")[2]})
@@ -30,13 +31,13 @@ print(connection.getresponse().status)
 
 @pytest.fixture(scope="module")
 def flavour(variables: Mapping[str, Any]) -> str:
-    """Return the name of the service."""
+    """Return the name of Squid's service: ``squid`` or ``frontier-squid``."""
     return "frontier-squid" if variables["squid_flavour"] == "frontier" else "squid"
 
 
 @pytest.fixture(scope="module")
 def settings(host: Host, flavour: str) -> list[tuple[str, str]]:
-    """Return the settings of squid's configuration."""
+    """Return Squid's configuration as (directive, value) pairs, in file order."""
     name = "b2ct.conf" if flavour == "frontier-squid" else "squid.conf"
     text = host.check_output("cat /etc/squid/%s", name)
     directives = []
@@ -47,7 +48,7 @@ def settings(host: Host, flavour: str) -> list[tuple[str, str]]:
     return directives
 
 
-def _values(settings: list[tuple[str, str]], key: str) -> list[str]:
+def _directive_values(settings: list[tuple[str, str]], key: str) -> list[str]:
     return [value for name, value in settings if name == key]
 
 
@@ -67,21 +68,23 @@ def test_listens(host: Host, variables: Mapping[str, Any]) -> None:
 def test_configuration_is_accepted(host: Host, flavour: str) -> None:
     """Squid accepts its configuration file."""
     name = "b2ct.conf" if flavour == "frontier-squid" else "squid.conf"
-    done = host.run("squid -k parse -f /etc/squid/%s 2>&1", name)
-    assert done.rc == 0, done.stdout[-500:]
+    result = host.run("squid -k parse -f /etc/squid/%s 2>&1", name)
+    assert result.rc == 0, result.stdout[-500:]
 
 
 def test_closed_to_the_world(settings: list[tuple[str, str]]) -> None:
     """Squid has no rule that allows everybody, and denies by default."""
-    rules = _values(settings, "http_access")
+    rules = _directive_values(settings, "http_access")
     assert rules, "squid.conf has no http_access rules"
     assert rules[-1] == "deny all", f"the last rule is: {rules[-1]}"
-    refusal = next((rule for rule in rules if rule.startswith("deny !b2ct_clients")), None)
-    assert refusal is not None, "no rule denies hosts that are not clients"
-    allowed = [rule for rule in rules[: rules.index(refusal)] if rule.startswith("allow")]
-    assert allowed == ["allow localhost manager"], f"allowed before the rule for clients: {allowed}"
-    wide = [rule for rule in rules if rule in ("allow all", "allow localnet")]
-    assert wide == [], f"these rules allow everybody: {wide}"
+    deny_rule = next((rule for rule in rules if rule.startswith("deny !b2ct_clients")), None)
+    assert deny_rule is not None, "no rule denies hosts that are not clients"
+    earlier_allows = [rule for rule in rules[: rules.index(deny_rule)] if rule.startswith("allow")]
+    assert earlier_allows == ["allow localhost manager"], (
+        f"allowed before the rule for clients: {earlier_allows}"
+    )
+    allow_all_rules = [rule for rule in rules if rule in ("allow all", "allow localnet")]
+    assert allow_all_rules == [], f"these rules allow everybody: {allow_all_rules}"
 
 
 def test_clients_are_those_of_the_site(
@@ -89,19 +92,24 @@ def test_clients_are_those_of_the_site(
 ) -> None:
     """Squid accepts the configured client networks, and no others."""
     networks = {
-        value.split()[-1] for value in _values(settings, "acl") if _is(value, "b2ct_clients")
+        value.split()[-1]
+        for value in _directive_values(settings, "acl")
+        if _acl_has_name(value, "b2ct_clients")
     }
     assert networks == set(variables["squid_client_networks"])
 
 
-def _is(acl: str, name: str) -> bool:
+def _acl_has_name(acl: str, name: str) -> bool:
     return acl.split(maxsplit=1)[0] == name
 
 
 def test_refuses_other_hosts(host: Host, variables: Mapping[str, Any]) -> None:
     """Squid refuses to fetch from a host that is not on its lists."""
     status = host.check_output(
-        "python3 -c %s %s %s", ASK, str(variables["squid_port"]), "http://not-listed.invalid/"
+        "python3 -c %s %s %s",
+        HTTP_STATUS_SCRIPT,
+        str(variables["squid_port"]),
+        "http://not-listed.invalid/",
     )
     assert status.strip() == "403", f"it answers {status.strip()} instead of 403"
 
@@ -133,19 +141,23 @@ def test_fetches(host: Host, variables: Mapping[str, Any]) -> None:
 
 def test_allows_all_cvmfs_servers(host: Host, variables: Mapping[str, Any], job: Job) -> None:
     """Squid refuses no server of the site's CVMFS repositories."""
-    urls = [f"{url}/.cvmfspublished" for one in site_server_urls(job.site).values() for url in one]
+    urls = [
+        f"{url}/.cvmfspublished"
+        for server_urls in site_server_urls(job.site).values()
+        for url in server_urls
+    ]
     if not urls:
         pytest.skip("the site has no repository whose servers b2ct knows")
     proxy = f"127.0.0.1:{variables['squid_port']}"
     answers = clients.run(host, clients.THROUGH_PROXY, proxy, "HEAD", *urls).splitlines()
     assert not all("refused" in answer for answer in answers), f"no connection: {answers[0]}"
-    pairs = list(zip(map(host_of, urls), answers, strict=True))
-    refused = sorted({name for name, answer in pairs if answer.startswith("403 squid")})
+    host_answers = list(zip(map(host_of, urls), answers, strict=True))
+    refused = sorted({name for name, answer in host_answers if answer.startswith("403 squid")})
     assert refused == [], (
         f"it refuses {', '.join(refused)}, so clients go past it;"
         " follow the notes of b2ct check about cvmfs, and deploy the stage cache"
     )
-    blocked = sorted({name for name, answer in pairs if answer.startswith("403 ")})
+    blocked = sorted({name for name, answer in host_answers if answer.startswith("403 ")})
     assert blocked == [], (
         f"it allows {', '.join(blocked)}, but gets 403 from there, so clients go past it;"
         " does a firewall or a proxy filter the cache's requests?"
@@ -154,17 +166,17 @@ def test_allows_all_cvmfs_servers(host: Host, variables: Mapping[str, Any], job:
 
 def test_cache_fits_its_disk(host: Host, settings: list[tuple[str, str]]) -> None:
     """The disk cache fits on its partition."""
-    (cache_dir,) = _values(settings, "cache_dir")
-    _, folder, mebibytes, *_ = cache_dir.split()
-    size = host.check_output("df --block-size=1M --output=size %s", folder).split()[-1]
-    assert int(mebibytes) <= int(size) * 0.8, (
-        f"{mebibytes} MiB of cache on a partition of {size} MiB: make squid: size: smaller"
+    (cache_dir,) = _directive_values(settings, "cache_dir")
+    _, folder, cache_mib, *_ = cache_dir.split()
+    partition_mib = host.check_output("df --block-size=1M --output=size %s", folder).split()[-1]
+    assert int(cache_mib) <= int(partition_mib) * 0.8, (
+        f"{cache_mib} MiB of cache on a partition of {partition_mib} MiB: make squid: size: smaller"
     )
 
 
 def test_partition_is_not_full(host: Host, settings: list[tuple[str, str]]) -> None:
     """The partitions of the cache and of the logs have free space."""
-    (cache_dir,) = _values(settings, "cache_dir")
+    (cache_dir,) = _directive_values(settings, "cache_dir")
     for folder in (cache_dir.split()[1], "/var/log/squid"):
         used = host.check_output("df --output=pcent %s", folder).split()[-1]
         assert int(used.rstrip("%")) < 95, f"the partition of {folder} is {used} full"
@@ -184,7 +196,7 @@ def test_snmp_is_for_monitors_only(
     host: Host, settings: list[tuple[str, str]], variables: Mapping[str, Any]
 ) -> None:
     """Squid's SNMP answers this node and the configured monitors only."""
-    assert _values(settings, "snmp_access")[-1] == "deny all"
+    assert _directive_values(settings, "snmp_access")[-1] == "deny all"
     sockets = host.check_output("ss --no-header --listening --udp --numeric")
     (line,) = [line for line in sockets.splitlines() if re.search(rf":{SQUID_SNMP_PORT}\s", line)]
     if not variables["squid_monitors"]:
@@ -195,7 +207,7 @@ def test_snmp_is_for_monitors_only(
 
 def test_siblings(settings: list[tuple[str, str]], variables: Mapping[str, Any]) -> None:
     """Squid asks the other caches of the site first."""
-    peers = {value.split()[0].strip("[]") for value in _values(settings, "cache_peer")}
+    peers = {value.split()[0].strip("[]") for value in _directive_values(settings, "cache_peer")}
     assert peers == set(variables["squid_siblings"])
 
 
@@ -204,9 +216,9 @@ def test_logs_are_rotated(host: Host, flavour: str) -> None:
     if flavour == "frontier-squid":
         assert host.file("/etc/cron.d/frontier-squid.cron").exists
         return
-    done = host.run("logrotate --debug /etc/logrotate.d/squid 2>&1")
-    assert done.rc == 0, done.stdout[-300:]
-    assert "error" not in done.stdout.lower(), done.stdout[-300:]
+    result = host.run("logrotate --debug /etc/logrotate.d/squid 2>&1")
+    assert result.rc == 0, result.stdout[-300:]
+    assert "error" not in result.stdout.lower(), result.stdout[-300:]
 
 
 # Written by tools/old-names: change b2ct/compat/old_names.py.

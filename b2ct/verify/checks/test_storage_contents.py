@@ -16,26 +16,26 @@ from b2ct.opennebula.oned import Oned
 from b2ct.opennebula.storage_contents import SharedStorage
 from b2ct.opennebula.vms_at_risk import vms_at_risk
 from b2ct.remote.hosts import RemoteHosts
-from b2ct.verify.companions import drivers_are_guarded
+from b2ct.verify.companions import assert_drivers_guarded
 from b2ct.verify.job import Job
 
 GROUPS = ("control",)
 UNITS = ("opennebula",)
-# No deployment removes an orphan or brings an image back.
+# No role can remove an orphaned disk or restore a missing image.
 ROLES = ()
 
-#: Oned measures a datastore with new settings only at its next round, after five minutes at most.
-_MEASURED_S = 330
-_PAUSE_S = 5
+#: oned measures a reconfigured datastore only in its next monitoring cycle, within five minutes.
+_MEASURE_TIMEOUT_S = 330
+_POLL_INTERVAL_S = 5
 
 
 @pytest.fixture(scope="module")
 def storages(oned_datastores: list[dict[str, Any]]) -> list[SharedStorage]:
     """Return the shared folders and volume groups."""
-    found = list(storage_contents.shared_storages(oned_datastores))
-    if not found:
+    shared_storages = list(storage_contents.shared_storages(oned_datastores))
+    if not shared_storages:
         pytest.skip("no datastore is on shared storage")
-    return found
+    return shared_storages
 
 
 @pytest.fixture(scope="module")
@@ -48,31 +48,33 @@ def shared_storage(oned_datastores: list[dict[str, Any]], job: Job) -> None:
 
 @pytest.fixture(scope="module")
 def hosts(storages: list[SharedStorage], job: Job) -> Iterator[RemoteHosts]:
-    """Return connections to the nodes that have them."""
+    """Return connections to the nodes that have the shared storage."""
     names = {node for storage in storages for node in storage.nodes}
-    with job.open(RemoteHosts, names & set(job.fleet.groups["all"])) as opened:
-        yield opened
+    with job.open(RemoteHosts, names & set(job.fleet.groups["all"])) as connections:
+        yield connections
 
 
 @pytest.mark.usefixtures("shared_storage")
 def test_drivers_are_guarded(host: Host) -> None:
     """The storage drivers run through b2ct's guard, which refuses unsafe migrations"""
-    drivers_are_guarded(host)
+    assert_drivers_guarded(host)
 
 
 def test_capacities(storages: list[SharedStorage], hosts: RemoteHosts, oned: Oned) -> None:
     """OpenNebula knows the true capacity of each shared datastore"""
     measured = [(storage, storage_contents.read_contents(hosts, storage)) for storage in storages]
-    deadline = time.monotonic() + _MEASURED_S
+    deadline = time.monotonic() + _MEASURE_TIMEOUT_S
     while True:
-        wrong = []
+        problems = []
         for storage, contents in measured:
             if problem := storage_contents.capacity_mismatch(oned, storage, contents):
-                wrong.append(problem)
-        if not wrong or time.monotonic() > deadline:
+                problems.append(problem)
+        if not problems or time.monotonic() > deadline:
             break
-        time.sleep(_PAUSE_S)
-    assert not wrong, "\n".join(["its BRIDGE_LIST must name hosts that have the storage:", *wrong])
+        time.sleep(_POLL_INTERVAL_S)
+    assert not problems, "\n".join(
+        ["its BRIDGE_LIST must name hosts that have the storage:", *problems]
+    )
 
 
 def test_disks_and_images(storages: list[SharedStorage], hosts: RemoteHosts, oned: Oned) -> None:
@@ -97,8 +99,8 @@ def test_disks_and_images(storages: list[SharedStorage], hosts: RemoteHosts, one
 def test_vms_can_migrate_live(job: Job, oned: Oned, warn: Callable[[str], None]) -> None:
     """VMs that cannot be migrated live or rescheduled are listed"""
     vms = map(Machine, oned.pool("one.vmpool.infoextended"))
-    for risk, numbers in vms_at_risk(job.site, oned.info("one.datastorepool.info"), vms).items():
+    for risk, vm_ids in vms_at_risk(job.site, oned.info("one.datastorepool.info"), vms).items():
         warn(
-            f"{risk}: {' '.join(map(str, numbers))}"
+            f"{risk}: {' '.join(map(str, vm_ids))}"
             " (see docs/reference/storage-guard.md, VMs at risk)"
         )

@@ -20,7 +20,7 @@ from b2ct.verify.needed_units import is_needed
 GROUPS = ("all",)
 ROOT_CAUSES = ("test_file_systems_have_room", "test_nothing_went_read_only", "test_clock_agrees")
 #: Percent of a file system, and of its inodes, that must be free.
-LEAST_FREE = 5
+MIN_FREE_PERCENT = 5
 
 
 def test_no_unit_has_failed(host: Host, warn: Callable[[str], None]) -> None:
@@ -39,10 +39,12 @@ def test_no_unit_has_failed(host: Host, warn: Callable[[str], None]) -> None:
 )
 def test_file_systems_have_room(host: Host, what: Literal["pcent", "ipcent"], name: str) -> None:
     """No file system is full"""
-    question = disk_usage.question(what, (*disk_usage.LOCAL_KINDS, "gfs2"))
-    usage = disk_usage.read_usage(host.run(question).stdout)
+    command = disk_usage.df_command(what, (*disk_usage.LOCAL_KINDS, "gfs2"))
+    usage = disk_usage.read_usage(host.run(command).stdout)
     assert usage, "df shows no file system"
-    full = [f"{path} is {used} % full" for path, used in usage.items() if used > 100 - LEAST_FREE]
+    full = [
+        f"{path} is {used} % full" for path, used in usage.items() if used > 100 - MIN_FREE_PERCENT
+    ]
     assert not full, f"{name}: {', '.join(full)}"
 
 
@@ -60,13 +62,13 @@ def test_clock_agrees(job: Job, warn: Callable[[str], None]) -> None:
     with job.open(RemoteHosts, [node]) as hosts:
         if not clocks.wrong_clocks(hosts, [node]):
             return
-    # The other nodes tell which of the two is wrong.
+    # Compare with the other nodes to tell whether this node or the workstation is wrong.
     nodes = {node}.union(*job.fleet.groups.values())
     with job.open(RemoteHosts, nodes) as hosts:
-        wrong = clocks.wrong_clocks(hosts, sorted(nodes))
-    assert node not in wrong, f"{wrong.get(node)}; see: chronyc tracking"
-    if clocks.WORKSTATION in wrong:
-        warn(f"{clocks.WORKSTATION}: {wrong[clocks.WORKSTATION]}")
+        clock_problems = clocks.wrong_clocks(hosts, sorted(nodes))
+    assert node not in clock_problems, f"{clock_problems.get(node)}; see: chronyc tracking"
+    if clocks.WORKSTATION in clock_problems:
+        warn(f"{clocks.WORKSTATION}: {clock_problems[clocks.WORKSTATION]}")
 
 
 def test_the_script_of_the_site_has_ended(host: Host) -> None:

@@ -1,4 +1,4 @@
-"""Checks of the role ``tls``: good certificates, in time, and only modern protocols."""
+"""Checks of the role ``tls``: valid certificates, timely renewal, and only modern protocols."""
 
 from __future__ import annotations
 
@@ -17,26 +17,26 @@ from b2ct.verify.job import Job
 
 GROUPS = ("all",)
 UNITS = ("b2ct-tls-renew", "b2ct-tls-publish.socket")
-#: Days before its end at which the authority itself is worth an admin's attention.
-AUTHORITY_DAYS = 365
-DAY = 86400
-#: Where nginx speaks TLS: the cloud, the status page, rOCCI-server.
-PORTS = (HTTPS_PORT, STATUS_PAGE_PORT, Rocci().port)
+#: The site CA needs an admin's attention when it expires within this many days.
+CA_MIN_VALID_DAYS = 365
+DAY_S = 86400
+#: The ports on which nginx serves TLS: OpenNebula, the status page and rOCCI-server.
+TLS_PORTS = (HTTPS_PORT, STATUS_PAGE_PORT, Rocci().port)
 
-#: Asks a port for one protocol version, and prints "accepted" or "refused".
+#: Tries one TLS version on a port, and prints "accepted" or "refused".
 PROBE = script("probe_tls")
 
 
-#: A certificate of the host: what the role wrote down on the host itself, ``name`` and ``folder``.
+#: A certificate of the host: its service.json, as the role wrote it, plus ``name`` and ``folder``.
 Service = Mapping[str, Any]
 
 
 @pytest.fixture(scope="module")
 def services(host: Host, variables: Mapping[str, Any]) -> tuple[Service, ...]:
-    """Return the certificates that the host has, those of other roles among them."""
-    listed = host.run(f"ls -1 {TLS_FOLDER}/*/service.json").stdout.split()
+    """Return the settings of each certificate on the host, including those of other roles."""
+    settings_files = host.run(f"ls -1 {TLS_FOLDER}/*/service.json").stdout.split()
     settings = []
-    for path in listed:
+    for path in settings_files:
         data = json.loads(host.file(path).content_string)
         name = path.split("/")[-2]
         settings.append({**data, "name": name, "folder": path.rpartition("/")[0]})
@@ -46,38 +46,39 @@ def services(host: Host, variables: Mapping[str, Any]) -> tuple[Service, ...]:
     return tuple(settings)
 
 
-def _is_within(host: Host, path: str, days: int) -> bool:
-    done = host.run("openssl x509 -noout -checkend %s -in %s", str(days * DAY), path)
-    assert done.rc in (0, 1), f"{path} cannot be read: {done.stderr.strip()}"
-    return bool(done.rc == 1)
+def _expires_within(host: Host, path: str, days: int) -> bool:
+    """Return whether the certificate at ``path`` expires within ``days`` days."""
+    result = host.run("openssl x509 -noout -checkend %s -in %s", str(days * DAY_S), path)
+    assert result.rc in (0, 1), f"{path} cannot be read: {result.stderr.strip()}"
+    return bool(result.rc == 1)
 
 
-def _speaking(host: Host) -> list[tuple[str, int]]:
-    """Return the addresses and ports on which this machine's services speak TLS."""
-    places = set()
+def _tls_endpoints(host: Host) -> list[tuple[str, int]]:
+    """Return the (address, port) pairs on which this node listens on one of the TLS ports."""
+    endpoints = set()
     for line in host.check_output("ss -Hltn").splitlines():
         address, _, port = line.split()[3].rpartition(":")
-        if int(port) in PORTS:
-            everywhere = address in ("0.0.0.0", "*", "[::]")  # noqa: S104 - it only reads
-            places.add(("localhost" if everywhere else address.strip("[]"), int(port)))
-    return sorted(places)
+        if int(port) in TLS_PORTS:
+            is_wildcard = address in ("0.0.0.0", "*", "[::]")  # noqa: S104 - it only reads
+            endpoints.add(("localhost" if is_wildcard else address.strip("[]"), int(port)))
+    return sorted(endpoints)
 
 
 def test_authority_is_trusted(host: Host) -> None:
     """The site's certificate authority exists, and is valid for another year"""
-    # One call tells that all is well; the others tell what is not.
-    later = f"-attime $(($(date +%%s) + {AUTHORITY_DAYS * DAY}))"
-    if host.run(f"openssl verify {later} %s", f"{TLS_FOLDER}/ca.pem").rc == 0:
+    # One call is enough if the CA is fine; the calls after it only find out what is wrong.
+    attime_option = f"-attime $(($(date +%%s) + {CA_MIN_VALID_DAYS * DAY_S}))"
+    if host.run(f"openssl verify {attime_option} %s", f"{TLS_FOLDER}/ca.pem").rc == 0:
         return
-    done = host.run(
+    result = host.run(
         "openssl verify -CAfile %s %s",
         f"{TLS_FOLDER}/ca.pem",
         f"{TLS_FOLDER}/ca.pem",
     )
-    assert done.rc == 0, f"{TLS_FOLDER}/ca.pem is not a valid CA: {done.stderr.strip()}"
+    assert result.rc == 0, f"{TLS_FOLDER}/ca.pem is not a valid CA: {result.stderr.strip()}"
     trusted = host.run("openssl verify %s", f"{TLS_FOLDER}/ca.pem")
     assert trusted.rc == 0, "the system does not trust the site CA"
-    assert not _is_within(host, f"{TLS_FOLDER}/ca.pem", AUTHORITY_DAYS), (
+    assert not _expires_within(host, f"{TLS_FOLDER}/ca.pem", CA_MIN_VALID_DAYS), (
         "the site CA expires within a year: plan for a new one"
         " (docs/guides/manage-secrets-and-certificates.md, Replace a key or the CA certificate)"
     )
@@ -89,7 +90,7 @@ def test_authority_is_limited(host: Host, job: Job) -> None:
         pytest.skip("a deployment does not ask: this is advice, which no role can follow")
     certificate = host.run("openssl x509 -noout -text -in %s", f"{TLS_FOLDER}/ca.pem")
     assert certificate.rc == 0, f"{TLS_FOLDER}/ca.pem cannot be read: {certificate.stderr.strip()}"
-    # Advice, not a failure: the authority of an older version of b2ct still works.
+    # Skip instead of failing: a CA created by an older b2ct release still works.
     if "X509v3 Name Constraints" not in certificate.stdout:
         pytest.skip(
             "it can sign for any name; to limit it,"
@@ -102,9 +103,9 @@ def test_authority_key_is_where_it_belongs(
 ) -> None:
     """The CA's private key is on the first control node only, and only root can read it"""
     key = host.file(f"{CA_FOLDER}/key.pem")
-    holder = variables.get("tls_authority") or job.target.name
-    if holder != job.target.name:
-        assert not key.exists, f"{key.path} is here, and belongs to {holder} alone"
+    ca_node = variables.get("tls_authority") or job.target.name
+    if ca_node != job.target.name:
+        assert not key.exists, f"{key.path} is here, and belongs to {ca_node} alone"
         return
     assert key.exists, f"{key.path} is missing; restore it from a backup"
     assert (key.user, key.group, key.mode) == ("root", "root", 0o600)
@@ -115,16 +116,16 @@ def test_certificates_are_valid(host: Host, services: tuple[Service, ...]) -> No
     """Each service's certificate is trusted, and matches its key"""
     for service in services:
         folder = service["folder"]
-        done = host.run(
+        result = host.run(
             "openssl verify -purpose sslserver -untrusted %s %s",
             f"{folder}/fullchain.pem",
             f"{folder}/cert.pem",
         )
-        assert done.rc == 0, f"{service['name']}: {(done.stderr or done.stdout).strip()}"
-        of_key = host.run("openssl pkey -pubout -in %s", f"{folder}/key.pem")
-        of_certificate = host.run("openssl x509 -noout -pubkey -in %s", f"{folder}/cert.pem")
-        assert of_key.rc == 0 == of_certificate.rc, f"{service['name']}: a file cannot be read"
-        assert of_key.stdout == of_certificate.stdout, (
+        assert result.rc == 0, f"{service['name']}: {(result.stderr or result.stdout).strip()}"
+        key_pubkey = host.run("openssl pkey -pubout -in %s", f"{folder}/key.pem")
+        cert_pubkey = host.run("openssl x509 -noout -pubkey -in %s", f"{folder}/cert.pem")
+        assert key_pubkey.rc == 0 == cert_pubkey.rc, f"{service['name']}: a file cannot be read"
+        assert key_pubkey.stdout == cert_pubkey.stdout, (
             f"{service['name']}: the certificate does not belong to its key"
         )
 
@@ -136,25 +137,31 @@ def test_certificates_are_renewed_in_time(host: Host, services: tuple[Service, .
     state = host.run("systemctl show -p Result --value b2ct-tls-renew.service").stdout.strip()
     assert state == "success", f"the last renewal failed ({state})"
     for service in services:
-        # The timer runs daily: a day's grace.
-        margin = max(int(service["renew_days"]) - 2, 1)
-        assert not _is_within(host, f"{service['folder']}/cert.pem", margin), (
-            f"{service['name']} expires within {margin} days: "
+        # The timer runs daily, so allow a day of grace.
+        margin_days = max(int(service["renew_days"]) - 2, 1)
+        assert not _expires_within(host, f"{service['folder']}/cert.pem", margin_days), (
+            f"{service['name']} expires within {margin_days} days: "
             + ("see journalctl -u b2ct-tls-renew" if service["authority"] else "get a new one")
         )
 
 
 def test_certificates_are_in_use(host: Host, services: tuple[Service, ...]) -> None:
     """The front-end shows its present certificate"""
-    front = [service for service in services if service["name"] == "opennebula"]
-    places = _speaking(host) if front else []
-    if not places:
+    frontend_services = [service for service in services if service["name"] == "opennebula"]
+    endpoints = _tls_endpoints(host) if frontend_services else []
+    if not endpoints:
         pytest.skip("no front-end on this node speaks TLS")
-    present = host.check_output("openssl x509 -in %s", f"{front[0]['folder']}/cert.pem")
-    for address, port in places:
-        place = f"[{address}]:{port}" if ":" in address else f"{address}:{port}"
-        shown = host.run("openssl s_client -connect %s </dev/null | openssl x509", place).stdout
-        assert shown.strip() == present, f"{place} shows another one: systemctl reload nginx"
+    installed_pem = host.check_output(
+        "openssl x509 -in %s", f"{frontend_services[0]['folder']}/cert.pem"
+    )
+    for address, port in endpoints:
+        endpoint = f"[{address}]:{port}" if ":" in address else f"{address}:{port}"
+        served_pem = host.run(
+            "openssl s_client -connect %s </dev/null | openssl x509", endpoint
+        ).stdout
+        assert served_pem.strip() == installed_pem, (
+            f"{endpoint} shows another one: systemctl reload nginx"
+        )
 
 
 def test_keys_are_private(host: Host) -> None:
@@ -170,12 +177,14 @@ def test_old_protocols_are_refused(
     host: Host, services: tuple[Service, ...], version: str, title: str
 ) -> None:
     """Services refuse protocols before TLS 1.2"""
-    places = _speaking(host) if services else []
-    if not places:
+    endpoints = _tls_endpoints(host) if services else []
+    if not endpoints:
         pytest.skip("no service on this node speaks TLS")
-    for address, port in places:
-        old = host.run("python3 -c %s %s %s %s", PROBE, version, address, str(port))
-        assert old.rc == 0, f"{address}:{port} gives no answer: {old.stderr.strip()[-200:]}"
-        assert old.stdout.strip() == "refused", f"{address}:{port} still speaks {title}"
-        new = host.run("python3 -c %s %s %s %s", PROBE, "0303", address, str(port))
-        assert new.stdout.strip() == "accepted", f"{address}:{port} does not speak TLS 1.2"
+    for address, port in endpoints:
+        old_probe = host.run("python3 -c %s %s %s %s", PROBE, version, address, str(port))
+        assert old_probe.rc == 0, (
+            f"{address}:{port} gives no answer: {old_probe.stderr.strip()[-200:]}"
+        )
+        assert old_probe.stdout.strip() == "refused", f"{address}:{port} still speaks {title}"
+        tls12_probe = host.run("python3 -c %s %s %s %s", PROBE, "0303", address, str(port))
+        assert tls12_probe.stdout.strip() == "accepted", f"{address}:{port} does not speak TLS 1.2"

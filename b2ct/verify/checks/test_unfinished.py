@@ -1,4 +1,4 @@
-"""Whether a command has left work unfinished."""
+"""Check that no b2ct command has left an operation unfinished."""
 
 from __future__ import annotations
 
@@ -16,13 +16,18 @@ ROLES = ()
 def test_no_work_is_unfinished(host: Host, job: Job) -> None:
     """No operation is unfinished"""
     name = job.target.name
-    control = job.site.with_role(Role.CONTROL)
-    if name not in control and not record.has_unfinished_entry(
+    control_nodes = job.site.with_role(Role.CONTROL)
+    if name not in control_nodes and not record.has_unfinished_entry(
         job.site, name, host.check_output(record.READ_RECORD_COMMAND)
     ):
         return
-    # This node's copy may be old. Control nodes speak for the site, and others for themselves.
-    with job.open(RemoteHosts, {name, *control}) as hosts:
+    # This node's copy of the record may be stale. A control node reports the whole site's
+    # operations; any other node reports only those that name it.
+    with job.open(RemoteHosts, {name, *control_nodes}) as hosts:
         entries = list(record.Record(hosts).read().entries.values())
-    own = [one for one in entries if name in (*control, *one.words) or not control]
-    assert not own, "\n".join(f"{one}\n  run: {one.finishing_command('SITE')}" for one in own)
+    unfinished = [
+        entry for entry in entries if name in (*control_nodes, *entry.words) or not control_nodes
+    ]
+    assert not unfinished, "\n".join(
+        f"{entry}\n  run: {entry.finishing_command('SITE')}" for entry in unfinished
+    )

@@ -1,4 +1,4 @@
-"""Whether the units run that a node needs. The checks of each role ask what they answer."""
+"""Check that a node's required systemd units run; each role's checks test how they behave."""
 
 from __future__ import annotations
 
@@ -18,16 +18,16 @@ ROOT_CAUSES = ("test_needed_units_run",)
 
 def test_needed_units_run(host: Host, job: Job, warn: Callable[[str], None]) -> None:
     """Each unit that the site needs is running"""
-    answer = host.run(running_units.question(job.site, job.target))
-    stopped = running_units.stopped_units(job.site, job.target, answer.stdout)
-    assert stopped is not None, f"systemd does not answer: {answer.stderr.strip()}"
-    needed = []
+    result = host.run(running_units.query_command(job.site, job.target))
+    stopped = running_units.stopped_units(job.site, job.target, result.stdout)
+    assert stopped is not None, f"systemd does not answer: {result.stderr.strip()}"
+    unaccepted = []
     for unit in stopped:
         if reason := job.site.verify.reason_to_accept(unit.check, job.target.name):
             warn(f"{unit}, but site.yml accepts it: {reason}")
         else:
-            needed.append(unit)
-    if needed:
-        first = needed[0].name
-        message = f"{', '.join(map(str, needed))}; see: systemctl status {first}"
-        raise CheckError(message, Cause.SITE, units=(first,))
+            unaccepted.append(unit)
+    if unaccepted:
+        first_unit = unaccepted[0].name
+        message = f"{', '.join(map(str, unaccepted))}; see: systemctl status {first_unit}"
+        raise CheckError(message, Cause.SITE, units=(first_unit,))

@@ -1,4 +1,4 @@
-"""Whether virtual networks, and the machines on them, are filtered as site.yml says."""
+"""Check that virtual networks, and the VMs on them, are filtered as site.yml says."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from b2ct.opennebula.frontend import Frontend, is_active
 GROUPS = ("control",)
 UNITS = ("opennebula",)
 ROLES = ("opennebula_objects",)
-#: The machines must be started anew.
+#: These pass only after the affected VMs are recreated.
 LATER = ("test_machines_are_filtered", "test_networks_are_apart")
 
 PROBE = script("oned_networks")
@@ -32,9 +32,11 @@ Record = Mapping[str, Any]
 @pytest.fixture(scope="module")
 def wanted(variables: Record) -> list[Record]:
     """Return the virtual networks of the site that use Linux bridges."""
-    every = variables.get("opennebula_objects_networks") or ()
+    all_networks = variables.get("opennebula_objects_networks") or ()
     bridged = [
-        network for network in every if network.get("vn_mad") in (*FILTERING_DRIVERS, *BRIDGING)
+        network
+        for network in all_networks
+        if network.get("vn_mad") in (*FILTERING_DRIVERS, *BRIDGING)
     ]
     if not bridged:
         pytest.skip("no virtual network of site.yml uses a Linux bridge")
@@ -43,24 +45,24 @@ def wanted(variables: Record) -> list[Record]:
 
 @pytest.fixture(scope="module")
 def filtered(wanted: list[Record]) -> list[Record]:
-    """Return those that have a driver that filters."""
-    found = [network for network in wanted if network.get("vn_mad") in FILTERING_DRIVERS]
-    if not found:
+    """Return the site's virtual networks whose driver applies security groups."""
+    networks = [network for network in wanted if network.get("vn_mad") in FILTERING_DRIVERS]
+    if not networks:
         pytest.skip("no virtual network of site.yml has a driver that filters")
-    return found
+    return networks
 
 
 @pytest.fixture(scope="module")
 def cloud(host: Host, variables: Record, wanted: list[Record]) -> Record:
-    """Return oned's networks of these, by name, and the cards of all machines."""
+    """Return oned's data on the site's bridged networks, by name, and the NICs of all VMs."""
     if not is_active(host.check_output, variables):
         pytest.skip("this front-end is a standby")
-    front = Frontend.of("", variables)
-    owners = json.dumps({one["name"]: one.get("owner") or "" for one in wanted})
-    where = (front.endpoint, front.auth_file, front.ca_file)
-    done = host.run("python3 -c %s %s %s %s %s", PROBE, *where, owners)
-    assert done.rc == 0, f"oned does not answer: {done.stderr.strip()[-300:]}"
-    return dict(json.loads(done.stdout))
+    frontend = Frontend.of("", variables)
+    owners = json.dumps({network["name"]: network.get("owner") or "" for network in wanted})
+    connection = (frontend.endpoint, frontend.auth_file, frontend.ca_file)
+    result = host.run("python3 -c %s %s %s %s %s", PROBE, *connection, owners)
+    assert result.rc == 0, f"oned does not answer: {result.stderr.strip()[-300:]}"
+    return dict(json.loads(result.stdout))
 
 
 def test_networks_filter(cloud: Record, filtered: list[Record]) -> None:
@@ -68,21 +70,21 @@ def test_networks_filter(cloud: Record, filtered: list[Record]) -> None:
     problems = []
     for network in filtered:
         name = network["name"]
-        found = cloud["networks"][network["name"]]
-        if found is None:
+        actual = cloud["networks"][network["name"]]
+        if actual is None:
             problems.append(f"{name} does not exist")
             continue
-        if found["VN_MAD"] != network["vn_mad"]:
-            problems.append(f"{name} has the driver {found['VN_MAD']}, not {network['vn_mad']}")
-        if set(found["groups"]) != set(network.get("security_groups", found["groups"])):
+        if actual["VN_MAD"] != network["vn_mad"]:
+            problems.append(f"{name} has the driver {actual['VN_MAD']}, not {network['vn_mad']}")
+        if set(actual["groups"]) != set(network.get("security_groups", actual["groups"])):
             problems.append(
-                f"{name} has the security groups {', '.join(found['groups']) or 'none'}"
+                f"{name} has the security groups {', '.join(actual['groups']) or 'none'}"
             )
         problems += [
             f"{name} lacks {key}"
             for key in ("FILTER_IP_SPOOFING", "FILTER_MAC_SPOOFING")
             if _is_yes(network.get("attributes", {}).get(key))
-            and not _is_yes(found["attributes"].get(key))
+            and not _is_yes(actual["attributes"].get(key))
         ]
     assert not problems, f"{'; '.join(problems)}: run the stage opennebula again"
 
@@ -90,18 +92,18 @@ def test_networks_filter(cloud: Record, filtered: list[Record]) -> None:
 @pytest.mark.usefixtures("filtered")
 def test_machines_are_filtered(cloud: Record) -> None:
     """No VM has a NIC from the time when its network did not filter"""
-    filtering = {
-        one["ID"]
-        for one in cloud["networks"].values()
-        if one and one["VN_MAD"] in FILTERING_DRIVERS
+    filtering_ids = {
+        oned_network["ID"]
+        for oned_network in cloud["networks"].values()
+        if oned_network and oned_network["VN_MAD"] in FILTERING_DRIVERS
     }
-    machines = dict.fromkeys(
-        machine
-        for machine, network, driver, _ in cloud["cards"]
-        if network in filtering and driver not in FILTERING_DRIVERS
+    unfiltered_vms = dict.fromkeys(
+        vm
+        for vm, network_id, driver, _ in cloud["cards"]
+        if network_id in filtering_ids and driver not in FILTERING_DRIVERS
     )
-    assert not machines, (
-        f"security groups do not apply to the VMs {', '.join(machines)}: a NIC keeps the"
+    assert not unfiltered_vms, (
+        f"security groups do not apply to the VMs {', '.join(unfiltered_vms)}: a NIC keeps the"
         " driver with which it was created. Replace the VMs, or their NICs with onevm nic-detach"
         " and onevm nic-attach --ip"
     )
@@ -120,35 +122,37 @@ def test_networks_are_apart(cloud: Record, wanted: list[Record]) -> None:
     ]
     for network in wanted:
         if network["name"] in networks:
-            problems += _remains(network, networks[network["name"]], cloud["cards"])
+            problems += _leftover_problems(network, networks[network["name"]], cloud["cards"])
     assert not problems, (
         f"{'; '.join(problems)}: see docs/reference/virtual-networks.md, Changing a network"
     )
 
 
 def _connection(network: Record) -> Connection:
+    """Return the driver, bridge, physical device and VLAN ID of an oned network."""
     return Connection(*(network[key] or "" for key in ("VN_MAD", "BRIDGE", "PHYDEV", "VLAN_ID")))
 
 
-def _remains(wanted: Record, network: Record, cards: list[list[str]]) -> Iterator[str]:
-    name = wanted["name"]
-    present = _connection(network)
-    if present.vlan_id in map(str, wanted.get("reserved_ids", ())):
-        yield f"{name} has the automatic ID {present.vlan_id}, which another network needs"
-    if present.has_long_port:
-        yield f"{name} needs the device {present.port}, whose name is too long for the kernel"
-    is_bridged = present.driver in BRIDGING
-    was_tagged = is_bridged and present.phydev and present.vlan_id
-    if was_tagged and "PHYDEV" not in wanted.get("attributes", {}):
-        yield f"{name} puts {present.phydev} into its bridge, but site.yml has no such PHYDEV"
-    drivers = (*BRIDGING, "dummy") if is_bridged else (present.driver,)
-    outdated = dict.fromkeys(
-        machine
-        for machine, number, driver, bridge in cards
-        if number == network["ID"] and (driver not in drivers or bridge != present.bridge)
+def _leftover_problems(spec: Record, network: Record, nics: list[list[str]]) -> Iterator[str]:
+    """Yield the problems that an earlier configuration has left in a network or its NICs."""
+    name = spec["name"]
+    actual = _connection(network)
+    if actual.vlan_id in map(str, spec.get("reserved_ids", ())):
+        yield f"{name} has the automatic ID {actual.vlan_id}, which another network needs"
+    if actual.has_long_port:
+        yield f"{name} needs the device {actual.port}, whose name is too long for the kernel"
+    is_bridged = actual.driver in BRIDGING
+    was_tagged = is_bridged and actual.phydev and actual.vlan_id
+    if was_tagged and "PHYDEV" not in spec.get("attributes", {}):
+        yield f"{name} puts {actual.phydev} into its bridge, but site.yml has no such PHYDEV"
+    drivers = (*BRIDGING, "dummy") if is_bridged else (actual.driver,)
+    outdated_vms = dict.fromkeys(
+        vm
+        for vm, network_id, driver, bridge in nics
+        if network_id == network["ID"] and (driver not in drivers or bridge != actual.bridge)
     )
-    if outdated:
-        yield f"the VMs {', '.join(outdated)} have an earlier driver or bridge of {name}"
+    if outdated_vms:
+        yield f"the VMs {', '.join(outdated_vms)} have an earlier driver or bridge of {name}"
 
 
 def _is_yes(value: object) -> bool:

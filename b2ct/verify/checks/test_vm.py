@@ -1,4 +1,4 @@
-"""Whether the cloud does its work: a virtual machine starts, ssh works, and ports close."""
+"""End-to-end check: a test VM starts, ssh works, and security groups block other ports."""
 
 from __future__ import annotations
 
@@ -17,13 +17,13 @@ from b2ct.verify.job import STEP, Job
 
 GROUPS = ("control",)
 UNITS = ("opennebula",)
-# After a failure no role would run again: it says nothing about a single one.
+# Rerun no role after a failure, because it does not point to any single role.
 ROLES = ()
 
 
 @pytest.fixture(scope="module")
 def report(host: Host, variables: Mapping[str, Any], job: Job) -> TrialReport:
-    """Return what became of a test machine."""
+    """Start a test VM from ``opennebula.test_template``, and return the report on it."""
     template = job.site.opennebula.test_template
     if template is None:
         pytest.skip("opennebula.test_template is not set in site.yml")
@@ -51,4 +51,5 @@ def test_closed_port(report: TrialReport) -> None:
 
 
 def _only_the_filter_failed(report: TrialReport) -> bool:
+    """Return whether the VM reached the last step, but filtering was not confirmed."""
     return len(report.steps) == len(STEPS) and not report.filtering

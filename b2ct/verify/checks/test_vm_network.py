@@ -18,8 +18,8 @@ GROUPS = ("vm_network",)
 UNITS = ("b2ct-vm-network", "b2ct-vm-gateway")
 OF_OTHERS = ("test_gateway_answers",)
 
-#: Asks on a bridge who has an address, without having one itself (ARP probe, RFC 5227).
-WHO_HAS = script("probe_arp")
+#: Sends an ARP probe (RFC 5227) for an address; the bridge needs no address of its own.
+ARP_PROBE_SCRIPT = script("probe_arp")
 
 
 def test_bridge_is_connected(host: Host, variables: Mapping[str, Any]) -> None:
@@ -28,8 +28,8 @@ def test_bridge_is_connected(host: Host, variables: Mapping[str, Any]) -> None:
     assert host.run("ip link show master %s up", bridge).stdout.count("b2ct-vxlan"), (
         f"{bridge} is not connected: systemctl restart b2ct-vm-network"
     )
-    table = host.check_output("bridge fdb show dev b2ct-vxlan")
-    missing = [peer for peer in variables["vm_network_peers"] if f" dst {peer} " not in table]
+    fdb_entries = host.check_output("bridge fdb show dev b2ct-vxlan")
+    missing = [peer for peer in variables["vm_network_peers"] if f" dst {peer} " not in fdb_entries]
     assert not missing, f"no packets go to {', '.join(missing)}: run the stage opennebula again"
 
 
@@ -38,9 +38,9 @@ def test_gateway_answers(host: Host, variables: Mapping[str, Any], job: Job) -> 
     network = job.site.networks[nat_network(job.site) or ""].ipv4
     assert network is not None
     bridge = variables["vm_network_bridge"]
-    done = host.run("python3 -c %s %s %s", WHO_HAS, bridge, str(network.gateway))
-    assert done.rc == 0, (
-        f"{network.gateway} on {bridge}: {done.stderr.strip()}. Does b2ct-vm-gateway run on the"
+    result = host.run("python3 -c %s %s %s", ARP_PROBE_SCRIPT, bridge, str(network.gateway))
+    assert result.rc == 0, (
+        f"{network.gateway} on {bridge}: {result.stderr.strip()}. Does b2ct-vm-gateway run on the"
         f" control node, and does UDP port {VXLAN_PORT} get there?"
     )
 
@@ -54,11 +54,11 @@ def test_gateway(host: Host, variables: Mapping[str, Any]) -> None:
     if not variables["vm_network_start_gateway"] and not is_active(host.check_output, variables):
         assert forwarding == "0", "it routes between its networks: run the stage opennebula again"
         return
-    again = "systemctl restart b2ct-vm-gateway"
+    restart_hint = "systemctl restart b2ct-vm-gateway"
     assert gateway in host.run("ip -4 -o address show dev b2ct-gateway").stdout, (
-        f"b2ct-gateway does not have {gateway}: {again}"
+        f"b2ct-gateway does not have {gateway}: {restart_hint}"
     )
-    assert forwarding == "1", f"net.ipv4.ip_forward is {forwarding}: {again}"
+    assert forwarding == "1", f"net.ipv4.ip_forward is {forwarding}: {restart_hint}"
     assert host.run("nft list chain inet b2ct_vms opened").rc == 0, (
-        f"its rules are missing: {again}"
+        f"its rules are missing: {restart_hint}"
     )

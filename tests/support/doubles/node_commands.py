@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 
 from b2ct.remote.hosts import CommandResult
-from b2ct.verify.worker import plain
+from b2ct.verify.worker import clean_assertion_message
 
 
 def failures(check: Callable[..., None], promises: Iterable[str], *found: object) -> str:
@@ -18,7 +18,7 @@ def failures(check: Callable[..., None], promises: Iterable[str], *found: object
         try:
             check(*found, promise)
         except AssertionError as error:
-            told.append(plain(str(error)))
+            told.append(clean_assertion_message(str(error)))
     return "\n".join(told)
 
 

@@ -10,7 +10,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from b2ct.verify.tunnels import TRIAL
+from b2ct.verify.tunnels import PROBE_SCRIPT
 from tests.support.doubles.remote_clouds import rendered, worker_files
 from tests.support.network.vm_network import Namespaces, unit_commands
 
@@ -87,7 +87,7 @@ class Machines(Namespaces):
 
     def trial(self, name: str, address: str, limit_s: int = 60) -> str:
         """Return the faults that `b2ct verify` finds."""
-        return self.sh(name, f"{sys.executable} - {address} 4483 {limit_s}", TRIAL)
+        return self.sh(name, f"{sys.executable} - {address} 4483 {limit_s}", PROBE_SCRIPT)
 
     def start(self, name: str, role: str, values: dict, unit: str, *files: str) -> None:
         for file in files:

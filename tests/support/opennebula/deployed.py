@@ -90,7 +90,7 @@ def failures(cloud: Any, file: Path, variables: Mapping[str, Any] | None = None)
     assert "PASSWORD" not in answer
     found: dict[str, str] = {}
     fixtures = {
-        "cloud": checks.Cloud(parse_pools(answer), variables or variables_of(file)),
+        "cloud": checks.CloudObjects(parse_pools(answer), variables or variables_of(file)),
         "job": SimpleNamespace(
             advice=True,
             site=(site := load_site(file)),

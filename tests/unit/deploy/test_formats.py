@@ -81,7 +81,7 @@ def key_manifest(folder: Path) -> Stored:
     file = folder / "manifest.json"
     file.write_text(json.dumps({"format": media.FORMAT, "kickstarts": {"/ks.cfg": "0"}}))
     volume = SimpleNamespace(read=lambda _: file.read_bytes())
-    return file, lambda: keyinspect._manifest(volume, {"/b2ct/manifest.json": ""})[0]
+    return file, lambda: keyinspect._read_manifest(volume, {"/b2ct/manifest.json": ""})[0]
 
 
 def receipts_of_a_node(folder: Path) -> Stored:

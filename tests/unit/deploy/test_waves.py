@@ -160,6 +160,6 @@ def test_the_precheck_of_more_nodes_than_a_wave_keeps_no_connection(count, close
     connection = Mock()
     action = precheck.ActionModule(Mock(args={}), connection, *[Mock()] * 4)
     monkeypatch.setattr(precheck.ActionBase, "run", lambda *_: {})
-    monkeypatch.setattr(action, "_problems", lambda *_: ())
+    monkeypatch.setattr(action, "_find_node_problems", lambda *_: ())
     action.run(task_vars={"ansible_play_hosts_all": ["node"] * count})
     assert connection.reset.call_count == closed

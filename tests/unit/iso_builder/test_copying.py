@@ -57,7 +57,7 @@ def btrfs(tmp_path):
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="mounting needs root")
 def test_blocks_are_shared_where_the_file_system_can(btrfs, monkeypatch):
-    real = copying._clone
+    real = copying._reflink
     shared = []
 
     def clone(*arguments):
@@ -65,7 +65,7 @@ def test_blocks_are_shared_where_the_file_system_can(btrfs, monkeypatch):
         shared.append((done, arguments[-1]))
         return done
 
-    monkeypatch.setattr(copying, "_clone", clone)
+    monkeypatch.setattr(copying, "_reflink", clone)
     copied(btrfs, 4096 + 2048, 8192 + 2048, (1 << 19) + 77)
     assert shared == [(True, 127 * 4096)]
     copied(btrfs, 2048, 4096, 1 << 19)  # not alike within their blocks

@@ -56,7 +56,7 @@ def test_other_programs_read_all_of_it(tmp_path: Path) -> None:
 
 
 def test_a_missing_isolinux_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(syslinux, "_CD_PLACES", ((tmp_path, tmp_path),))
+    monkeypatch.setattr(syslinux, "_ISOLINUX_FOLDERS", ((tmp_path, tmp_path),))
     with pytest.raises(MediaError) as caught:
         build(tmp_path)
     assert "packages isolinux" in caught.value.hint and not (tmp_path / "x.iso").exists()

@@ -41,7 +41,7 @@ def test_a_program_that_never_ends_is_ended(
 
 def test_endless_output_is_cut(monkeypatch: pytest.MonkeyPatch) -> None:
     assert run_limited(["yes"], None, 5) == b"y\ny\ny"
-    monkeypatch.setattr(programs, "_LARGEST_OUTPUT", 1 << 20)
+    monkeypatch.setattr(programs, "_MAX_OUTPUT_BYTES", 1 << 20)
     with pytest.raises(MediaError, match="yes did not finish: it wrote more than 1 MiB"):
         run_program(["yes"])
 

@@ -181,14 +181,14 @@ def test_a_stick_that_gives_back_something_else_fails_and_does_not_look_bootable
 
 
 def test_a_head_that_does_not_come_back_is_emptied_again(stick, image, monkeypatch):
-    real = writer._Stick.copy
+    real = writer._UsbKeyWriter.copy
 
     def copy(self, start, end, progress=None):
         real(self, start, end, progress)
         if start == 0:
             corrupting(stick, [100], ())()
 
-    monkeypatch.setattr(writer._Stick, "copy", copy)
+    monkeypatch.setattr(writer._UsbKeyWriter, "copy", copy)
     with pytest.raises(MediaError, match=r"1 sectors .* \(the first: 100\)"):
         write_image(image, stick.link, confirm=yes, host=stick.host)
     assert stick.content()[:MIB] == bytes(MIB)

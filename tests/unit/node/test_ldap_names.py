@@ -87,7 +87,7 @@ def test_verify_names_the_accounts_that_break_the_rule(tmp_path):
     with Oned(auth) as oned:
         for name, driver in [("kim", "ldap"), ("%e2%84%aaim", "ldap"), ("zoë", "core")]:
             Client(oned.endpoint, str(auth)).call("one.user.allocate", name, "word", driver, [])
-        argv = [sys.executable, "-ISc", checks._ASK, oned.endpoint, auth, ""]
+        argv = [sys.executable, "-ISc", checks._IDENTITY_SCRIPT, oned.endpoint, auth, ""]
         found = json.loads(subprocess.check_output(argv))
     refusal = SimpleNamespace(rc=1, stderr="plain ASCII")
     warnings = []

@@ -129,7 +129,7 @@ def test_verify_fails_for_an_orphan_a_missing_image_and_a_wrong_capacity(
     (tmp_path / "0/6").mkdir()
     with pytest.raises(AssertionError, match=r"owns these in \S+: 6;.*\n.*lacks the images 0;"):
         checks.test_disks_and_images([system, images], Hosts(), oned)
-    monkeypatch.setattr(checks, "_MEASURED_S", 0)
+    monkeypatch.setattr(checks, "_MEASURE_TIMEOUT_S", 0)
     group = storage(0, "vg-one-0")
     checks.test_capacities([group], Hosts("100000.00"), oned)
     with pytest.raises(AssertionError, match="node2 measures 4096 MiB"):

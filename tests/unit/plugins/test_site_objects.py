@@ -10,7 +10,7 @@ import pytest
 
 from b2ct.inventory import Secret, inventory, needed_secrets
 from b2ct.load import load_site
-from b2ct.verify.objects import TAGS
+from b2ct.verify.objects import XML_TAGS
 from tests.support.doubles.oned import Oned
 from tests.support.opennebula.deployed import deploy, failures, variables_of
 from tests.support.opennebula.fixtures import Cloud, cloud, make_oned
@@ -97,7 +97,7 @@ def test_attributes_of_every_kind_come_from_the_vault(tmp_path: Path) -> None:
         "settings: {LOG: {SYSTEM: '{{ vault_c }}'}}",
     )
     found = inventory(load_site(file))
-    for kind in TAGS:
+    for kind in XML_TAGS:
         one = found.site_variables[f"opennebula_objects_{kind}"][0]
         assert one["attributes"]["A"] == Secret("vault_a", lines=True)
         assert one["attributes"]["B"] == [

@@ -9,8 +9,8 @@ from types import SimpleNamespace
 import pytest
 
 from b2ct.render.debian import view
-from b2ct.verify.checks.test_base import _no_other_table_drops
-from b2ct.verify.openings import beyond
+from b2ct.verify.checks.test_base import _assert_no_other_drop_table
+from b2ct.verify.openings import uncovered_rules
 from tests.support.network.lvs_rules import alone, write_firewall
 
 
@@ -37,23 +37,23 @@ def installed(tmp_path: Path) -> Path:
 
 def test_the_role_replaces_the_rules_of_the_installer(tmp_path: Path, installed: Path) -> None:
     """Else everything but ssh would stay closed until the server restarts."""
-    _no_other_table_drops(Loaded((installed, write_firewall(tmp_path, "node1"))))
+    _assert_no_other_drop_table(Loaded((installed, write_firewall(tmp_path, "node1"))))
 
 
 def test_the_check_names_a_table_that_closes_ports(tmp_path: Path, installed: Path) -> None:
     other = tmp_path / "other.conf"
     other.write_text(installed.read_text().replace("inet b2ct", "inet filter"))
     with pytest.raises(AssertionError, match="nft delete table inet filter"):
-        _no_other_table_drops(Loaded((other, write_firewall(tmp_path, "node1"))))
+        _assert_no_other_drop_table(Loaded((other, write_firewall(tmp_path, "node1"))))
 
 
 def test_rules_that_nftables_has_joined_are_the_same():
     sources = ("10.0.0.200/29", "10.0.0.208/31")
     needed = {("tcp", port, source) for port in ("4482", "4483") for source in sources}
     joined = {("tcp", "4482-4483", "10.0.0.200-10.0.0.209")}
-    assert beyond(needed, joined) == beyond(joined, needed) == []
+    assert uncovered_rules(needed, joined) == uncovered_rules(joined, needed) == []
     for one in needed:
-        assert beyond(joined, needed - {one}) == [*joined]
+        assert uncovered_rules(joined, needed - {one}) == [*joined]
     wider = [("tcp", "4482-4484", sources[0]), ("tcp", "4482", "10.0.0.210"), ("tcp", "4482", "")]
     wider += [("udp", "4482", sources[0]), ("tcp", "4482", "::a00:c8"), ("vrrp", "", sources[0])]
-    assert beyond(wider, needed) == sorted(wider)
+    assert uncovered_rules(wider, needed) == sorted(wider)

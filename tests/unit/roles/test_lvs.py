@@ -10,7 +10,7 @@ import pytest
 import yaml
 from jinja2 import Environment
 
-from b2ct.verify.checks.test_base import _of_rule, _rules
+from b2ct.verify.checks.test_base import _parse_nft_rule, _required_rules
 from tests.support.network.lvs_rules import ROLE, alone, described, write_firewall
 from tests.support.sites.lvs import PORTAL, SITE
 
@@ -155,13 +155,15 @@ def load_firewall(folder: Path, host: str) -> set[tuple[str, str, str]]:
     done = alone(f"nft --file {file} && nft --json list chain inet b2ct input")
     assert done.returncode == 0, done.stderr
     parts = json.loads(done.stdout)["nftables"]
-    return {found for part in parts if "rule" in part for found in _of_rule(part["rule"]["expr"])}
+    return {
+        found for part in parts if "rule" in part for found in _parse_nft_rule(part["rule"]["expr"])
+    }
 
 
 def test_nft_and_the_check_know_vrrp(tmp_path: Path) -> None:
     found = load_firewall(tmp_path, "control1")
     assert {rule for rule in found if rule[0] == "vrrp"} == {("vrrp", "", "10.20.0.12")}
-    wanted = _rules(described(tmp_path).host_variables["control1"])
+    wanted = _required_rules(described(tmp_path).host_variables["control1"])
     assert found - {("tcp", "22", "")} == wanted
 
 

@@ -11,8 +11,8 @@ import jinja2
 import pytest
 
 from b2ct.inventory import inventory
-from b2ct.verify.checks.test_base import _of_rule
-from b2ct.verify.checks.test_security_groups import RULES
+from b2ct.verify.checks.test_base import _parse_nft_rule
+from b2ct.verify.checks.test_security_groups import RULES_SCRIPT
 from tests.support.network.vm_network import Namespaces, ping, unit_commands
 from tests.support.sites.virtual_networks import OVERLAY, loaded
 from tests.support.waiting import until
@@ -76,7 +76,9 @@ def test_a_switch_can_ask_for_multicast_groups(site: Namespaces, tmp_path: Path)
     site.run("lan", "ip link set switch type bridge mcast_querier 1")
     until("a query is let in", lambda: "packets 0 " not in site.run("kvm1", "nft list table ip t"))
     listed = json.loads(site.run("kvm1", "nft --json list chain inet b2ct input"))["nftables"]
-    read = {rule for item in listed if "rule" in item for rule in _of_rule(item["rule"]["expr"])}
+    read = {
+        rule for item in listed if "rule" in item for rule in _parse_nft_rule(item["rule"]["expr"])
+    }
     assert {("igmp", "", ""), ("udp", "8472", "192.0.2.22")} <= read
 
 
@@ -90,7 +92,7 @@ def test_firewalld_opens_the_same(tmp_path: Path) -> None:
 
 def test_security_groups_outlast_a_stop_of_the_firewall(site: Namespaces, tmp_path: Path) -> None:
     load_firewall(site, tmp_path, "kvm1")
-    site.run("kvm1", "\n".join(line for line in RULES.splitlines() if "set " not in line))
+    site.run("kvm1", "\n".join(line for line in RULES_SCRIPT.splitlines() if "set " not in line))
     unit = (BASE / "files/nftables.service.d/b2ct.conf").read_text()
     assert "\nExecStop=\n" in unit, "Debian's own command is taken away"
     site.run("kvm1", unit_commands(unit.replace("ExecStop=\n", ""), "ExecStop"))

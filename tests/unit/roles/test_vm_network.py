@@ -17,7 +17,7 @@ import pytest
 
 from b2ct.inventory.roles.opennebula_objects import site_variables
 from b2ct.load import load_site
-from b2ct.verify.checks.test_vm_network import WHO_HAS
+from b2ct.verify.checks.test_vm_network import ARP_PROBE_SCRIPT
 from tests.support.network.vm_network import (
     SITE,
     Namespaces,
@@ -245,7 +245,9 @@ def test_a_second_run_keeps_the_machines_connected(site: Namespaces, tmp_path: P
     start_gateway(site, tmp_path, hosts["control1"])
     assert ping(site, "vm1", "10.213.0.12")
     assert ping(site, "vm1", "198.51.100.1")
-    who_has = f"{sys.executable} -c {shlex.quote(WHO_HAS)} br-vms 10.213.0.1 2>&1 && echo answer"
+    who_has = (
+        f"{sys.executable} -c {shlex.quote(ARP_PROBE_SCRIPT)} br-vms 10.213.0.1 2>&1 && echo answer"
+    )
     assert [site.run(name, who_has) for name in ("node1", "control1")] == ["answer"] * 2
     unit = rendered("etc/systemd/system/b2ct-vm-gateway.service", hosts["control1"])
     site.run("control1", unit_commands(unit, "ExecStopPost"))

@@ -87,7 +87,7 @@ def test_a_program_that_does_not_run_is_the_sites_fault():
     ],
 )
 def test_the_faults_of_a_tunnel(fault, expected):
-    assert fault in tunnels.TRIAL.replace("\\'", "'")
+    assert fault in tunnels.PROBE_SCRIPT.replace("\\'", "'")
     assert cause(tunnels.assert_sound, host_that_says(fault), {"b": "192.0.2.1"}) is expected
 
 
@@ -120,14 +120,14 @@ def test_every_unit_that_a_role_installs_or_changes_is_needed():
 def test_an_alert_has_the_cause_of_its_label(monkeypatch, label, expected):
     labels = {"alertname": "A"} | label
     alert = {"state": "firing", "labels": labels, "annotations": {"summary": "a"}}
-    monkeypatch.setattr(test_monitoring, "_asked", lambda *_: {"alerts": [alert]})
+    monkeypatch.setattr(test_monitoring, "_query_prometheus", lambda *_: {"alerts": [alert]})
     assert cause(test_monitoring.test_no_alert_is_raised, None, print) is expected
 
 
 def test_the_alert_of_a_unit_that_the_site_does_not_need_is_a_warning(monkeypatch):
     labels = {"alertname": "UnitFailed", "unit": "mcelog.service", "cause": "site"}
     alert = {"state": "firing", "labels": labels, "annotations": {"summary": "it has failed"}}
-    monkeypatch.setattr(test_monitoring, "_asked", lambda *_: {"alerts": [alert]})
+    monkeypatch.setattr(test_monitoring, "_query_prometheus", lambda *_: {"alerts": [alert]})
     warnings = []
     test_monitoring.test_no_alert_is_raised(None, warnings.append)
     assert warnings == ["it has failed"]

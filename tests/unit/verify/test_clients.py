@@ -149,7 +149,7 @@ def test_a_user_cannot_fail_verify_by_raising_an_alert(
 
     alerts = [alert(raised)]
     warnings = list[str]()
-    monkeypatch.setattr(test_monitoring, "_asked", lambda *_: {"alerts": alerts})
+    monkeypatch.setattr(test_monitoring, "_query_prometheus", lambda *_: {"alerts": alerts})
     test_monitoring.test_no_alert_is_raised(HOST, warnings.append)
     assert warnings == [raised]
     alerts.append(alert("SquidDown"))
@@ -216,7 +216,7 @@ def test_nrpe_without_its_plugin(
 ) -> None:
     program("runuser", 'shift 3; exec "$@"')
     file = tmp_path / "nrpe.cfg"
-    monkeypatch.setattr(test_monitoring, "NRPE", str(file))
+    monkeypatch.setattr(test_monitoring, "NRPE_CONFIG", str(file))
     text = f"nrpe_user={getpass.getuser()}\ncommand[check_load]=echo WARNING 5%; exit 1\n"
     file.write_text(text)
     test_monitoring.test_nrpe_commands_give_a_state(HOST, {"monitoring_nrpe_hosts": ["a"]})
@@ -231,7 +231,7 @@ def test_a_renewed_certificate_that_is_not_in_use(
     old, new = (trustme.CA().issue_cert("localhost") for _ in range(2))
     services = ({"name": "opennebula", "folder": str(tmp_path)},)
     with server(lambda _: (200, {}, ""), old) as port:
-        monkeypatch.setattr(test_tls, "PORTS", (port,))
+        monkeypatch.setattr(test_tls, "TLS_PORTS", (port,))
         program("ss", f"echo LISTEN 0 5 127.0.0.1:{port} 0.0.0.0:*")
         old.cert_chain_pems[0].write_to_path(tmp_path / "cert.pem")
         test_tls.test_certificates_are_in_use(HOST, services)

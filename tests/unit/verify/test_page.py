@@ -15,8 +15,8 @@ import pytest
 from b2ct.errors import B2ctError
 from b2ct.load import load_site
 from b2ct.verify import Check, HostResult, Outcome, Report, html, json_text, junit, sign, text
-from b2ct.verify.page import slowest, timeline
-from b2ct.verify.worker import command_failure, plain
+from b2ct.verify.page import slowest_checks_chart, timeline
+from b2ct.verify.worker import clean_assertion_message, command_failure
 
 EXAMPLE = Path(__file__).resolve().parents[3] / "inventories" / "example"
 
@@ -92,7 +92,7 @@ def test_the_pictures_are_xml_with_a_bar_a_check() -> None:
     bars = drawn.findall(f".//{svg}rect")
     assert [bar.get("class") for bar in bars] == ["v-passed", "v-failed", "v-skipped", "v-passed"]
     assert float(bars[1].get("x") or 0) > float(bars[0].get("x") or 0)
-    assert len(ElementTree.fromstring(slowest(report())).findall(f".//{svg}rect")) == 4
+    assert len(ElementTree.fromstring(slowest_checks_chart(report())).findall(f".//{svg}rect")) == 4
 
 
 def test_quiet_text_tells_only_what_did_not_pass() -> None:
@@ -150,7 +150,7 @@ def test_a_report_without_hosts_or_checks_is_not_accepted() -> None:
     ],
 )
 def test_failures_in_plain_words(told: str, words: str) -> None:
-    assert plain(told) == words
+    assert clean_assertion_message(told) == words
 
 
 @pytest.mark.parametrize(

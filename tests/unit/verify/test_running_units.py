@@ -10,7 +10,7 @@ import pytest
 from b2ct.load import VaultOptions, load_site
 from b2ct.remote.clocks import WORKSTATION, outlier_clocks
 from b2ct.remote.fleet import fleet
-from b2ct.verify.running_units import question, stopped_units
+from b2ct.verify.running_units import query_command, stopped_units
 
 INVENTORIES = Path(__file__).resolve().parents[3] / "inventories"
 
@@ -26,7 +26,7 @@ def reference_site():
 def stopped(node, changes, *, has_vip=False):
     """Return the stopped units of a node on which all run, but for some changed properties."""
     site, targets = reference_site()
-    asked = [word for word in question(site, targets[node]).split() if "." in word]
+    asked = [word for word in query_command(site, targets[node]).split() if "." in word]
     units = {name: "ActiveState=active" for name in asked if name[0].isalpha()} | changes
     blocks = [
         "\n".join([f"Id={name}", "LoadState=loaded", *properties.split()])

@@ -62,7 +62,9 @@ def wait(what: str, happened: Callable[[], bool], seconds: int = 180) -> None:
 
 def asked(host: Host, question: str) -> Any:
     address = f"{checks.PROMETHEUS}/api/v1/{question}"
-    text = host.check_output("python3 -c %s %s %s", checks.GET, address, checks.PASSWORD)
+    text = host.check_output(
+        "python3 -c %s %s %s", checks.HTTP_GET_SCRIPT, address, checks.PASSWORD_FILE
+    )
     return json.loads(text)["data"]
 
 
