@@ -22,7 +22,7 @@ from b2ct_node.hypervisors import run_on
 from b2ct_node.programs.ec2 import PORT
 from b2ct_node.programs.ec2.client import signed_query
 from b2ct_node.rounds import settings_of
-from b2ct_node.vms import MINE, NOT_DONE, RUNNING, read_machines
+from b2ct_node.vms import MINE, NOT_DONE, RUNNING, read_vms
 
 #: On the hypervisor: reset a guest, and print the seconds from its agent's answer to its secrets.
 WATCH = """
@@ -70,9 +70,9 @@ def describing(count):
 
 def secret_delay():
     granted = {(name, one["owner"]) for name, one in settings_of("machine-secrets").items()}
-    running = (one for one in read_machines(Client(), print) if one.lcm == RUNNING)
+    running = (one for one in read_vms(Client(), print) if one.lcm == RUNNING)
     machine = next(one for one in running if (one.name, one.owner_name) in granted)
-    command = shlex.join(["sh", "-c", WATCH, f"one-{machine.number}", json.dumps(READY)])
+    command = shlex.join(["sh", "-c", WATCH, f"one-{machine.vm_id}", json.dumps(READY)])
     delays = [int(run_on(machine.last.findtext("HOSTNAME"), command, "", 600)) for _ in range(3)]
     print(f"secrets after the agent's first answer: {delays} s (target 60)")
 

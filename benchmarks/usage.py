@@ -36,7 +36,7 @@ def summed(folder: Path, store: str, past: Past | None = None) -> None:
     gc.disable()  # as its main() does
 
     class Replay(usage.Client):
-        def exchange(self, method, body, reading):
+        def exchange(self, method, body, is_read_only):
             file = folder / hashlib.sha256(body).hexdigest()
             if past:
                 text = past.text(method, *xmlrpc.client.loads(body)[0][2:])

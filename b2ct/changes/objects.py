@@ -13,7 +13,7 @@ from b2ct.derived.datastores import datastores
 from b2ct.errors import B2ctError
 from b2ct.model import Role, Site
 from b2ct.model.clusters.ceph import CONFIGURATION
-from b2ct.node.lists import MOST_LISTED, numbered, short_list
+from b2ct.node.lists import MAX_LISTED, numbered, short_list
 from b2ct.node.network_drivers import NAT_BRIDGE
 from b2ct.node.programs.deployed.rules import Edit
 from b2ct.node.user_text import number_of, printable, text_of
@@ -169,7 +169,7 @@ def _network_edits(pools: Pools, variables: Variables, new_vlans: set[str]) -> I
     desired_networks = variables.get("opennebula_objects_networks", ())
     for refusal in network_changes.refusals(pools, desired_networks, new_vlans):
         setting = ("opennebula", "virtual_networks", refusal.network, *refusal.setting)
-        used_by = short_list(refusal.users, MOST_LISTED) or f"network {refusal.network}"
+        used_by = short_list(refusal.users, MAX_LISTED) or f"network {refusal.network}"
         explanation = f"{refusal.message}; {refusal.hint}"
         yield Edit(setting, refusal.old, refusal.new, used_by, explanation)
 
@@ -226,13 +226,13 @@ def _address_range_edits(pools: Pools, variables: Variables) -> Iterator[Edit]:
             new_ranges = ", ".join(map(ranges.shown, requested[name])) or "none"
             setting = ("opennebula", "virtual_networks", name, "ranges")
             yield Edit(
-                setting, old_range.detail, new_ranges, short_list(old_range.users, MOST_LISTED)
+                setting, old_range.detail, new_ranges, short_list(old_range.users, MAX_LISTED)
             )
 
 
 def _datastore_edits(site: Site, oned: Oned, variables: Variables) -> Iterator[Edit]:
     """Yield edits of existing datastores that would strand their images or VMs."""
-    from ansible_collections.b2ct.cloud.plugins.module_utils.node.vms import Machine
+    from ansible_collections.b2ct.cloud.plugins.module_utils.node.vms import Vm
     from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import datastore_changes
 
     stores_by_name = {
@@ -247,7 +247,7 @@ def _datastore_edits(site: Site, oned: Oned, variables: Variables) -> Iterator[E
         yield from _ceph_fsid_edits(site, datastore, requested)
         if not datastore_changes.guarded_changes(datastore, requested):
             continue
-        vms = [Machine(vm) for vm in oned.pool("one.vmpool.info")]
+        vms = [Vm(vm) for vm in oned.pool("one.vmpool.info")]
         for change in datastore_changes.strandings(datastore, requested, vms):
             setting = _datastore_setting(site, desired["name"], change.key)
             yield Edit(setting, change.old, change.new, change.users)

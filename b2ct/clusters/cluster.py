@@ -13,21 +13,21 @@ from b2ct.remote.fleet import Login
 from b2ct.remote.hosts import RemoteHosts, open_hosts
 
 if TYPE_CHECKING:
-    from ansible_collections.b2ct.cloud.plugins.module_utils.cluster_state import State
+    from ansible_collections.b2ct.cloud.plugins.module_utils.cluster_state import ClusterState
 
 CRM_MON: Final = "crm_mon --one-shot --inactive --output-as=xml"
 
 
-def read_cluster(crm_mon_xml: str) -> State:
+def read_cluster(crm_mon_xml: str) -> ClusterState:
     """Return the state of the cluster from the output of :data:`CRM_MON`.
 
     :raises ValueError: the output does not describe a cluster.
     """
     # Imported late: if the collection is imported before Ansible's loader, Ansible does not find
     # it.
-    from ansible_collections.b2ct.cloud.plugins.module_utils.cluster_state import read
+    from ansible_collections.b2ct.cloud.plugins.module_utils.cluster_state import parse_crm_mon
 
-    return read(crm_mon_xml)
+    return parse_crm_mon(crm_mon_xml)
 
 
 @dataclass(frozen=True)
@@ -39,7 +39,7 @@ class ClusterMembers(RemoteHosts):
         """The members' names, in the order of the site file."""
         return self.site.cluster_nodes
 
-    def cluster(self, without: str = "") -> tuple[str, State]:
+    def cluster(self, without: str = "") -> tuple[str, ClusterState]:
         """Return the name of the first member that answers crm_mon, and the cluster's state.
 
         :param without: a member that is not asked.

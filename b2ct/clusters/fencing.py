@@ -19,7 +19,7 @@ from b2ct.text.suggest import did_you_mean
 from iso_builder.progress import Progress, silent
 
 if TYPE_CHECKING:
-    from ansible_collections.b2ct.cloud.plugins.module_utils.cluster_state import State
+    from ansible_collections.b2ct.cloud.plugins.module_utils.cluster_state import ClusterState
 
 #: The error for a device that fails without giving a reason.
 _NOT_RUNNING_REASON: Final = (
@@ -241,7 +241,7 @@ def _power_cycle_timeout_s(members: ClusterMembers) -> int:
     return max(FENCE_TIMEOUT_S, 2 * members.site.sbd_times.fence)
 
 
-def _not_recovered(before: State, now: State, node: str) -> list[str]:
+def _not_recovered(before: ClusterState, now: ClusterState, node: str) -> list[str]:
     """Return what has not recovered: the node itself, or resources on fewer nodes than before."""
     if node not in now.online:
         return [f"{node} is not in the cluster"]

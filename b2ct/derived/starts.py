@@ -9,13 +9,13 @@ from b2ct.derived.datastores import datastores
 from b2ct.derived.once import cache_per_site
 from b2ct.model import Role, Site
 from b2ct.model.opennebula.cloud import DatastoreType
-from b2ct.node.vms import MOST_PENDING
+from b2ct.node.vms import MAX_PENDING
 
 #: oned's limits for one scheduler round. When either is reached, the round pauses for up to 15 s.
 PER_HOST_SETTING: Final = "MAX_ACTIONS_PER_HOST"
 PER_CLUSTER_SETTING: Final = "MAX_ACTIONS_PER_CLUSTER"
 #: oned calls the scheduler after this many new VMs or seconds, each time for all pending VMs.
-_SCHEDULER_WINDOW: Final = {"SCHED_MAX_WND_LENGTH": MOST_PENDING, "SCHED_MAX_WND_TIME": 2}
+_SCHEDULER_WINDOW: Final = {"SCHED_MAX_WND_LENGTH": MAX_PENDING, "SCHED_MAX_WND_TIME": 2}
 #: With only one thread for the scheduler's messages, oned and its driver can deadlock while writing
 #: to each other: PlanManager::action_finished holds the lock that add_plan waits for.
 _SCHEDULER_THREADS: Final = {"THREADS": 64}
@@ -42,7 +42,7 @@ def _rounded_host_count(site: Site) -> int:
 
 def starts_per_host(site: Site) -> int:
     """Return how many VMs the scheduler starts on one hypervisor at a time."""
-    default = max(MOST_PENDING // _rounded_host_count(site), 1)
+    default = max(MAX_PENDING // _rounded_host_count(site), 1)
     return site.opennebula.starts_per_host or configured_limit(site, PER_HOST_SETTING) or default
 
 
@@ -82,7 +82,7 @@ def paced_workers(site: Site) -> list[str]:
     These are all entries if there can be too many pending VMs, otherwise only the opportunistic
     ones.
     """
-    exceeds_max_pending = sum(workers.number for workers in site.workers.values()) > MOST_PENDING
+    exceeds_max_pending = sum(workers.number for workers in site.workers.values()) > MAX_PENDING
     return list(site.workers) if exceeds_max_pending else opportunistic_workers(site)
 
 

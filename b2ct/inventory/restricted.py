@@ -15,7 +15,7 @@ from typing import Any, Final
 from b2ct.derived.datastores import datastores
 from b2ct.derived.starts import CACHE_ATTRIBUTE, cache_percent
 from b2ct.model import Site
-from b2ct.node.programs.guard.devices import INHERITED_FROM_IMAGES, OF_DATASTORES
+from b2ct.node.programs.guard.devices import DATASTORE_KEYS, INHERITED_FROM_IMAGES
 
 #: These choose the storage that a hypervisor opens for a guest, and the credentials for it.
 _STORAGE_ATTRS: Final = (
@@ -23,7 +23,7 @@ _STORAGE_ATTRS: Final = (
 )
 #: A volatile disk inherits all the other Ceph attributes.
 _RBD_ATTRS: Final = ("RBD_FORMAT",)
-_CEPH_ATTRS: Final = (*(key for key in OF_DATASTORES if key != "DISK_TYPE"), *_RBD_ATTRS)
+_CEPH_ATTRS: Final = (*(key for key in DATASTORE_KEYS if key != "DISK_TYPE"), *_RBD_ATTRS)
 #: tm_mad/ssh/clone.replica puts this value into its script.
 _REPLICA_ATTRS: Final = ("RECOVERY_SNAPSHOT_FREQ",)
 #: Arguments of ip, bridge and ovs-vsctl, which run as root, and a NIC's VLAN and filter settings.

@@ -11,7 +11,7 @@ from b2ct.derived.pair import vip_query_command
 from b2ct.errors import B2ctError
 from b2ct.leftovers.model import Leftover, Unknown
 from b2ct.node import packing
-from b2ct.node.programs.oned_remove import DELETION_S
+from b2ct.node.programs.oned_remove import DELETION_TIMEOUT_S
 from b2ct.node.user_text import printable
 from b2ct.opennebula.frontend import Frontend
 from b2ct.opennebula.objects import compare, parse_pools, pools_script
@@ -64,7 +64,9 @@ def remove(hosts: RemoteHosts, fleet: Fleet, leftover: Leftover) -> None:
             raise B2ctError(f"{label} has changed since it was shown", "run this again")
         calls = json.dumps([(step.method, step.arguments) for step in orphan.steps])
         result = hosts.run(
-            target.name, _script_command(target, _REMOVE_SCRIPT, calls), timeout_s=DELETION_S + 60
+            target.name,
+            _script_command(target, _REMOVE_SCRIPT, calls),
+            timeout_s=DELETION_TIMEOUT_S + 60,
         )
         if result.code != 0:
             raise B2ctError(f"{label} was not removed: {_last_line(result.reason)}")

@@ -13,7 +13,7 @@ from b2ct.derived.datastore_folders import datastore_location
 from b2ct.derived.starts import cache_percent, cached_datastores
 from b2ct.errors import B2ctError
 from b2ct.model import Role, Site
-from b2ct.node.ownership import Ours
+from b2ct.node.ownership import Ownership
 from b2ct.node.user_text import number_of, printable, text_of
 from b2ct.opennebula.frontend import Frontend
 from b2ct.opennebula.oned import Oned, open_oned
@@ -114,7 +114,7 @@ def _find_cacheable_image(oned: Oned, site: Site, name: str) -> Element:
     pool = oned.pool("one.imagepool.info")
     if name in site.opennebula.images:
         owner = site.opennebula.images[name].owner or ""
-        image = Ours.read(oned.info, "oneadmin").find("image", pool, name, owner)
+        image = Ownership.read(oned.info, "oneadmin").find("image", pool, name, owner)
     else:
         image = next((element for element in pool if text_of(element, "ID") == name), None)
     if image is None:

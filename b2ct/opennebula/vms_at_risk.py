@@ -11,17 +11,15 @@ from b2ct.derived.storage import placement_of
 from b2ct.model import Site
 from b2ct.node.storage_drivers import disks_left_behind, live_migration_risk
 from b2ct.node.user_text import number_of, numbers_in, text_of
-from b2ct.node.vms import RELAUNCH, Machine
+from b2ct.node.vms import RELAUNCH, Vm
 
 
-def vms_at_risk(
-    site: Site, pool: Iterable[Element], vms: Iterable[Machine]
-) -> dict[str, list[int]]:
+def vms_at_risk(site: Site, pool: Iterable[Element], vms: Iterable[Vm]) -> dict[str, list[int]]:
     """Return the IDs of the affected VMs for each risk; ``pool`` is oned's datastore pool."""
     stores = {number_of(store, "ID"): store for store in pool}
     shared_ids = {datastore_id for datastore_id, store in stores.items() if _is_shared(site, store)}
     by_risk: dict[str, list[int]] = {}
-    for vm in sorted(vms, key=lambda vm: vm.number):
+    for vm in sorted(vms, key=lambda vm: vm.vm_id):
         system_id = number_of(vm.last, "DS_ID")
         risks = list(_scheduling_risks(vm, system_id, stores)) if system_id in stores else []
         if cause := live_migration_risk(vm, is_shared=system_id in shared_ids):
@@ -29,7 +27,7 @@ def vms_at_risk(
         if vm.flag(RELAUNCH) and system_id in stores and disks_left_behind(vm):
             risks.append(f"{RELAUNCH} cannot move VMs that have a disk on their host")
         for risk in risks:
-            by_risk.setdefault(risk, []).append(vm.number)
+            by_risk.setdefault(risk, []).append(vm.vm_id)
     return by_risk
 
 
@@ -41,7 +39,7 @@ def _is_shared(site: Site, store: Element) -> bool:
     return len(set(placement.sharing) & set(model.hosts)) > 1
 
 
-def _scheduling_risks(vm: Machine, system_id: int, stores: Mapping[int, Element]) -> Iterator[str]:
+def _scheduling_risks(vm: Vm, system_id: int, stores: Mapping[int, Element]) -> Iterator[str]:
     """Yield why oned's automatic requirements exclude the VM's own system datastore."""
     effect = "the scheduler cannot resume or reschedule VMs"
     recorded_driver = text_of(vm.element, "TEMPLATE/TM_MAD_SYSTEM").strip()

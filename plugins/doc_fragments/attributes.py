@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-_ALL = r"""
+_COMMON_ATTRIBUTES = r"""
 attributes:
   check_mode:
     support: full
@@ -18,7 +18,7 @@ class ModuleDocFragment:
     """One fragment for modules with diff mode, and one for modules without."""
 
     DOCUMENTATION = (
-        _ALL
+        _COMMON_ATTRIBUTES
         + r"""
   diff_mode:
     support: full
@@ -27,7 +27,7 @@ class ModuleDocFragment:
     )
 
     NO_DIFF = (
-        _ALL
+        _COMMON_ATTRIBUTES
         + r"""
   diff_mode:
     support: none

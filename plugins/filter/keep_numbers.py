@@ -40,14 +40,17 @@ _value:
 """
 
 
-def keep_numbers(wanted: dict[str, int | str], deployed: dict[str, int]) -> dict[str, int]:
-    """Return the number of each wanted name; an inventory may give numbers as texts."""
-    return numbers.keep_numbers({name: int(number) for name, number in wanted.items()}, deployed)
+def keep_numbers(desired: dict[str, int | str], deployed: dict[str, int]) -> dict[str, int]:
+    """Return a number for each name: the deployed, else the desired, else a free number.
+
+    The desired numbers are converted to int, because an inventory may give them as strings.
+    """
+    return numbers.keep_numbers({name: int(number) for name, number in desired.items()}, deployed)
 
 
 class FilterModule:
     """Registers the filter with Ansible."""
 
     def filters(self) -> dict[str, Callable[..., Any]]:
-        """Return the filter by its name."""
+        """Map the filter's name to its function."""
         return {"keep_numbers": keep_numbers}

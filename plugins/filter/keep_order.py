@@ -37,14 +37,18 @@ _value: {description: The renumbered entries., type: list, elements: dict}
 def keep_order(
     entries: list[dict[str, Any]], deployed: dict[str, int], name: str, number: str
 ) -> list[dict[str, Any]]:
-    """Return the entries, each in the position that has its deployed number."""
-    wanted = {entry[name]: int(entry[number]) for entry in entries}
-    if len(wanted) < len(entries):  # the names do not identify them
+    """Reorder and renumber the entries so that each keeps its deployed number.
+
+    Entries only exchange numbers. ``name`` and ``number`` are the keys of an entry's name and
+    number; ``deployed`` maps names to their deployed numbers.
+    """
+    desired = {entry[name]: int(entry[number]) for entry in entries}
+    if len(desired) < len(entries):  # the names do not identify them
         return entries
-    slots = list(wanted.values())
-    staying = {key: slot for key, slot in deployed.items() if key in wanted and slot in slots}
-    kept = numbers.keep_numbers(wanted, staying)
-    by_slot = {kept[entry[name]]: entry for entry in entries}
+    slots = list(desired.values())
+    still_valid = {key: slot for key, slot in deployed.items() if key in desired and slot in slots}
+    slot_by_name = numbers.keep_numbers(desired, still_valid)
+    by_slot = {slot_by_name[entry[name]]: entry for entry in entries}
     return [{**by_slot[slot], number: slot} for slot in slots]
 
 
@@ -52,5 +56,5 @@ class FilterModule:
     """Registers the filter with Ansible."""
 
     def filters(self) -> dict[str, Callable[..., Any]]:
-        """Return the filter by its name."""
+        """Map the filter's name to its function."""
         return {"keep_order": keep_order}

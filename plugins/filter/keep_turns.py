@@ -37,19 +37,24 @@ _value: {description: The turns by host., type: dict}
 def keep_turns(
     hosts: list[str], groups: list[dict[str, int]], deployed: dict[str, str], windows: list[str]
 ) -> dict[str, int]:
-    """Return the turns of the hosts and of their deployed peers."""
-    wanted = {host: int(turn) for group in groups for host, turn in group.items() if host in hosts}
+    """Return the update window (an index into ``windows``) of each host and deployed peer.
+
+    A host keeps its deployed window unless too many peers in its groups share it. It then gets its
+    desired window from ``groups``, or else another window.
+    """
+    desired = {host: int(turn) for group in groups for host, turn in group.items() if host in hosts}
     turns = {host: windows.index(start) for host, start in deployed.items() if start in windows}
 
-    def full_groups(host: str, turn: int) -> int:
+    def count_full_groups(host: str, turn: int) -> int:
+        """Count the host's groups that already have their share of hosts in this window."""
         sharing = {peer for peer in turns if peer != host and turns[peer] == turn}
         own_groups = [set(group) for group in groups if host in group]
         return sum(len(group & sharing) >= len(group) / len(windows) for group in own_groups)
 
-    # Of two hosts in one window, the one whose turn it is stays.
-    for host in sorted(wanted, key=lambda host: turns.get(host) == wanted[host]):
-        candidates = (turns.get(host, wanted[host]), wanted[host], *range(len(windows)))
-        turns[host] = min(candidates, key=partial(full_groups, host))
+    # If two hosts share a window, the host that is assigned to it stays; the other moves first.
+    for host in sorted(desired, key=lambda host: turns.get(host) == desired[host]):
+        candidates = (turns.get(host, desired[host]), desired[host], *range(len(windows)))
+        turns[host] = min(candidates, key=partial(count_full_groups, host))
     return turns
 
 
@@ -57,5 +62,5 @@ class FilterModule:
     """Registers the filter with Ansible."""
 
     def filters(self) -> dict[str, Callable[..., Any]]:
-        """Return the filter by its name."""
+        """Map the filter's name to its function."""
         return {"keep_turns": keep_turns}

@@ -1,4 +1,4 @@
-"""The filter ``b2ct.cloud.network_files``: the network files of a host that runs."""
+"""The filter ``b2ct.cloud.network_files``: renders the network files of a running host."""
 
 from __future__ import annotations
 
@@ -12,9 +12,9 @@ try:
     from b2ct.render.debian import network as debian
     from b2ct.render.el import network_files as el
 except ImportError as error:
-    MISSING: ImportError | None = error
+    IMPORT_ERROR: ImportError | None = error
 else:
-    MISSING = None
+    IMPORT_ERROR = None
 
 DOCUMENTATION = r"""
 name: network_files
@@ -74,10 +74,10 @@ def network_files(
     servers: Sequence[str],
     search: Sequence[str],
 ) -> list[dict[str, str]]:
-    """Return the files of a host's network; see the documentation above."""
-    if MISSING is not None:
+    """Return path, mode and content of a host's NetworkManager or systemd-networkd files."""
+    if IMPORT_ERROR is not None:
         raise AnsibleFilterError(
-            f"the role network needs the Python package b2ct ({MISSING});"
+            f"the role network needs the Python package b2ct ({IMPORT_ERROR});"
             " use the Ansible that comes with b2ct, see docs/guides/install-b2ct.md"
         )
     try:
@@ -101,8 +101,8 @@ def network_files(
 
 
 class FilterModule:
-    """Hands the filter to Ansible."""
+    """Registers the filter with Ansible."""
 
     def filters(self) -> dict[str, Callable[..., Any]]:
-        """Return the filter by its name."""
+        """Map the filter's name to its function."""
         return {"network_files": network_files}

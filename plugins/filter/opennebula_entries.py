@@ -38,7 +38,10 @@ def opennebula_entries(
     defaults: Mapping[str, Any] | None = None,
     passwords: Mapping[str, str] | None = None,
 ) -> list[dict[str, Any]]:
-    """Return the module options of each object."""
+    """Convert objects' settings into the ``entries`` of an ``opennebula_*`` module.
+
+    Only ``keys`` are copied, and ``attributes`` becomes the option ``template``.
+    """
     options = {key: "template" if key == "attributes" else key for key in keys}
     entries = []
     for settings in objects:
@@ -54,5 +57,5 @@ class FilterModule:
     """Registers the filter with Ansible."""
 
     def filters(self) -> dict[str, Callable[..., Any]]:
-        """Return the filter by its name."""
+        """Map the filter's name to its function."""
         return {"opennebula_entries": opennebula_entries}

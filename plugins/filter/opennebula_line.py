@@ -37,18 +37,21 @@ _value:
   type: dict
 """
 
-_TABLE = Path(__file__).parents[2] / "meta" / "opennebula_lines.json"
+_RELEASE_LINES_FILE = Path(__file__).parents[2] / "meta" / "opennebula_lines.json"
 
 
-def _numbers(version: str) -> list[int]:
+def _major_minor(version: str) -> list[int]:
     return [int(number) for number in re.findall(r"\d+", version)[:2]]
 
 
 def opennebula_line(version: object) -> dict[str, Any]:
-    """Return the facts about the line of a version."""
-    lines = json.loads(_TABLE.read_text(encoding="utf-8"))["lines"]
-    newer = (name for name in lines if _numbers(name) >= _numbers(str(version)))
-    name = next(newer, list(lines)[-1])
+    """Return the facts about the OpenNebula release line that a version belongs to.
+
+    An unlisted version gets the next newer line, or else the newest line.
+    """
+    lines = json.loads(_RELEASE_LINES_FILE.read_text(encoding="utf-8"))["lines"]
+    same_or_newer = (name for name in lines if _major_minor(name) >= _major_minor(str(version)))
+    name = next(same_or_newer, list(lines)[-1])
     return {"name": name, **lines[name]}
 
 
@@ -56,5 +59,5 @@ class FilterModule:
     """Registers the filter with Ansible."""
 
     def filters(self) -> dict[str, Callable[..., Any]]:
-        """Return the filter by its name."""
+        """Map the filter's name to its function."""
         return {"opennebula_line": opennebula_line}

@@ -54,7 +54,7 @@ _value:
   type: dict
 """
 
-#: Management controllers answer slowly.
+#: Long timeouts, because BMCs answer slowly.
 _OPERATIONS = {
     "start": {"timeout": "120s"},
     "monitor": {"interval": "300s", "timeout": "120s"},
@@ -68,7 +68,11 @@ def pacemaker_fencing(
     passwords: Mapping[str, str],
     sbd_options: Mapping[str, Any],
 ) -> dict[str, Any]:
-    """Return Pacemaker's fencing configuration; see the documentation above."""
+    """Return the STONITH resources, secrets, locations and levels for the fence devices.
+
+    ``fencing`` maps each member to the devices that fence it. In a two-node cluster, fencing of the
+    first member waits for ``delay`` seconds.
+    """
     is_pair = len(members) == 2
     resources = []
     secrets = {}
@@ -108,5 +112,5 @@ class FilterModule:
     """Registers the filter with Ansible."""
 
     def filters(self) -> dict[str, Callable[..., Any]]:
-        """Return the filter by its name."""
+        """Map the filter's name to its function."""
         return {"pacemaker_fencing": pacemaker_fencing}

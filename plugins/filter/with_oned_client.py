@@ -1,4 +1,4 @@
-"""The filter ``b2ct.cloud.with_oned_client``: a program that needs no other file on its node."""
+"""The filter ``b2ct.cloud.with_oned_client``: inlines the oned client into a node program."""
 
 from __future__ import annotations
 
@@ -38,19 +38,21 @@ _value:
   type: str
 """
 
-_IMPORT = re.compile(r"^from [\w.]+\.opennebula\.client import (?:\([^)]*\)|.*)$", re.MULTILINE)
+_CLIENT_IMPORT = re.compile(
+    r"^from [\w.]+\.opennebula\.client import (?:\([^)]*\)|.*)$", re.MULTILINE
+)
 
 
 def with_oned_client(program: str) -> str:
-    """Return a program with the client in place of its import."""
-    before, after = _IMPORT.split(program)
-    names = "from b2ct_node.client import *\nfrom b2ct_node.user_text import number_of, text_of"
-    return before + inline("client") + names + after
+    """Return a program's source with its import of the oned client replaced by that code."""
+    before, after = _CLIENT_IMPORT.split(program)
+    imports = "from b2ct_node.client import *\nfrom b2ct_node.user_text import number_of, text_of"
+    return before + inline("client") + imports + after
 
 
 class FilterModule:
     """Registers the filter with Ansible."""
 
     def filters(self) -> dict[str, Callable[[str], str]]:
-        """Return the filter by its name."""
+        """Map the filter's name to its function."""
         return {"with_oned_client": with_oned_client}

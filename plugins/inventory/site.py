@@ -95,7 +95,7 @@ try:
 except ImportError:  # before 2.19
 
     def trust_as_template(value: str) -> str:
-        """Return a text unchanged: older releases trust every text."""
+        """Return the string unchanged: Ansible before 2.19 trusts every string."""
         return value
 
 
@@ -111,18 +111,18 @@ try:
     from b2ct.load.vault_text import FORMAT_KEY, with_quoted_secrets
     from b2ct.model import Site
 except ImportError as error:
-    MISSING: ImportError | None = error
+    IMPORT_ERROR: ImportError | None = error
 else:
-    MISSING = None
+    IMPORT_ERROR = None
 
-#: Before 2.19, a text that looks like JSON becomes data, unless the last filter is ``string``.
+#: Before Ansible 2.19, a JSON-like result is parsed, unless the last filter is ``string``.
 _PARSES_RESULTS = [int(part) for part in __version__.split(".")[:2]] < [2, 19]
 #: The line that marks a file as an inventory of this plugin.
-_OURS = re.compile(rb"^(?:\xef\xbb\xbf)?plugin:\s*['\"]?b2ct\.cloud\.site\b", re.MULTILINE)
+_PLUGIN_LINE = re.compile(rb"^(?:\xef\xbb\xbf)?plugin:\s*['\"]?b2ct\.cloud\.site\b", re.MULTILINE)
 
 
-def _expression(secret: Secret) -> str:
-    """Return the Jinja expression for a variable of the vault."""
+def _secret_expression(secret: Secret) -> str:
+    """Return the Jinja expression that reads a secret from its vault variable."""
     name = secret.name
     if secret.optional:
         return f"{name} | default({{}})"
@@ -131,20 +131,20 @@ def _expression(secret: Secret) -> str:
     return f"{name} | string if {name} is string or {name} is vault_encrypted else {name}"
 
 
-def _plain(value: Any) -> Any:  # noqa: ANN401 - JSON's types
-    """Return a value whose texts Ansible never expands as templates.
+def _for_ansible(value: Any) -> Any:  # noqa: ANN401 - JSON's types
+    """Convert a value for the inventory, so that Ansible never expands literal strings.
 
-    A text with braces is marked as unsafe, which Ansible before 2.19 needs. Any other text cannot
-    be a template, but is marked as trusted, because ``ansible-inventory --list`` of 2.19 and later
-    decorates untrusted texts.
+    Secrets and references become templates. A string with braces is marked as unsafe, which Ansible
+    before 2.19 needs. Any other string cannot be a template, but is marked as trusted, because
+    ``ansible-inventory --list`` of 2.19 and later decorates untrusted strings.
     """
     if isinstance(value, Mapping):
-        return {key: _plain(part) for key, part in value.items()}
+        return {key: _for_ansible(part) for key, part in value.items()}
     if isinstance(value, list | tuple):
-        return [_plain(part) for part in value]
+        return [_for_ansible(part) for part in value]
     if isinstance(value, Secret):
         # Ansible expands it from the vault when a task uses it.
-        return trust_as_template(f"{{{{ {_expression(value)} }}}}")
+        return trust_as_template(f"{{{{ {_secret_expression(value)} }}}}")
     if isinstance(value, Reference):
         return trust_as_template(str(value))
     if not isinstance(value, str):
@@ -158,77 +158,81 @@ class InventoryModule(BaseInventoryPlugin):
     NAME = "b2ct.cloud.site"
 
     def verify_file(self, path: str) -> bool:
-        """Return whether a file is a YAML file with the name of this plugin."""
+        """Return whether the path is a YAML file whose ``plugin:`` line names this plugin."""
         if not super().verify_file(path) or not path.endswith((".yml", ".yaml")):
             return False
         try:
-            return bool(_OURS.search(Path(path).read_bytes()))
+            return bool(_PLUGIN_LINE.search(Path(path).read_bytes()))
         except OSError:
             return False
 
     def parse(self, inventory: Any, loader: Any, path: str, cache: bool = True) -> None:  # noqa: ANN401
         """Fill Ansible's inventory, or raise an error with all problems of the file."""
         super().parse(inventory, loader, path, cache)
-        if MISSING is not None:
+        if IMPORT_ERROR is not None:
             raise AnsibleError(
-                f"the inventory plugin {self.NAME} needs the Python package b2ct ({MISSING});"
+                f"the inventory plugin {self.NAME} needs the Python package b2ct ({IMPORT_ERROR});"
                 " use the Ansible that comes with b2ct, see docs/guides/install-b2ct.md"
             )
         try:
             site = load_site(Path(path))
-            described, store = inventory_of(site, local_files(site)).with_references()
-            secrets = self._vault(Path(path).parent / VAULT_FILE, site)
+            site_inventory, store = inventory_of(site, local_files(site)).with_references()
+            secrets = self._load_vault(Path(path).parent / VAULT_FILE, site)
         except ProblemsError as error:
             lines = "\n".join(f"  {problem}" for problem in error.problems)
             raise AnsibleParserError(f"{error.message}:\n{lines}") from None
         except B2ctError as error:
             raise AnsibleParserError(f"{error.message}; {error.hint}") from None
-        self._add_groups(described)
-        self._set_variables(described, path)
+        self._add_groups(site_inventory)
+        self._set_variables(site_inventory, path)
         if store.references:
             file = str(Path(path).absolute())
             STORES[file] = store
-            self.inventory.set_variable("all", SITE_FILE, _plain(file))
+            self.inventory.set_variable("all", SITE_FILE, _for_ansible(file))
         for name, value in secrets.items():
             self.inventory.set_variable("all", name, value)
 
-    def _add_groups(self, described: Inventory) -> None:
-        for name in described.host_variables:
+    def _add_groups(self, site_inventory: Inventory) -> None:
+        """Add the site's hosts, groups and child groups to Ansible's inventory."""
+        for name in site_inventory.host_variables:
             self.inventory.add_host(name, group="all")
-        for group in described.groups:
+        for group in site_inventory.groups:
             self.inventory.add_group(group.name)
             for host in group.hosts:
                 self.inventory.add_host(host, group=group.name)
-        for group in described.groups:
+        for group in site_inventory.groups:
             for child in group.children:
                 self.inventory.add_child(group.name, child)
 
-    def _set_variables(self, described: Inventory, path: str) -> None:
-        """Set the variables, except those that the admin sets beside the site file.
+    def _set_variables(self, site_inventory: Inventory, path: str) -> None:
+        """Set the site's variables, except those that the admin overrides in group_vars.
 
-        Ansible ranks an inventory's host variables above all group_vars.
+        Ansible ranks an inventory's host variables above all group_vars. An override of a renamed
+        variable applies under both its old and its new name.
         """
         # Braces in a site file are plain text, never templates.
-        for key, value in described.site_variables.items():
-            self.inventory.set_variable("all", key, _plain(value))
+        for key, value in site_inventory.site_variables.items():
+            self.inventory.set_variable("all", key, _for_ansible(value))
         aliases = plain_aliases(Kind.VARIABLE)
-        set_beside = functools.cache(functools.partial(self._set_beside, path))
-        for name, variables in described.host_variables.items():
+        overrides = functools.cache(functools.partial(self._override_names, path))
+        for name, variables in site_inventory.host_variables.items():
             host = self.inventory.hosts[name]
-            of_groups = set[str]().union(*map(set_beside, host.get_groups()))
+            group_overrides = set[str]().union(*map(overrides, host.get_groups()))
             for key, value in variables.items():
-                if key not in of_groups:
-                    host.set_variable(key, _plain(value))
-            for old, new in aliases.items():
-                nearest = set_beside(host) if {old, new} & set_beside(host) else of_groups
-                if old in nearest and new not in nearest:
-                    host.set_variable(new, trust_as_template(f"{{{{ {old} }}}}"))
-                elif new in nearest:
-                    # Else the role would take the old name's value over.
-                    host.set_variable(old, trust_as_template(f"{{{{ {new} }}}}"))
+                if key not in group_overrides:
+                    host.set_variable(key, _for_ansible(value))
+            for old_name, new_name in aliases.items():
+                nearest = (
+                    overrides(host) if {old_name, new_name} & overrides(host) else group_overrides
+                )
+                if old_name in nearest and new_name not in nearest:
+                    host.set_variable(new_name, trust_as_template(f"{{{{ {old_name} }}}}"))
+                elif new_name in nearest:
+                    # Otherwise the role would adopt the value of the old name.
+                    host.set_variable(old_name, trust_as_template(f"{{{{ {new_name} }}}}"))
 
-    def _set_beside(self, path: str, entity: Any) -> frozenset[str]:  # noqa: ANN401
-        """Return the names of the variables that a group's or host's own files set."""
+    def _override_names(self, path: str, entity: Any) -> frozenset[str]:  # noqa: ANN401
+        """Return the variable names set in a group's group_vars or a host's host_vars."""
         try:
             return frozenset(
                 name
@@ -236,29 +240,29 @@ class InventoryModule(BaseInventoryPlugin):
                 for name in get_vars_from_inventory_sources(self.loader, [path], [entity], stage)
             )
         except AnsibleError:
-            # Such as a missing vault password. Ansible fails with it when it needs the file.
+            # For example a missing vault password. Ansible reports it when it needs the file.
             return frozenset()
 
-    def _vault(self, file: Path, site: Site) -> Mapping[str, Any]:
+    def _load_vault(self, file: Path, site: Site) -> Mapping[str, Any]:
         """Return the variables of vault.yml, decrypted with Ansible's vault passwords."""
         if not file.is_file():
             return {}
         raw = file.read_bytes()
-        whole = raw.lstrip().startswith(b"$ANSIBLE_VAULT;")
-        if not whole and b"!vault" not in raw:
+        is_fully_encrypted = raw.lstrip().startswith(b"$ANSIBLE_VAULT;")
+        if not is_fully_encrypted and b"!vault" not in raw:
             raise AnsibleParserError(
                 f"{file} is not encrypted; encrypt it with: b2ct vault encrypt {file}"
             )
-        if whole and not self._has_vault_password():
+        if is_fully_encrypted and not self._has_vault_password():
             self.display.warning(
                 f"{file} is encrypted and no vault password is given: its variables stay undefined"
             )
             return {}
-        if whole:
-            # The same texts as the install media get: 0123 is not the number 83.
-            clear = self.loader._vault.decrypt(raw.strip())
+        if is_fully_encrypted:
+            # Read the same strings as the installer gets: 0123 must not become the number 83.
+            plaintext = self.loader._load_vault.decrypt(raw.strip())
             text = with_quoted_secrets(
-                clear, str(file), [need.name for need in needed_secrets(site)]
+                plaintext, str(file), [need.name for need in needed_secrets(site)]
             )
             variables = self.loader.load(text, file_name=str(file), show_content=False)
         else:
@@ -268,11 +272,11 @@ class InventoryModule(BaseInventoryPlugin):
             return {}
         if not isinstance(variables, Mapping):
             raise AnsibleParserError(f"{file} contains no variables; write 'name: value' lines")
-        # In 2.19 and later nothing that a loader reads is a template unless it is marked as one,
-        # and an inline !vault value stays encrypted until it is used.
+        # From Ansible 2.19 on, a loaded value is a template only if it is marked as such, and an
+        # inline !vault value stays encrypted until it is used.
         return {str(name): wrap_var(value) for name, value in variables.items()}
 
     def _has_vault_password(self) -> bool:
         # DataLoader has no public method for it; these attributes exist in 2.16 to 2.22.
-        vault = getattr(self.loader, "_vault", None)
+        vault = getattr(self.loader, "_load_vault", None)
         return bool(getattr(vault, "secrets", None))

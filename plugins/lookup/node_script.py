@@ -1,4 +1,4 @@
-"""The lookup ``b2ct.cloud.node_script``: a program of the nodes' package as one text."""
+"""The lookup ``b2ct.cloud.node_script``: packs a node program into a self-contained script."""
 
 # Ansible expects the imports below the documentation.
 # ruff: noqa: E402
@@ -45,10 +45,10 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.node.packing import scr
 
 
 class LookupModule(LookupBase):
-    """Packs programs."""
+    """Packs node programs into self-contained scripts."""
 
     def run(self, terms: list[str], variables: Any = None, **kwargs: Any) -> list[str]:  # noqa: ANN401
-        """Return the script of each program."""
+        """Return the self-contained script of each node program named in ``terms``."""
         try:
             return [script(str(name)) for name in terms]
         except KeyError as error:

@@ -63,22 +63,23 @@ class LookupModule(LookupBase):
     """Reads the values that the inventory plugin has stored."""
 
     def run(self, terms: list[str], variables: Any = None, **kwargs: Any) -> list[Any]:  # noqa: ANN401
-        """Return the value of each name."""
+        """Return the shared value that the inventory stores under each name in ``terms``."""
         from b2ct.errors import B2ctError
         from b2ct.inventory import inventory
         from b2ct.inventory.shared import STORES
         from b2ct.load import load_site
 
         self.set_options(direct=kwargs)
-        site = str(self.get_option("site"))
+        site_file = str(self.get_option("site"))
         try:
-            if site not in STORES:  # the inventory is the saved output of ansible-inventory
-                _, STORES[site] = inventory(load_site(Path(site))).with_references()
+            if site_file not in STORES:  # the inventory is the saved output of ansible-inventory
+                _, STORES[site_file] = inventory(load_site(Path(site_file))).with_references()
             variant, without = self.get_option("variant"), self.get_option("without")
-            return [STORES[site].value(str(name), variant, without) for name in terms]
+            return [STORES[site_file].value(str(name), variant, without) for name in terms]
         except B2ctError as error:
-            raise AnsibleLookupError(f"{site}: {error.message}; run b2ct check") from None
+            raise AnsibleLookupError(f"{site_file}: {error.message}; run b2ct check") from None
         except LookupError:
             raise AnsibleLookupError(
-                f"{site} has no shared value {', '.join(terms)}; use that file as the inventory"
+                f"{site_file} has no shared value {', '.join(terms)}; use that file as"
+                " the inventory"
             ) from None

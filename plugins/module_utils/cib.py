@@ -1,7 +1,7 @@
-"""Merges requested elements into Pacemaker's configuration, which is XML.
+"""Merges requested elements into Pacemaker's XML configuration (the CIB).
 
-All other elements are kept, and so are other meta attributes of a requested resource: one that an
-admin disabled stays disabled.
+All other elements are kept, and so are other meta attributes of a requested resource: a resource
+that an admin has disabled stays disabled.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ import xml.etree.ElementTree as ET
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
-_SECRET = re.compile(r"passw(or)?d|passphrase|secret|token")
+_SECRET_NAME = re.compile(r"passw(or)?d|passphrase|secret|token")
 
 
 class CibError(Exception):
@@ -20,50 +20,54 @@ class CibError(Exception):
 
 
 def merged(cib: str, requested: Mapping[str, Any]) -> str:
-    """Return the element ``configuration`` of a CIB with the requested elements merged into it."""
+    """Return a CIB's ``configuration`` element with the requested elements merged into it."""
     root = ET.fromstring(cib)  # noqa: S314 - Pacemaker's own
     configuration = root if root.tag == "configuration" else root.find("configuration")
     if configuration is None:
         raise CibError("this is not a configuration of Pacemaker")
     configuration = copy.deepcopy(configuration)
-    properties = _child(_child(configuration, "crm_config"), "cluster_property_set",
+    properties = _find_or_add_child(_find_or_add_child(configuration, "crm_config"), (
+"cluster_property_set"
+),
                         "cib-bootstrap-options")  # fmt: skip
-    _set_pairs(properties, requested.get("properties") or {})
+    _set_nvpairs(properties, requested.get("properties") or {})
     if requested.get("resource_defaults"):
-        defaults = _child(_child(configuration, "rsc_defaults"), "meta_attributes", "rsc-options")
-        _set_pairs(defaults, requested["resource_defaults"])
-    resources = _child(configuration, "resources")
-    for described in requested.get("resources") or ():
-        _put(resources, _resource(described))
-    constraints = _child(configuration, "constraints")
-    for element in _constraints(requested):
-        _put(constraints, element)
-    levels = list(_levels(requested.get("levels") or ()))
+        defaults = _find_or_add_child(
+            _find_or_add_child(configuration, "rsc_defaults"), "meta_attributes", "rsc-options"
+        )
+        _set_nvpairs(defaults, requested["resource_defaults"])
+    resources = _find_or_add_child(configuration, "resources")
+    for spec in requested.get("resources") or ():
+        _replace_or_add(resources, _build_resource(spec))
+    constraints = _find_or_add_child(configuration, "constraints")
+    for element in _build_constraints(requested):
+        _replace_or_add(constraints, element)
+    levels = list(_build_fencing_levels(requested.get("levels") or ()))
     if levels:
-        topology = _child(configuration, "fencing-topology")
+        topology = _find_or_add_child(configuration, "fencing-topology")
         nodes = {level.get("target") for level in levels}
-        keep = {level.get("id") for level in levels}
-        for old in list(topology):
-            if old.get("target") in nodes and old.get("id") not in keep:
-                topology.remove(old)
+        level_ids = {level.get("id") for level in levels}
+        for old_level in list(topology):
+            if old_level.get("target") in nodes and old_level.get("id") not in level_ids:
+                topology.remove(old_level)
         for level in levels:
-            _put(topology, level)
+            _replace_or_add(topology, level)
     for name in requested.get("absent") or ():
-        _remove(configuration, name)
+        _remove_by_id(configuration, name)
     _sort_sections(configuration)
     return ET.tostring(configuration, encoding="unicode")
 
 
-def same(one: str, other: str) -> bool:
+def is_equal(cib: str, other_cib: str) -> bool:
     """Return whether two configurations are equal, whatever the order of their attributes."""
-    return _plain(_configuration(one)) == _plain(_configuration(other))
+    return _canonical(_parse_configuration(cib)) == _canonical(_parse_configuration(other_cib))
 
 
-def text(cib: str) -> str:
+def diff_text(cib: str) -> str:
     """Return a configuration as indented text without secrets, for a diff."""
-    root = copy.deepcopy(_configuration(cib))
+    root = copy.deepcopy(_parse_configuration(cib))
     for pair in root.iter("nvpair"):
-        if _SECRET.search(pair.get("name", "")):
+        if _SECRET_NAME.search(pair.get("name", "")):
             pair.set("value", "********")
     for node in root.iter():
         node.text = node.tail = None
@@ -75,34 +79,35 @@ def text(cib: str) -> str:
     return ET.tostring(root, encoding="unicode") + "\n"
 
 
-def names(requested: Mapping[str, Any]) -> dict[str, bool]:
+def primitive_names(requested: Mapping[str, Any]) -> dict[str, bool]:
     """Return the requested primitives by name, and whether each runs on all nodes."""
     resources: dict[str, bool] = {}
-    for described in requested.get("resources") or ():
-        everywhere = described.get("clone") is not None
-        for member in described.get("members") or [described]:
-            resources[member["name"]] = everywhere
+    for spec in requested.get("resources") or ():
+        is_clone = spec.get("clone") is not None
+        for member in spec.get("members") or [spec]:
+            resources[member["name"]] = is_clone
     return resources
 
 
-def stopped(requested: Mapping[str, Any]) -> set[str]:
+def stopped_primitives(requested: Mapping[str, Any]) -> set[str]:
     """Return the primitives that are requested as stopped, and those after them in a group."""
     resources = set()
-    for described in requested.get("resources") or ():
-        is_stopped = _is_stopped(described)
-        for member in described.get("members") or [described]:
+    for spec in requested.get("resources") or ():
+        is_stopped = _is_stopped(spec)
+        for member in spec.get("members") or [spec]:
             is_stopped = is_stopped or _is_stopped(member)
             if is_stopped:
                 resources.add(member["name"])
     return resources
 
 
-def _is_stopped(described: Mapping[str, Any]) -> bool:
-    meta = described.get("meta") or {}
+def _is_stopped(spec: Mapping[str, Any]) -> bool:
+    meta = spec.get("meta") or {}
     return bool(meta.get("target-role") == "Stopped")
 
 
-def _configuration(cib: str) -> ET.Element:
+def _parse_configuration(cib: str) -> ET.Element:
+    """Return the ``configuration`` element of a whole CIB, or of that section alone."""
     root = ET.fromstring(cib)  # noqa: S314 - Pacemaker's own
     configuration = root if root.tag == "configuration" else root.find("configuration")
     if configuration is None:
@@ -110,16 +115,17 @@ def _configuration(cib: str) -> ET.Element:
     return configuration
 
 
-def _plain(node: ET.Element) -> tuple[object, ...]:
+def _canonical(node: ET.Element) -> tuple[object, ...]:
+    """Return a comparable form of an element that ignores ordering and generated IDs."""
     attributes = {key: value for key, value in node.attrib.items() if key != "id"}
-    children = [_plain(child) for child in node]
+    children = [_canonical(child) for child in node]
     if node.tag != "group":  # the order of its members matters
         children.sort(key=repr)
     name = node.get("id") if node.tag not in {"nvpair", "op"} else None
     return (node.tag, name, tuple(sorted(attributes.items())), tuple(children))
 
 
-def _child(parent: ET.Element, tag: str, name: str | None = None) -> ET.Element:
+def _find_or_add_child(parent: ET.Element, tag: str, name: str | None = None) -> ET.Element:
     for child in parent.findall(tag):
         if name is None or child.get("id") == name:
             return child
@@ -129,152 +135,165 @@ def _child(parent: ET.Element, tag: str, name: str | None = None) -> ET.Element:
     return child
 
 
-def _set_pairs(parent: ET.Element, values: Mapping[str, Any]) -> None:
+def _set_nvpairs(parent: ET.Element, values: Mapping[str, Any]) -> None:
     for name, value in values.items():
         for pair in parent.findall("nvpair"):
             if pair.get("name") == name:
-                pair.set("value", _text(value))
+                pair.set("value", _xml_value(value))
                 break
         else:
-            _pair(parent, name, value)
+            _add_nvpair(parent, name, value)
 
 
-def _pair(parent: ET.Element, name: str, value: Any) -> None:  # noqa: ANN401 - JSON's types
-    identity = f"{parent.get('id')}-{name}"
-    ET.SubElement(parent, "nvpair", {"id": identity, "name": name, "value": _text(value)})
+def _add_nvpair(parent: ET.Element, name: str, value: Any) -> None:  # noqa: ANN401 - JSON's types
+    element_id = f"{parent.get('id')}-{name}"
+    ET.SubElement(parent, "nvpair", {"id": element_id, "name": name, "value": _xml_value(value)})
 
 
-def _text(value: Any) -> str:  # noqa: ANN401 - JSON's types
+def _xml_value(value: Any) -> str:  # noqa: ANN401 - JSON's types
     return str(value).lower() if isinstance(value, bool) else str(value)
 
 
-def _pairs(parent: ET.Element, tag: str, values: Mapping[str, Any] | None) -> None:
+def _add_nvpair_set(parent: ET.Element, tag: str, values: Mapping[str, Any] | None) -> None:
+    """Add a ``tag`` element with one nvpair for each value; add nothing without values."""
     if values:
-        inner = ET.SubElement(parent, tag, {"id": f"{parent.get('id')}-{tag}"})
+        nvpair_set = ET.SubElement(parent, tag, {"id": f"{parent.get('id')}-{tag}"})
         for name, value in values.items():
-            _pair(inner, name, value)
+            _add_nvpair(nvpair_set, name, value)
 
 
-def _resource(described: Mapping[str, Any]) -> ET.Element:
+def _build_resource(spec: Mapping[str, Any]) -> ET.Element:
     """Return a primitive or a group, in a clone when it runs on all nodes."""
-    members = described.get("members")
+    members = spec.get("members")
     if members:
-        element = ET.Element("group", {"id": described["name"]})
-        _pairs(element, "meta_attributes", described.get("meta"))
-        element.extend(_primitive(member) for member in members)
+        element = ET.Element("group", {"id": spec["name"]})
+        _add_nvpair_set(element, "meta_attributes", spec.get("meta"))
+        element.extend(_build_primitive(member) for member in members)
     else:
-        element = _primitive(described)
-    if described.get("clone") is None:
+        element = _build_primitive(spec)
+    if spec.get("clone") is None:
         return element
-    clone = ET.Element("clone", {"id": f"{described['name']}-clone"})
-    _pairs(clone, "meta_attributes", described["clone"])
+    clone = ET.Element("clone", {"id": f"{spec['name']}-clone"})
+    _add_nvpair_set(clone, "meta_attributes", spec["clone"])
     clone.append(element)
     return clone
 
 
-def _primitive(described: Mapping[str, Any]) -> ET.Element:
-    parts = str(described.get("agent", "")).split(":")
+def _build_primitive(spec: Mapping[str, Any]) -> ET.Element:
+    """Return the ``primitive`` element of a resource, with its parameters and operations."""
+    parts = str(spec.get("agent", "")).split(":")
     if len(parts) == 2 and parts[0] in {"stonith", "systemd"}:
-        kind = {"class": parts[0], "type": parts[1]}
+        agent = {"class": parts[0], "type": parts[1]}
     elif len(parts) == 3 and parts[0] == "ocf":
-        kind = {"class": "ocf", "provider": parts[1], "type": parts[2]}
+        agent = {"class": "ocf", "provider": parts[1], "type": parts[2]}
     else:
         raise CibError(
-            f"resource {described.get('name')}: {described.get('agent')!r} is not an agent; write"
+            f"resource {spec.get('name')}: {spec.get('agent')!r} is not an agent; write"
             " one like ocf:heartbeat:Filesystem, stonith:fence_ipmilan or systemd:httpd"
         )
-    element = ET.Element("primitive", {"id": described["name"], **kind})
-    _pairs(element, "instance_attributes", described.get("parameters"))
-    operations = described.get("operations") or {}
+    element = ET.Element("primitive", {"id": spec["name"], **agent})
+    _add_nvpair_set(element, "instance_attributes", spec.get("parameters"))
+    operations = spec.get("operations") or {}
     if operations:
-        inner = ET.SubElement(element, "operations")
+        operations_element = ET.SubElement(element, "operations")
         for name, settings in operations.items():
-            values = {"interval": "0s", **{key: _text(value) for key, value in settings.items()}}
-            identity = f"{described['name']}-{name}-{values['interval']}"
-            ET.SubElement(inner, "op", {"id": identity, "name": name, **values})
-    _pairs(element, "meta_attributes", described.get("meta"))
+            values = {
+                "interval": "0s",
+                **{key: _xml_value(value) for key, value in settings.items()},
+            }
+            element_id = f"{spec['name']}-{name}-{values['interval']}"
+            ET.SubElement(operations_element, "op", {"id": element_id, "name": name, **values})
+    _add_nvpair_set(element, "meta_attributes", spec.get("meta"))
     return element
 
 
-def _constraints(requested: Mapping[str, Any]) -> Iterator[ET.Element]:
-    for one in requested.get("orders") or ():
-        identity = f"order-{one['first']}-{one['then']}"
-        attributes = {key: _text(value) for key, value in one.items()}
-        yield ET.Element("rsc_order", {"id": identity, **attributes})
-    for one in requested.get("colocations") or ():
-        identity = f"colocation-{one['resource']}-{one['with']}"
-        more = {key: _text(value) for key, value in one.items() if key not in {"resource", "with"}}
+def _build_constraints(requested: Mapping[str, Any]) -> Iterator[ET.Element]:
+    """Yield the XML elements of the requested order, colocation and location constraints."""
+    for constraint in requested.get("orders") or ():
+        element_id = f"order-{constraint['first']}-{constraint['then']}"
+        attributes = {key: _xml_value(value) for key, value in constraint.items()}
+        yield ET.Element("rsc_order", {"id": element_id, **attributes})
+    for constraint in requested.get("colocations") or ():
+        element_id = f"colocation-{constraint['resource']}-{constraint['with']}"
+        extra = {
+            key: _xml_value(value)
+            for key, value in constraint.items()
+            if key not in {"resource", "with"}
+        }
         yield ET.Element(
             "rsc_colocation",
             {
-                "id": identity,
-                "rsc": one["resource"],
-                "with-rsc": one["with"],
+                "id": element_id,
+                "rsc": constraint["resource"],
+                "with-rsc": constraint["with"],
                 "score": "INFINITY",
-                **more,
+                **extra,
             },
         )
-    for one in requested.get("locations") or ():
+    for constraint in requested.get("locations") or ():
         yield ET.Element(
             "rsc_location",
             {
-                "id": f"location-{one['resource']}-{one['node']}",
-                "rsc": one["resource"],
-                "node": one["node"],
-                "score": _text(one["score"]),
+                "id": f"location-{constraint['resource']}-{constraint['node']}",
+                "rsc": constraint["resource"],
+                "node": constraint["node"],
+                "score": _xml_value(constraint["score"]),
             },
         )
 
 
-def _levels(levels: Iterable[Mapping[str, Any]]) -> Iterator[ET.Element]:
-    for one in levels:
+def _build_fencing_levels(levels: Iterable[Mapping[str, Any]]) -> Iterator[ET.Element]:
+    for level in levels:
         yield ET.Element(
             "fencing-level",
             {
-                "id": f"fl-{one['node']}-{one['level']}",
-                "target": one["node"],
-                "index": _text(one["level"]),
-                "devices": ",".join(one["devices"]),
+                "id": f"fl-{level['node']}-{level['level']}",
+                "target": level["node"],
+                "index": _xml_value(level["level"]),
+                "devices": ",".join(level["devices"]),
             },
         )
 
 
-def _put(parent: ET.Element, element: ET.Element) -> None:
-    """Replace the element with the same ID, or add a new one."""
+def _replace_or_add(parent: ET.Element, element: ET.Element) -> None:
+    """Replace the parent's child that has the element's ID, or else append the element."""
     for position, old in enumerate(list(parent)):
         if old.get("id") == element.get("id"):
             _keep_meta(old, element)
             parent.remove(old)
             parent.insert(position, element)
             return
-    for inner in element.iter():
-        # The same resource may be outside of its clone or group, or in a former one.
-        if inner.tag in {"primitive", "group"}:
-            _remove(parent, str(inner.get("id")))
+    for descendant in element.iter():
+        # The resource may already exist outside this clone or group, or in another clone or group.
+        if descendant.tag in {"primitive", "group"}:
+            _remove_by_id(parent, str(descendant.get("id")))
     parent.append(element)
 
 
 def _keep_meta(old: ET.Element, new: ET.Element) -> None:
-    known = {element.get("id"): element for element in new.iter()}
-    for element in old.iter():
-        mine = known.get(element.get("id"))
-        if mine is None or element.tag not in {"primitive", "group", "clone"}:
+    """Copy the old resources' meta attributes into the new ones, unless set there."""
+    new_by_id = {resource.get("id"): resource for resource in new.iter()}
+    for resource in old.iter():
+        new_resource = new_by_id.get(resource.get("id"))
+        if new_resource is None or resource.tag not in {"primitive", "group", "clone"}:
             continue
-        for meta in element.findall("meta_attributes"):
-            ours = mine.find("meta_attributes")
-            names = {pair.get("name") for pair in ours} if ours is not None else set()
-            rest = [pair for pair in meta if pair.get("name") not in names]
-            if rest and ours is None:
-                ours = ET.Element("meta_attributes", {"id": str(meta.get("id"))})
-                mine.insert(0 if mine.tag != "primitive" else len(mine), ours)
-            if ours is not None:
-                ours.extend(copy.deepcopy(pair) for pair in rest)
+        for old_meta in resource.findall("meta_attributes"):
+            new_meta = new_resource.find("meta_attributes")
+            new_names = {pair.get("name") for pair in new_meta} if new_meta is not None else set()
+            kept_pairs = [pair for pair in old_meta if pair.get("name") not in new_names]
+            if kept_pairs and new_meta is None:
+                new_meta = ET.Element("meta_attributes", {"id": str(old_meta.get("id"))})
+                new_resource.insert(
+                    0 if new_resource.tag != "primitive" else len(new_resource), new_meta
+                )
+            if new_meta is not None:
+                new_meta.extend(copy.deepcopy(pair) for pair in kept_pairs)
 
 
-def _remove(root: ET.Element, name: str) -> None:
+def _remove_by_id(root: ET.Element, element_id: str) -> None:
     for parent in list(root.iter()):
         for child in list(parent):
-            if child.get("id") == name:
+            if child.get("id") == element_id:
                 parent.remove(child)
 
 
@@ -282,5 +301,5 @@ def _sort_sections(configuration: ET.Element) -> None:
     """Sort the sections in the order that Pacemaker's schema requires."""
     order = ["crm_config", "nodes", "resources", "constraints", "rsc_defaults", "op_defaults",
              "acls", "tags", "alerts", "fencing-topology"]  # fmt: skip
-    known = {tag: position for position, tag in enumerate(order)}
-    configuration[:] = sorted(configuration, key=lambda child: known.get(child.tag, len(order)))
+    positions = {tag: position for position, tag in enumerate(order)}
+    configuration[:] = sorted(configuration, key=lambda child: positions.get(child.tag, len(order)))

@@ -23,7 +23,7 @@ class Failure:
 
 
 @dataclass(frozen=True)
-class State:
+class ClusterState:
     """The members of a cluster, and the resources that run on them."""
 
     quorate: bool
@@ -34,52 +34,54 @@ class State:
     pending: int = 0
 
     def missing(self, requested: Mapping[str, bool], members: Iterable[str]) -> list[str]:
-        """Return a sentence for each resource that does not run.
+        """Return a message for lost quorum, each absent member and each stopped resource.
 
-        A resource whose value is true must run on every member.
+        ``requested`` maps each resource to whether it must run on every member.
         """
-        found = []
+        problems = []
         if not self.quorate:
-            found.append("the cluster has no quorum")
-        away = [name for name in members if name not in self.online]
-        found += [f"{name} is not in the cluster" for name in away]
-        for resource, everywhere in requested.items():
-            places = self.running.get(resource, ())
-            absent = [name for name in members if name not in places]
-            if everywhere and absent:
-                found.append(f"{resource} does not run on {', '.join(absent)}")
-            elif not places:
-                found.append(f"{resource} does not run")
-        return found
+            problems.append("the cluster has no quorum")
+        offline = [name for name in members if name not in self.online]
+        problems += [f"{name} is not in the cluster" for name in offline]
+        for resource, is_clone in requested.items():
+            active_nodes = self.running.get(resource, ())
+            absent = [name for name in members if name not in active_nodes]
+            if is_clone and absent:
+                problems.append(f"{resource} does not run on {', '.join(absent)}")
+            elif not active_nodes:
+                problems.append(f"{resource} does not run")
+        return problems
 
     def stuck(self, requested: Mapping[str, bool]) -> list[tuple[str, str]]:
-        """Return resource and member of each failed start that keeps a resource from running.
+        """Return (resource, node) for each failed start that keeps a resource stopped.
 
-        Pacemaker does not start such a resource again. One that needs a single member and runs on
-        another one is not stuck.
+        Pacemaker does not retry such a start. A resource that needs only one node, and runs on
+        another node, is not stuck.
         """
-        found = set()
-        for one in self.failures:
-            if one.task != "start" or one.resource not in requested:
+        failed_starts = set()
+        for failure in self.failures:
+            if failure.task != "start" or failure.resource not in requested:
                 continue
-            places = self.running.get(one.resource, ())
-            runs = one.node in places if requested[one.resource] else places
-            if not runs:
-                found.add((one.resource, one.node))
-        return sorted(found)
+            active_nodes = self.running.get(failure.resource, ())
+            is_running = (
+                failure.node in active_nodes if requested[failure.resource] else active_nodes
+            )
+            if not is_running:
+                failed_starts.add((failure.resource, failure.node))
+        return sorted(failed_starts)
 
 
-def _is_in(node: ET.Element) -> bool:
-    """Return whether a node is a member that Pacemaker uses.
+def _is_online(node: ET.Element) -> bool:
+    """Return whether a node is online and has finished joining Pacemaker.
 
-    While Corosync runs without Pacemaker, as after a start while SBD waits, crm_mon reports the
+    While Corosync runs without Pacemaker, for example during SBD's start delay, crm_mon reports the
     node as "online" and pending.
     """
     return node.get("online") == "true" and node.get("pending") != "true"
 
 
-def read(text: str) -> State:
-    """Return the state in ``crm_mon --output-as=xml``; raise ValueError when it is not XML."""
+def parse_crm_mon(text: str) -> ClusterState:
+    """Parse the output of ``crm_mon --output-as=xml``; raise ValueError if it is not XML."""
     try:
         root = ET.fromstring(text)  # noqa: S314 - Pacemaker's own
     except ET.ParseError as error:
@@ -103,19 +105,21 @@ def read(text: str) -> State:
             )
     failures = [
         Failure(
-            str(one.get("op_key", "")).rsplit("_", 2)[0],
-            str(one.get("node")),
-            str(one.get("task")),
-            # A fence agent's reason may quote its device.
-            printable(one.get("exitreason") or one.get("exitstatus") or "no reason is given"),
+            str(failure.get("op_key", "")).rsplit("_", 2)[0],
+            str(failure.get("node")),
+            str(failure.get("task")),
+            # A fence agent's exit reason may quote untrusted output of its device.
+            printable(
+                failure.get("exitreason") or failure.get("exitstatus") or "no reason is given"
+            ),
         )
-        for one in root.iter("failure")
+        for failure in root.iter("failure")
     ]
-    return State(
+    return ClusterState(
         quorate,
-        tuple(str(node.get("name")) for node in nodes if _is_in(node)),
-        tuple(str(node.get("name")) for node in nodes if not _is_in(node)),
-        {name: tuple(dict.fromkeys(places)) for name, places in running.items()},
+        tuple(str(node.get("name")) for node in nodes if _is_online(node)),
+        tuple(str(node.get("name")) for node in nodes if not _is_online(node)),
+        {name: tuple(dict.fromkeys(node_names)) for name, node_names in running.items()},
         tuple(failures),
         pending,
     )

@@ -1,7 +1,7 @@
 """Compares network files of NetworkManager and systemd-networkd, and plans their change.
 
-All functions are pure. A file set maps absolute paths to texts. The same comparison with both sets
-swapped returns how to undo a change.
+All functions are pure. A file set maps absolute paths to file contents. Swapping both sets in a
+comparison gives the steps that undo the change.
 """
 
 from __future__ import annotations
@@ -17,21 +17,21 @@ NETWORKD = "networkd"
 NETWORKMANAGER = "NetworkManager"
 _COMMENTS = ("#", ";")
 #: Order of activation: NetworkManager needs bonds and bridges before their ports, VLANs come last.
-_ORDER = {"bond": 0, "bridge": 0, "card": 1, "vlan": 2}
-_OTHER_MATCHES = frozenset({"Name", "PermanentMACAddress", "MACAddress"})
+_ACTIVATION_ORDER = {"bond": 0, "bridge": 0, "card": 1, "vlan": 2}
+_COMPARED_MATCH_KEYS = frozenset({"Name", "PermanentMACAddress", "MACAddress"})
 
 
 @dataclass
 class Device:
-    """A device in a file set.
+    """A network device as a set of network files describes it.
 
-    ``name`` is the kernel's name. ``making`` are the settings that only a new device can get (bond
-    mode, VLAN tag); ``text`` are all of its settings.
+    ``name`` is the kernel's name. ``creation_settings`` can be applied only by creating the device
+    anew (bond mode, VLAN tag); ``text`` holds all of its settings.
     """
 
     name: str
     kind: str = "card"
-    making: str = ""
+    creation_settings: str = ""
     text: str = ""
     uuid: str = ""
     parent: str = ""
@@ -39,17 +39,17 @@ class Device:
 
     @property
     def is_infiniband(self) -> bool:
-        """Whether it is a card for IP over InfiniBand."""
+        """Whether the device is an IP over InfiniBand NIC."""
         return "type=infiniband" in self.text.lower().splitlines()
 
     @property
     def addresses(self) -> list[str]:
-        """Its static addresses, with their prefix lengths."""
+        """The device's static addresses, with their prefix lengths."""
         return re.findall(r"^(?:Address|address\d+)=([^,\s]+)", self.text, re.M)
 
     @property
     def routes(self) -> list[tuple[str, str]]:
-        """Destination and gateway of its static routes, including the default ones."""
+        """(destination, gateway) of each static route, including default routes."""
         routes = re.findall(r"^route\d+=([^,\s]+),([^,\s]+)", self.text, re.M)
         pairs = re.findall(r"^(?:Destination=(.+)\n)?[Gg]ateway=(.+)", self.text, re.M)
         for destination, gateway in pairs:
@@ -60,10 +60,10 @@ class Device:
 
 @dataclass(frozen=True)
 class Activation:
-    """The changes of devices after their files have changed.
+    """The device changes that are needed to apply changed network files.
 
-    ``delete``: virtual devices to remove, or to create again. ``links``: devices to set up, with
-    the connection's UUID. ``released``: network cards that are no longer used.
+    ``delete``: virtual devices to remove or re-create. ``links``: devices to bring up, each with
+    its connection's UUID. ``released``: NICs that are no longer used.
     """
 
     delete: tuple[str, ...] = ()
@@ -76,16 +76,16 @@ class Activation:
         return frozenset({*self.delete, *(name for name, _ in self.links), *self.released})
 
 
-def meaning(text: str) -> str:
+def strip_comments(text: str) -> str:
     """Return a text without comments and blank lines, for comparisons."""
     lines = (line.strip() for line in text.splitlines())
     return "".join(f"{line}\n" for line in lines if line and not line.startswith(_COMMENTS))
 
 
-def entries(text: str) -> Iterator[tuple[str, str, str]]:
-    """Yield section, key and value of every line; keys may occur several times."""
+def ini_entries(text: str) -> Iterator[tuple[str, str, str]]:
+    """Yield (section, key, value) for each setting of an INI text; keys may repeat."""
     section = ""
-    for line in meaning(text).splitlines():
+    for line in strip_comments(text).splitlines():
         if line.startswith("["):
             section = line.strip("[]")
         else:
@@ -93,104 +93,126 @@ def entries(text: str) -> Iterator[tuple[str, str, str]]:
             yield section, key.strip(), value.strip()
 
 
-def devices(backend: str, files: Mapping[str, str], cards: Mapping[str, str]) -> dict[str, Device]:
-    """Return the devices of a file set by the kernel's names.
+def parse_devices(
+    backend: str, files: Mapping[str, str], nics_by_mac: Mapping[str, str]
+) -> dict[str, Device]:
+    """Return the devices that a set of network files describes, by kernel name.
 
-    ``cards`` maps MAC addresses in lower case to the kernel's names of network cards.
+    ``nics_by_mac`` maps lower-case MAC addresses to the kernel names of the NICs.
     """
-    read = _networkd if backend == NETWORKD else _keyfiles
-    return {device.name: device for device in read(files, cards)}
+    parse = _parse_networkd if backend == NETWORKD else _parse_keyfiles
+    return {device.name: device for device in parse(files, nics_by_mac)}
 
 
-def _networkd(files: Mapping[str, str], cards: Mapping[str, str]) -> list[Device]:
-    found: dict[str, Device] = {}
-    kinds: dict[str, Device] = {}
-    vlans: dict[str, str] = {}
+def _parse_networkd(files: Mapping[str, str], nics_by_mac: Mapping[str, str]) -> list[Device]:
+    """Return the devices that systemd-networkd's .netdev and .network files describe."""
+    by_name: dict[str, Device] = {}
+    netdevs: dict[str, Device] = {}
+    vlan_parents: dict[str, str] = {}
     for path in sorted(files):
-        values = list(entries(files[path]))
+        settings = list(ini_entries(files[path]))
         if path.endswith(".netdev"):
-            name = _first(values, "NetDev", "Name") or ""
-            kinds[name] = Device(
-                name, _first(values, "NetDev", "Kind") or "card", meaning(files[path])
+            name = _first_value(settings, "NetDev", "Name") or ""
+            netdevs[name] = Device(
+                name,
+                _first_value(settings, "NetDev", "Kind") or "card",
+                strip_comments(files[path]),
             )
         elif path.endswith(".network"):
-            device = Device(_matched(values, cards), text=meaning(files[path]))
-            device.controller = (
-                _first(values, "Network", "Bond") or _first(values, "Network", "Bridge") or ""
+            device = Device(
+                _matched_device(settings, nics_by_mac), text=strip_comments(files[path])
             )
-            for section, key, value in values:
+            device.controller = (
+                _first_value(settings, "Network", "Bond")
+                or _first_value(settings, "Network", "Bridge")
+                or ""
+            )
+            for section, key, value in settings:
                 if (section, key) == ("Network", "VLAN"):
-                    vlans[value] = device.name
-            found[device.name] = device
-    for name, made in kinds.items():
-        device = found.setdefault(name, made)
-        device.kind = made.kind
-        device.making = made.making
-    for name, parent in vlans.items():
-        if name in found:
-            found[name].parent = parent
-    return list(found.values())
+                    vlan_parents[value] = device.name
+            by_name[device.name] = device
+    for name, netdev in netdevs.items():
+        device = by_name.setdefault(name, netdev)
+        device.kind = netdev.kind
+        device.creation_settings = netdev.creation_settings
+    for name, parent in vlan_parents.items():
+        if name in by_name:
+            by_name[name].parent = parent
+    return list(by_name.values())
 
 
-def _matched(values: list[tuple[str, str, str]], cards: Mapping[str, str]) -> str:
-    mac = _first(values, "Match", "PermanentMACAddress")
-    return cards.get(mac.lower(), mac) if mac else _first(values, "Match", "Name") or ""
+def _matched_device(settings: list[tuple[str, str, str]], nics_by_mac: Mapping[str, str]) -> str:
+    """Return the name of the device that a .network file matches, by MAC address or name."""
+    mac = _first_value(settings, "Match", "PermanentMACAddress")
+    return (
+        nics_by_mac.get(mac.lower(), mac) if mac else _first_value(settings, "Match", "Name") or ""
+    )
 
 
-def _keyfiles(files: Mapping[str, str], cards: Mapping[str, str]) -> list[Device]:
-    found: list[Device] = []
+def _parse_keyfiles(files: Mapping[str, str], nics_by_mac: Mapping[str, str]) -> list[Device]:
+    """Return the devices that NetworkManager's .nmconnection files describe."""
+    parsed: list[Device] = []
     parents: dict[str, str] = {}
     for path in sorted(files):
         if not path.endswith(".nmconnection"):
             continue
-        values = list(entries(files[path]))
-        kind = _first(values, "connection", "type") or ""
-        mac = _first(values, "ethernet", "mac-address")
+        settings = list(ini_entries(files[path]))
+        kind = _first_value(settings, "connection", "type") or ""
+        mac = _first_value(settings, "ethernet", "mac-address")
         name = (
-            cards.get(mac.lower(), mac) if mac else _first(values, "connection", "interface-name")
+            nics_by_mac.get(mac.lower(), mac)
+            if mac
+            else _first_value(settings, "connection", "interface-name")
         )
-        device = Device(name or _first(values, "connection", "id") or "")
+        device = Device(name or _first_value(settings, "connection", "id") or "")
         device.kind = "card" if kind in {"ethernet", "infiniband"} else kind
-        device.text = meaning(files[path])
-        device.making = "".join(
+        device.text = strip_comments(files[path])
+        device.creation_settings = "".join(
             f"{section}.{key}={value}\n"
-            for section, key, value in values
+            for section, key, value in settings
             if section in {"bond", "vlan"} or (section, key) == ("connection", "uuid")
         )
-        device.uuid = _first(values, "connection", "uuid") or ""
-        device.controller = _first(values, "connection", "master") or ""
-        parents[device.name] = _first(values, "vlan", "parent") or ""
-        found.append(device)
-    names = {device.uuid: device.name for device in found}
-    for device in found:
+        device.uuid = _first_value(settings, "connection", "uuid") or ""
+        device.controller = _first_value(settings, "connection", "master") or ""
+        parents[device.name] = _first_value(settings, "vlan", "parent") or ""
+        parsed.append(device)
+    names_by_uuid = {device.uuid: device.name for device in parsed}
+    for device in parsed:
         parent = parents[device.name]
-        device.parent = names.get(parent, parent)
-    return found
+        device.parent = names_by_uuid.get(parent, parent)
+    return parsed
 
 
-def _first(values: Iterable[tuple[str, str, str]], section: str, key: str) -> str | None:
-    return next((value for where, name, value in values if (where, name) == (section, key)), None)
+def _first_value(settings: Iterable[tuple[str, str, str]], section: str, key: str) -> str | None:
+    return next(
+        (
+            value
+            for entry_section, entry_key, value in settings
+            if (entry_section, entry_key) == (section, key)
+        ),
+        None,
+    )
 
 
-def activation(before: Mapping[str, Device], after: Mapping[str, Device]) -> Activation:
+def plan_activation(before: Mapping[str, Device], after: Mapping[str, Device]) -> Activation:
     """Return the changes that turn the devices of one file set into those of another.
 
-    A bridge is never deleted and created again: virtual machines on it would lose their connection.
+    A bridge is never re-created, because the VMs on it would lose their connection.
     """
     virtual = {name for name, device in after.items() if device.kind != "card"}
     delete = {name for name, old in before.items() if old.kind != "card" and name not in after}
-    delete |= {name for name in virtual if _made_anew(before.get(name), after[name])}
+    delete |= {name for name in virtual if _needs_creation(before.get(name), after[name])}
     # The kernel removes VLANs together with their parent device.
     while True:
-        more = {name for name in virtual - delete if after[name].parent in delete}
-        if not more:
+        children = {name for name in virtual - delete if after[name].parent in delete}
+        if not children:
             break
-        delete |= more
+        delete |= children
     links = {name for name, device in after.items() if before.get(name) != device}
     links |= delete & set(after)
     links |= {name for name, device in after.items() if device.controller in delete}
     released = {name for name, old in before.items() if old.kind == "card" and name not in after}
-    order = sorted(links, key=lambda name: (_ORDER.get(after[name].kind, 1), name))
+    order = sorted(links, key=lambda name: (_ACTIVATION_ORDER.get(after[name].kind, 1), name))
     return Activation(
         tuple(sorted(delete)),
         tuple((name, after[name].uuid) for name in order),
@@ -198,22 +220,24 @@ def activation(before: Mapping[str, Device], after: Mapping[str, Device]) -> Act
     )
 
 
-def _made_anew(old: Device | None, new: Device) -> bool:
+def _needs_creation(old: Device | None, new: Device) -> bool:
+    """Return whether a virtual device must be created anew instead of reconfigured."""
     if old is not None and old.kind != new.kind:
         return True
-    return new.kind != "bridge" and (old is None or old.making != new.making)
+    return new.kind != "bridge" and (old is None or old.creation_settings != new.creation_settings)
 
 
-def restarts_networkd(
-    before: Mapping[str, Device], after: Mapping[str, Device], present: set[str]
+def needs_networkd_restart(
+    before: Mapping[str, Device], after: Mapping[str, Device], existing_links: set[str]
 ) -> bool:
-    """Return whether a reload is not enough, because networkd remembers how it created a device.
+    """Return whether systemd-networkd needs a restart instead of a reload.
 
-    It also remembers the tag of a deleted VLAN, which matters unless the name contains the tag.
+    It remembers the settings with which it created a device. It also remembers the tag of a deleted
+    VLAN, which matters unless the device name contains the tag.
     """
-    for name in after.keys() & activation(before, after).delete:
-        tag = _first(entries(after[name].making), "VLAN", "Id")
-        if name in present or name in before or (tag and not re.search(rf"\D{tag}$", name)):
+    for name in after.keys() & plan_activation(before, after).delete:
+        tag = _first_value(ini_entries(after[name].creation_settings), "VLAN", "Id")
+        if name in existing_links or name in before or (tag and not re.search(rf"\D{tag}$", name)):
             return True
     return False
 
@@ -221,17 +245,17 @@ def restarts_networkd(
 def lost_uplinks(
     before: Mapping[str, Device], after: Mapping[str, Device], links: Sequence[Mapping[str, Any]]
 ) -> Iterator[str]:
-    """Describe what a change takes from VMs for good: a bridge, or a port of OpenNebula's bridges.
+    """Describe each bridge or bridge uplink that running VMs would lose permanently.
 
     :param links: the output of ``ip -json link show``.
     """
-    change = activation(before, after)
+    change = plan_activation(before, after)
     removed = {*change.delete, *change.released}
     taps = [link for link in links if link.get("ifname", "").startswith("one-")]
     for name in change.delete:
-        guests = [tap["ifname"] for tap in taps if tap.get("master") == name]
-        if guests:
-            yield f"the bridge {name}, which connects {', '.join(guests)}"
+        vm_ports = [tap["ifname"] for tap in taps if tap.get("master") == name]
+        if vm_ports:
+            yield f"the bridge {name}, which connects {', '.join(vm_ports)}"
     for link in links:
         name = link.get("ifname", "")
         bridge = link.get("master")
@@ -241,13 +265,13 @@ def lost_uplinks(
         is_moved = bool(controller) and name in change.touched
         # A VXLAN device shows its parent only in the name that OpenNebula gives it.
         parent = name.rpartition(".")[0]
-        guests = [tap["ifname"] for tap in taps if tap.get("master") == bridge]
-        if guests and (is_moved or name in removed or parent in removed):
-            yield f"{name}, which connects {', '.join(guests)} in the bridge {bridge}"
+        vm_ports = [tap["ifname"] for tap in taps if tap.get("master") == bridge]
+        if vm_ports and (is_moved or name in removed or parent in removed):
+            yield f"{name}, which connects {', '.join(vm_ports)} in the bridge {bridge}"
 
 
-def shadowing(
-    files: Mapping[str, str], others: Mapping[str, str], cards: Mapping[str, str]
+def shadowing_files(
+    files: Mapping[str, str], foreign_files: Mapping[str, str], nics_by_mac: Mapping[str, str]
 ) -> Iterator[tuple[str, str]]:
     """Yield (file, device) for each foreign .network file that takes precedence over b2ct's.
 
@@ -256,18 +280,19 @@ def shadowing(
     for path, text in sorted(files.items()):
         if not path.endswith(".network"):
             continue
-        name = _matched(list(entries(text)), cards)
-        macs = {mac for mac, card in cards.items() if card == name}
-        for other, other_text in sorted(others.items()):
-            if posixpath.basename(other) < posixpath.basename(path) and _takes(
-                other_text, name, macs
+        name = _matched_device(list(ini_entries(text)), nics_by_mac)
+        macs = {mac for mac, nic in nics_by_mac.items() if nic == name}
+        for foreign_path, foreign_text in sorted(foreign_files.items()):
+            if posixpath.basename(foreign_path) < posixpath.basename(path) and _matches_device(
+                foreign_text, name, macs
             ):
-                yield other, name
+                yield foreign_path, name
 
 
-def _takes(text: str, name: str, macs: set[str]) -> bool:
-    conditions = [(key, value) for section, key, value in entries(text) if section == "Match"]
-    if not conditions or any(key not in _OTHER_MATCHES for key, _ in conditions):
+def _matches_device(text: str, name: str, macs: set[str]) -> bool:
+    """Return whether the [Match] section of a .network file selects the given device."""
+    conditions = [(key, value) for section, key, value in ini_entries(text) if section == "Match"]
+    if not conditions or any(key not in _COMPARED_MATCH_KEYS for key, _ in conditions):
         # Only systemd's own files have other conditions (Type=, Driver=…); they sort last.
         return False
     return all(

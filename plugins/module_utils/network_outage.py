@@ -9,12 +9,12 @@ from typing import Any
 from ansible_collections.b2ct.cloud.plugins.module_utils.cluster_links import Link
 from ansible_collections.b2ct.cloud.plugins.module_utils.network_files import (
     Device,
-    activation,
-    entries,
+    ini_entries,
+    plan_activation,
 )
 
-#: Both services apply these to a device that stays up. The MTU is not among them: many drivers
-#: reset the NIC for it.
+#: NetworkManager and systemd-networkd apply these settings while the device stays up. The MTU is
+#: not among them: many drivers reset the NIC to change it.
 _LIVE_SECTIONS = frozenset({"ipv4", "ipv6", "Route", "DHCPv4", "IPv6AcceptRA", "Match"})
 _LIVE_KEYS = frozenset(
     {
@@ -26,7 +26,7 @@ _LIVE_KEYS = frozenset(
 
 def interrupted_devices(before: Mapping[str, Device], after: Mapping[str, Device]) -> set[str]:
     """Return the devices that may stop passing packets during the change."""
-    change = activation(before, after)
+    change = plan_activation(before, after)
     names = {*change.delete, *change.released}
     for name in dict(change.links):
         old = before.get(name)
@@ -41,15 +41,16 @@ def interrupted_devices(before: Mapping[str, Device], after: Mapping[str, Device
 
 
 def _link_settings(device: Device) -> list[tuple[str, str, str]]:
+    """Return the device's settings that cannot be changed without interrupting the link."""
     return [
         (section, key, value)
-        for section, key, value in entries(device.text)
+        for section, key, value in ini_entries(device.text)
         if section not in _LIVE_SECTIONS and key not in _LIVE_KEYS
     ]
 
 
 def with_upper_devices(names: Iterable[str], links: Sequence[Mapping[str, Any]]) -> set[str]:
-    """Add the bonds, VLANs and bridges that send through these devices.
+    """Return the devices together with all bonds, VLANs and bridges on top of them.
 
     :param links: the output of ``ip -json link show``.
     """
@@ -64,13 +65,13 @@ def with_upper_devices(names: Iterable[str], links: Sequence[Mapping[str, Any]])
 
 
 def is_cut(
-    link: Link, down: set[str], before: Mapping[str, Device], after: Mapping[str, Device]
+    link: Link, interrupted: set[str], before: Mapping[str, Device], after: Mapping[str, Device]
 ) -> bool:
-    """Return whether a link loses its device, its address or its route to the peer."""
+    """Return whether a cluster link loses its device, its address or its route to the peer."""
     lost_addresses = _addresses(before) - _addresses(after)
     if not link.device:
-        return bool(down or lost_addresses or _routes(before) - _routes(after))
-    if link.device in down:
+        return bool(interrupted or lost_addresses or _routes(before) - _routes(after))
+    if link.device in interrupted:
         return True
     if link.local not in _addresses(before):
         # A DHCP lease is given up when its device is configured again.
@@ -84,15 +85,18 @@ def _addresses(devices: Mapping[str, Device]) -> set[str]:
 
 
 def _routes(devices: Mapping[str, Device]) -> set[tuple[str, str, str]]:
-    """Return destination, gateway and device of all routes, including those to own subnets."""
+    """Return (destination, gateway, device) of all routes, including connected subnets."""
     routes: set[tuple[str, str, str]] = set()
     for name, device in devices.items():
-        routes.update((str(ip_interface(own).network), "", name) for own in device.addresses)
+        routes.update(
+            (str(ip_interface(address).network), "", name) for address in device.addresses
+        )
         routes.update((destination, gateway, name) for destination, gateway in device.routes)
     return routes
 
 
 def _next_hops(devices: Mapping[str, Device], remote: str) -> set[tuple[str, str]]:
+    """Return (gateway, device) of the longest-prefix routes to the remote address."""
     by_prefix: dict[int, set[tuple[str, str]]] = {}
     for destination, gateway, name in _routes(devices):
         network = ip_network(destination, strict=False)

@@ -1,4 +1,4 @@
-"""Hide secrets that are not whole ``no_log`` options, with each release of ansible-core."""
+"""Hide secrets that are only part of an option's value, on every ansible-core release."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ except ImportError:  # before 2.22
 
 
 def hide(module: AnsibleModule, secrets: Iterable[str]) -> None:
-    """Keep texts out of Ansible's output. Since 2.22, ``no_log_values`` has no effect."""
+    """Mask secrets in Ansible's output. Since 2.22, ``no_log_values`` has no effect."""
     if register_secrets:
         register_secrets(secrets)
     else:

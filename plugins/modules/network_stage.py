@@ -118,14 +118,14 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.network_files import (
     NETWORKD,
     Activation,
     Device,
-    activation,
-    devices,
     lost_uplinks,
-    meaning,
-    restarts_networkd,
-    shadowing,
+    needs_networkd_restart,
+    parse_devices,
+    plan_activation,
+    shadowing_files,
+    strip_comments,
 )
-from ansible_collections.b2ct.cloud.plugins.module_utils.network_ifupdown import take_devices
+from ansible_collections.b2ct.cloud.plugins.module_utils.network_ifupdown import comment_out_devices
 from ansible_collections.b2ct.cloud.plugins.module_utils.network_outage import (
     interrupted_devices,
     is_cut,
@@ -212,9 +212,9 @@ class Change:
         self.stale = sorted(owned - set(self.requested))
         self.former = {path: read(path) for path in [*self.requested, *self.stale]}
         self.cards = self.host.cards()
-        self.after = devices(self.backend, self.requested, self.cards)
+        self.after = parse_devices(self.backend, self.requested, self.cards)
         texts = {path: text for path, text in self.former.items() if text is not None}
-        self.before = devices(self.backend, texts, self.cards)
+        self.before = parse_devices(self.backend, texts, self.cards)
         self.foreign = self._ifupdown() if self.backend == NETWORKD else {}
         self.enable = not self.host.active(_UNITS[self.backend])
         # If the service does not run, no device was set up by its files.
@@ -223,8 +223,8 @@ class Change:
         self.present = {link["ifname"] for link in self.links if "ifname" in link}
         self.ifdown = [name for _before, _after, names in self.foreign.values() for name in names]
         self.restarts = self.backend == NETWORKD and (
-            restarts_networkd(self.running, self.after, self.present)
-            or restarts_networkd(self.after, self.running, set())
+            needs_networkd_restart(self.running, self.after, self.present)
+            or needs_networkd_restart(self.after, self.running, set())
         )
         self.cut, self.spare = self._cluster_links()
 
@@ -251,7 +251,7 @@ class Change:
             text = read(path)
             if text is None:
                 continue
-            taken = take_devices(text, set(self.after))
+            taken = comment_out_devices(text, set(self.after))
             if taken.devices:
                 leaving[path] = (text, taken.text, taken.devices)
         return leaving
@@ -263,7 +263,7 @@ class Change:
 
     def _differs(self, path: str, text: str) -> bool:
         former = self.former[path]
-        if former is None or meaning(former) != meaning(text):
+        if former is None or strip_comments(former) != strip_comments(text):
             return True
         # In a container resolv.conf may be on a file system without owners.
         return path != RESOLV_CONF and mode_of(path) != f"{self.modes[path]} 0 0"
@@ -328,7 +328,7 @@ class Change:
                 msg="NetworkManager runs on this Debian host, and b2ct sets up its network with"
                 " systemd-networkd: remove the package network-manager, at the console"
             )
-        taken = list(shadowing(self.requested, self._others(), self.cards))
+        taken = list(shadowing_files(self.requested, self._others(), self.cards))
         if taken:
             conflicts = "; ".join(f"{path} takes {name}" for path, name in taken)
             self.module.fail_json(
@@ -384,8 +384,8 @@ class Change:
             _write(PENDING / "new", path, self.requested[path], int(self.modes[path], 8))
         for path, (_before, after, _names) in self.foreign.items():
             _write(PENDING / "new", path, after, stat.S_IMODE(Path(path).stat().st_mode))
-        does = activation(self.running, self.after)
-        undoes = activation(self.after, self.running)
+        does = plan_activation(self.running, self.after)
+        undoes = plan_activation(self.after, self.running)
         # VMs may be on a bridge that existed before b2ct took it over.
         adopted = {name for name in self.present if Path(f"/sys/class/net/{name}/bridge").exists()}
         undoes = replace(

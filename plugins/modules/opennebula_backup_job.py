@@ -77,7 +77,7 @@ from xml.etree.ElementTree import Element
 
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import OneError
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import number_of, text_of
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.vms import read_machines
+from ansible_collections.b2ct.cloud.plugins.module_utils.node.vms import read_vms
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import template as texts
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import Plan, Step, run
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.owned import Owned
@@ -128,8 +128,8 @@ class BackupJob(Owned):
         """Those that exist: oned takes a machine out of its job when it is terminated."""
         living = set[int]()
         named = self.params["machines"]
-        pool = read_machines(self.client, lambda number, _: living.add(number), extended=False)
-        living.update([one.number for one in pool])
+        pool = read_vms(self.client, lambda number, _: living.add(number), extended=False)
+        living.update([one.vm_id for one in pool])
         for number in sorted(set(named) - living):
             self.directory.warn(f"{self.label} leaves out VM {number}, which does not exist")
         return ",".join(str(number) for number in dict.fromkeys(named) if number in living)

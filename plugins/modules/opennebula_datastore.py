@@ -109,7 +109,7 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.node.storage_drivers im
 )
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.upload_folder import is_upload_folder
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import number_of, text_of
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.vms import read_machines
+from ansible_collections.b2ct.cloud.plugins.module_utils.node.vms import read_vms
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import template as texts
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.clustered import Clustered
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.datastore_changes import (
@@ -197,7 +197,7 @@ class Datastore(Clustered):
         present = text_of(element, "TEMPLATE/COMPATIBLE_SYS_DS")
         if not excluded or present not in ("", text_of(element, f"TEMPLATE/{_DERIVED_SYSTEMS}")):
             return {}
-        vms = read_machines(self.client, lambda _, why: self.directory.warn(why), extended=False)
+        vms = read_vms(self.client, lambda _, why: self.directory.warn(why), extended=False)
         in_use = {number_of(vm.last, "DS_ID") for vm in vms if has_disk_from(vm, element)}
         numbers = sorted(
             number_of(store, "ID")
@@ -238,7 +238,7 @@ class Datastore(Clustered):
             if text_of(store, "NAME") in names and text_of(store, "TM_MAD") != self.params["tm_mad"]
         ]
         unreadable: list[int] = []
-        vms = read_machines(self.client, lambda vm, _: unreadable.append(vm), extended=False)
+        vms = read_vms(self.client, lambda vm, _: unreadable.append(vm), extended=False)
         with_vms = {text_of(vm.last, "DS_ID") for vm in vms}
         return [
             repr(text_of(store, "NAME"))
@@ -279,7 +279,7 @@ class Datastore(Clustered):
             requested.pop("BRIDGE_LIST", None)
         if not guarded_changes(element, requested):
             return
-        vms = list(read_machines(self.client, fail, extended=False))
+        vms = list(read_vms(self.client, fail, extended=False))
         refused = strandings(element, requested, vms)
         if refused:
             raise OneError(f"{self.label}: {'; '.join(map(str, refused))}", refused[0].procedure)

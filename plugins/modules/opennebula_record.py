@@ -70,7 +70,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 
 from ansible.module_utils.basic import AnsibleModule
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.bans import Bans, Keeper
+from ansible_collections.b2ct.cloud.plugins.module_utils.node.bans import BanManager, Bans
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import Client, OneError
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import number_of
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import (
@@ -118,7 +118,7 @@ def _before(compared: Comparison, warn: Callable[[str], None]) -> Iterator[Step]
 def _renew_bans(client: Client, pools: Pools, done: list[str], *, checking: bool) -> list[str]:
     """Ban the accounts again that somebody has enabled or made anew; return what has failed."""
     bans = Bans.of_pools(pools.root)
-    keeper = Keeper(client, OneError, str)
+    keeper = BanManager(client, OneError, str)
     problems = []
     for user in filter(bans.documents, bans.undone(pools.every("user").values())):
         number = number_of(user, "ID")

@@ -119,13 +119,16 @@ from typing import Any
 from ansible.module_utils.basic import AnsibleModule
 from ansible_collections.b2ct.cloud.plugins.module_utils.cib import (
     CibError,
+    diff_text,
+    is_equal,
     merged,
-    names,
-    same,
-    stopped,
-    text,
+    primitive_names,
+    stopped_primitives,
 )
-from ansible_collections.b2ct.cloud.plugins.module_utils.cluster_state import State, read
+from ansible_collections.b2ct.cloud.plugins.module_utils.cluster_state import (
+    ClusterState,
+    parse_crm_mon,
+)
 
 _EMPTY = "<cib><configuration/></cib>"
 _PAUSE_S = 5
@@ -177,11 +180,11 @@ class Cluster:
             time.sleep(_PAUSE_S)
             configuration = merged(self.configuration() or _EMPTY, described)
 
-    def state(self) -> State | None:
+    def state(self) -> ClusterState | None:
         """Return the state of the cluster; None while it does not answer."""
         rc, out, _ = self.run("crm_mon", "--one-shot", "--inactive", "--output-as=xml")
         try:
-            return read(out) if rc == 0 else None
+            return parse_crm_mon(out) if rc == 0 else None
         except ValueError:
             return None
 
@@ -234,8 +237,8 @@ def wait_until_it_runs(
     resources that other members run stay as they are.
     """
     end = time.monotonic() + module.params["wait"]
-    requested = names(described)
-    for name in stopped(described):
+    requested = primitive_names(described)
+    for name in stopped_primitives(described):
         del requested[name]
     online = None
     missing = ["the cluster does not answer"]
@@ -245,7 +248,7 @@ def wait_until_it_runs(
         if state is not None and state.online != online:
             online = state.online
             found = cluster.configuration() or _EMPTY
-            if "<primitive" not in found and not same(found, after := merged(found, described)):
+            if "<primitive" not in found and not is_equal(found, after := merged(found, described)):
                 cluster.replace(after, described)
                 state = None
         if state is not None:
@@ -288,16 +291,16 @@ def main() -> None:
         after = merged(before, requested)
     except (CibError, KeyError) as error:
         module.fail_json(msg=str(error) if isinstance(error, CibError) else f"missing key {error}")
-    changed = not same(before, after)
+    changed = not is_equal(before, after)
     failures: list[str] = []
     retried: list[str] = []
     if not module.check_mode:
         if changed:
             cluster.replace(after, requested)
         if module.params["wait"]:
-            retried = retry_what_failed(module, cluster, names(requested))
+            retried = retry_what_failed(module, cluster, primitive_names(requested))
             failures = wait_until_it_runs(module, cluster, requested)
-    diff = {"before": text(before), "after": text(after)}
+    diff = {"before": diff_text(before), "after": diff_text(after)}
     changed = changed or cluster.is_written or bool(retried)
     module.exit_json(changed=changed, failures=failures, retried=retried, diff=diff)
 

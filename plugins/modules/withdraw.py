@@ -78,9 +78,9 @@ standing:
 """
 
 from ansible.module_utils.basic import AnsibleModule
-from ansible_collections.b2ct.cloud.plugins.module_utils.leftovers.accounts import note_admins
+from ansible_collections.b2ct.cloud.plugins.module_utils.leftovers.accounts import record_admins
 from ansible_collections.b2ct.cloud.plugins.module_utils.leftovers.node import RefusedError
-from ansible_collections.b2ct.cloud.plugins.module_utils.leftovers.search import find
+from ansible_collections.b2ct.cloud.plugins.module_utils.leftovers.search import find_leftovers
 
 
 def main() -> None:
@@ -110,13 +110,13 @@ def main() -> None:
     }
     # An admin's units are left to the pair's role, which has the final list of them.
     later = "resource" if module.params["groups"] else ""
-    access = [item for item in find(site) if item.access and item.kind != later]
+    access = [item for item in find_leftovers(site) if item.access and item.kind != later]
     due = [item for item in access if not item.blocked]
     if not module.check_mode:
         try:
             for item in due:
                 item.remove()
-            note_admins(module.params["admins"])
+            record_admins(module.params["admins"])
         except (RefusedError, OSError) as error:
             module.fail_json(msg=str(error))
     withdrawn = [f"{item.kind} {item.name}" for item in due]

@@ -106,6 +106,6 @@ def test_released_ledger_keeps_every_field(stored: Path, monkeypatch) -> None:
     file = stored / "ledger.json"
     original = read_json(file)
     file.write_text(json.dumps(original, indent=1))  # an unchanged text would not be saved
-    monkeypatch.setattr(ledger, "FILE", str(file))
+    monkeypatch.setattr(ledger, "LEDGER_FILE", str(file))
     ledger.Ledger().save()
     assert_values_kept(original, read_json(file))

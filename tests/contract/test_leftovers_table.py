@@ -48,7 +48,7 @@ def test_each_role_that_can_leave_a_node_has_a_row() -> None:
         role
         for role, its in groups.items()
         if not any(
-            its <= set(one.groups.split()) and one.mark.rpartition("/etc/")[2] in text_of(role)
+            its <= set(one.groups.split()) and one.marker.rpartition("/etc/")[2] in text_of(role)
             for one in SERVICES.values()
         )
     ]
@@ -58,7 +58,14 @@ def test_each_role_that_can_leave_a_node_has_a_row() -> None:
 def test_the_table_names_what_the_roles_write() -> None:
     roles = text_of("*") + (ROOT / "meta/opennebula_lines.json").read_text()
     for one in SERVICES.values():
-        for path in (one.mark, one.text, one.block, *one.doors, *one.files, *one.units):
+        for path in (
+            one.marker,
+            one.marker_text,
+            one.keys_block,
+            *one.live_configs,
+            *one.files,
+            *one.units,
+        ):
             assert VARIABLE.sub("", path) in roles, path
         assert set(one.switches) <= set(SENT_VARIABLES)
         assert set(one.groups.split()) <= GROUP_NAMES
@@ -80,7 +87,7 @@ def test_prune_knows_the_settings_that_optional_roles_render():
     known = {
         file
         for service in SERVICES.values()
-        for file in (service.mark, *service.files, *service.doors)
+        for file in (service.marker, *service.files, *service.live_configs)
     }
     templates = ROOT.glob("roles/*/templates/etc/b2ct/*.j2")
     unknown = {template.stem for template in templates if f"/etc/b2ct/{template.stem}" not in known}

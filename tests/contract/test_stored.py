@@ -23,10 +23,10 @@ from b2ct.lab import running
 from b2ct.node.packing import script
 from b2ct.node.programs import usage
 from b2ct.node.programs.ban_list import parse
-from b2ct.node.programs.idle.notes import Note, Notebook
+from b2ct.node.programs.idle.notes import Note, NoteStore
 from b2ct.node.programs.overflow import ledger
 from b2ct.node.user_text import read_xml
-from b2ct.node.vms import Machine
+from b2ct.node.vms import Vm
 from b2ct.vendor.store import Store
 from tests.releases.stored import since, stored  # noqa: F401 - a fixture
 from tests.support.node import grid_bans
@@ -107,16 +107,16 @@ def test_the_note_of_an_idle_vm(stored):
         f"<USER_TEMPLATE><B2CT_IDLE>{attribute}</B2CT_IDLE></USER_TEMPLATE><HISTORY_RECORDS>"
         "<HISTORY><SEQ>1</SEQ><STIME>1800000200</STIME></HISTORY></HISTORY_RECORDS></VM>"
     )
-    assert Notebook(str(stored / "idle/one_auth"), stored / "idle").latest(Machine(vm)) == expected
+    assert NoteStore(str(stored / "idle/one_auth"), stored / "idle").latest(Vm(vm)) == expected
 
 
 @since("0.4.0")
 def test_remote_workers_and_their_hours(stored, monkeypatch):
-    monkeypatch.setattr(ledger, "FILE", str(stored / "ledger.json"))
+    monkeypatch.setattr(ledger, "LEDGER_FILE", str(stored / "ledger.json"))
     assert ledger.Ledger().peers() == {"key": "10.99.0.2"}
     assert ledger.Ledger().report()["clouds"]["padova"]["hours"] == {"2027-01": 2}
     (stored / "ledger.json").unlink()
-    ledger.Ledger().take_over(json.loads((stored / "hours.json").read_text()))
+    ledger.Ledger().import_report(json.loads((stored / "hours.json").read_text()))
     assert ledger.Ledger().report()["clouds"]["padova"]["hours"] == {"2027-01": 2}
 
 

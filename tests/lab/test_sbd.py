@@ -47,7 +47,9 @@ class Sbd(StorageLab):
             if not self.has_started_anew(node, boot):
                 return False
             asked = self.lab.run(other, "crm_mon --one-shot --output-as=xml", limit_s=60)
-            return asked.returncode == 0 and node in cluster_state.read(asked.stdout).online
+            return (
+                asked.returncode == 0 and node in cluster_state.parse_crm_mon(asked.stdout).online
+            )
 
         return until(f"{node} is back", is_back)
 

@@ -21,7 +21,7 @@ import testinfra
 from jinja2 import Template
 
 from b2ct.image import rocci
-from b2ct.node.programs.guard.relay import SIGNATURE
+from b2ct.node.programs.guard.relay import REFUSAL_MARKER
 from b2ct.verify import clients
 from tests.occi.cloud import Cloud, request_of_the_how_to
 from tests.support.doubles.oned import Oned
@@ -208,7 +208,7 @@ def test_the_filter_refuses_an_unsafe_value(ask: Ask, cloud: Cloud) -> None:
     unsafe = request_of_the_how_to(cloud).replace("alice@example.org", "alice]]")
     status, answer = ask("/compute/", "--data-binary", unsafe)
     assert status >= 400
-    assert SIGNATURE in answer and "SSH_PUBLIC_KEY" in answer, (status, answer)
+    assert REFUSAL_MARKER in answer and "SSH_PUBLIC_KEY" in answer, (status, answer)
     assert ask("/compute/")[0] == 204
 
 

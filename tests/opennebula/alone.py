@@ -25,7 +25,7 @@ from b2ct.derived import starts
 from b2ct.inventory.restricted import with_restrictions
 from b2ct.model import Site
 from b2ct.node.client import DEFAULT_ENDPOINT, Client, OneError
-from b2ct.node.vms import ALL, NOT_DONE, RUNNING, Machine
+from b2ct.node.vms import ALL, NOT_DONE, RUNNING, Vm
 from tests.support.doubles.ssh_vms import ssh_server, sshd_command, users_with_sshd
 from tests.support.node.node_programs import at_oned, installed
 from tests.support.waiting import until
@@ -243,11 +243,11 @@ class RealCloud(contextlib.ExitStack):
         self.oned.call("one.template.chmod", number, *[-1] * 6, 1, 0, 0)
         return number
 
-    def machines(self) -> Iterator[Machine]:
-        return map(Machine, self.oned.info("one.vmpool.info", ALL, -1, -1, NOT_DONE))
+    def machines(self) -> Iterator[Vm]:
+        return map(Vm, self.oned.info("one.vmpool.info", ALL, -1, -1, NOT_DONE))
 
     def states(self) -> Counter[tuple[int, int]]:
         return Counter((one.state, one.lcm) for one in self.machines())
 
     def running(self) -> list[int]:
-        return sorted(one.number for one in self.machines() if one.lcm == RUNNING)
+        return sorted(one.vm_id for one in self.machines() if one.lcm == RUNNING)

@@ -15,8 +15,8 @@ import pytest
 
 from b2ct.node.client import DEFAULT_ENDPOINT, Client, RefusedError
 from b2ct.node.programs.guard import templates
-from b2ct.node.programs.guard.relay import SIGNATURE
-from b2ct.node.programs.guard.tampering import Scan
+from b2ct.node.programs.guard.relay import REFUSAL_MARKER
+from b2ct.node.programs.guard.tampering import TamperingScan
 from tests.opennebula.alone import RealCloud, isolate
 from tests.support.node.filter_calls import (
     ORDINARY,
@@ -208,12 +208,12 @@ def test_passwords_and_admins(cloud, endpoint):
     number = admin.call("one.template.allocate", as_xml(raw))
     assert stored(admin, "one.template.info", number).findtext("TEMPLATE/NOTE") == "[[a]]"
     assert "SQL_COMMAND" in admin.call("one.system.sqlquery", "SELECT 1")
-    with pytest.raises(RefusedError, match=f"{SIGNATURE}: on this site, only admins"):
+    with pytest.raises(RefusedError, match=f"{REFUSAL_MARKER}: on this site, only admins"):
         user.call("one.vm.exec", 0, "id", "")
 
 
 def test_the_scan_suspects_nothing_that_has_passed_the_filter(cloud):
-    assert Scan(cloud.oned).suspects() == []
+    assert TamperingScan(cloud.oned).suspects() == []
 
 
 @pytest.mark.parametrize("kind", KINDS)
@@ -223,7 +223,7 @@ def test_without_the_filter_oned_stores_another_structure(cloud, kind):
 
 
 def test_the_scan_finds_what_was_stored_without_the_filter(cloud):
-    suspects = Scan(cloud.oned).suspects()
+    suspects = TamperingScan(cloud.oned).suspects()
     assert {line.split()[0] for line in suspects} == {"VM", "user"}, suspects
 
 

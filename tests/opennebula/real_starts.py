@@ -43,7 +43,7 @@ def test_a_full_cloud_of_workers_gives_way_and_fills_up_again(cloud) -> None:
         start(fill, worker)
     full = {(ACTIVE, RUNNING): 8, (HOLD, 0): 6}
     until("the cloud is full", lambda: cloud.states() == full, pause_s=1)
-    before = {one.number: one.last.findtext("HID") for one in cloud.machines() if one.lcm}
+    before = {one.vm_id: one.last.findtext("HID") for one in cloud.machines() if one.lcm}
 
     machine = start(ada, own)
     until("the user's machine runs", lambda: machine in cloud.running(), pause_s=1)
@@ -68,7 +68,7 @@ def disks(cloud, image: int, count: int = 1) -> list[int]:
         cloud.oned.call("one.vm.deploy", number, 0, False, -1, "")
 
         def state(number: int = number) -> int:
-            return next((one.lcm for one in cloud.machines() if one.number == number), -1)
+            return next((one.lcm for one in cloud.machines() if one.vm_id == number), -1)
 
         until("it runs or fails", lambda: state() in {RUNNING, *FAILURES}, pause_s=0.5)
         states.append(state())

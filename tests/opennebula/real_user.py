@@ -16,8 +16,8 @@ import yaml
 
 from b2ct.node.client import DEFAULT_ENDPOINT, Client, RefusedError
 from b2ct.node.programs.guard.devices import INHERITED
-from b2ct.node.programs.guard.relay import SIGNATURE
-from b2ct.node.programs.guard.tampering import Scan
+from b2ct.node.programs.guard.relay import REFUSAL_MARKER
+from b2ct.node.programs.guard.tampering import TamperingScan
 from b2ct.node.programs.uploads import LINK
 from plugins.module_utils.oned_conf import parse
 from tests.containers.places import ROOT
@@ -201,7 +201,7 @@ def test_the_filter_refuses_what_oned_leaves_to_it(cloud, attribute):
     )
     for client in (cloud.browser, Client(cloud.for_users, str(cloud.folder / "ada"))):
         for call in calls:
-            with pytest.raises(RefusedError, match=f"{SIGNATURE}: .*DISK/"):
+            with pytest.raises(RefusedError, match=f"{REFUSAL_MARKER}: .*DISK/"):
                 client.call(*call)
 
 
@@ -214,7 +214,7 @@ def test_only_those_who_may_use_an_appliance_import_it(cloud):
         if "MARKETPLACE+MARKETPLACEAPP" in rule.findtext("STRING", "")
     )  # fmt: skip
     cloud.oned.call("one.acl.delrule", int(rule.findtext("ID")))
-    with pytest.raises(RefusedError, match=f"{SIGNATURE}: FROM_APP"):
+    with pytest.raises(RefusedError, match=f"{REFUSAL_MARKER}: FROM_APP"):
         cloud.call("image.allocate", {"NAME": "taken", "FROM_APP": str(app)}, ON_DISK, False)
     # oned itself does not ask.
     direct = Client(auth_file=str(cloud.folder / "ada"))
@@ -228,7 +228,7 @@ def test_an_admin_in_the_browser_may_still_set_them(cloud):
 
 
 def test_the_scan_suspects_nothing_of_this_work(cloud):
-    assert Scan(cloud.oned).suspects() == []
+    assert TamperingScan(cloud.oned).suspects() == []
 
 
 def test_uploads_are_imported_from_the_datastores_volume_and_removed(cloud, deployed_etc):

@@ -23,7 +23,7 @@ from b2ct.load import load_site
 from b2ct.node import serveradmin
 from b2ct.node.client import DEFAULT_ENDPOINT, Client, OneError
 from b2ct.node.programs.guard.relay import SECRET_FILE, Relay
-from b2ct.node.programs.guard.token_exchange import Voucher
+from b2ct.node.programs.guard.token_exchange import TokenExchange
 from b2ct.node.programs.guard.tokens import Tokens
 from tests.containers.places import ROOT
 from tests.opennebula.alone import RealCloud
@@ -98,7 +98,7 @@ class UserCloud(RealCloud):
         shutil.copy(ROOT / "roles/opennebula_frontend/files/authenticate.sh", driver)
         driver.chmod(0o755)
         serveradmin.put_behind_guard(Client(auth_file=str(self.service_login)))
-        voucher = Voucher(DEFAULT_ENDPOINT, Tokens(str(self.service_login)), secret)
+        voucher = TokenExchange(DEFAULT_ENDPOINT, Tokens(str(self.service_login)), secret)
         for endpoint, its_voucher in ((serveradmin.GUARD, voucher), (serveradmin.FILTER, None)):
             listening = socket.create_server(("127.0.0.1", urlsplit(endpoint).port or 0))
             self.enter_context(listening)

@@ -43,7 +43,7 @@ from b2ct.maintain.backups.saved import StoredBackup, complete_backups
 from b2ct.maintain.status import Status
 from b2ct.maintain.work import Work
 from b2ct.media.manifest import Manifest as MediaManifest
-from b2ct.node.programs.idle.policy import Judge
+from b2ct.node.programs.idle.policy import IdlePolicy
 from b2ct.opennebula.accounts import AccountList
 from b2ct.opennebula.desktop.report import Exported, Imported
 from b2ct.opennebula.endorse import Endorsed
@@ -225,7 +225,7 @@ def cloud_commands() -> dict[str, list[Any]]:
     amounts = {(ANY_TEXT,) * len(KEYS): example(Amount)}
     handover = mock.Mock(as_json=lambda: literal_keys(Handover.as_json))
     return {
-        "idle": [literal_keys(Judge.report)],
+        "idle": [literal_keys(IdlePolicy.report)],
         "usage": [example(UsageReport, amounts=amounts, by=KEYS).as_json()],
         "user list": [example(AccountList).as_json()],
         "vm export": [example(Exported).as_json()],

@@ -68,12 +68,12 @@ def bursting_files(folder: Path) -> dict[str, list[Any]]:
     instance = {"begun": 0}
     cloud = {"cloud": {"name": ANY_TEXT}, "starts": {ANY_TEXT: instance}}
     file.write_text(json.dumps({"seconds": {}, "books": {ANY_TEXT: cloud}}))
-    with mock.patch.object(ledger, "FILE", str(file)):
+    with mock.patch.object(ledger, "LEDGER_FILE", str(file)):
         state = ledger.Ledger()
         state.save()
     return {
         "ledger.json": [json.loads(file.read_text())],
-        "ledger.json, a new instance": [vars(ledger.Start(0))],
+        "ledger.json, a new instance": [vars(ledger.Instance(0))],
         "hours.json": [state.report()],
     }
 
@@ -95,7 +95,7 @@ def usage_columns(folder: Path) -> dict[str, Any]:
 
 def quarantine_record() -> Any:
     with mock.patch.object(quarantine, quarantine.read_documents.__name__, return_value=[]):
-        return decoded_record(quarantine.Record(mock.Mock())._text())
+        return decoded_record(quarantine.QuarantineRecord(mock.Mock())._serialize())
 
 
 def backup_tags() -> dict[str, None]:

@@ -234,7 +234,13 @@ class Cloud:
             file = Path(folder, "one.db")
             database.save(self.oned, file)
             it = compare.Reconciler(tables := Database(str(file)), nodes)
-            parts = (it.counters, it.addresses, it.known_machines, it.newer_machines, it.images)
+            parts = (
+                it.raise_counters,
+                it.hold_addresses,
+                it.lock_changed_vms,
+                it.report_unknown_vms,
+                it.check_images,
+            )
             lines = [line for part in parts for line in part()]
             tables.commit()
             database.load(self.oned, file)

@@ -46,8 +46,8 @@ GUARDS = {
     "unfinished-in-status": _blind(status, "_collect_unfinished"),
     "backup-waits": lambda patch: patch.setitem(unfinished.ALLOWED_DURING, "upgrade", {"backup"}),
     "retention": _only_the_last_backup,
-    "new-ids": _blind(Reconciler, "counters"),
-    "held-addresses": _blind(Reconciler, "addresses"),
-    "locked-images": _blind(Reconciler, "images"),
-    "locked-machines": _blind(Reconciler, "known_machines"),
+    "new-ids": _blind(Reconciler, "raise_counters"),
+    "held-addresses": _blind(Reconciler, "hold_addresses"),
+    "locked-images": _blind(Reconciler, "check_images"),
+    "locked-machines": _blind(Reconciler, "lock_changed_vms"),
 }

@@ -58,7 +58,7 @@ class Services:
         self.troubles = []
         self.crashed = ""
         self._worker_mib = dice.choice((7680, 15360))
-        self._cloud = dispatcher.Cloud()
+        self._cloud = dispatcher.DispatcherClient()
         self._cloud.oned = _Oned(self.world.cloud)
         self._backfill = dispatcher.Backfill(self._cloud, [WORKERS])
 

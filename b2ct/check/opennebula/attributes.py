@@ -248,14 +248,14 @@ def check_workers(report: Report) -> None:
 
 def check_api_filter(report: Report) -> None:
     """Check that the API filter accepts the attributes that users' clients read and send back."""
-    from b2ct.node.programs.guard.values import ObjectionError, check_attribute
+    from b2ct.node.programs.guard.values import RejectionError, check_attribute
 
     for path, attributes in _user_facing_attributes(report.site):
         for subpath, text in _nested_strings((), attributes):
             name = "/".join(key.upper() for key in subpath if isinstance(key, str))
             try:
                 check_attribute(name, text, names_object=False)
-            except ObjectionError as rejection:
+            except RejectionError as rejection:
                 reason, _, remedy = str(rejection).rpartition("; ")
                 message = f"users' clients send it back, and the API filter refuses it: {reason}"
                 report.fault((*path, "attributes", *subpath), message, remedy)

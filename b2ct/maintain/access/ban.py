@@ -18,7 +18,7 @@ from b2ct.maintain.site import RunningSite, wait_until_ok
 from b2ct.maintain.work import Step, Work
 from b2ct.model.opennebula.cloud import BUILTIN_USERS
 from b2ct.node import vms as vm_model
-from b2ct.node.bans import Keeper
+from b2ct.node.bans import BanManager
 from b2ct.node.pools import RECORD_TYPE, read_pools
 from b2ct.node.user_text import number_of, printable
 from b2ct.opennebula.accounts import Account, read_account, read_accounts
@@ -199,7 +199,7 @@ def _apply_ban(
                 user = read_account(oned, user_id)
                 is_banned = bool(user.documents) or users.get(name, user).state == "banned"
                 ban_note = user.ban if is_banned and user.is_by_hand and not reason else new_note
-                user_problems = Keeper(oned, B2ctError, say).close(
+                user_problems = BanManager(oned, B2ctError, say).close(
                     user.element, ban_note, is_last=is_last
                 )
             except B2ctError as error:
@@ -225,7 +225,7 @@ def _try_call(function: Callable[..., object], *arguments: object) -> str:
 
 def _lift_ban(running: RunningSite, name: str) -> None:
     with running.oned() as oned:
-        Keeper(oned, B2ctError, say).lift(read_accounts(oned)[name].element)
+        BanManager(oned, B2ctError, say).lift(read_accounts(oned)[name].element)
 
 
 def _vms_of_users(oned: Oned, users: Sequence[Account]) -> list[PlacedVm]:
@@ -255,7 +255,7 @@ def _stop_vm(oned: Oned, vm: PlacedVm) -> str:
     """Hold or power off a VM and drop its scheduled starts; return why it may still run."""
     vm_id = vm.number
     try:
-        details = vm_model.Machine(oned.info("one.vm.info", vm_id))
+        details = vm_model.Vm(oned.info("one.vm.info", vm_id))
     except BadAnswerError:
         _try_call(oned.call, "one.vm.unlock", vm_id)
         _try_call(oned.call, "one.vm.action", "hold", vm_id)

@@ -15,7 +15,7 @@ from b2ct.maintain.site import RunningSite
 from b2ct.model import Role, SanDriver, Site
 from b2ct.node.storage_drivers import LVM, SHARED_FOLDER, system_driver
 from b2ct.node.user_text import number_of, text_of
-from b2ct.node.vms import ALL, Machine
+from b2ct.node.vms import ALL, Vm
 from b2ct.opennebula.vms.state import STORED
 
 #: Image states in which the file is complete and does not change (include/Image.h).
@@ -35,15 +35,13 @@ class PartListing:
     #: For each path that cannot be read now, the reason.
     unreadable: dict[str, str] = field(default_factory=dict)
     #: The stored VM that would write to a path in place if it were resumed.
-    writers: dict[str, Machine] = field(default_factory=dict)
+    writers: dict[str, Vm] = field(default_factory=dict)
     #: For each logical volume that no VM writes to now, its image.
     idle_images: dict[str, Element] = field(default_factory=dict)
     #: A message for each item that has no path in this part, and so is not saved.
     unsaved_notes: list[str] = field(default_factory=list)
 
-    def add(
-        self, path: str, owner: str, skip_reason: str = "", writer: Machine | None = None
-    ) -> None:
+    def add(self, path: str, owner: str, skip_reason: str = "", writer: Vm | None = None) -> None:
         """Add a path and its owner, normalizing the double slashes that oned writes."""
         path = re.sub("/+", "/", path).strip("/")
         self.owners[path] = owner
@@ -78,7 +76,7 @@ def list_part(running: RunningSite, part: str) -> PartListing:
         datastores = {
             datastore.findtext("ID"): datastore for datastore in oned.info("one.datastorepool.info")
         }
-    stored_vms = {vm.number: vm for pool in vm_pools for vm in map(Machine, pool)}
+    stored_vms = {vm.vm_id: vm for pool in vm_pools for vm in map(Vm, pool)}
     for image in images:
         datastore = datastores.get(image.findtext("DATASTORE_ID"))
         if datastore is not None and image.findtext("STATE") != _DELETED:
@@ -93,15 +91,15 @@ def list_part(running: RunningSite, part: str) -> PartListing:
     return parts[part]
 
 
-def is_still_stored(running: RunningSite, vm: Machine) -> bool:
+def is_still_stored(running: RunningSite, vm: Vm) -> bool:
     """Return whether a stored VM has not run since it was listed.
 
     Each start adds a history record with a new sequence number.
     """
     with running.oned() as oned:
-        pool = oned.info("one.vmpool.info", ALL, vm.number, vm.number, vm.state)
+        pool = oned.info("one.vmpool.info", ALL, vm.vm_id, vm.vm_id, vm.state)
     sequence = number_of(vm.last, "SEQ")
-    return any(number_of(Machine(element).last, "SEQ") == sequence for element in pool)
+    return any(number_of(Vm(element).last, "SEQ") == sequence for element in pool)
 
 
 def is_unchanged(running: RunningSite, image: Element) -> bool:
@@ -120,7 +118,7 @@ def _add_image(
     site: Site,
     datastore: Element,
     image: Element,
-    stored_vms: dict[int, Machine],
+    stored_vms: dict[int, Vm],
 ) -> None:
     """Add an image's file or logical volume to its part, or note why it is not saved."""
     state = text_of(image, "STATE")
@@ -153,19 +151,19 @@ def _add_image(
         parts[part].add(source, owner, skip_reason, writer)
 
 
-def _add_vm(parts: dict[str, PartListing], site: Site, datastore: Element, vm: Machine) -> None:
+def _add_vm(parts: dict[str, PartListing], site: Site, datastore: Element, vm: Vm) -> None:
     """Add a stored VM's folder and logical volumes to the parts that they belong to."""
-    folder = f"{text_of(datastore, 'BASE_PATH')}/{vm.number}"
+    folder = f"{text_of(datastore, 'BASE_PATH')}/{vm.vm_id}"
     # A VM keeps its driver when that of its datastore changes.
     driver = system_driver(vm) or text_of(datastore, "TM_MAD")
     if driver in SHARED_FOLDER:
         part = (
             SAN if _has_san_bridge(site, datastore) or _ran_on_san(site, datastore, vm) else IMAGES
         )
-        parts[part].add(folder, f"machine {vm.number}", writer=vm)
+        parts[part].add(folder, f"machine {vm.vm_id}", writer=vm)
         return
     # Ceph's and LVM's drivers move the folder to the front-end, too (src/tm_mad/*/mv).
-    parts[IMAGES].add(folder, f"machine {vm.number}")
+    parts[IMAGES].add(folder, f"machine {vm.vm_id}")
     if (
         driver in LVM
         and _san_volume_group(site)
@@ -179,11 +177,11 @@ def _add_vm(parts: dict[str, PartListing], site: Site, datastore: Element, vm: M
         )
 
 
-def _add_volumes(volumes: PartListing, volume_group: str, vm: Machine) -> None:
+def _add_volumes(volumes: PartListing, volume_group: str, vm: Vm) -> None:
     """Add the logical volumes of a VM's disks; note the disks and snapshots left out."""
     for disk in vm.element.findall("TEMPLATE/DISK"):
         disk_id = number_of(disk, "DISK_ID")
-        owner = f"disk {disk_id} of machine {vm.number}"
+        owner = f"disk {disk_id} of machine {vm.vm_id}"
         driver = text_of(disk, "TM_MAD") or system_driver(vm)
         snapshot = vm.element.find(f"SNAPSHOTS[DISK_ID='{disk_id}']/SNAPSHOT")
         if driver in LVM and snapshot is not None:
@@ -192,9 +190,9 @@ def _add_volumes(volumes: PartListing, volume_group: str, vm: Machine) -> None:
             # Persistent and read-only disks use their image's own volume
             # (datastore_mad/remotes/lvm.rb).
             if all(text_of(disk, key).lower() != "yes" for key in ("PERSISTENT", "READONLY")):
-                volumes.add(f"dev/{volume_group}/vm-one-{vm.number}-{disk_id}", owner, writer=vm)
+                volumes.add(f"dev/{volume_group}/vm-one-{vm.vm_id}-{disk_id}", owner, writer=vm)
         elif driver in LVM:
-            volumes.add(f"dev/{volume_group}/lv-one-{vm.number}-{disk_id}", owner, writer=vm)
+            volumes.add(f"dev/{volume_group}/lv-one-{vm.vm_id}-{disk_id}", owner, writer=vm)
         elif driver not in _FILE_DRIVERS:
             volumes.unsaved_notes.append(f"{owner} is not saved: it is elsewhere")
 
@@ -218,7 +216,7 @@ def _has_san_bridge(site: Site, datastore: Element) -> bool:
     return any(is_inside(text_of(datastore, "BASE_PATH"), mount) for mount in mounts)
 
 
-def _ran_on_san(site: Site, datastore: Element, vm: Machine) -> bool:
+def _ran_on_san(site: Site, datastore: Element, vm: Vm) -> bool:
     """Return whether a VM's folder is on GFS2, which only the SAN members can read.
 
     This is needed because earlier releases set no BRIDGE_LIST.

@@ -14,7 +14,7 @@ from b2ct.image.desktop.ova import write_ova
 from b2ct.image.desktop.ovf import Hardware
 from b2ct.image.desktop.scratch import ScratchFactory, scratch_files, write_sparse
 from b2ct.node.user_text import number_of, printable
-from b2ct.node.vms import Machine, size_of
+from b2ct.node.vms import Vm, size_of
 from b2ct.opennebula.desktop.report import CopiedDisk, Exported
 from b2ct.opennebula.desktop.transfer import READY, Transfer
 from iso_builder.atomic import atomic_output
@@ -58,7 +58,7 @@ def export_vm(
             f"a {target.suffix} file holds one disk, not the disks {id_list}",
             "write an .ova file, or choose one with --disk ID",
         )
-    name = Machine(vm).name
+    name = Vm(vm).name
     hardware = _hardware_of(vm)
     with (
         atomic_output(target, mode=0o600) as partial_file,
@@ -114,7 +114,7 @@ def _select_disks(vm: Element, only_disk_ids: Sequence[int]) -> tuple[dict[int, 
 def _hardware_of(vm: Element) -> Hardware:
     return Hardware(
         cpus=size_of(vm, "TEMPLATE/VCPU") or 1,
-        memory=Machine(vm).memory,
+        memory=Vm(vm).memory,
         uefi=vm.findtext("TEMPLATE/OS/FIRMWARE", "").upper() not in {"", "BIOS"},
         local_time=vm.findtext("TEMPLATE/FEATURES/LOCALTIME", "").upper() == "YES",
         cards=len(vm.findall("TEMPLATE/NIC")),

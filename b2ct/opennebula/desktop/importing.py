@@ -14,7 +14,7 @@ from b2ct.image.desktop.disks import Disk
 from b2ct.image.desktop.ovf import Hardware
 from b2ct.image.desktop.scratch import scratch_files
 from b2ct.image.desktop.vm import read_desktop_vm
-from b2ct.node.ownership import Ours
+from b2ct.node.ownership import Ownership
 from b2ct.node.storage_drivers import BLOCK_ONLY, system_requirement
 from b2ct.node.user_text import number_of, printable, text_of
 from b2ct.opennebula.desktop.lookup import find, id_of
@@ -123,7 +123,7 @@ def _network_ids(
     A network of another user, such as a reservation, can be selected only by its ID.
     """
     all_networks = oned.pool("one.vnpool.info")
-    ownership = Ours.read(oned.info, text_of(admin, "NAME"))
+    ownership = Ownership.read(oned.info, text_of(admin, "NAME"))
     eligible_networks = [
         network
         for network in all_networks

@@ -22,7 +22,7 @@ from b2ct.node import packing
 from b2ct.node.programs.trial_frontend import address_of
 from b2ct.node.programs.trial_hypervisor import SCRIPT_S
 from b2ct.node.user_text import printable, read_xml
-from b2ct.node.vms import Machine
+from b2ct.node.vms import Vm
 from b2ct.opennebula.frontend import Frontend
 from b2ct.opennebula.trial.report import Step, TrialReport
 from b2ct.remote.connection import LineProgram, NodeBackend
@@ -416,7 +416,7 @@ class _Trial:
 
 def _message_attribute(vm: ElementTree.Element, attribute_name: str) -> str:
     """Return a VM attribute such as ``ERROR`` as one printable line."""
-    return printable(" ".join(Machine(vm).attribute(attribute_name).split()))
+    return printable(" ".join(Vm(vm).attribute(attribute_name).split()))
 
 
 def _read_events(program: LineProgram, deadline: float) -> Iterator[dict[str, str]]:

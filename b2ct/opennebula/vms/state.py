@@ -172,12 +172,10 @@ def read_vms(oned: Oned, vm_ids: Collection[int]) -> Iterator[PlacedVm]:
         def query_pool(*ids: int) -> Element:
             return oned.info(method, node_vms.ALL, *ids, node_vms.NOT_DONE)
 
-        elements = node_vms.in_parts(
+        elements = node_vms.read_in_ranges(
             "machine", query_pool, lambda vm_id, _: oversized_ids.add(vm_id), first_id, last_id
         )
-        return (
-            _build_placed_vm(vm) for vm in map(node_vms.Machine, elements) if vm.number in vm_ids
-        )
+        return (_build_placed_vm(vm) for vm in map(node_vms.Vm, elements) if vm.vm_id in vm_ids)
 
     for start in range(0, len(sorted_ids), _PAGE_SIZE):
         page = sorted_ids[start : start + _PAGE_SIZE]
@@ -185,7 +183,7 @@ def read_vms(oned: Oned, vm_ids: Collection[int]) -> Iterator[PlacedVm]:
     for vm_id in sorted(oversized_ids.intersection(vm_ids)):
         # A VM about which nothing is known must not count as off or gone.
         placeholder = replace(
-            _build_placed_vm(node_vms.Machine(Element("VM"))), number=vm_id, state=VmState.BUSY
+            _build_placed_vm(node_vms.Vm(Element("VM"))), number=vm_id, state=VmState.BUSY
         )
         brief_vm = next(read_range("one.vmpool.info", vm_id, vm_id), placeholder)
         yield replace(brief_vm, too_large=True)
@@ -199,7 +197,7 @@ def count_vms(oned: Oned) -> Counter[str]:
         say(f"note: {reason}")
         counts[VmState.UNKNOWN.value] += 1
 
-    for vm in map(node_vms.Machine, oned.pool("one.vmpool.info", count_unreadable)):
+    for vm in map(node_vms.Vm, oned.pool("one.vmpool.info", count_unreadable)):
         state = _vm_state(vm)
         if state is not VmState.GONE:
             counts[state.value] += 1
@@ -244,14 +242,14 @@ def host_of(element: Element) -> Host:
     )
 
 
-def _vm_state(vm: node_vms.Machine) -> VmState:
+def _vm_state(vm: node_vms.Vm) -> VmState:
     """Reduce a VM's ``STATE`` and ``LCM_STATE`` to a VmState."""
     if vm.state == node_vms.ACTIVE:
         return _LCM_STATES.get(vm.lcm, VmState.BUSY)
     return _STATES.get(vm.state, VmState.GONE)
 
 
-def _build_placed_vm(vm: node_vms.Machine) -> PlacedVm:
+def _build_placed_vm(vm: node_vms.Vm) -> PlacedVm:
     """Extract the details that placement needs from oned's description of a VM."""
     element = vm.element
     last_history = vm.last

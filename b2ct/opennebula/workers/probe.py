@@ -18,9 +18,9 @@ from b2ct.errors import B2ctError
 from b2ct.model.opennebula.cloud import BUILTIN_USERS
 from b2ct.model.services.workers import StartedBy, Workers
 from b2ct.node import client
-from b2ct.node.ownership import find_own
+from b2ct.node.ownership import find_owned
 from b2ct.node.pools import read_pool
-from b2ct.node.programs.ec2.client import ask
+from b2ct.node.programs.ec2.client import call_action
 from b2ct.node.programs.ec2.errors import Ec2Error
 from b2ct.node.user_text import printable, text_of
 from b2ct.opennebula.workers.access import CloudAccess
@@ -106,7 +106,7 @@ def probe(
     templates = read_objects("template")
     all_vms = read_objects("vm")
     dirac_vms = [vm for vm in all_vms if text_of(vm, "NAME").startswith(DIRAC_VM_PREFIX)]
-    site_template = find_own(templates, name, BUILTIN_USERS[0])
+    site_template = find_owned(templates, name, BUILTIN_USERS[0])
     image_owner = (
         "" if site_template is None else text_of(site_template, "TEMPLATE/DISK/IMAGE_UNAME")
     )
@@ -130,9 +130,9 @@ def _probe_ec2(
     secret = access.password(name, ec2=True)
     tls_context = ssl.create_default_context(cadata=access.authority or None)
     try:
-        images = ask(url, name, secret, "DescribeImages", tls_context)
-        types = ask(url, name, secret, "DescribeInstanceTypes", tls_context)
-        instances = ask(url, name, secret, "DescribeInstances", tls_context)
+        images = call_action(url, name, secret, "DescribeImages", tls_context)
+        types = call_action(url, name, secret, "DescribeInstanceTypes", tls_context)
+        instances = call_action(url, name, secret, "DescribeInstances", tls_context)
     except Ec2Error as error:
         hint = "run the stage opennebula again; on the front-end: journalctl -u b2ct-ec2"
         raise B2ctError(f"EC2 for {name!r}: {printable(error)}", hint) from None
@@ -155,7 +155,7 @@ def _name_problems(
     kind: str, pool: list[ElementTree.Element], name: str, owner: str
 ) -> Iterator[str]:
     """Yield a problem if the site's object is invisible, or another object has the same name."""
-    site_object = find_own(pool, name, owner)
+    site_object = find_owned(pool, name, owner)
     if site_object is None:
         yield f"the user cannot see the {kind} {name!r}; run the stage opennebula again"
     for element in pool:

@@ -8,7 +8,7 @@ from itertools import product
 from typing import Any
 
 import pytest
-from ansible_collections.b2ct.cloud.plugins.module_utils.cluster_state import State
+from ansible_collections.b2ct.cloud.plugins.module_utils.cluster_state import ClusterState
 from testinfra.host import Host
 
 from b2ct.clusters import fencing
@@ -23,7 +23,7 @@ DLM_STONITH = "/usr/sbin/dlm_stonith"
 
 
 @pytest.fixture(scope="module")
-def state(host: Host) -> State:
+def state(host: Host) -> ClusterState:
     """Return the cluster state that crm_mon reports on this member."""
     result = host.run(CRM_MON)
     assert result.rc == 0, f"the cluster does not answer: {result.stderr.strip() or result.stdout}"
@@ -43,7 +43,7 @@ def test_starts_at_boot(host: Host) -> None:
     assert host.service("pacemaker").is_enabled, "enable it: systemctl enable pacemaker"
 
 
-def test_quorum(variables: Mapping[str, Any], state: State) -> None:
+def test_quorum(variables: Mapping[str, Any], state: ClusterState) -> None:
     """The cluster has quorum, and every member is in it."""
     missing = state.missing({}, variables["cluster_members"])
     assert missing == [], "; ".join(missing)
@@ -71,7 +71,7 @@ def test_fencing(fence: fencing.FenceStatus, name: str) -> None:
     assert problems == [], "\n".join(problems)
 
 
-def test_lock_managers(host: Host, variables: Mapping[str, Any], state: State) -> None:
+def test_lock_managers(host: Host, variables: Mapping[str, Any], state: ClusterState) -> None:
     """The lock managers of shared storage run on this member."""
     if not variables["cluster_locks"]:
         pytest.skip("this cluster shares no file system")

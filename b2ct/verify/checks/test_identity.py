@@ -12,7 +12,7 @@ from testinfra.host import Host
 from b2ct.model.opennebula.cloud import CERTIFICATE_DRIVER
 from b2ct.model.services.identity import FIRST_LOGIN_DRIVER
 from b2ct.node.packing import script
-from b2ct.node.programs.ldap_login import NAME
+from b2ct.node.programs.ldap_login import PLAIN_NAME
 from b2ct.node.user_text import printable
 from b2ct.opennebula.frontend import Frontend, is_active
 from b2ct.verify import clients
@@ -109,7 +109,7 @@ def test_a_person_has_one_account(
         return
     is_used = oned["default"] == FIRST_LOGIN_DRIVER and FIRST_LOGIN_DRIVER in oned["drivers"]
     assert is_used, f"oned's DEFAULT_AUTH is not {FIRST_LOGIN_DRIVER}; {REDEPLOY_HINT}"
-    if invalid_names := [name for name in oned["people"] if not NAME.fullmatch(name)]:
+    if invalid_names := [name for name in oned["people"] if not PLAIN_NAME.fullmatch(name)]:
         warn(
             "these accounts of the directory can no longer log in, but their tokens go on:"
             f" {printable(', '.join(invalid_names))}; end them with b2ct user ban"

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from testinfra.host import Host
 
-from b2ct.node.programs.marketplace import LINKS, NAME
+from b2ct.node.programs.marketplace import LINKS_DIR, NAME
 from b2ct.verify import companions
 
 GROUPS = ("marketplace",)
@@ -40,7 +40,7 @@ def test_size_is_limited(host: Host, variables: Mapping[str, Any]) -> None:
 def test_nginx_serves_appliances(host: Host, variables: Mapping[str, Any]) -> None:
     """An appliance can be downloaded through nginx"""
     companions.skip_unless_active_frontend(host, variables)
-    link = host.run("find -L %s -type f -print -quit", LINKS).stdout.strip()
+    link = host.run("find -L %s -type f -print -quit", LINKS_DIR).stdout.strip()
     if not link:
         pytest.skip("no appliance is published")
     url = f"https://127.0.0.1/marketplace/{link.rpartition('/')[2]}"

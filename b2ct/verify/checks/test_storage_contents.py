@@ -10,7 +10,7 @@ import pytest
 from testinfra.host import Host
 
 from b2ct.node.storage_drivers import LVM, SHARED_FOLDER
-from b2ct.node.vms import Machine
+from b2ct.node.vms import Vm
 from b2ct.opennebula import storage_contents
 from b2ct.opennebula.oned import Oned
 from b2ct.opennebula.storage_contents import SharedStorage
@@ -98,7 +98,7 @@ def test_disks_and_images(storages: list[SharedStorage], hosts: RemoteHosts, one
 @pytest.mark.usefixtures("shared_storage")
 def test_vms_can_migrate_live(job: Job, oned: Oned, warn: Callable[[str], None]) -> None:
     """VMs that cannot be migrated live or rescheduled are listed"""
-    vms = map(Machine, oned.pool("one.vmpool.infoextended"))
+    vms = map(Vm, oned.pool("one.vmpool.infoextended"))
     for risk, vm_ids in vms_at_risk(job.site, oned.info("one.datastorepool.info"), vms).items():
         warn(
             f"{risk}: {' '.join(map(str, vm_ids))}"

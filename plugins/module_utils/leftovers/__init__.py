@@ -1,1 +1,1 @@
-"""What b2ct made on a node, and site.yml no longer has."""
+"""Leftovers: things that b2ct created on a node and that site.yml no longer asks for."""

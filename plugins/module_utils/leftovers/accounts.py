@@ -13,10 +13,10 @@ from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from .node import Item, at, edit, empty, has_files, matching, read, run
+from .node import Item, edit_file, empty_folder, has_files, node_glob, node_path, read_text, run
 
-#: A file for each admin, present or former: its user ID, and the keys that it was given.
-ADMINS = "/var/lib/b2ct/admins"
+#: One record for each present or former admin: the user ID and the SSH keys that b2ct installed.
+ADMIN_RECORDS_DIR = "/var/lib/b2ct/admins"
 _SUDO_GROUPS = frozenset({"sudo", "wheel"})
 
 
@@ -31,193 +31,232 @@ class Account(NamedTuple):
 
 
 def former_accounts(site: dict[str, Any]) -> Iterator[Item]:
-    """Iterate over what former admins and users have left."""
-    accounts = _accounts()
+    """Yield the leftovers of former admins and batch users: accounts, keys and home dirs."""
+    accounts = _read_accounts()
     if "batch" not in (site.get("group_names") or ["batch"]):
         site = {**site, "batch_users": []}
     if site.get("base_admins"):
-        yield from _admins(site, accounts)
+        yield from _former_admins(site, accounts)
     if site.get("batch_users") is not None:
-        yield from _batch_users(site, accounts)
+        yield from _former_batch_users(site, accounts)
 
 
-def note_admins(admins: list[dict[str, Any]]) -> None:
-    """Note the present admins with their keys, and unlock the passwords of those who are back."""
-    accounts = _accounts()
+def record_admins(admins: list[dict[str, Any]]) -> None:
+    """Record the current admins and their SSH keys; unlock those that b2ct had locked."""
+    accounts = _read_accounts()
     for admin in admins:
         name = admin["name"]
         account = accounts.get(admin["name"])
-        if account is not None and _note(name, account).get("locked") and not account.password:
+        if (
+            account is not None
+            and _read_record(name, account).get("locked")
+            and not account.password
+        ):
             run("usermod", "--unlock", name)
-        _write_note(name, {"uid": account and account.uid, "keys": admin["ssh_keys"]})
+        _write_record(name, {"uid": account and account.uid, "keys": admin["ssh_keys"]})
 
 
-def _admins(site: dict[str, Any], accounts: dict[str, Account]) -> Iterator[Item]:
-    """Iterate over former admins and keys.
+def _former_admins(site: dict[str, Any], accounts: dict[str, Account]) -> Iterator[Item]:
+    """Yield former admins, their home directories, and former keys of current admins.
 
-    Every installer and release gives an admin sudo with a file of its own, whose name and rule show
-    who wrote it. When that is gone, the note remains.
+    An admin is recognized by the sudoers file that every installer and release writes for each
+    admin, or, once that file is removed, by the admin's record.
     """
-    keys = {admin["name"]: admin["ssh_keys"] for admin in site["base_admins"]}
-    users = {user["name"] for user in site.get("batch_users") or ()}
-    files = at("/etc/sudoers.d").glob("b2ct-*")
+    admin_keys = {admin["name"]: admin["ssh_keys"] for admin in site["base_admins"]}
+    batch_users = {user["name"] for user in site.get("batch_users") or ()}
+    files = node_path("/etc/sudoers.d").glob("b2ct-*")
     names = {file.name[len("b2ct-") :].replace("+", ".") for file in files}
-    for name in sorted(names | {file.name for file in at(ADMINS).glob("*")}):
+    for name in sorted(names | {file.name for file in node_path(ADMIN_RECORDS_DIR).glob("*")}):
         account = accounts.get(name)
-        note = _note(name, account)
-        if name in keys:
-            former = _bodies(note.get("keys", ())) - _bodies(keys[name])
-            if account is not None and former & _bodies(read(_keys(account)).splitlines()):
-                remove = partial(edit, _keys(account), partial(_without, former))
+        record = _read_record(name, account)
+        if name in admin_keys:
+            former_keys = _key_blobs(record.get("keys", ())) - _key_blobs(admin_keys[name])
+            if account is not None and former_keys & _key_blobs(
+                read_text(_authorized_keys_file(account)).splitlines()
+            ):
+                remove = partial(
+                    edit_file, _authorized_keys_file(account), partial(_without_keys, former_keys)
+                )
                 yield Item("key", name, "a former ssh key of this admin", remove, access=True)
-        elif _has_sudo(name) or (note and account is not None):
-            stays = name in users
-            if _has_sudo(name) or (account is not None and _is_open(account, stays=stays)):
-                blocked = _why_not(name, site)
-                if not any(_can_log_in(one, accounts) for one in keys) and not site.get("foreseen"):
+        elif _has_sudo(name) or (record and account is not None):
+            is_batch_user = name in batch_users
+            if _has_sudo(name) or (
+                account is not None and _has_excess_access(account, is_batch_user=is_batch_user)
+            ):
+                blocked = _blocking_reason(name, site)
+                if not any(_can_log_in(other, accounts) for other in admin_keys) and not site.get(
+                    "foreseen"
+                ):
                     blocked = blocked or "no admin of site.yml has an account with a key here"
-                remove = partial(_lock_admin, name, account, stays=stays)
+                remove = partial(_lock_admin, name, account, is_batch_user=is_batch_user)
                 yield Item("admin", name, "a former admin", remove, access=True, blocked=blocked)
-            elif account is not None and not stays and account.home == f"/home/{name}":
-                yield from _home(name, account)
+            elif account is not None and not is_batch_user and account.home == f"/home/{name}":
+                yield from _leftover_home(name, account)
 
 
-def _batch_users(site: dict[str, Any], accounts: dict[str, Account]) -> Iterator[Item]:
-    if not at("/etc/ssh/b2ct-batch").is_dir():
+def _former_batch_users(site: dict[str, Any], accounts: dict[str, Account]) -> Iterator[Item]:
+    """Yield former batch users that are not locked yet, and the home dirs of locked ones."""
+    if not node_path("/etc/ssh/b2ct-batch").is_dir():
         return
-    made = {
+    managed = {
         name: account
         for name, account in accounts.items()
         if account.home == f"/srv/batch/{name}" and "batch" in account.groups
         if not _has_sudo(name)
     }
-    with_keys = {file.name for file in at("/etc/ssh/b2ct-batch").iterdir()}
-    for name in sorted((made.keys() | with_keys) - {user["name"] for user in site["batch_users"]}):
-        if name in with_keys or not made[name].expired:
-            remove = partial(_lock_batch_user, name, made.get(name))
+    with_keys = {file.name for file in node_path("/etc/ssh/b2ct-batch").iterdir()}
+    for name in sorted(
+        (managed.keys() | with_keys) - {user["name"] for user in site["batch_users"]}
+    ):
+        if name in with_keys or not managed[name].expired:
+            remove = partial(_lock_batch_user, name, managed.get(name))
             detail = "a former user of the batch queue"
-            yield Item("user", name, detail, remove, access=True, blocked=_why_not(name, site))
+            yield Item(
+                "user", name, detail, remove, access=True, blocked=_blocking_reason(name, site)
+            )
         else:
-            yield from _home(name, made[name])
+            yield from _leftover_home(name, managed[name])
 
 
-def _home(name: str, account: Account) -> Iterator[Item]:
+def _leftover_home(name: str, account: Account) -> Iterator[Item]:
+    """Yield a leftover for a locked account's home directory, unless it is empty."""
     if has_files(account.home):
         detail = f"the files of a locked account, in {account.home}"
-        yield Item("home", name, detail, partial(empty, account.home), data=True)
+        yield Item("home", name, detail, partial(empty_folder, account.home), data=True)
 
 
-def _why_not(name: str, site: dict[str, Any]) -> str:
+def _blocking_reason(name: str, site: dict[str, Any]) -> str:
+    """Return why an account must not be locked in this run, or an empty string."""
     if name in ("root", os.environ.get("SUDO_USER"), site.get("ansible_user")):
         return "this run logs in with that account; run it again with --user and a present admin"
     return ""
 
 
 def _can_log_in(name: str, accounts: dict[str, Account]) -> bool:
+    """Return whether an admin has an unexpired account with sudo and an authorized key."""
     account = accounts.get(name)
     if account is None or account.expired:
         return False
-    return _has_sudo(name) and bool(read(_keys(account)).strip())
+    return _has_sudo(name) and bool(read_text(_authorized_keys_file(account)).strip())
 
 
-def _sudoers(name: str) -> Path:
+def _sudoers_file(name: str) -> Path:
     # sudo skips files with a dot in their name.
-    return at("/etc/sudoers.d/b2ct-" + name.replace(".", "+"))
+    return node_path("/etc/sudoers.d/b2ct-" + name.replace(".", "+"))
 
 
 def _has_sudo(name: str) -> bool:
     rule = rf"^{re.escape(name)} ALL=\(ALL\) (NOPASSWD: )?ALL$"
-    return bool(re.search(rule, read(_sudoers(name)), re.MULTILINE))
+    return bool(re.search(rule, read_text(_sudoers_file(name)), re.MULTILINE))
 
 
-def _is_open(account: Account, *, stays: bool) -> bool:
-    """Whether a former admin has more than it should; one that ``stays`` is a batch user now."""
+def _has_excess_access(account: Account, *, is_batch_user: bool) -> bool:
+    """Return whether a former admin is still in a sudo group, or can still log in.
+
+    A former admin who is now a batch user is allowed to log in.
+    """
     if account.groups & _SUDO_GROUPS:
         return True
-    return not stays and (account.password or not account.expired)
+    return not is_batch_user and (account.password or not account.expired)
 
 
-def _lock_admin(name: str, account: Account | None, *, stays: bool) -> None:
+def _lock_admin(name: str, account: Account | None, *, is_batch_user: bool) -> None:
+    """Revoke a former admin's sudo, keys and sessions; lock all but batch users' accounts."""
     if account is not None:
-        locked = bool(_note(name, account).get("locked")) or (account.password and not stays)
-        _write_note(name, {"uid": account.uid, "locked": locked})
-        if not _keys(account).parent.is_symlink():
-            _keys(account).unlink(missing_ok=True)
-        # The second day of 1970: a login is refused also with a key.
-        lock = () if stays else ("--lock", "--expiredate", "1970-01-02")
-        run("usermod", *lock, "--groups", ",".join(sorted(account.groups - _SUDO_GROUPS)), name)
+        locked = bool(_read_record(name, account).get("locked")) or (
+            account.password and not is_batch_user
+        )
+        _write_record(name, {"uid": account.uid, "locked": locked})
+        if not _authorized_keys_file(account).parent.is_symlink():
+            _authorized_keys_file(account).unlink(missing_ok=True)
+        # An expiry date in the past also refuses logins with an SSH key.
+        lock_options = () if is_batch_user else ("--lock", "--expiredate", "1970-01-02")
+        run(
+            "usermod",
+            *lock_options,
+            "--groups",
+            ",".join(sorted(account.groups - _SUDO_GROUPS)),
+            name,
+        )
         _end_sessions(account)
-    _sudoers(name).unlink(missing_ok=True)
+    _sudoers_file(name).unlink(missing_ok=True)
 
 
 def _lock_batch_user(name: str, account: Account | None) -> None:
-    at(f"/etc/ssh/b2ct-batch/{name}").unlink(missing_ok=True)
+    node_path(f"/etc/ssh/b2ct-batch/{name}").unlink(missing_ok=True)
     if account is not None:
         _end_sessions(account)
         run("usermod", "--expiredate", "1970-01-02", name)
 
 
 def _end_sessions(account: Account) -> None:
-    """Kill the processes of an account, unless this run descends from a login with it.
+    """Kill an account's processes, unless it is root or this run logged in with it.
 
-    loginctl knows no session without libpam-systemd, which a Debian node need not have.
+    loginctl is not used: it lists no sessions without libpam-systemd, which a Debian node may lack.
     """
-    if str(account.uid) in ("0", read(at("/proc/self/loginuid"))):
+    if str(account.uid) in ("0", read_text(node_path("/proc/self/loginuid"))):
         return
-    for status in matching("/proc/[0-9]*/status"):
+    for status in node_glob("/proc/[0-9]*/status"):
         with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # it has ended
-            if f"\nUid:\t{account.uid}\t" in read(status):
+            if f"\nUid:\t{account.uid}\t" in read_text(status):
                 os.kill(int(status.parent.name), signal.SIGKILL)
 
 
-def _without(former: set[str], keys: str) -> str:
-    return "".join(line for line in keys.splitlines(keepends=True) if not former & _bodies([line]))
+def _without_keys(blobs: set[str], authorized_keys: str) -> str:
+    return "".join(
+        line for line in authorized_keys.splitlines(keepends=True) if not blobs & _key_blobs([line])
+    )
 
 
-def _accounts() -> dict[str, Account]:
-    def table(name: str, fields: int) -> dict[str, list[str]]:
-        rows = (line.split(":") for line in read(at(f"/etc/{name}")).splitlines())
-        return {row[0]: row for row in rows if len(row) == fields and row[0][:1] not in "+-"}
+def _read_accounts() -> dict[str, Account]:
+    """Return the local accounts by name, from /etc/passwd, /etc/shadow and /etc/group."""
 
-    shadow = table("shadow", 9)
-    groups = table("group", 4)
+    def read_table(name: str, field_count: int) -> dict[str, list[str]]:
+        rows = (line.split(":") for line in read_text(node_path(f"/etc/{name}")).splitlines())
+        return {row[0]: row for row in rows if len(row) == field_count and row[0][:1] not in "+-"}
+
+    shadow = read_table("shadow", 9)
+    groups = read_table("group", 4)
     accounts = {}
-    for name, row in table("passwd", 7).items():
-        secret = shadow.get(name, [name, row[1], *[""] * 7])
+    for name, row in read_table("passwd", 7).items():
+        shadow_row = shadow.get(name, [name, row[1], *[""] * 7])
         accounts[name] = Account(
             int(row[2]),
             row[5],
-            frozenset(group for group, its in groups.items() if name in its[3].split(",")),
-            password=secret[1][:1] not in "!*",
-            expired=secret[7].isdigit() and 0 < int(secret[7]) * 86400 <= time.time(),
+            frozenset(
+                group for group, group_row in groups.items() if name in group_row[3].split(",")
+            ),
+            password=shadow_row[1][:1] not in "!*",
+            expired=shadow_row[7].isdigit() and 0 < int(shadow_row[7]) * 86400 <= time.time(),
         )
     return accounts
 
 
-def _note(name: str, account: Account | None) -> dict[str, Any]:
-    """Return the note about an admin; none if it is about an earlier account of that name."""
+def _read_record(name: str, account: Account | None) -> dict[str, Any]:
+    """Return an admin's record; empty if it is missing or belongs to another user ID."""
     try:
-        note: dict[str, Any] = json.loads(read(at(f"{ADMINS}/{name}")))
+        record: dict[str, Any] = json.loads(read_text(node_path(f"{ADMIN_RECORDS_DIR}/{name}")))
     except ValueError:
         return {}
-    return note if account is not None and note.get("uid") == account.uid else {}
+    return record if account is not None and record.get("uid") == account.uid else {}
 
 
-def _write_note(name: str, note: dict[str, Any]) -> None:
-    at(ADMINS).mkdir(parents=True, exist_ok=True)
-    part = at(f"{ADMINS}.part")
-    with part.open("w", encoding="utf-8") as stream:
-        json.dump(note, stream)
+def _write_record(name: str, record: dict[str, Any]) -> None:
+    """Write an admin's record atomically."""
+    node_path(ADMIN_RECORDS_DIR).mkdir(parents=True, exist_ok=True)
+    temporary = node_path(f"{ADMIN_RECORDS_DIR}.part")
+    with temporary.open("w", encoding="utf-8") as stream:
+        json.dump(record, stream)
         stream.flush()
         os.fsync(stream.fileno())
-    part.replace(at(f"{ADMINS}/{name}"))
+    temporary.replace(node_path(f"{ADMIN_RECORDS_DIR}/{name}"))
 
 
-def _bodies(keys: list[str]) -> set[str]:
-    """Return public keys without type, options and comment."""
-    words = (word for key in keys if not key.startswith("#") for word in key.split())
-    return {word for word in words if word.startswith("AAAA")}
+def _key_blobs(keys: list[str]) -> set[str]:
+    """Return the base64 parts of SSH public keys, without type, options and comment."""
+    fields = (field for key in keys if not key.startswith("#") for field in key.split())
+    return {field for field in fields if field.startswith("AAAA")}
 
 
-def _keys(account: Account) -> Path:
-    return at(account.home) / ".ssh/authorized_keys"
+def _authorized_keys_file(account: Account) -> Path:
+    return node_path(account.home) / ".ssh/authorized_keys"

@@ -1,4 +1,4 @@
-"""A leftover, and the files and commands of the node that has it."""
+"""The leftover type, and helpers that access files and run commands on the local node."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from glob import glob
 from pathlib import Path
 from typing import NamedTuple
 
-#: Tests keep the files of a node in a folder.
+#: Tests set this to a folder that stands for the node's root file system.
 ROOT = Path(os.environ.get("B2CT_NODE_ROOT", "/"))
 
 
@@ -18,7 +18,7 @@ class RefusedError(Exception):
 
 
 class Item(NamedTuple):
-    """A leftover, with the fields of :class:`b2ct.leftovers.model.Leftover` and its removal."""
+    """A leftover: the fields of :class:`b2ct.leftovers.model.Leftover`, and a removal function."""
 
     kind: str
     name: str
@@ -29,22 +29,22 @@ class Item(NamedTuple):
     blocked: str = ""
 
 
-def at(path: str) -> Path:
-    """Return a file of this node."""
+def node_path(path: str) -> Path:
+    """Return an absolute path of this node, relocated below ``ROOT`` in tests."""
     return ROOT / path.lstrip("/")
 
 
-def matching(*patterns: str) -> list[Path]:
-    """Return the files of this node that match patterns of the shell."""
-    return [Path(name) for pattern in patterns for name in sorted(glob(str(at(pattern))))]  # noqa: PTH207 - Path.glob fails when a process ends
+def node_glob(*patterns: str) -> list[Path]:
+    """Return the files of this node that match the glob patterns."""
+    return [Path(name) for pattern in patterns for name in sorted(glob(str(node_path(pattern))))]  # noqa: PTH207 - Path.glob fails when a process ends
 
 
-def read(file: Path) -> str:
-    """Return the text of a file; an empty one if there is no such file."""
+def read_text(file: Path) -> str:
+    """Return a file's text, or an empty string if the file does not exist."""
     return file.read_text(encoding="utf-8", errors="replace") if file.is_file() else ""
 
 
-def edit(file: Path, change: Callable[[str], str]) -> None:
+def edit_file(file: Path, change: Callable[[str], str]) -> None:
     """Change a file in place, so that owner, mode and SELinux label stay."""
     if file.is_symlink() or file.parent.is_symlink():
         raise RefusedError(f"{file} is behind a symbolic link; change it yourself")
@@ -57,24 +57,24 @@ def edit(file: Path, change: Callable[[str], str]) -> None:
 
 def run(*argv: str) -> None:
     """Run a command that must succeed."""
-    done = subprocess.run(argv, capture_output=True, text=True, errors="replace", check=False)
-    if done.returncode:
-        raise RefusedError(f"{' '.join(argv)}: {done.stderr.strip() or 'it failed'}")
+    result = subprocess.run(argv, capture_output=True, text=True, errors="replace", check=False)
+    if result.returncode:
+        raise RefusedError(f"{' '.join(argv)}: {result.stderr.strip() or 'it failed'}")
 
 
 def has_files(folder: str) -> bool:
-    """Whether something is in a folder; a link to a folder is not followed."""
-    path = at(folder)
+    """Return whether a folder is not empty; a symlink to a folder counts as empty."""
+    path = node_path(folder)
     return path.is_dir() and not path.is_symlink() and bool(_entries(path))
 
 
-def empty(folder: str) -> None:
-    """Remove what is in a folder, which may be a volume of its own."""
-    below = f"{at(folder).resolve()}/"
-    for line in read(Path("/proc/self/mounts")).splitlines():
-        if line.split()[1].startswith(below):
+def empty_folder(folder: str) -> None:
+    """Delete a folder's contents but not the folder, which may be a mount point."""
+    prefix = f"{node_path(folder).resolve()}/"
+    for line in read_text(Path("/proc/self/mounts")).splitlines():
+        if line.split()[1].startswith(prefix):
             raise RefusedError(f"{line.split()[1]} is mounted; unmount it first")
-    delete(_entries(at(folder)))
+    delete(_entries(node_path(folder)))
 
 
 def delete(paths: Iterable[Path]) -> None:

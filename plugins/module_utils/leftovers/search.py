@@ -1,4 +1,4 @@
-"""Find and remove what b2ct made on this node, and site.yml no longer has.
+"""Find and remove what b2ct created on this node and site.yml no longer asks for.
 
 The module ``b2ct.cloud.withdraw`` imports the files of this folder, and
 :mod:`b2ct.leftovers.nodes` sends them. Both run them as root, with the Python that Ansible uses.
@@ -16,20 +16,20 @@ from .services import former_services
 from .storage import former_storage
 
 
-def find(site: dict[str, Any]) -> list[Item]:
-    """Return the leftovers of this node, those that give access first.
+def find_leftovers(site: dict[str, Any]) -> list[Item]:
+    """Return this node's leftovers, with those that still grant access first.
 
-    :param site: the node's variables. Nothing is said about what depends on one that is missing.
+    :param site: the node's variables. Checks that depend on a missing variable are skipped.
     """
-    found = [*former_accounts(site), *former_services(site), *former_storage(site)]
-    return sorted(found, key=lambda item: not item.access)
+    leftovers = [*former_accounts(site), *former_services(site), *former_storage(site)]
+    return sorted(leftovers, key=lambda item: not item.access)
 
 
-def answer(request: dict[str, Any]) -> dict[str, Any]:
-    """Return the ``leftovers``, or ``remove`` the one of that kind and name, if it still is one."""
+def handle_request(request: dict[str, Any]) -> dict[str, Any]:
+    """List the leftovers, and remove the item that ``request["remove"]`` names, if any."""
     try:
-        found = find(request["site"])
-        for item in found:
+        leftovers = find_leftovers(request["site"])
+        for item in leftovers:
             if [item.kind, item.name] == request.get("remove"):
                 if item.blocked:
                     return {"error": item.blocked}
@@ -37,10 +37,10 @@ def answer(request: dict[str, Any]) -> dict[str, Any]:
     except (RefusedError, OSError) as error:
         return {"error": str(error)}
     fields = [field for field in Item._fields if field != "remove"]
-    return {"leftovers": [{field: getattr(item, field) for field in fields} for item in found]}
+    return {"leftovers": [{field: getattr(item, field) for field in fields} for item in leftovers]}
 
 
 def main() -> None:
-    """Print the answer to the request in the program's argument; both are JSON."""
+    """Read a JSON request from the first argument, and print the JSON response."""
     request = json.loads(sys.argv[1])
-    print(json.dumps(answer(request)))
+    print(json.dumps(handle_request(request)))

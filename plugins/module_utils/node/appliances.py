@@ -25,26 +25,26 @@ READY = "1"
 FILE_NAME = re.compile("[0-9a-f]{32}")
 
 
-def find_market(ask: "Callable[..., Element]") -> "Element | None":
-    """Return the marketplace, even if an admin has renamed it."""
-    markets = ask("one.marketpool.info")
+def find_market(query_oned: "Callable[..., Element]") -> "Element | None":
+    """Return the site's marketplace, found by its folder in case an admin renamed it."""
+    markets = query_oned("one.marketpool.info")
     return markets.find(f"MARKETPLACE[UID='0']/TEMPLATE[PUBLIC_DIR='{FOLDER}']/..")
 
 
-def read_appliances(ask: "Callable[..., Element]", market: Element) -> "list[Element]":
+def read_appliances(query_oned: "Callable[..., Element]", market: Element) -> "list[Element]":
     """Return the appliances of a marketplace, except those that are too large to read."""
-    pool = read_pool(ask, "one.marketapppool.info", lambda *_: None)
+    pool = read_pool(query_oned, "one.marketapppool.info", lambda *_: None)
     return [app for app in pool if text_of(app, "MARKETPLACE_ID") == text_of(market, "ID")]
 
 
 def file_name(appliance: Element) -> str:
-    """Return the name of an appliance's disk in the folder; empty if it has no disk."""
+    """Return the file name of an appliance's disk; an empty string if it has no disk."""
     name = text_of(appliance, "SOURCE").rpartition("/")[2]
     return name if FILE_NAME.fullmatch(name) else ""
 
 
-def disks_in(folder: Path) -> "dict[str, int]":
-    """Return the size of each disk in a folder, by its name."""
+def disk_sizes(folder: Path) -> "dict[str, int]":
+    """Return the size in bytes of each appliance disk in a folder, by file name."""
     sizes = {}
     for path in folder.glob("*"):
         with suppress(FileNotFoundError):  # its owner has just deleted it

@@ -1,4 +1,4 @@
-"""Files that others may read at any moment."""
+"""Atomic replacement of files that other processes may read at any moment."""
 
 import contextlib
 import os
@@ -7,7 +7,7 @@ from pathlib import Path
 
 
 def replace_file(path: Path, text: str, mode: int, owner: int = -1, group: int = -1) -> None:
-    """Replace a file in one step, with its final owner and mode."""
+    """Replace a file atomically; the new file already has its final owner and mode."""
     descriptor, temporary = tempfile.mkstemp(dir=str(path.parent), prefix=".b2ct-")
     try:
         with os.fdopen(descriptor, "w", encoding="utf-8") as stream:

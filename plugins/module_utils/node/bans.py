@@ -1,7 +1,7 @@
-"""Bans, which no deployment lifts.
+"""User bans, which persist across deployments.
 
-A ban is a document of oneadmin with the user's name. So neither the user nor an administrator of
-the user's group can write or remove it, and it also holds for a new account of that name.
+A ban is an OpenNebula document that oneadmin owns and that contains the user's name. So neither the
+user nor a group admin can change or remove it, and it also applies to a new account of that name.
 """
 
 import secrets
@@ -12,20 +12,20 @@ from xml.etree.ElementTree import Element
 from .pools import BAN_TYPE, FORMAT, GATE_PREFIX, read_documents, refuse_newer
 from .user_text import number_of, printable, text_of, write_template
 
-#: The attribute of the user that says when and why. Earlier releases have nothing else.
+#: The user attribute with the ban's date and reason. Earlier releases record a ban only there.
 BANNED = "B2CT_BANNED"
-#: Only a ban from a list has this attribute: the date of that list.
+#: Only a ban that comes from a ban list has this attribute: the date of that list.
 LISTED = "LISTED"
-#: OneGate's key is the first 32 letters of this attribute. A ban puts others before them.
-_GATE_KEY = "TOKEN_PASSWORD"
+#: OneGate's key is the first 32 characters of this attribute. A ban prepends a random prefix.
+_ONEGATE_KEY = "TOKEN_PASSWORD"
 _REPLACE = 0
 _MERGE = 1
-#: What an account keeps if oned cannot store it: the user's identity, and limits set by admins.
-_ESSENTIAL = (
+#: Attributes kept when oned cannot store a whole account: identity, and limits set by admins.
+_ESSENTIAL_ATTRIBUTES = (
     *("EMAIL", "SSH_PUBLIC_KEY"),
     *("VM_USE_OPERATIONS", "VM_MANAGE_OPERATIONS", "VM_ADMIN_OPERATIONS"),
 )
-_LONGEST_VALUE = 1 << 14
+_MAX_VALUE_LENGTH = 1 << 14
 
 
 def is_enabled(user: Element) -> bool:
@@ -39,25 +39,25 @@ def is_admin(user: Element) -> bool:
 
 
 class Bans:
-    """The documents of bans.
+    """The ban documents that oned holds.
 
-    :raises NewerFormatError: a newer b2ct has written one.
+    :raises NewerFormatError: a newer b2ct has written one of the documents.
     """
 
     def __init__(self, documents: "Iterable[Element]") -> None:
-        self.all = sorted(documents, key=lambda one: number_of(one, "ID"))
+        self.all = sorted(documents, key=lambda document: number_of(document, "ID"))
         for document in self.all:
             origin = f"the ban in document {number_of(document, 'ID')}"
             refuse_newer(document.findtext("TEMPLATE/FORMAT", str(FORMAT)), origin)
 
     @classmethod
-    def read(cls, ask: "Callable[..., Element]") -> "Bans":
-        """Ask oned for them."""
-        return cls(read_documents(ask, BAN_TYPE))
+    def read(cls, query_oned: "Callable[..., Element]") -> "Bans":
+        """Read the ban documents from oned."""
+        return cls(read_documents(query_oned, BAN_TYPE))
 
     @classmethod
     def of_pools(cls, root: Element) -> "Bans":
-        """Take them from the answer of ``read_pools``."""
+        """Take the ban documents from the result of ``read_pools``."""
         return cls(root.findall("BANS/DOCUMENT"))
 
     def names(self) -> "set[str]":
@@ -65,94 +65,108 @@ class Bans:
         return {text_of(document, "TEMPLATE/USER") for document in self.all}
 
     def documents(self, user: Element) -> "list[Element]":
-        """Return those about a user, the latest last."""
+        """Return a user's ban documents, oldest first."""
         name = text_of(user, "NAME")
-        return [one for one in self.all if text_of(one, "TEMPLATE/USER") == name]
+        return [document for document in self.all if text_of(document, "TEMPLATE/USER") == name]
 
     def note(self, user: Element) -> str:
-        """Return when and why a user was banned, whether still disabled or not; else nothing."""
+        """Return the date and reason of a user's ban, even if re-enabled; else ``""``."""
         documents = self.documents(user)
         if documents:
             return printable(text_of(documents[-1], "TEMPLATE/NOTE"))
-        # A ban of an earlier release. It has also changed OneGate's key.
-        key = text_of(user, "GATE_PREFIX") or text_of(user, f"TEMPLATE/{_GATE_KEY}")
+        # An earlier release's ban has no document, but it has also changed OneGate's key.
+        key = text_of(user, "GATE_PREFIX") or text_of(user, f"TEMPLATE/{_ONEGATE_KEY}")
         if GATE_PREFIX.match(key):
             return printable(text_of(user, f"TEMPLATE/{BANNED}").strip())
         return ""
 
     def is_by_hand(self, user: Element) -> bool:
-        """Return whether a user has a ban that is not from a list."""
-        dates = [one.find(f"TEMPLATE/{LISTED}") for one in self.documents(user)]
-        return any(one is None for one in dates) if dates else bool(self.note(user))
+        """Return whether a user has a manual ban, as opposed to one from a ban list."""
+        dates = [document.find(f"TEMPLATE/{LISTED}") for document in self.documents(user)]
+        return any(date is None for date in dates) if dates else bool(self.note(user))
 
     def undone(self, users: "Iterable[Element]") -> "list[Element]":
-        """Return the users who are banned, and enabled all the same."""
-        return [one for one in users if is_enabled(one) and self.note(one)]
+        """Return the banned users whose accounts are nevertheless enabled."""
+        return [user for user in users if is_enabled(user) and self.note(user)]
 
 
-class Keeper:
-    """Bans users, and lets them in again.
+class BanManager:
+    """Bans users and lifts their bans.
 
-    :param oned: a client as oneadmin, which raises ``failure``.
+    :param oned: a client that is logged in as oneadmin, and raises ``error_type``.
     """
 
-    def __init__(self, oned: Any, failure: "type[Any]", say: "Callable[[str], object]") -> None:  # noqa: ANN401
+    def __init__(
+        self, oned: Any, error_type: "type[Any]", report: "Callable[[str], object]"
+    ) -> None:  # noqa: ANN401
         self._oned = oned
-        self._failure = failure
-        self._say = say
+        self._error_type = error_type
+        self._report = report
 
-    def _attempt(self, do: "Callable[..., object]", *arguments: object, **more: str) -> str:
-        """Do something, and return why it has failed, if it has."""
+    def _error_from(
+        self, function: "Callable[..., object]", *arguments: object, **keywords: str
+    ) -> str:
+        """Call a function; return its oned error message, or ``""`` if it succeeds."""
         try:
-            do(*arguments, **more)
-        except self._failure as error:
+            function(*arguments, **keywords)
+        except self._error_type as error:
             return str(error.message)
         return ""
 
-    def close(self, user: Element, note: str, *, is_last: bool = True, **more: str) -> "list[str]":
-        """Do all parts of a ban, whichever fail, and return what is wrong afterwards.
+    def close(
+        self, user: Element, note: str, *, is_last: bool = True, **attributes: str
+    ) -> "list[str]":
+        """Ban a user: try every step even if some fail, and return the remaining problems.
 
-        Oned reports success even if it cannot store an account, so that is read again.
+        Oned reports success even if it cannot store an account, so the account is read back.
 
-        :param more: further attributes of a new document.
+        :param attributes: further attributes of a new ban document.
         """
         call = self._oned.call
         bans = Bans.read(self._oned.info)
-        number = number_of(user, "ID")
+        user_id = number_of(user, "ID")
         name = text_of(user, "NAME")
-        wrong = []
+        problems = []
         if not bans.documents(user) or note != bans.note(user):
-            wrong.append(self._attempt(self.record, user, note, bans.documents(user), **more))
-        for alone in (False, True):
-            if alone:
-                self._say(f"  {printable(name)}: removing attributes that oned cannot store")
+            problems.append(
+                self._error_from(self.record, user, note, bans.documents(user), **attributes)
+            )
+        for essential_only in (False, True):
+            if essential_only:
+                self._report(f"  {printable(name)}: removing attributes that oned cannot store")
             try:
-                prefix = self.mark(user, note, alone=alone)
-                unmarked = "oned has not stored it"
-            except self._failure as error:
+                prefix = self.mark(user, note, essential_only=essential_only)
+                mark_error = "oned has not stored it"
+            except self._error_type as error:
                 prefix = ""
-                unmarked = error.message
-            refusal = is_enabled(user) and self._attempt(call, "one.user.enable", number, False)
-            user = self._oned.info("one.user.info", number)
-            is_marked = bool(prefix) and text_of(user, f"TEMPLATE/{_GATE_KEY}").startswith(prefix)
-            if (not is_enabled(user) or refusal) and (is_marked or not is_last):
+                mark_error = error.message
+            disable_error = is_enabled(user) and self._error_from(
+                call, "one.user.enable", user_id, False
+            )
+            user = self._oned.info("one.user.info", user_id)
+            is_marked = bool(prefix) and text_of(user, f"TEMPLATE/{_ONEGATE_KEY}").startswith(
+                prefix
+            )
+            if (not is_enabled(user) or disable_error) and (is_marked or not is_last):
                 break
         if is_enabled(user):
-            why = refusal or "oned has not stored the change"
-            wrong.append(f"the account is STILL ENABLED: {why}")
+            reason = disable_error or "oned has not stored the change"
+            problems.append(f"the account is STILL ENABLED: {reason}")
         if not is_marked:
-            wrong.append(f"OneGate still accepts the VMs, because the mark is missing: {unmarked}")
+            problems.append(
+                f"OneGate still accepts the VMs, because the mark is missing: {mark_error}"
+            )
         # An open session can make tokens for a disabled account; they would work after the ban.
         if user.find("LOGIN_TOKEN") is not None:
-            wrong.append(self._attempt(call, "one.user.login", name, "", 0, -1))
-        # Oned remembers an accepted token for 15 minutes. Disabling clears that only the first
-        # time; setting the same driver always does (User::set_auth_driver).
+            problems.append(self._error_from(call, "one.user.login", name, "", 0, -1))
+        # Oned caches an accepted token for 15 minutes. Disabling the user clears that cache only
+        # the first time; setting the same auth driver always does (User::set_auth_driver).
         driver = text_of(user, "AUTH_DRIVER")
-        wrong.append(self._attempt(call, "one.user.chauth", number, driver, ""))
-        return [one for one in wrong if one]
+        problems.append(self._error_from(call, "one.user.chauth", user_id, driver, ""))
+        return [problem for problem in problems if problem]
 
     def lift(self, user: Element, *, enable: bool = True) -> None:
-        """End a ban. The document goes last, so that a second run finds the ban and ends it."""
+        """Lift a ban. Its document is deleted last, so that a rerun can finish the job."""
         bans = Bans.read(self._oned.info)
         if not bans.documents(user):
             self.record(user, bans.note(user), [])
@@ -161,36 +175,48 @@ class Keeper:
         self.mark(user, "")
         self.record(user, "", Bans.read(self._oned.info).documents(user))
 
-    def record(self, user: Element, note: str, earlier: "list[Element]", **more: str) -> None:
-        """Record a ban where only oneadmin can write, in place of earlier ones; no note ends it."""
+    def record(
+        self, user: Element, note: str, old_documents: "list[Element]", **attributes: str
+    ) -> None:
+        """Replace a user's old ban documents with a new one that only oneadmin can write.
+
+        With an empty ``note``, only delete the old documents.
+        """
         if note:
-            values = {"NAME": "b2ct-ban", "USER": text_of(user, "NAME"), "NOTE": note, **more}
+            values = {"NAME": "b2ct-ban", "USER": text_of(user, "NAME"), "NOTE": note, **attributes}
             values["FORMAT"] = str(FORMAT)
-            number = self._oned.call("one.document.allocate", write_template(values), BAN_TYPE)
-            self._oned.call("one.document.chmod", number, 1, 1, *[0] * 7)  # whatever the umask is
-        for one in earlier:
-            self._oned.call("one.document.delete", number_of(one, "ID"))
+            document_id = self._oned.call("one.document.allocate", write_template(values), BAN_TYPE)
+            self._oned.call(
+                "one.document.chmod", document_id, 1, 1, *[0] * 7
+            )  # whatever the umask is
+        for document in old_documents:
+            self._oned.call("one.document.delete", number_of(document, "ID"))
 
-    def mark(self, user: Element, note: str, *, alone: bool = False) -> str:
-        """Note a ban in the account and change OneGate's key; an empty note takes both back.
+    def mark(self, user: Element, note: str, *, essential_only: bool = False) -> str:
+        """Write the ban into the user's template, and invalidate the user's OneGate key.
 
-        Return how the key now begins.
+        An empty ``note`` undoes both. Return the key's new prefix.
 
-        :param alone: remove the user's other attributes, with which oned cannot store the account.
+        :param essential_only: drop the user's other attributes, which may keep oned from storing
+        it.
         """
         prefix = f"{secrets.token_hex(16)}-banned-" if note else ""
-        key = _storable(GATE_PREFIX.sub("", text_of(user, f"TEMPLATE/{_GATE_KEY}")))
+        key = _storable_or_empty(GATE_PREFIX.sub("", text_of(user, f"TEMPLATE/{_ONEGATE_KEY}")))
         if key.lstrip().startswith(("]", "_")):  # the filter has seen it only behind a prefix
             key = ""
-        kept = {name: _storable(text_of(user, f"TEMPLATE/{name}")) for name in _ESSENTIAL}
+        kept = {
+            name: _storable_or_empty(text_of(user, f"TEMPLATE/{name}"))
+            for name in _ESSENTIAL_ATTRIBUTES
+        }
         # Oned drops empty elements.
-        values = {BANNED: note or " ", _GATE_KEY: prefix + (key or secrets.token_hex(32))}
-        text = write_template({**kept, **values} if alone else values)
+        values = {BANNED: note or " ", _ONEGATE_KEY: prefix + (key or secrets.token_hex(32))}
+        text = write_template({**kept, **values} if essential_only else values)
         self._oned.call(
-            "one.user.update", number_of(user, "ID"), text, _REPLACE if alone else _MERGE
+            "one.user.update", number_of(user, "ID"), text, _REPLACE if essential_only else _MERGE
         )
         return prefix
 
 
-def _storable(value: str) -> str:
-    return value if len(value) <= _LONGEST_VALUE and "]]>" not in value else ""
+def _storable_or_empty(value: str) -> str:
+    """Return the value, or ``""`` if it is too long or would break oned's CDATA section."""
+    return value if len(value) <= _MAX_VALUE_LENGTH and "]]>" not in value else ""

@@ -7,7 +7,7 @@ from xml.etree.ElementTree import Element
 from .requirements import requirement
 from .user_text import number_of, text_of
 from .vm_groups import Affinities
-from .vms import Machine, size_of
+from .vms import Vm, size_of
 
 if TYPE_CHECKING:
     from typing import Protocol  # novermin
@@ -47,10 +47,10 @@ class Needs(NamedTuple):
     devices: Tuple[Dict[str, str], ...]
 
 
-def needs_of(machine: Machine) -> Needs:
+def needs_of(machine: Vm) -> Needs:
     """Return what a machine needs. A short description has only its processors and memory."""
     return Needs(
-        machine.number,
+        machine.vm_id,
         int(machine.cpu * 100),
         machine.memory << 10,
         sum(size_of(one, "SIZE") for one in machine.files if _is_copied(one)),

@@ -1,31 +1,32 @@
-"""What a failure means. Checks, deployments, maintenance and alerts all use these causes."""
+"""Classifies failures by cause, for checks, deployments, maintenance and alerts."""
 
 import enum
 from collections.abc import Iterable
 
 
 class Cause(str, enum.Enum):
-    """Whose fault a failure is, the most serious first."""
+    """Where a failure originates: in the site, outside, or at a limit. Most serious first."""
 
     SITE = "site"
     OUTSIDE = "outside"
     LIMIT = "limit"
 
 
-#: Helper services that mainly talk to others. Their problems are those others' unless marked.
+#: Helper services that depend on external systems. Their problems have the cause OUTSIDE unless
+#: they are marked otherwise.
 _OUTSIDE_PROGRAMS = ("vpn", "overflow", "ban-list", "grid-bans")
-#: Units that fail whenever somebody else's server is down.
+#: Units that fail whenever an external server is down.
 _OUTSIDE_UNITS = ("b2ct-apel.service", "b2ct-x509.service", "dnf-makecache.service")
 
 
 class Problem(str):
-    """A sentence that says what is wrong, with its cause."""
+    """An error message that also carries its cause."""
 
     __slots__ = ("cause",)
     cause: Cause
 
     def __new__(cls, text: str, cause: Cause = Cause.SITE) -> "Problem":
-        """Mark a sentence."""
+        """Create the message with its cause."""
         problem = super().__new__(cls, text)
         problem.cause = cause
         return problem
@@ -39,10 +40,10 @@ def of_program(name: str, problem: str) -> Cause:
 
 
 def of_unit(unit: str) -> Cause:
-    """Return what the failure of a systemd unit means."""
+    """Return the cause of a systemd unit's failure."""
     return Cause.OUTSIDE if unit in _OUTSIDE_UNITS else Cause.SITE
 
 
 def worst(causes: "Iterable[Cause]") -> Cause:
-    """Return the most serious of some causes: another's trouble must not hide the site's own."""
+    """Return the most serious cause, so that an external failure never hides the site's own."""
     return min(causes, key=list(Cause).index, default=Cause.SITE)

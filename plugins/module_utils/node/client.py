@@ -19,7 +19,7 @@ from .user_text import UnreadableError, hardened_parser, mended, printable, read
 DEFAULT_ENDPOINT = "http://127.0.0.1:2633/RPC2"
 DEFAULT_AUTH_FILE = "/var/lib/one/.one/one_auth"
 #: Maximum size of a reply in bytes; a pool of some ten thousand objects is smaller.
-_LARGEST_REPLY = 256 << 20
+_MAX_REPLY_BYTES = 256 << 20
 #: Error codes of oned (OpenNebula, XML-RPC API).
 AUTHENTICATION = 0x0100
 AUTHORIZATION = 0x0200
@@ -27,11 +27,11 @@ NO_EXISTS = 0x0400
 ACTION = 0x0800
 LOCKED = 0x8000
 REPLICATION = 0x10000
-_READING = (".info", ".infoextended", ".version", ".config")
+_READ_ONLY_SUFFIXES = (".info", ".infoextended", ".version", ".config")
 
 
 class OneError(Exception):
-    """An error with a hint about its solution. ``reason`` is the cause alone, for a log."""
+    """A failed oned call, with a hint how to fix it. ``reason`` is the bare cause, for logs."""
 
     def __init__(self, message: str, hint: str = "") -> None:
         super().__init__(f"{message}; {hint}" if hint else message)
@@ -53,11 +53,11 @@ class LostError(OneError):
 
 
 class BadAnswerError(OneError):
-    """Oned's answer cannot be read. The owner of an object can cause that for this object."""
+    """Oned's response cannot be parsed. An object's owner can cause this for that object."""
 
 
 class TooLargeError(BadAnswerError):
-    """Oned has answered with more than is read; a part of what was asked for may be readable."""
+    """Oned's response exceeds the size limit; a smaller query may succeed."""
 
 
 class Client:
@@ -84,48 +84,48 @@ class Client:
         self.endpoint = endpoint
         self.auth_file = auth_file
         self.timeout = timeout
-        self._host, self._port, self._path, secure = _taken_apart(endpoint)
-        self._tls = _tls(ca_file, authority) if secure else None
-        self._session = login or _login(auth_file)
+        self._host, self._port, self._path, is_https = _parse_endpoint(endpoint)
+        self._tls = _tls_context(ca_file, authority) if is_https else None
+        self._session = login or _read_credentials(auth_file)
         self.user = self._session.partition(":")[0]
 
     def call(self, method: str, *arguments: Any) -> Any:  # noqa: ANN401 - what XML-RPC carries
-        """Call a method of oned, and return its answer.
+        """Call an XML-RPC method of oned, and return its result.
 
-        When the connection breaks, a call that only reads is sent once more; one that changes
-        something is not.
+        If the connection breaks, a read-only call is retried once; any other call is not.
 
         :raises RefusedError: oned refused the call.
         :raises LostError: the connection broke; oned may have made the change or not.
         :raises TooLargeError: the answer is too large.
         :raises OneError: oned cannot be reached, or another program answers.
         """
-        start = time.monotonic()
+        started_at = time.monotonic()
         outcome = "failed"
         try:
-            answer = self._call(method, arguments)
+            result = self._call(method, arguments)
             outcome = "done"
-            return answer
+            return result
         finally:
             if os.environ.get("B2CT_CALL_LOG"):  # for b2ct --debug
-                self._log(f"b2ct-call {method} {time.monotonic() - start:.3f} {outcome}")
+                self._log(f"b2ct-call {method} {time.monotonic() - started_at:.3f} {outcome}")
 
     def _log(self, line: str) -> None:
         sys.stderr.write(f"{line}\n")
 
     def _call(self, method: str, arguments: "tuple[Any, ...]") -> Any:  # noqa: ANN401 - as above
+        """Send a call, retry it once if it is read-only, and return its result."""
         try:
             body = xmlrpc.client.dumps((self._session, *arguments), method).encode("utf-8")
         except OverflowError:  # an ID that a user has written
-            raise self._refusal(method, NO_EXISTS, "a number has more than 32 bits") from None
-        reading = method.endswith(_READING)
+            raise self._refused_error(method, NO_EXISTS, "a number has more than 32 bits") from None
+        is_read_only = method.endswith(_READ_ONLY_SUFFIXES)
         try:
-            reply = self.exchange(method, body, reading)
+            reply = self.exchange(method, body, is_read_only)
         except LostError:
-            if not reading:
+            if not is_read_only:
                 raise
-            reply = self.exchange(method, body, reading)
-        return self._judged(method, self._read(method, reply))
+            reply = self.exchange(method, body, is_read_only)
+        return self._unwrap_result(method, self._parse_reply(method, reply))
 
     def info(self, method: str, *arguments: object) -> Element:
         """Call a method that answers with XML, and return the root element."""
@@ -144,10 +144,10 @@ class Client:
             self._host, self._port, timeout=self.timeout, context=self._tls
         )
 
-    def exchange(self, method: str, body: bytes, reading: bool) -> bytes:
-        """Send a request once, and return the reply.
+    def exchange(self, method: str, body: bytes, is_read_only: bool) -> bytes:
+        """Send a request exactly once, and return the body of the reply.
 
-        Not with xmlrpc.client's Transport: it sends any request again whose answer was lost.
+        xmlrpc.client's Transport is not used, because it resends any request whose reply was lost.
         """
         connection = self._connection()
         try:
@@ -155,56 +155,59 @@ class Client:
             try:
                 connection.request("POST", self._path, body, {"Content-Type": "text/xml"})
                 response = connection.getresponse()
-                too_large = (response.length or 0) > _LARGEST_REPLY
-                reply = b"" if too_large else response.read(_LARGEST_REPLY + 1)
+                too_large = (response.length or 0) > _MAX_REPLY_BYTES
+                reply = b"" if too_large else response.read(_MAX_REPLY_BYTES + 1)
                 if response.length and not too_large:
                     raise http.client.IncompleteRead(reply, response.length)
             except (OSError, http.client.HTTPException) as error:
-                raise self._lost(method, error, reading) from error
+                raise self._lost_error(method, error, is_read_only) from error
         finally:
             connection.close()
         if response.status != http.client.OK:
-            raise self._not_ok(method, response.status, reading)
-        if too_large or len(reply) > _LARGEST_REPLY:
-            raise TooLargeError(f"{method}: the reply is larger than {_LARGEST_REPLY >> 20} MiB")
+            raise self._http_status_error(method, response.status, is_read_only)
+        if too_large or len(reply) > _MAX_REPLY_BYTES:
+            raise TooLargeError(f"{method}: the reply is larger than {_MAX_REPLY_BYTES >> 20} MiB")
         return reply
 
     def _connect(self, connection: http.client.HTTPConnection, method: str) -> None:
-        nothing = f"{method} was not sent and nothing was changed"
+        """Open the connection; turn TLS and network failures into a OneError with a hint."""
+        not_sent = f"{method} was not sent and nothing was changed"
         try:
             connection.connect()
         except ssl.CertificateError as error:
             raise OneError(
                 f"the certificate of {self.endpoint} is not trusted"
-                f" ({getattr(error, 'verify_message', error)}); {nothing}",
+                f" ({getattr(error, 'verify_message', error)}); {not_sent}",
                 "set ca_file to the certificate of the site CA, and use a name of the"
                 " certificate in endpoint",
             ) from error
         except ssl.SSLError as error:
             raise OneError(
-                f"the TLS connection to {self.endpoint} failed ({error.reason}); {nothing}",
+                f"the TLS connection to {self.endpoint} failed ({error.reason}); {not_sent}",
                 "check that the port is the one with TLS, of at least version 1.2",
             ) from error
         except (OSError, UnicodeError) as error:
             raise OneError(
-                f"oned cannot be reached at {self.endpoint} ({_words(error)}); {nothing}",
+                f"oned cannot be reached at {self.endpoint} ({_error_text(error)}); {not_sent}",
                 "check on the front-end: systemctl status opennebula",
             ) from error
 
-    def _lost(self, method: str, error: Exception, reading: bool) -> LostError:
-        broke = f"the connection to {self.endpoint} broke during {method} ({_words(error)})"
-        if reading:
+    def _lost_error(self, method: str, error: Exception, is_read_only: bool) -> LostError:
+        """Return the error for a connection that broke after the request was sent."""
+        message = f"the connection to {self.endpoint} broke during {method} ({_error_text(error)})"
+        if is_read_only:
             return LostError(
-                f"{broke}; it only reads, so this call changed nothing",
+                f"{message}; it only reads, so this call changed nothing",
                 "check on the front-end: systemctl status opennebula",
             )
         return LostError(
-            f"{broke}; oned may have made this change or not",
+            f"{message}; oned may have made this change or not",
             "run it again: it compares first, and makes only what is missing. Check on the"
             " front-end: systemctl status opennebula",
         )
 
-    def _not_ok(self, method: str, status: int, reading: bool) -> OneError:
+    def _http_status_error(self, method: str, status: int, is_read_only: bool) -> OneError:
+        """Return the error for an HTTP status other than 200."""
         message = f"{self.endpoint} answers {method} with HTTP status {status}"
         if status in (
             http.client.BAD_GATEWAY,
@@ -212,19 +215,20 @@ class Client:
             http.client.GATEWAY_TIMEOUT,
         ):
             hint = "the proxy runs, but oned behind it does not: systemctl status opennebula"
-            if reading:
+            if is_read_only:
                 return OneError(message, hint)
             return LostError(f"{message}; oned may have made this change or not", hint)
         if status == http.client.REQUEST_ENTITY_TOO_LARGE:
             return OneError(message, "the call is too large; nothing was changed")
         return OneError(message, "check that the endpoint is that of oned, and ends in /RPC2")
 
-    def _read(self, method: str, reply: bytes) -> Any:  # noqa: ANN401 - what XML-RPC carries
+    def _parse_reply(self, method: str, reply: bytes) -> Any:  # noqa: ANN401 - what XML-RPC carries
+        """Decode an XML-RPC reply; if the XML is malformed, repair it and try once more."""
         try:
             try:
-                return _unmarshalled(reply)
+                return _unmarshal(reply)
             except expat.ExpatError:
-                return _unmarshalled(mended(reply.decode("utf-8", "replace")).encode())
+                return _unmarshal(mended(reply.decode("utf-8", "replace")).encode())
         except xmlrpc.client.Fault as fault:
             raise OneError(
                 f"oned does not accept the call {method}: {printable(fault.faultString)}",
@@ -241,17 +245,19 @@ class Client:
                 "another program listens there, or the address does not end in /RPC2",
             ) from None
 
-    def _judged(self, method: str, answer: Any) -> Any:  # noqa: ANN401 - what XML-RPC carries
-        if not isinstance(answer, list) or len(answer) < 2 or not isinstance(answer[0], bool):
+    def _unwrap_result(self, method: str, response: Any) -> Any:  # noqa: ANN401 - what XML-RPC carries
+        """Return the result in oned's [success, result, error code], or raise RefusedError."""
+        if not isinstance(response, list) or len(response) < 2 or not isinstance(response[0], bool):
             raise OneError(f"{method}: the answer does not have the form of oned's answers")
-        if answer[0]:
-            return answer[1]
-        code = answer[2] if len(answer) > 2 and isinstance(answer[2], int) else 0
-        # A refusal may quote what a user has written.
-        raise self._refusal(method, code, printable(" ".join(str(answer[1]).split())))
+        if response[0]:
+            return response[1]
+        code = response[2] if len(response) > 2 and isinstance(response[2], int) else 0
+        # The error message may quote untrusted text from a user.
+        raise self._refused_error(method, code, printable(" ".join(str(response[1]).split())))
 
-    def _refusal(self, method: str, code: int, words: str) -> RefusedError:
-        explanation = re.sub(r"^\[[\w.]+\]\s*", "", words) or "no reason given"
+    def _refused_error(self, method: str, code: int, reason: str) -> RefusedError:
+        """Return the error for a call that oned refused, with a hint for its error code."""
+        explanation = re.sub(r"^\[[\w.]+\]\s*", "", reason) or "no reason given"
         if code == AUTHENTICATION:
             return RefusedError(
                 f"oned at {self.endpoint} does not accept the login in {self.auth_file},"
@@ -260,7 +266,7 @@ class Client:
                 " reads one_auth only at its very first start: later, change the password with"
                 " oneuser passwd and then in the file",
                 code,
-                words,
+                reason,
             )
         hints = {
             AUTHORIZATION: f"{self.user!r} lacks this right: use oneadmin's login, or add an ACL"
@@ -274,21 +280,22 @@ class Client:
             hint = "names must be unique: run it again, or choose another name"
         if not hint:
             hint = "read the front-end's /var/log/one/oned.log"
-        return RefusedError(f"oned refuses {method}: {explanation}", hint, code, words)
+        return RefusedError(f"oned refuses {method}: {explanation}", hint, code, reason)
 
 
-def _unmarshalled(reply: bytes) -> Any:  # noqa: ANN401 - what XML-RPC carries
-    target = xmlrpc.client.Unmarshaller(use_builtin_types=True)
+def _unmarshal(reply: bytes) -> Any:  # noqa: ANN401 - what XML-RPC carries
+    """Return the value in an XML-RPC reply, parsed with the hardened XML parser."""
+    unmarshaller = xmlrpc.client.Unmarshaller(use_builtin_types=True)
     parser = hardened_parser()
-    parser.StartElementHandler = target.start
-    parser.EndElementHandler = target.end
-    parser.CharacterDataHandler = target.data
-    target.xml("", None)  # expat has decoded the text
+    parser.StartElementHandler = unmarshaller.start
+    parser.EndElementHandler = unmarshaller.end
+    parser.CharacterDataHandler = unmarshaller.data
+    unmarshaller.xml("", None)  # expat has decoded the text
     parser.Parse(reply, True)
-    return target.close()[0]
+    return unmarshaller.close()[0]
 
 
-def _words(error: BaseException) -> str:
+def _error_text(error: BaseException) -> str:
     if isinstance(error, (TimeoutError, socket.timeout)):
         return "no answer in time"
     if isinstance(error, OSError) and error.strerror:
@@ -296,7 +303,8 @@ def _words(error: BaseException) -> str:
     return str(error) or type(error).__name__
 
 
-def _taken_apart(endpoint: str) -> "tuple[str, int, str, bool]":
+def _parse_endpoint(endpoint: str) -> "tuple[str, int, str, bool]":
+    """Validate an endpoint URL, and return (host, port, path, is_https)."""
     parts = urlsplit(endpoint)
     try:
         port = parts.port
@@ -311,16 +319,16 @@ def _taken_apart(endpoint: str) -> "tuple[str, int, str, bool]":
             "endpoint contains a user or a password, which logs would show",
             "write user:password into a file, and set auth_file to its path",
         )
-    secure = parts.scheme == "https"
-    return parts.hostname, port or (443 if secure else 80), parts.path or "/RPC2", secure
+    is_https = parts.scheme == "https"
+    return parts.hostname, port or (443 if is_https else 80), parts.path or "/RPC2", is_https
 
 
-def _tls(ca_file: "str | None", authority: str) -> ssl.SSLContext:
+def _tls_context(ca_file: "str | None", ca_pem: str) -> ssl.SSLContext:
     try:
-        context = ssl.create_default_context(cafile=ca_file or None, cadata=authority or None)
+        context = ssl.create_default_context(cafile=ca_file or None, cadata=ca_pem or None)
     except (OSError, ssl.SSLError) as error:
         raise OneError(
-            f"the certificates in {ca_file or 'the site'} cannot be read ({_words(error)})",
+            f"the certificates in {ca_file or 'the site'} cannot be read ({_error_text(error)})",
             "use a file with PEM certificates",
         ) from None
     if hasattr(ssl, "TLSVersion"):  # since Python 3.7
@@ -328,13 +336,16 @@ def _tls(ca_file: "str | None", authority: str) -> ssl.SSLContext:
     return context
 
 
-def _login(auth_file: str) -> str:
+def _read_credentials(auth_file: str) -> str:
+    """Return ``user:password`` from the first line of the auth file."""
     hint = "it must contain user:password on one line, as OpenNebula's own " + DEFAULT_AUTH_FILE
     try:
         with Path(auth_file).open(encoding="utf-8") as file:
             line = file.readline(4096).strip()
     except (OSError, UnicodeError) as error:
-        raise OneError(f"the login in {auth_file} cannot be read ({_words(error)})", hint) from None
+        raise OneError(
+            f"the login in {auth_file} cannot be read ({_error_text(error)})", hint
+        ) from None
     user, colon, password = line.partition(":")
     if not (user and colon and password):
         raise OneError(f"{auth_file} contains no login", hint)

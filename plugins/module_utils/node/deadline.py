@@ -1,4 +1,4 @@
-"""One time limit for a whole download: a socket's timeout begins anew with each byte."""
+"""An overall deadline for a download, because a socket's timeout restarts with each byte."""
 
 import queue
 import threading
@@ -6,14 +6,14 @@ import time
 from collections.abc import Callable
 
 
-def begin(download: "Callable[[], bytes]", limit_s: float) -> "Callable[[], bytes]":
-    """Begin a download, and return a function that waits for it until the limit.
+def start_download(download: "Callable[[], bytes]", limit_s: float) -> "Callable[[], bytes]":
+    """Start a download in a thread; return a function that waits for it until the deadline.
 
-    That function raises what the download has raised, or ``TimeoutError``. A late download ends
-    with the program, so it must change nothing. It runs in a thread, because no signal interrupts
-    the search for a name.
+    That function raises the download's exception, or ``TimeoutError``. A late download keeps
+    running until the program exits, so it must have no side effects. A thread is used because no
+    signal interrupts a DNS lookup.
     """
-    end = time.monotonic() + limit_s
+    deadline = time.monotonic() + limit_s
     outcomes: queue.Queue[bytes | Exception] = queue.Queue()  # novermin
 
     def run() -> None:
@@ -24,7 +24,7 @@ def begin(download: "Callable[[], bytes]", limit_s: float) -> "Callable[[], byte
 
     def wait() -> bytes:
         try:
-            outcome = outcomes.get(timeout=max(end - time.monotonic(), 0))
+            outcome = outcomes.get(timeout=max(deadline - time.monotonic(), 0))
         except queue.Empty:
             raise TimeoutError(f"no whole answer within {limit_s:g} s") from None
         if isinstance(outcome, Exception):

@@ -6,12 +6,12 @@ from typing import Any
 from xml.etree.ElementTree import Element
 
 from .client import Client
-from .ownership import Ours
+from .ownership import Ownership
 from .pools import read_pool
 
 
 class OnedSession:
-    """Call oned as oneadmin. From now on, an uncaught error is printed as one line.
+    """A connection to oned as oneadmin. It also makes uncaught errors print as one line.
 
     The program's first arguments are oned's endpoint, the login file and the CA file.
     """
@@ -29,13 +29,15 @@ class OnedSession:
         """Return the objects of a pool such as ``one.imagepool.info``."""
         return read_pool(self.client.info, method, self._leave_out)
 
-    def ownership(self) -> Ours:
+    def ownership(self) -> Ownership:
         """Ask oned which objects belong to the site."""
-        return Ours.read(self.client.info, self.client.user)
+        return Ownership.read(self.client.info, self.client.user)
 
     def _leave_out(self, _object_id: int, reason: str) -> None:
+        """Record the message about an object that could not be read."""
         self.left_out.append(reason)
 
 
 def _print_reason(_type: object, error: BaseException, _traceback: object) -> None:
+    """Print an uncaught exception as one line; this is the ``sys.excepthook``."""
     print(getattr(error, "reason", repr(error)), file=sys.stderr)

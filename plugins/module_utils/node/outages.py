@@ -1,4 +1,4 @@
-"""Evidence that the VMs of a host have stopped. A host that does not answer proves nothing."""
+"""Evidence that a host's VMs have stopped. That the host is unreachable proves nothing."""
 
 import calendar
 import json
@@ -10,19 +10,22 @@ from xml.etree.ElementTree import Element
 
 from .hypervisors import HostError, run_on
 from .user_text import UnreadableError, number_of, read_xml, text_of
-from .vms import Machine
+from .vms import Vm
 
 SETTINGS = "/etc/b2ct/host-failure.json"
-#: Host attribute: when the front-end last fenced it. In oned's database, it survives a failover.
+#: Host attribute: when the front-end last fenced the host. It is in oned's database, so it survives
+#: a failover.
 FENCED_AT = "B2CT_FENCED_AT"
-#: It must match the sudo rule of the role opennebula_node.
-_HISTORY = "date +%s; sudo -n /usr/sbin/stonith_admin --history '*' --output-as=xml"
+#: This command must match the sudo rule of the role opennebula_node.
+_FENCE_HISTORY_COMMAND = "date +%s; sudo -n /usr/sbin/stonith_admin --history '*' --output-as=xml"
 #: The process list also works while libvirt is down. The brackets keep grep from finding itself.
-_SURVEY = "cat /proc/uptime; ps -eww -o args= | grep -o 'guest=[o]ne-[0-9]*' || :"
-_COMPLETED = re.compile(r"(\d{4}-\d\d-\d\d \d\d:\d\d:\d\d)(?:\.\d+)? ?(?:Z|([+-])(\d\d):(\d\d))")
+_SURVEY_COMMAND = "cat /proc/uptime; ps -eww -o args= | grep -o 'guest=[o]ne-[0-9]*' || :"
+_COMPLETION_TIME = re.compile(
+    r"(\d{4}-\d\d-\d\d \d\d:\d\d:\d\d)(?:\.\d+)? ?(?:Z|([+-])(\d\d):(\d\d))"
+)
 
 
-class Survey(NamedTuple):
+class HostSurvey(NamedTuple):
     """What a host reports over SSH: its boot time by this node's clock, and its running VMs."""
 
     booted: float
@@ -37,50 +40,50 @@ def listed_hosts(key: str) -> "list[str]":
         return []
 
 
-def started(machine: Machine) -> int:
-    """Return when a VM came to its host or last booted there, whichever is later."""
-    return max(number_of(machine.last, "STIME"), number_of(machine.last, "RSTIME"), 0)
+def vm_started_at(vm: Vm) -> int:
+    """Return when a VM arrived on its host or last booted there, whichever is later."""
+    return max(number_of(vm.last, "STIME"), number_of(vm.last, "RSTIME"), 0)
 
 
-def survey(name: str) -> "Survey | None":
-    """Ask a host for its state; return None if it is unreachable."""
-    asked = time.time()
+def survey_host(host_name: str) -> "HostSurvey | None":
+    """Query a host's boot time and running VMs over SSH; None if it is unreachable."""
+    asked_at = time.time()
     try:
-        answer = run_on(name, _SURVEY, "")
-        uptime = float(answer.partition(" ")[0])
+        output = run_on(host_name, _SURVEY_COMMAND, "")
+        uptime = float(output.partition(" ")[0])
     except (HostError, ValueError):
         return None
-    guests = frozenset(map(int, re.findall(r"guest=one-(\d+)", answer)))
-    return Survey(asked - uptime, guests)
+    guests = frozenset(map(int, re.findall(r"guest=one-(\d+)", output)))
+    return HostSurvey(asked_at - uptime, guests)
 
 
-def last_fencing(history: str, name: str) -> int:
+def last_fencing(history: str, node_name: str) -> int:
     """Return when Pacemaker's history says that a node was last fenced; 0 if it never was."""
     times = [0]
     for event in read_xml(history).iter("fence_event"):
-        completed = _COMPLETED.fullmatch(event.get("completed", ""))
+        completed = _COMPLETION_TIME.fullmatch(event.get("completed", ""))
         is_off = event.get("status") == "success" and event.get("action") in ("off", "reboot")
-        if completed and is_off and event.get("target") == name:
-            clock, sign, hours, minutes = completed.groups()
+        if completed and is_off and event.get("target") == node_name:
+            local_time, sign, hours, minutes = completed.groups()
             offset = int(sign + hours) * 3600 + int(sign + minutes) * 60 if sign else 0
-            times.append(calendar.timegm(time.strptime(clock, "%Y-%m-%d %H:%M:%S")) - offset)
+            times.append(calendar.timegm(time.strptime(local_time, "%Y-%m-%d %H:%M:%S")) - offset)
     return max(times)
 
 
-def fenced_by_cluster(name: str) -> float:
+def fenced_by_cluster(host_name: str) -> float:
     """Return when Pacemaker last fenced a host, by this node's clock; 0 if that is unknown."""
     members = listed_hosts("cluster")
-    if name not in members:
+    if host_name not in members:
         return 0
     for member in members:
-        if member == name:
+        if member == host_name:
             continue
-        asked = time.time()
+        asked_at = time.time()
         try:
-            now, _, history = run_on(member, _HISTORY, "").partition("\n")
-            fenced = last_fencing(history, name)
+            member_now, _, history = run_on(member, _FENCE_HISTORY_COMMAND, "").partition("\n")
+            fence_time = last_fencing(history, host_name)
             # Members share their history, so one answer is enough.
-            return asked - (int(now) - fenced) if fenced else 0
+            return asked_at - (int(member_now) - fence_time) if fence_time else 0
         except (HostError, UnreadableError, ValueError):
             continue
     return 0
@@ -88,7 +91,10 @@ def fenced_by_cluster(name: str) -> float:
 
 def fenced_at(host: Element) -> float:
     """Return when a host was fenced in its current outage, by Pacemaker or b2ct; 0 if it wasn't."""
-    own = number_of(host, f"TEMPLATE/{FENCED_AT}", 0)
-    latest = max(own if own <= time.time() else 0, fenced_by_cluster(text_of(host, "NAME")))
+    fenced_by_b2ct = number_of(host, f"TEMPLATE/{FENCED_AT}", 0)
+    latest = max(
+        fenced_by_b2ct if fenced_by_b2ct <= time.time() else 0,
+        fenced_by_cluster(text_of(host, "NAME")),
+    )
     # A host that has reported since then may run VMs again.
     return latest if latest > number_of(host, "MONITORING/TIMESTAMP", 0) else 0

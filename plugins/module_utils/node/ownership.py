@@ -1,4 +1,4 @@
-"""The rule for what is the site's: by owner or by b2ct's record, never by a name alone."""
+"""Decides which objects belong to the site: by owner or by b2ct's record, never by name alone."""
 
 import base64
 import hashlib
@@ -12,27 +12,32 @@ from .client import OneError, RefusedError
 from .pools import RECORD_TYPE, read_documents
 from .user_text import number_of, text_of
 
-#: The key of b2ct's notes in users' objects. It lies beside oneadmin's login, so it is on both
-#: machines of a pair, and in the backup.
+#: The file with the key that signs b2ct's notes in users' objects. It is next to oneadmin's auth
+#: file, so it is on both nodes of an HA pair, and in the backup.
 NOTES_KEY = "b2ct_notes_key"
 
 
-def find_own(
-    objects: "Iterable[Element]", name: str, *owners: str, recorded: "Container[int]" = ()
+def find_owned(
+    objects: "Iterable[Element]", name: str, *owners: str, recorded_ids: "Container[int]" = ()
 ) -> "Element | None":
-    """Return the object of this name that one of the owners has, or else one that b2ct has made.
+    """Return the named object of one of the owners, or else the one that b2ct created.
 
-    :param owners: names of users; the first one that has such an object counts.
-    :param recorded: the IDs of this kind in b2ct's record.
+    :param owners: user names, in order of preference.
+    :param recorded_ids: the IDs of this kind of object in b2ct's record.
     """
-    named = [one for one in objects if text_of(one, "NAME") == name]
-    found = [one for owner in owners for one in named if owner and text_of(one, "UNAME") == owner]
-    found += [one for one in named if number_of(one, "ID") in recorded]
-    return found[0] if found else None
+    same_name = [element for element in objects if text_of(element, "NAME") == name]
+    matches = [
+        element
+        for owner in owners
+        for element in same_name
+        if owner and text_of(element, "UNAME") == owner
+    ]
+    matches += [element for element in same_name if number_of(element, "ID") in recorded_ids]
+    return matches[0] if matches else None
 
 
-class Ours:
-    """Knows which of the objects with one name the site means.
+class Ownership:
+    """Picks the site's own object among OpenNebula objects that have the same name.
 
     :param login: the name of the user who deploys.
     :param documents: that user's documents of the record's type.
@@ -44,40 +49,51 @@ class Ours:
     ) -> None:
         self._login = login
         members = [] if admins is None else admins.findall("USERS/ID")
-        self._admins = {number_of(one, ".") for one in members}
-        first = min(documents, key=lambda one: number_of(one, "ID"), default=Element("DOCUMENT"))
+        self._admin_ids = {number_of(member, ".") for member in members}
+        oldest = min(
+            documents, key=lambda document: number_of(document, "ID"), default=Element("DOCUMENT")
+        )
         try:
-            record = json.loads(base64.b64decode(text_of(first, "TEMPLATE/RECORD")))
-            self._made = {tuple(key[:2]) for key in record["made"]}
-            self._coming = [wish for wish in record["coming"] if len(wish) == 3]
+            record = json.loads(base64.b64decode(text_of(oldest, "TEMPLATE/RECORD")))
+            self._created = {tuple(key[:2]) for key in record["made"]}
+            self._planned = [entry for entry in record["coming"] if len(entry) == 3]
         except (ValueError, KeyError, TypeError):  # the module opennebula_record reports damage
-            self._made = set()
-            self._coming = []
+            self._created = set()
+            self._planned = []
 
     def find(
         self, kind: str, objects: "Iterable[Element]", name: str, owner: str = ""
     ) -> "Element | None":
-        """Return the site's object of a name, whose owner the site may name."""
-        named = [one for one in objects if text_of(one, "NAME") == name]
-        # The record has the IDs only after a deployment.
-        coming = [wish[2] for wish in self._coming if wish[:2] == [kind, name] and not owner]
-        recorded = {key[1] for key in self._made if key[0] == kind}
-        found = find_own(named, name, owner, *coming, self._login, recorded=recorded)
-        of_admins = [one for one in named if number_of(one, "UID") in self._admins]
-        return of_admins[0] if found is None and not owner and len(of_admins) == 1 else found
+        """Return the site's object of a kind and name; ``owner`` is its configured owner.
+
+        Without an owner or any other match, an admin's object counts if it is the only one.
+        """
+        same_name = [element for element in objects if text_of(element, "NAME") == name]
+        # The record has an object's ID only after a deployment; until then, match by planned owner.
+        planned_owners = [
+            entry[2] for entry in self._planned if entry[:2] == [kind, name] and not owner
+        ]
+        recorded_ids = {key[1] for key in self._created if key[0] == kind}
+        match = find_owned(
+            same_name, name, owner, *planned_owners, self._login, recorded_ids=recorded_ids
+        )
+        admin_owned = [
+            element for element in same_name if number_of(element, "UID") in self._admin_ids
+        ]
+        return admin_owned[0] if match is None and not owner and len(admin_owned) == 1 else match
 
     @classmethod
-    def read(cls, ask: "Callable[..., Element]", login: str) -> "Ours":
-        """Ask oned for the record and the admins."""
+    def read(cls, query_oned: "Callable[..., Element]", login: str) -> "Ownership":
+        """Read b2ct's record and the members of the group oneadmin from oned."""
         try:
-            admins = ask("one.group.info", 0)
-        except RefusedError:  # the login is not an admin's
+            admins = query_oned("one.group.info", 0)
+        except RefusedError:  # the user is not an admin
             admins = None
-        return cls(login, read_documents(ask, RECORD_TYPE), admins)
+        return cls(login, read_documents(query_oned, RECORD_TYPE), admins)
 
 
-class Notes:
-    """Signs the notes that b2ct keeps in objects whose owners can write them, too.
+class NoteSigner:
+    """Signs and verifies b2ct's notes in attributes that an object's owner can also write.
 
     :param auth_file: oneadmin's login; the key is in the same folder.
     :raises OneError: the key cannot be read.
@@ -92,16 +108,18 @@ class Notes:
         if not self._key:
             raise OneError(f"{file} is empty", "remove it, and run b2ct deploy")
 
-    def signed(self, place: str, text: str) -> str:
-        """Return a note with its signature.
+    def signed(self, location: str, text: str) -> str:
+        """Return the text with its HMAC signature appended.
 
-        :param place: names object and attribute, so that a copy elsewhere does not count.
+        :param location: identifies object and attribute, so that a copy elsewhere is invalid.
         """
-        content = f"{place}\0{text}".encode("utf-8", "replace")
+        content = f"{location}\0{text}".encode("utf-8", "replace")
         return f"{text} {hmac.new(self._key, content, hashlib.sha256).hexdigest()[:32]}"
 
-    def verified(self, place: str, note: str) -> str:
-        """Return the text of a note that b2ct has written at this place; nothing for any other."""
+    def verified(self, location: str, note: str) -> str:
+        """Return a note's text if its signature is valid for this location; else ``""``."""
         text = note.rpartition(" ")[0]
-        pair = (one.encode("utf-8", "replace") for one in (self.signed(place, text), note))
-        return text if hmac.compare_digest(*pair) else ""
+        expected_and_actual = (
+            value.encode("utf-8", "replace") for value in (self.signed(location, text), note)
+        )
+        return text if hmac.compare_digest(*expected_and_actual) else ""

@@ -1,4 +1,4 @@
-"""How the package gets to a node: installed as one archive, or sent along with a command."""
+"""Packs this package for a node: as a zip archive to install, or inlined into a command."""
 
 import ast
 import hashlib
@@ -8,8 +8,8 @@ from functools import lru_cache
 from pathlib import Path
 
 NAME = "b2ct_node"
-#: One file is replaced in one step, and leaves nothing of an earlier release behind. With SELinux,
-#: every domain may read this folder.
+#: A single file can be replaced atomically, and leaves nothing of an earlier release behind. Every
+#: SELinux domain may read this folder.
 ARCHIVE = f"/usr/lib/b2ct/{NAME}.zip"
 _FOLDER = Path(__file__).parent
 
@@ -54,13 +54,13 @@ def archive(files: "dict[str, str]") -> bytes:
 
 
 def entry_point(program: str, interpreter: str, archive_path: str = ARCHIVE) -> str:
-    """Return the script that starts a program. It changes whenever the program's code does.
+    """Return a program's launcher script, which changes whenever the program's code does.
 
     :raises KeyError: there is no such program.
     """
     return _ENTRY_POINT.format(
         interpreter=interpreter,
-        file=_file(f"{NAME}.programs.{program}").relative_to(_FOLDER),
+        file=_module_file(f"{NAME}.programs.{program}").relative_to(_FOLDER),
         digest=hashlib.sha256(inline(f"programs.{program}").encode()).hexdigest()[:16],
         archive=archive_path,
         name=NAME,
@@ -70,44 +70,46 @@ def entry_point(program: str, interpreter: str, archive_path: str = ARCHIVE) -> 
 
 @lru_cache(maxsize=None)
 def inline(*modules: str, folder: Path = _FOLDER) -> str:
-    """Return Python code after which these modules of ``b2ct_node`` can be imported.
+    """Return Python code that makes these modules of ``b2ct_node`` importable.
 
-    So a command of b2ct works whichever release has deployed the node.
+    A b2ct command then works regardless of which release deployed the node.
 
     :param modules: such as ``client``; those that they import come with them.
     :param folder: of another package, whose modules are then below ``b2ct_`` and its name.
     """
     ordered: dict[str, tuple[str, str, str]] = {}  # novermin
 
-    def add(module: str, waiting: "tuple[str, ...]") -> None:
-        if module in ordered or module in waiting:
+    def add(module: str, importers: "tuple[str, ...]") -> None:
+        """Add a module after its dependencies; ``importers`` guards against import cycles."""
+        if module in ordered or module in importers:
             return
-        file = _file(module, folder)
+        file = _module_file(module, folder)
         text = file.read_text(encoding="utf-8")
         parent = module.rpartition(".")[0]
         package = module if file.name == "__init__.py" else parent
-        for needed in filter(None, (parent, *_imports(text, package))):
-            add(needed, (*waiting, module))
+        for dependency in filter(None, (parent, *_relative_imports(text, package))):
+            add(dependency, (*importers, module))
         ordered[module] = (module, package, text)
 
-    for one in modules:
-        add(f"b2ct_{folder.name}.{one}", ())
+    for module_name in modules:
+        add(f"b2ct_{folder.name}.{module_name}", ())
     return _LOADER.format(list(ordered.values()))
 
 
 def script(program: str) -> str:
-    """Return a program with all that it needs as one text, for ``python3 -c``."""
+    """Return a program and its dependencies as one script, for ``python3 -c``."""
     imports = f"from {NAME}.programs.{program} import main\nfrom {NAME}.start import start"
     return f"{inline(f'programs.{program}', 'start')}{imports}\nstart(main)\n"
 
 
 def script_of(file: Path) -> str:
-    """Return :func:`script` for a module of another package. It has ``main``, too."""
+    """Like :func:`script`, but for a module with a ``main`` in another package."""
     imports = f"from b2ct_{file.parent.name}.{file.stem} import main"
     return f"{inline(file.stem, folder=file.parent)}{imports}\nmain()\n"
 
 
-def _file(module: str, folder: Path = _FOLDER) -> Path:
+def _module_file(module: str, folder: Path = _FOLDER) -> Path:
+    """Return the source file of a dotted module name; raise KeyError if there is none."""
     path = folder.joinpath(*module.split(".")[1:])
     for file in (path / "__init__.py", path.with_suffix(".py")):
         if file.is_file():
@@ -116,12 +118,12 @@ def _file(module: str, folder: Path = _FOLDER) -> Path:
 
 
 @lru_cache(maxsize=None)
-def _imports(text: str, package: str) -> "tuple[str, ...]":
-    """Return the modules of the package that a text imports."""
+def _relative_imports(source: str, package: str) -> "tuple[str, ...]":
+    """Return the absolute names of the modules that a source imports relatively."""
     modules = []
-    for node in ast.walk(ast.parse(text)):
+    for node in ast.walk(ast.parse(source)):
         if isinstance(node, ast.ImportFrom) and node.level:
             base = package.rsplit(".", node.level - 1)[0]
-            for name in [node.module] if node.module else [one.name for one in node.names]:
+            for name in [node.module] if node.module else [alias.name for alias in node.names]:
                 modules.append(f"{base}.{name}")
     return tuple(modules)

@@ -7,7 +7,7 @@ from pathlib import Path
 from xml.etree.ElementTree import Element
 
 from .user_text import text_of
-from .vms import Machine
+from .vms import Vm
 
 #: They expect the same folder on all hosts of a datastore, and never move a VM's files.
 SHARED_FOLDER = ("shared", "qcow2")
@@ -50,7 +50,7 @@ def system_requirement(drivers: "list[str]") -> str:
     return " | ".join(f'TM_MAD = "{driver}"' for driver in drivers)
 
 
-def system_driver(vm: Machine) -> str:
+def system_driver(vm: Vm) -> str:
     """Return the transfer driver of a VM's system datastore."""
     return text_of(vm.last, "TM_MAD")
 
@@ -61,12 +61,12 @@ def is_thin(disk: Element) -> bool:
     return enabled or text_of(disk, "TM_MAD") == "lvm"
 
 
-def has_thin_volumes(vm: Machine) -> bool:
+def has_thin_volumes(vm: Vm) -> bool:
     """Return whether a VM uses a thin pool, which only one host may have active."""
     return system_driver(vm) == "lvm" or any(map(is_thin, vm.element.findall("TEMPLATE/DISK")))
 
 
-def folder_clearing_drivers(vm: Machine) -> "list[str]":
+def folder_clearing_drivers(vm: Vm) -> "list[str]":
     """Return the drivers of a VM that delete its folder on one host during a live migration."""
     drivers = {text_of(disk, "TM_MAD") for disk in vm.element.findall("TEMPLATE/DISK")}
     clearing = drivers.intersection(DISK_CLEARS_FOLDER)
@@ -75,7 +75,7 @@ def folder_clearing_drivers(vm: Machine) -> "list[str]":
     return sorted(clearing)
 
 
-def disks_left_behind(vm: Machine, *, is_shared: bool = False) -> "list[str]":
+def disks_left_behind(vm: Vm, *, is_shared: bool = False) -> "list[str]":
     """Return the IDs of the disks that a VM would lack if it were relaunched on another host.
 
     Their data, or the link to it, is in a folder that only the VM's host has. The ``SHARED`` of a
@@ -102,13 +102,13 @@ def _is_in_folder(disk: Element, system: str) -> bool:
     return driver in _DISK_IN_FOLDER or is_copied_to_host
 
 
-def moves_without_host(vm: Machine) -> bool:
+def moves_without_host(vm: Vm) -> bool:
     """Return whether a powered-off or suspended VM can be migrated while its host is down."""
     drivers = {text_of(disk, "TM_MAD") for disk in vm.element.findall("TEMPLATE/DISK")}
     return system_driver(vm) in SHARED_FOLDER and drivers.isdisjoint(LVM)
 
 
-def ceph_mismatch(vm: Machine) -> str:
+def ceph_mismatch(vm: Vm) -> str:
     """Return how a VM mixes Ceph with files so that it cannot be migrated live, if it does."""
     disks = vm.element.findall("TEMPLATE/DISK")
     # Its folder is copied only once, while it runs.
@@ -126,7 +126,7 @@ def _needs_block_copy(disk: Element) -> bool:
     return text_of(disk, "TM_MAD") in DISK_CLEARS_FOLDER
 
 
-def live_migration_risk(vm: Machine, *, is_shared: bool = False) -> str:
+def live_migration_risk(vm: Vm, *, is_shared: bool = False) -> str:
     """Return why a live migration would damage a VM's disks, or an empty string.
 
     :param is_shared: the hosts are known to share its folder.

@@ -164,7 +164,7 @@ class ProxiedClient(Client):
         super().__init__(login=login)
         self._web = web
 
-    def exchange(self, method: str, body: bytes, reading: bool) -> bytes:
+    def exchange(self, method: str, body: bytes, is_read_only: bool) -> bytes:
         headers = {"Content-Type": "text/xml"}
         response = self._web.request("POST", "/RPC2", body=body.decode(), headers=headers)
         return response.text.encode()

@@ -16,7 +16,7 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.node.storage_drivers im
     system_driver,
 )
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import number_of, text_of
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.vms import Machine
+from ansible_collections.b2ct.cloud.plugins.module_utils.node.vms import Vm
 
 #: The types of datastores, in the order of oned's numbers.
 TYPES = ("image", "system", "file", "backup")
@@ -74,7 +74,7 @@ def type_of(store: Element) -> str:
     return f"{TYPES[number_of(store, 'TYPE', 0)].upper()}_DS"
 
 
-def has_disk_from(vm: Machine, store: Element) -> bool:
+def has_disk_from(vm: Vm, store: Element) -> bool:
     """Return whether a VM has a disk from a datastore."""
     return vm.element.find(f"TEMPLATE/DISK[DATASTORE_ID='{number_of(store, 'ID')}']") is not None
 
@@ -141,9 +141,7 @@ def can_use_images(driver: str, store: Element) -> bool:
     return (number_of(store, "DISK_TYPE") == _BLOCK) == (driver in LVM)
 
 
-def strandings(
-    store: Element, requested: Mapping[str, Any], vms: Sequence[Machine]
-) -> list[Stranding]:
+def strandings(store: Element, requested: Mapping[str, Any], vms: Sequence[Vm]) -> list[Stranding]:
     """Return those of the :func:`guarded_changes` that must be refused.
 
     :param vms: all VMs that are not terminated; oned's short descriptions are enough.
@@ -163,6 +161,6 @@ def strandings(
             if can_use_images(new, store):
                 images = []
         if stranded or images:
-            numbers = sorted({vm.number for vm in stranded})
+            numbers = sorted({vm.vm_id for vm in stranded})
             refused.append(Stranding(key, old, new, tuple(numbers), tuple(images)))
     return refused

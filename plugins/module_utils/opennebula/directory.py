@@ -8,7 +8,7 @@ from xml.etree.ElementTree import Element
 
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.bans import Bans
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import Client, OneError
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.ownership import Ours
+from ansible_collections.b2ct.cloud.plugins.module_utils.node.ownership import Ownership
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.pools import read_pool
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import (
     number_of,
@@ -94,7 +94,7 @@ class Directory:
             return named[0] if named else None
         if len(named) == 1 and text_of(named[0], "UNAME") in (owner, self.client.user):
             return named[0]
-        return Ours.read(self.client.info, self.client.user).find(kind, named, name, owner)
+        return Ownership.read(self.client.info, self.client.user).find(kind, named, name, owner)
 
     def number(self, kind: str, name: str) -> int:
         """Return the ID of an object.

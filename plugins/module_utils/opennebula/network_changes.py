@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import Any
 from xml.etree.ElementTree import Element
 
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.lists import MOST_LISTED, short_list
+from ansible_collections.b2ct.cloud.plugins.module_utils.node.lists import MAX_LISTED, short_list
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.network_drivers import UNTAGGED
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import (
     number_of,
@@ -233,7 +233,7 @@ class Change:
         users = tuple(dict.fromkeys(map(_holder, leases)))
         message = (
             f"{setting} of network {self.name!r} cannot change from {old!r} to {new!r} while it is"
-            f" used by {short_list(users, MOST_LISTED)}"
+            f" used by {short_list(users, MAX_LISTED)}"
         )
         return Refusal(self.name, (setting,), old, new, message, hint, users)
 

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from xml.etree.ElementTree import Element
 
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import OneError
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.ownership import Ours
+from ansible_collections.b2ct.cloud.plugins.module_utils.node.ownership import Ownership
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.pools import RECORD_TYPE, read_pools
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import (
     number_of,
@@ -64,7 +64,7 @@ class Pools:
             (text_of(one, "KIND"), number_of(one, "ID")): text_of(one, "WHY")
             for one in root.findall("LEFT_OUT")
         }
-        self._ours = Ours(self.login, root.findall("DOCUMENT"), self.every("group").get(0))
+        self._ours = Ownership(self.login, root.findall("DOCUMENT"), self.every("group").get(0))
 
     def every(self, kind: str) -> dict[int, Element]:
         """Return the objects of a kind by ID."""

@@ -6,7 +6,7 @@ import json
 from datetime import datetime
 from decimal import Decimal
 
-from b2ct.node.programs.guard.relay import SIGNATURE
+from b2ct.node.programs.guard.relay import REFUSAL_MARKER
 from tests.lab.runs import until
 from tests.lab.services import clients
 from tests.lab.services.guests import Guest
@@ -100,7 +100,7 @@ def costs(active: str) -> None:
 def api_filter() -> None:
     succeeded, reason, *_ = clients.attempt("vm.update", RELEASED.id, 'NOTE="]"', 1)
     assert not succeeded
-    assert SIGNATURE in reason
+    assert REFUSAL_MARKER in reason
     clients.call("vm.update", RELEASED.id, 'NOTE="Grace <grace@example.org>"', 1)
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from b2ct.node import client
-from b2ct.node.programs.ban_list import BanList, apply, parse
+from b2ct.node.programs.ban_list import BanList, apply_list, parse
 from tests.support.ansible import role_settings
 from tests.support.opennebula.client import LOGIN, Client
 
@@ -30,7 +30,7 @@ class Site(Client):
 
     def take(self, text: str | BanList, date: int = NOW) -> list[str]:
         listed = parse(text.encode(), date) if isinstance(text, str) else text
-        return list(apply(self.own, self.settings, listed, NOW))
+        return list(apply_list(self.own, self.settings, listed, NOW))
 
     @property
     def disabled(self) -> list[str]:

@@ -11,4 +11,4 @@ FIRST = NOW - 30 * 86400
 
 def apply(copy, listed):
     given = role_settings.settings("grid-bans", grid_ban_list={"url": "https://example.org/bans"})
-    return list(grid_bans.apply(copy, given, listed, NOW))
+    return list(grid_bans.update_copy(copy, given, listed, NOW))

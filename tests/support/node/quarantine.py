@@ -9,7 +9,7 @@ from concurrent.futures import wait
 from b2ct.node import client
 from b2ct.node.hypervisors import HostError
 from b2ct.node.programs.jail import checks, controller
-from b2ct.node.programs.jail.controller import NOTE, Warden
+from b2ct.node.programs.jail.controller import NOTE, QuarantineController
 from b2ct.node.vms import ACTIVE
 from tests.support.ansible import role_settings
 from tests.support.opennebula.client import LOGIN, Client
@@ -42,17 +42,17 @@ class Site(Client):
         self.silent = set()
         self.now = int(time.time())
         monkeypatch.setattr(controller, "run_on", self.run_on)
-        monkeypatch.setattr(checks, "PAUSES_S", (0,))
+        monkeypatch.setattr(checks, "RETRY_PAUSES_S", (0,))
         monkeypatch.setattr(checks, "_AS_NOBODY", ())
         self.restart()
 
     def restart(self) -> None:
-        self.warden = Warden(self.settings)
+        self.warden = QuarantineController(self.settings)
 
-    def run_on(self, host: str, _command: str, feed: str) -> str:
+    def run_on(self, host: str, _command: str, stdin: str) -> str:
         if host in self.silent:
             raise HostError(f"{host}: no answer")
-        self.told[host] = json.loads(feed)
+        self.told[host] = json.loads(stdin)
         return ""
 
     def start(self, network: int = 0, more: str = "") -> int:

@@ -5,7 +5,7 @@ import pytest
 from b2ct.inventory.roles.opennebula_objects import site_variables
 from b2ct.load import load_site
 from b2ct.node.client import Client
-from b2ct.node.vms import read_machines
+from b2ct.node.vms import read_vms
 from b2ct.opennebula.vms_at_risk import vms_at_risk
 from tests.support.doubles.oned.stage import Stage
 from tests.support.opennebula.fixtures import cloud  # noqa: F401 - a fixture
@@ -44,7 +44,7 @@ def add_vm(double, system, driver, source="default", more=""):
 
 def risks(double, file):
     oned = Client(double.oned.endpoint, str(double.auth_file))
-    vms = read_machines(oned, pytest.fail)
+    vms = read_vms(oned, pytest.fail)
     return vms_at_risk(load_site(file), oned.info("one.datastorepool.info"), vms)
 
 

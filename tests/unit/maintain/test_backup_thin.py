@@ -22,7 +22,7 @@ import pytest
 from b2ct.maintain.backups import backup, backup_listing
 from b2ct.node.programs import volumes
 from b2ct.node.programs.volumes import extents, thin
-from b2ct.node.vms import Machine
+from b2ct.node.vms import Vm
 from tests.support.clusters.san_disks import san  # noqa: F401 - a fixture
 from tests.support.doubles.oned import attributes as at
 from tests.support.doubles.oned import images
@@ -342,7 +342,7 @@ def test_a_pool_that_another_host_has_active_is_left_alone(day, take, group, mon
 def test_snapshots_are_named():
     snapshots = "<SNAPSHOTS><DISK_ID>1</DISK_ID><SNAPSHOT/></SNAPSHOTS>"
     disks = "".join(f"<DISK><DISK_ID>{n}</DISK_ID><TM_MAD>lvm</TM_MAD></DISK>" for n in (0, 1))
-    vm = Machine(fromstring(f"<VM><ID>4</ID><TEMPLATE>{disks}</TEMPLATE>{snapshots}</VM>"))
+    vm = Vm(fromstring(f"<VM><ID>4</ID><TEMPLATE>{disks}</TEMPLATE>{snapshots}</VM>"))
     listed = backup_listing.PartListing()
     backup_listing._add_volumes(listed, GROUP, vm)
     assert listed.left_out() == ["the snapshots of disk 1 of machine 4 are not saved"]

@@ -11,7 +11,7 @@ import pytest
 import trustme
 
 from b2ct.node import client
-from b2ct.node.bans import Bans, Keeper
+from b2ct.node.bans import BanManager, Bans
 from b2ct.node.programs.ban_list import BanList, download, parse
 from b2ct.node.programs.guard.values import check_text
 from tests.support.node.ban_lists import NOW, OTHERS, SUBJECT, Site
@@ -96,7 +96,7 @@ def test_a_list_gives_no_access_that_something_else_withholds(site, why):
         site("one.user.enable", ada, False)
     site.take("ada\n", NOW - 9)
     if why == "by hand":
-        Keeper(site.own, client.OneError, print).close(site.own.info("one.user.info", ada), "x")
+        BanManager(site.own, client.OneError, print).close(site.own.info("one.user.info", ada), "x")
     site.settings["users"] = {} if why == "removed since" else {"ada": why != "disabled since"}
     site.take(OTHERS)
     assert site.disabled == ["ada"]
@@ -153,7 +153,7 @@ def test_an_older_list_lifts_no_ban_of_one_without_a_date_or_ahead_of_the_clock(
 
 def test_a_list_does_not_end_a_ban_by_hand_that_has_only_its_mark(site):
     ada = site.own.info("one.user.info", site.users["ada"])
-    Keeper(site.own, client.OneError, print).mark(ada, "by hand")
+    BanManager(site.own, client.OneError, print).mark(ada, "by hand")
     site.take("ada\n", NOW - 9)
     site.take(OTHERS)
     assert site.disabled == ["ada"]

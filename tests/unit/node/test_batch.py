@@ -300,7 +300,7 @@ def test_a_stranger_s_image_retires_no_node(queue: Queue, owner: str) -> None:
         queue.admin("one.image.chown", 0, queue.user, -1)
     share(queue, "image", 'NAME="worker"\nSIZE=100', 1)
     settings = json.loads((queue.folder / "pools.json").read_text())
-    assert batch.Pool(settings["endpoint"], settings["pools"][0]).template()[1] == "0"
+    assert batch.WorkerPool(settings["endpoint"], settings["pools"][0]).template()[1] == "0"
 
 
 def test_a_stranger_s_machine_is_neither_counted_nor_removed(queue: Queue) -> None:
@@ -316,7 +316,7 @@ def test_a_stranger_s_machine_is_neither_counted_nor_removed(queue: Queue) -> No
 @pytest.mark.parametrize("kind", ["template", "image"])
 def test_a_stranger_s_large_object_stops_no_worker(queue: Queue, monkeypatch, kind: str) -> None:
     share(queue, kind, f'NAME="large"\nSIZE=1\nA={"x" * 50000}', *[1] * (kind == "image"))
-    monkeypatch.setattr("b2ct.node.client._LARGEST_REPLY", 50000)
+    monkeypatch.setattr("b2ct.node.client._MAX_REPLY_BYTES", 50000)
     assert queue.run(belle_1="ALLOCATED+CLOUD+POWERING_UP") == 0
     assert queue.machines == ["belle-1"]
 

@@ -65,10 +65,10 @@ def test_the_monitoring_names_a_few_refused_servers(log: Path, tmp_path: Path) -
     others = (log_line("TCP_DENIED/403", f"http://h{number}.example/") * 3 for number in range(50))
     log.write_text("".join(others) + log_line("TCP_DENIED/403", DESY))
     wishes = _wishes(tmp_path, squid_port=3128)
-    text = metrics.text(metrics.COLLECTORS["squid_log"](wishes))
+    text = metrics.format_samples(metrics.COLLECTORS["squid_log"](wishes))
     assert 'b2ct_squid_refusals{server="grid-cvmfs-one.desy.de"} 1' in text
     assert text.count("{server=") == 5
-    _, said = metrics.judged(wishes, f"{text}b2ct_metrics_time_seconds 1\n", 2)
+    _, said = metrics.nagios_status(wishes, f"{text}b2ct_metrics_time_seconds 1\n", 2)
     assert "squid refuses grid-cvmfs-one.desy.de" in said
     log.unlink()
     with pytest.raises(metrics.MetricsError, match=r"access\.log"):

@@ -6,16 +6,16 @@ import pytest
 
 from b2ct.node.storage_drivers import disks_left_behind, moves_without_host
 from b2ct.node.user_text import read_xml
-from b2ct.node.vms import Machine
+from b2ct.node.vms import Vm
 
 
-def vm_with(system: str, **disk: str) -> Machine:
+def vm_with(system: str, **disk: str) -> Vm:
     attributes = "".join(f"<{key}>{value}</{key}>" for key, value in disk.items())
     text = (
         f"<VM><TEMPLATE><DISK><DISK_ID>2</DISK_ID>{attributes}</DISK></TEMPLATE>"
         f"<HISTORY_RECORDS><HISTORY><TM_MAD>{system}</TM_MAD></HISTORY></HISTORY_RECORDS></VM>"
     )
-    return Machine(read_xml(text))
+    return Vm(read_xml(text))
 
 
 @pytest.mark.parametrize(

@@ -8,10 +8,10 @@ from b2ct.node import client
 from b2ct.node.capacity import needs_of
 from b2ct.node.programs import dispatcher
 from b2ct.node.programs.dispatcher import backfill
-from b2ct.node.programs.dispatcher.backfill import MOST_HOSTS, PATIENCE_S, Backfill
-from b2ct.node.programs.dispatcher.cloud import Cloud
+from b2ct.node.programs.dispatcher.backfill import ATTEMPT_TIMEOUT_S, MAX_HOSTS, Backfill
+from b2ct.node.programs.dispatcher.cloud import DispatcherClient
 from b2ct.node.user_text import read_xml
-from b2ct.node.vms import ACTIVE, DONE, FAILURES, HOLD, MOST_PENDING, PENDING, Machine
+from b2ct.node.vms import ACTIVE, DONE, FAILURES, HOLD, MAX_PENDING, PENDING, Vm
 from tests.support.doubles.oned import Fate
 from tests.support.opennebula.client import LOGIN, Client
 from tests.support.opennebula.fixtures import make_oned
@@ -31,7 +31,7 @@ class Site(Client):
         super().__init__(oned)
         names = ("fill", "belle", "ada")
         self.users = {name: self("one.user.allocate", name, SECRET, "core", [1]) for name in names}
-        self.cloud = Cloud()
+        self.cloud = DispatcherClient()
         self.now = 0.0
         self.cloud.oned = client.Client(oned.endpoint, login=LOGIN)
         self.backfill = Backfill(self.cloud, ["fill"])
@@ -135,7 +135,7 @@ def test_a_worker_that_has_failed_goes_first(site, step) -> None:
     site.hosts(1)
     site.oned.fate = lambda _: Fate(fails=step)
     failed = site.start("fill", 4)
-    until("it has failed", lambda: {one.lcm for one in site.cloud.machines()} & FAILURES)
+    until("it has failed", lambda: {one.lcm for one in site.cloud.list_vms()} & FAILURES)
     site.oned.fate = lambda _: Fate()
     site.fill("fill", 4)
     machine = site.start("ada", 4)
@@ -154,7 +154,7 @@ def test_a_worker_that_fails_after_it_was_asked_is_asked_again(site) -> None:
     site.start("ada", 4)
     site.round()
     site.oned.world.get("vm", young)["due"] = 0.0
-    until("it has failed", lambda: {one.lcm for one in site.cloud.machines()} & FAILURES)
+    until("it has failed", lambda: {one.lcm for one in site.cloud.list_vms()} & FAILURES)
     site.round()
     site.until(young, DONE, 0)
     assert site.removed == [young]
@@ -172,7 +172,7 @@ def test_no_more_go_and_none_starts_while_they_end(site) -> None:
     site.cloud.act = lambda word, one: act(word.removesuffix("-hard"), one)  # it takes long
     for _ in range(3):
         site.round()
-        site.now += PATIENCE_S / 3
+        site.now += ATTEMPT_TIMEOUT_S / 3
     assert (site.removed, site.having(HOLD)) == ([5, 6], waiting)
     # They hang, so another host must do.
     site.round()
@@ -214,7 +214,7 @@ def test_a_worker_that_has_waited_for_hours_is_not_started(site) -> None:
     site.stop_scheduler()
     old, young, other = (site.start(name, hold=True) for name in ("belle", "belle", "ada"))
     for number in (old, other):
-        site.oned.world.get("vm", number)["created"] -= dispatcher.LONGEST_HOLD_S + 1
+        site.oned.world.get("vm", number)["created"] -= dispatcher.MAX_HOLD_S + 1
     site.round()
     assert (site.removed, site.having(PENDING), site.having(HOLD)) == ([old], [young], [other])
 
@@ -235,15 +235,15 @@ def test_workers_fill_the_free_room_and_the_rest_waits_on_hold(site) -> None:
 
 @pytest.mark.slow
 def test_a_machine_that_the_scheduler_refuses_costs_a_few_workers_at_most(site) -> None:
-    site.hosts(MOST_HOSTS + 2)
-    site.fill("fill", *[8] * (MOST_HOSTS + 2))
+    site.hosts(MAX_HOSTS + 2)
+    site.fill("fill", *[8] * (MAX_HOSTS + 2))
     site.stop_scheduler()
     site.start("ada", 8)
-    for _ in range(3 * (MOST_HOSTS + 2)):
+    for _ in range(3 * (MAX_HOSTS + 2)):
         site.round()
         until("they are gone", lambda: site.removed == site.having(DONE))
-        site.now += PATIENCE_S / 2
-    assert len(site.removed) == MOST_HOSTS
+        site.now += ATTEMPT_TIMEOUT_S / 2
+    assert len(site.removed) == MAX_HOSTS
 
 
 def test_no_worker_takes_the_room_that_a_drain_makes(site) -> None:
@@ -262,7 +262,7 @@ def test_no_worker_takes_the_room_that_a_drain_makes(site) -> None:
 
 def test_only_a_share_of_the_workers_is_pending_and_other_machines_stay_as_they_are(site) -> None:
     site.stop_scheduler()
-    share = MOST_PENDING // 2
+    share = MAX_PENDING // 2
     own = [site.start("ada"), site.start("ada", hold=True)]
     workers = [site.start("belle") for _ in range(share + 3)]
     site.round()
@@ -301,7 +301,7 @@ def test_an_image_that_is_only_linked_needs_no_disk() -> None:
         f"<LN_TARGET>NONE</LN_TARGET><SIZE>{size}</SIZE></DISK>"
         for clone, size in (("NO", 9000), ("YES", 7))
     )
-    assert needs_of(Machine(read_xml(f"<VM><TEMPLATE>{disks}</TEMPLATE></VM>"))).disk == 7
+    assert needs_of(Vm(read_xml(f"<VM><TEMPLATE>{disks}</TEMPLATE></VM>"))).disk == 7
 
 
 def start_together(site, monkeypatch, count: int, cpu: int) -> None:
@@ -324,7 +324,7 @@ def test_machines_whose_room_is_always_taken_cost_a_few_hosts(site, monkeypatch,
         until("they are gone", lambda: site.removed == site.having(DONE))
         site.oned.fate = lambda _: Fate()
         site.fill("belle", *[8] * (len(site.removed) - before))
-    assert len(site.removed) == MOST_HOSTS
+    assert len(site.removed) == MAX_HOSTS
 
 
 @pytest.mark.parametrize(("count", "gone"), [(2, [2, 3]), (3, [])])
@@ -345,6 +345,6 @@ def test_no_worker_goes_before_the_scheduler_has_had_its_turn(site) -> None:
     site.start("ada", 2), site.start("ada", 4)
     site.round()
     assert site.removed == []
-    site.now += backfill.PLACING_S
+    site.now += backfill.PLACEMENT_DELAY_S
     site.round()
     assert len(site.removed) == 1

@@ -27,7 +27,7 @@ from b2ct.node.client import LostError
 from b2ct.node.programs.ec2 import account, gateway, launch, signature, wire
 from b2ct.node.programs.ec2.catalogue import image_id
 from b2ct.node.programs.ec2.client import signed_query
-from b2ct.node.vms import ACTIVE, DONE, MOST_PENDING, POWEROFF
+from b2ct.node.vms import ACTIVE, DONE, MAX_PENDING, POWEROFF
 from tests.support.ansible import role_settings
 from tests.support.doubles.oned import Fate, Fault
 from tests.support.doubles.oned import attributes as at
@@ -321,8 +321,8 @@ def test_what_cannot_be_done_is_refused(site, more, code):
 
 
 def test_an_unknown_action_and_too_many_requests(site, monkeypatch):
-    monkeypatch.setattr(account, "RATE", 0.001)
-    monkeypatch.setattr(account, "BURST", 0.5)
+    monkeypatch.setattr(account, "REQUESTS_PER_S", 0.001)
+    monkeypatch.setattr(account, "MAX_BURST", 0.5)
     with refused("InvalidAction"):
         site.boto().describe_vpcs()
     with refused("RequestLimitExceeded", 503):
@@ -341,7 +341,7 @@ def test_a_quota_leaves_min_count_or_nothing(site):
 
 def test_only_so_many_machines_wait(site):
     site.oned.fate = lambda _: Fate(placed=None)
-    assert len(site.boto().run_instances(**ONE | {"MaxCount": 999})["Instances"]) == MOST_PENDING
+    assert len(site.boto().run_instances(**ONE | {"MaxCount": 999})["Instances"]) == MAX_PENDING
     with refused("RequestLimitExceeded", 503):
         run(site.boto())
 
@@ -383,7 +383,7 @@ def test_a_token_holds_side_by_side_after_a_restart_and_after_its_machine(site, 
     site.until(0, ACTIVE, 3)
     ec2.terminate_instances(InstanceIds=[name, run(ec2), run(ec2), run(ec2)])
     site.until(0, DONE)
-    monkeypatch.setattr(launch, "_PAGE", 2)
+    monkeypatch.setattr(launch, "_PAGE_SIZE", 2)
     site.server.gateway = gateway.Gateway(site.settings)
     assert run(ec2, ClientToken="t") == name
     with refused("IdempotentParameterMismatch"):
@@ -438,13 +438,13 @@ _VALUES = st.text(max_size=8) | st.sampled_from(
     damage=st.just(b"") | st.just(b"") | st.binary(max_size=6),
 )
 def test_a_damaged_request_gets_an_answer_of_ec2(site, monkeypatch, action, values, whole, damage):
-    monkeypatch.setattr(account, "RATE", 1e6)
+    monkeypatch.setattr(account, "REQUESTS_PER_S", 1e6)
     given = dict(parse_qsl(signed_query("http://h/", "ada", "", action)))
     given |= {key: str(value) for key, value in ONE.items() if whole and action[0] == "R"} | values
-    given["Signature"] = signature.version_2(SECRETS["ada"], "POST", "h", "/", given)
+    given["Signature"] = signature.signature_v2(SECRETS["ada"], "POST", "h", "/", given)
     headers = Message()
     headers["Host"] = "h"
-    body = damage + signature.canonical(given.items()).encode()
+    body = damage + signature.canonical_query(given.items()).encode()
     status, answer = site.server.gateway.answer("POST", "/", headers, body)
     code = ElementTree.fromstring(answer).findtext("Errors/Error/Code")
     assert status != 500 and (status == 200) == (code is None), code

@@ -17,10 +17,10 @@ from b2ct.node.client import Client as NodeClient
 from b2ct.node.client import RefusedError
 from b2ct.node.programs.guard import methods, port_probe, templates
 from b2ct.node.programs.guard.calls import Call, read_call, write_call
-from b2ct.node.programs.guard.filtering import filtered
-from b2ct.node.programs.guard.relay import LARGEST_CALL
-from b2ct.node.programs.guard.tampering import Scan
-from b2ct.node.programs.guard.values import ObjectionError, check_text
+from b2ct.node.programs.guard.filtering import filter_call
+from b2ct.node.programs.guard.relay import MAX_CALL_BYTES
+from b2ct.node.programs.guard.tampering import TamperingScan
+from b2ct.node.programs.guard.values import RejectionError, check_text
 from tests.support.doubles.oned import attributes as of_oned
 from tests.support.doubles.oned.methods import METHODS
 from tests.support.node.filter_calls import (
@@ -51,13 +51,13 @@ def front(tmp_path_factory):
 
 
 def passed(method, *arguments, driver="core"):
-    return filtered(Call(f"one.{method}", ADA, arguments), lambda _: driver).arguments
+    return filter_call(Call(f"one.{method}", ADA, arguments), lambda _: driver).arguments
 
 
 def is_safe(value):
     try:
         check_text("it", value)
-    except ObjectionError:
+    except RejectionError:
         return False
     return True
 
@@ -119,7 +119,7 @@ def test_oned_reads_a_template_that_was_written_anew_as_the_caller_meant_it():
         asked = {"A": odd_text(rng), "NIC": {"B": odd_text(rng), "C": rng.choice(ORDINARY)}}
         try:
             (written,) = passed("template.allocate", in_any_syntax(rng, asked))
-        except ObjectionError as objection:
+        except RejectionError as objection:
             assert re.match("the attribute (A|NIC/B) ", str(objection))
             continue
         accepted += 1
@@ -178,13 +178,13 @@ def test_both_syntaxes_are_read_as_oned_reads_them(text, written):
         ("vm.allocate", ["<!DOCTYPE a><a/>"], "document type"),
         ("vm.allocate", ["<a><b></a>"], "not well-formed"),
         ("vm.allocate", ["<a><x:b>1</x:b></a>"], "has a colon"),
-        ("vm.allocate", ["A=1\n" * (templates.MOST_ATTRIBUTES + 1)], "more than 20000"),
-        ("vm.allocate", [f"<a>{'<b/>' * templates.MOST_ATTRIBUTES}</a>"], "more than 20000"),
+        ("vm.allocate", ["A=1\n" * (templates.MAX_ATTRIBUTES + 1)], "more than 20000"),
+        ("vm.allocate", [f"<a>{'<b/>' * templates.MAX_ATTRIBUTES}</a>"], "more than 20000"),
     ],
     ids=lambda value: value if isinstance(value, str) else "",
 )
 def test_a_refusal_says_what_and_why(method, arguments, words):
-    with pytest.raises(ObjectionError, match=words):
+    with pytest.raises(RejectionError, match=words):
         passed(method, *arguments, driver="x509")
 
 
@@ -192,7 +192,7 @@ def test_each_method_of_the_double_with_a_text_is_in_the_table():
     for method, (signature, _) in METHODS.items():
         letters = signature.replace("?", "")
         texts = {position for position, letter in enumerate(letters, 1) if letter == "s"}
-        assert method in methods.FOR_ADMINS or texts <= set(methods.PARAMETERS.get(method, ()))
+        assert method in methods.ADMIN_ONLY or texts <= set(methods.PARAMETERS.get(method, ()))
 
 
 @pytest.mark.parametrize(
@@ -213,7 +213,7 @@ def test_each_method_of_the_double_with_a_text_is_in_the_table():
     ids=lambda _: "",
 )
 def test_what_is_no_plain_call_is_refused(body):
-    with pytest.raises(ObjectionError):
+    with pytest.raises(RejectionError):
         read_call(body)
 
 
@@ -271,7 +271,7 @@ def test_any_password_works_if_oned_hashes_it(front):
 
 def test_a_large_request_is_refused_before_its_body_arrives(front):
     connection = http.client.HTTPConnection(urlsplit(front.filter).netloc, timeout=30)
-    connection.request("POST", "/RPC2", headers={"Content-Length": str(LARGEST_CALL + 1)})
+    connection.request("POST", "/RPC2", headers={"Content-Length": str(MAX_CALL_BYTES + 1)})
     with connection.getresponse() as answer:
         assert (answer.status, answer.reason) == (413, "A call may have at most 4 MiB")
 
@@ -300,7 +300,7 @@ def test_rocci_s_health_check_sees_whether_oned_runs(tmp_path):
 
 def test_verify_tells_a_filtered_route_from_a_direct_one(front):
     faults = [
-        port_probe.fault_of_route(NodeClient(endpoint, login="none"))
+        port_probe.why_unfiltered(NodeClient(endpoint, login="none"))
         for endpoint in (front.filter, front.guard, front.oned.endpoint)
     ]
     assert faults == ["", "", "it is not filtered"]
@@ -317,7 +317,7 @@ def test_the_scan_names_what_looks_tampered_with(tmp_path, monkeypatch):
 
         template("site", {"RAW": {"DATA": "<a/>"}, "NOTE": "a]]"}, owner=0)
         template("copy", {"RAW": {"DATA": "<a/>"}, "NOTE": ORDINARY[0]})
-        assert Scan(oned).suspects() == []
+        assert TamperingScan(oned).suspects() == []
         raw = template("raw", {"RAW": {"DATA": "<b/>"}})
         piece = template("piece", {"A": "]"})
         signature, pool = METHODS["one.userpool.info"]
@@ -330,7 +330,7 @@ def test_the_scan_names_what_looks_tampered_with(tmp_path, monkeypatch):
             return ElementTree.tostring(root, "unicode")
 
         monkeypatch.setitem(METHODS, "one.userpool.info", (signature, with_additions))
-        assert sorted(Scan(oned).suspects()) == [
+        assert sorted(TamperingScan(oned).suspects()) == [
             f"template {raw} has a RAW/DATA that no admin's template has",
             f"template {piece} has a value of A that the filter refuses",
             f"user {own.ada} has TEMPLATE twice",

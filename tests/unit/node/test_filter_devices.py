@@ -10,7 +10,7 @@ from b2ct.node.client import AUTHENTICATION, AUTHORIZATION, OneError, RefusedErr
 from b2ct.node.programs.guard import templates
 from b2ct.node.programs.guard.calls import Call
 from b2ct.node.programs.guard.devices import with_safe_devices
-from b2ct.node.programs.guard.values import ObjectionError
+from b2ct.node.programs.guard.values import RejectionError
 from tests.support.node.filter_calls import as_text, as_xml
 
 #: Each call that takes a VM's disks, with ``None`` in the place of the template.
@@ -59,7 +59,7 @@ def with_disk(method, text):
 def test_no_text_of_a_user_reaches_a_driver_s_script(method, key):
     for value in NOT_PLAIN:
         for text in (as_xml({"DISK": {key: value}}), as_text({"disk": {key.lower(): value}})):
-            with pytest.raises(ObjectionError, match=f"the attribute DISK/{key} must be "):
+            with pytest.raises(RejectionError, match=f"the attribute DISK/{key} must be "):
                 passed(method, *with_disk(method, text))
 
 
@@ -67,7 +67,7 @@ def test_no_text_of_a_user_reaches_a_driver_s_script(method, key):
 @pytest.mark.parametrize("key", ["DISK_TYPE", "POOL_NAME", "CEPH_HOST", "CEPH_USER", "CEPH_CONF"])
 def test_users_do_not_choose_the_storage_of_a_disk(method, key):
     text = f"DISK=[TYPE=fs,SIZE=1]\nDISK=[TYPE=fs,SIZE=1,{key}=RBD]"
-    with pytest.raises(ObjectionError, match=f"only admins may set DISK/{key}"):
+    with pytest.raises(RejectionError, match=f"only admins may set DISK/{key}"):
         passed(method, *with_disk(method, text))
 
 
@@ -76,7 +76,7 @@ def test_users_do_not_choose_the_storage_of_a_disk(method, key):
 def test_a_volatile_disk_does_not_pose_as_an_image(method, key):
     for kind in ({"TYPE": "fs"}, {"type": " Swap\n"}, {"TYPE": "0", "type": "FS"}):
         text = as_xml({"DISK": {**kind, "SIZE": "1", key: "one/one-5"}})
-        with pytest.raises(ObjectionError, match=f"only admins may set a volatile DISK/{key}"):
+        with pytest.raises(RejectionError, match=f"only admins may set a volatile DISK/{key}"):
             passed(method, *with_disk(method, text))
     assert passed(method, *with_disk(method, f"DISK=[IMAGE=a,{key}=1]\nDISK=[TYPE=fs,SIZE=1]"))
 
@@ -88,7 +88,7 @@ def test_nor_the_script_that_creates_an_image(key, value):
         ("image.allocate", as_xml({key: value}), 1),
         ("image.update", 1, as_xml({key: value})),
     ):
-        with pytest.raises(ObjectionError, match=f"the attribute {key} must be "):
+        with pytest.raises(RejectionError, match=f"the attribute {key} must be "):
             passed(*call)
 
 
@@ -110,14 +110,14 @@ def test_a_value_may_stay_as_an_admin_has_set_it(method):
     same = with_disk(method, "DISK=[FS=btrfs,POOL_NAME=fast,SIZE=9]")
     assert list(passed(method, *same, oned=oned)) == same
     for other in ("DISK=[POOL_NAME=other]", "DISK=[CEPH_USER=fast]", "DISK=[FS=btrfs]" * 2):
-        with pytest.raises(ObjectionError):
+        with pytest.raises(RejectionError):
             passed(method, *with_disk(method, other), oned=oned)
 
 
 @pytest.mark.parametrize("template", [2, "1", True, [1]])
 def test_a_template_that_the_user_cannot_read_grants_nothing(template):
     oned = Oned(as_xml({"DISK": {"FS": "btrfs"}}))
-    with pytest.raises(ObjectionError):
+    with pytest.raises(RejectionError):
         passed("template.update", template, "DISK=[FS=btrfs]", oned=oned)
 
 
@@ -125,16 +125,16 @@ def test_admins_are_exempt_but_not_a_call_without_a_login():
     arguments = (1, "DISK=[DISK_TYPE=RBD]")
     admin = Oned(is_admin=True)
     assert passed("vm.attach", *arguments, oned=admin) == arguments
-    with pytest.raises(ObjectionError):
+    with pytest.raises(RejectionError):
         passed("vm.attach", *arguments, oned=admin, login="")
 
 
 @pytest.mark.parametrize("app", ["2", "1x", "01", " 2", "-1", "9" * 30, "1\nFROM_APP=2"])
 def test_an_image_comes_only_from_an_appliance_that_the_user_may_read(app):
     assert passed("image.allocate", "FROM_APP=1", 1)
-    with pytest.raises(ObjectionError, match="FROM_APP must be"):
+    with pytest.raises(RejectionError, match="FROM_APP must be"):
         passed("image.allocate", f"from_app={app}", 1)
-    with pytest.raises(ObjectionError, match="FROM_APP must be"):
+    with pytest.raises(RejectionError, match="FROM_APP must be"):
         passed("image.allocate", "FROM_APP=1", 1, login="")
 
 
@@ -161,7 +161,7 @@ def test_a_saved_vm_loses_what_it_has_inherited_and_keeps_its_template_s_limits(
 
 
 def test_saving_excuses_no_value_and_other_updates_lose_nothing():
-    with pytest.raises(ObjectionError, match="DISK/FS must be"):
+    with pytest.raises(RejectionError, match="DISK/FS must be"):
         passed("template.update", 1, f'DISK=[FS="$(id)"]\n{SAVED}', 1)
     for arguments in ((1, "NIC=[MTU=1]", 1), (1, f"NIC=[MTU=1]\n{SAVED}", 0)):
         assert passed("template.update", *arguments) == arguments
@@ -171,7 +171,7 @@ def test_saving_excuses_no_value_and_other_updates_lose_nothing():
 def test_the_other_values_that_transfer_drivers_read_are_single_words(key):
     assert passed("vm.attach", 1, f"DISK=[IMAGE_ID=1,{key}=vdb]")
     for value in ("$(id)", "a;b", "a b", "a\n", "-x"):
-        with pytest.raises(ObjectionError, match=f"DISK/{key} must be"):
+        with pytest.raises(RejectionError, match=f"DISK/{key} must be"):
             passed("vm.attach", 1, as_xml({"DISK": {"IMAGE_ID": "1", key: value}}))
 
 
@@ -179,7 +179,7 @@ def test_the_other_values_that_transfer_drivers_read_are_single_words(key):
     "attributes", [{"TARGET": "$(id)"}, {"DEV_PREFIX": "$(id)"}, {"SERIAL": {"SIZE": "$(id)"}}]
 )
 def test_a_disk_inherits_no_such_text_from_a_user_s_image(attributes):
-    with pytest.raises(ObjectionError):
+    with pytest.raises(RejectionError):
         passed("image.update", 1, as_xml(attributes))
 
 
@@ -193,5 +193,5 @@ def test_a_refused_login_is_not_blamed_on_a_value():
         def call(self, method):
             raise RefusedError("no", "", AUTHENTICATION, "User couldn't be authenticated")
 
-    with pytest.raises(ObjectionError, match="couldn't be authenticated"):
+    with pytest.raises(RejectionError, match="couldn't be authenticated"):
         passed("vm.attach", 1, "DISK=[DISK_TYPE=RBD]", oned=WithoutDatabase())

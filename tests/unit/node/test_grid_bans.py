@@ -53,8 +53,8 @@ def test_a_new_ce_admits_nobody_until_it_has_the_list(monkeypatch, tmp_path, ans
     copy = tmp_path / "listed"
     settings = role_settings.settings("grid/gate", grid_ban_list={"url": "https://example.org/"})
     gate = grid_gate.Gate(settings, None)
-    monkeypatch.setattr(gate, "_verified", lambda subject: {"sub": subject})
-    monkeypatch.setattr(grid_gate, "COPY", copy)
+    monkeypatch.setattr(gate, "_verified_claims", lambda subject: {"sub": subject})
+    monkeypatch.setattr(grid_gate, "BAN_LIST_COPY", copy)
     (problem,) = apply(copy, parse(answer, NOW))
     assert "admits nobody" in problem
     with pytest.raises(ConnectionError, match="no ban list yet"):

@@ -19,7 +19,7 @@ def test_keys_follow_a_rotation_and_outlast_an_outage_for_a_day(monkeypatch):
         world.fetches += 1
         if world.keys:
             issuer._keys = world.keys
-            issuer._fetched = world.now
+            issuer._fetched_at = world.now
 
     monkeypatch.setattr(issuer, "fetch", fetch)
     assert issuer.key("old") == "first"
@@ -49,14 +49,14 @@ def test_each_claim_must_match_as_a_whole(other):
         "wlcg.groups": ["/vo"],
         "scope": "a compute.create",
     }
-    assert grid_gate.matches(account, claims)
-    assert not grid_gate.matches(account, claims | other)
+    assert grid_gate.has_required_claims(account, claims)
+    assert not grid_gate.has_required_claims(account, claims | other)
 
 
 def test_a_ban_ignores_case_and_unreadable_bans_admit_nobody(monkeypatch, tmp_path):
     gate = grid_gate.Gate(role_settings.settings("grid/gate", grid_banned=[4711, "Eve"]), None)
-    monkeypatch.setattr(gate, "_verified", lambda subject: {"sub": subject})
-    monkeypatch.setattr(grid_gate, "COPY", tmp_path / "listed")
+    monkeypatch.setattr(gate, "_verified_claims", lambda subject: {"sub": subject})
+    monkeypatch.setattr(grid_gate, "BAN_LIST_COPY", tmp_path / "listed")
     for subject in ("4711", "eVe"):
         with pytest.raises(ValueError, match="is banned"):
             gate.exchange(subject)
@@ -76,5 +76,7 @@ def test_a_ban_ignores_case_and_unreadable_bans_admit_nobody(monkeypatch, tmp_pa
 )
 def test_a_member_s_token_for_storage_submits_no_jobs(scope, admitted):
     claims = {"iss": "iam", "aud": "ce", "wlcg.groups": ["/vo"], "scope": scope}
-    assert grid_gate.matches({"group": "/vo"}, claims) == admitted
-    assert grid_gate.matches({"scope": "storage.read:/"}, claims) == ("storage" in scope)
+    assert grid_gate.has_required_claims({"group": "/vo"}, claims) == admitted
+    assert grid_gate.has_required_claims({"scope": "storage.read:/"}, claims) == (
+        "storage" in scope
+    )

@@ -198,16 +198,16 @@ def test_it_outlives_oned_and_callers_that_hang_up(front: Front) -> None:
 def test_no_changed_token_is_vouched_for(tmp_path: Path) -> None:
     (tmp_path / "sunstone_auth").write_text("serveradmin:password\n")
     tokens = Tokens(str(tmp_path / "one_auth"))
-    judge = token_exchange.Voucher("", tokens, "SECRET")
-    judge._groups = lambda name: frozenset({"1"})
+    judge = token_exchange.TokenExchange("", tokens, "SECRET")
+    judge._group_ids = lambda name: frozenset({"1"})
     login = f"serveradmin:ada:{tokens.seal(f'serveradmin:ada:{int(time.time()) + 1800}')}"
     body = "<methodCall><methodName>one.vm.info</methodName><params><param><value>{}</value>"
-    assert b":SECRET<" in judge.vouch(body.format(login).encode())
+    assert b":SECRET<" in judge.exchange(body.format(login).encode())
 
     @given(st.integers(0, len(login) - 3), st.text(max_size=3), st.integers(0, 3))
     def changed(place: int, new: str, removed: int) -> None:
         other = login[:place] + new + login[place + removed :]
-        vouched = judge.vouch(body.format(other).encode())
+        vouched = judge.exchange(body.format(other).encode())
         assert vouched is None or b">serveradmin:ada:SECRET<" in vouched
         assert vouched is None or other[: len(login) - 3] == login[:-3]
 
@@ -259,7 +259,7 @@ def test_accounts_that_are_too_large_for_one_answer_hide_no_portal(front, monkey
     front.admin("one.user.allocate", "portal", "key", "server_cipher", [1])
     for number in (front.ada, front.ada + 1):
         front.admin("one.user.update", number, f'LARGE="{"x" * 40_000}"', 1)
-    monkeypatch.setattr("b2ct.node.client._LARGEST_REPLY", 70_000)
+    monkeypatch.setattr("b2ct.node.client._MAX_REPLY_BYTES", 70_000)
     oned = NodeClient(front.oned.endpoint, str(front.folder / "one_auth"))
     assert serveradmin.other_servers(oned) == {"portal": "server_cipher"}
     assert proof.report(oned, front.guard)["without_web"] == []

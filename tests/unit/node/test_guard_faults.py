@@ -20,8 +20,8 @@ from b2ct.node.client import AUTHENTICATION, OneError, RefusedError
 from b2ct.node.client import Client as NodeClient
 from b2ct.node.programs.guard import templates
 from b2ct.node.programs.guard.calls import Call, write_call
-from b2ct.node.programs.guard.filtering import filtered
-from b2ct.node.programs.guard.relay import LARGEST_CALL
+from b2ct.node.programs.guard.filtering import filter_call
+from b2ct.node.programs.guard.relay import MAX_CALL_BYTES
 from plugins.module_utils.opennebula.template import compose
 from tests.support.doubles.oned import Fault
 from tests.support.doubles.oned import attributes as of_oned
@@ -34,7 +34,7 @@ pytestmark = pytest.mark.integration
 
 ADA = "ada:ada-s-own"
 BOB = "bob:bob-s-own"
-LARGE = f'A="{"x" * (LARGEST_CALL - 1000)}"'
+LARGE = f'A="{"x" * (MAX_CALL_BYTES - 1000)}"'
 MOST_MB = 200
 INTERNAL = 0x2000
 
@@ -81,9 +81,9 @@ def test_large_calls_of_a_user_take_turns(front):
     assert peak_mb(front) < MOST_MB
 
 
-@pytest.mark.parametrize("marks", [500_000, LARGEST_CALL - 1000])
+@pytest.mark.parametrize("marks", [500_000, MAX_CALL_BYTES - 1000])
 def test_a_call_that_grows_when_it_is_escaped_stays_within_the_limit(front, marks):
-    value = "&" * marks + "x" * (LARGEST_CALL - 1000 - marks) + "\U0001f600\\"
+    value = "&" * marks + "x" * (MAX_CALL_BYTES - 1000 - marks) + "\U0001f600\\"
     body = write_call(Call("one.user.update", ADA, (0, "VALUE", 1)))
     post(front.filter, body.replace(b"VALUE", f'<![CDATA[A="{value}"]]>'.encode()))
     assert peak_mb(front) < MOST_MB
@@ -204,7 +204,7 @@ def test_a_call_during_which_oned_ends_gets_an_answer():
 @pytest.mark.parametrize("secret", ["swordfish", "swordfish\\"])
 def test_the_start_of_a_template_that_oned_logs_has_no_value(secret):
     call = Call("one.user.update", ADA, (1, compose({"K": secret}), 1))
-    written = filtered(call, str).arguments[1]
+    written = filter_call(call, str).arguments[1]
     assert "sw" not in written[:20]
     assert dict(of_oned.parse(written)) == {"K": secret}
 

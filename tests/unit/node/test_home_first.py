@@ -9,7 +9,7 @@ import pytest
 
 from b2ct.node import slurm as commands
 from b2ct.node.programs.overflow import ledger, scaler
-from b2ct.node.programs.overflow.cloud import RUNS, Found
+from b2ct.node.programs.overflow.cloud import VM_RUNNING, ListedVm
 from tests.support.ansible.templates import load
 from tests.support.doubles.remote_clouds import rendered, variables
 from tests.support.node.slurm import PHYS, ROLE, slurm  # noqa: F401 - a fixture
@@ -96,7 +96,7 @@ def test_a_worker_with_too_few_processors_is_removed_and_its_job_goes_elsewhere(
     start(queue, queue.values)
     running = set()
     cloud = SimpleNamespace(
-        machines=lambda: [Found(token, token, RUNS) for token in running],
+        list_vms=lambda: [ListedVm(token, token, VM_RUNNING) for token in running],
         start=lambda token, _: running.add(token),
         remove=running.remove,
         check=lambda: None,
@@ -104,11 +104,11 @@ def test_a_worker_with_too_few_processors_is_removed_and_its_job_goes_elsewhere(
     tunnel = SimpleNamespace(new_peer=lambda _: ("a", "b", "10.99.0.2"), public_key=lambda: "c")
     (tmp_path / "padova.cloud-config").touch()
     monkeypatch.setattr(scaler, "FOLDER", str(tmp_path))
-    monkeypatch.setattr(ledger, "FILE", str(tmp_path / "ledger.json"))
-    monkeypatch.setitem(scaler.KINDS, "opennebula", lambda _: cloud)
+    monkeypatch.setattr(ledger, "LEDGER_FILE", str(tmp_path / "ledger.json"))
+    monkeypatch.setitem(scaler.CLOUD_CLASSES, "opennebula", lambda _: cloud)
     books = ledger.Ledger()
-    program = scaler.Keeper(
-        books.book(padova), books, tunnel, {"lost_minutes": 15}, is_former=False
+    program = scaler.Scaler(
+        books.state_of(padova), books, tunnel, {"lost_minutes": 15}, is_former=False
     )
 
     problems = []

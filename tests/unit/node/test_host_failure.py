@@ -55,7 +55,7 @@ class Fake:
         monkeypatch.setattr(hook.Client, "__init__", lambda _self: None)
         monkeypatch.setattr(hook.Client, "call", lambda _self, *words: self.call(*words))
         monkeypatch.setattr(hook.subprocess, "run", self.run)
-        monkeypatch.setattr(hook, "survey", lambda _name: None)
+        monkeypatch.setattr(hook, "survey_host", lambda _name: None)
         monkeypatch.setattr(hook.time, "sleep", lambda _s: None)
 
     def call(self, method: str, *arguments: Any) -> str:
@@ -119,7 +119,7 @@ def test_oneadmin_can_switch_off_the_hypervisors_only(tmp_path: Path) -> None:
 
 @pytest.fixture
 def hook(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
-    monkeypatch.setattr(host_failure, "LOCK", str(tmp_path))
+    monkeypatch.setattr(host_failure, "LOCK_DIR", str(tmp_path))
     return host_failure
 
 
@@ -242,7 +242,7 @@ def test_a_machine_without_network_switches_nothing_off(tmp_path: Path) -> None:
 
 
 def test_a_real_ping(hook: Any) -> None:
-    assert hook.answering(["127.0.0.1", "127.0.0.2", "nothing.invalid"]) == {
+    assert hook.pingable(["127.0.0.1", "127.0.0.2", "nothing.invalid"]) == {
         "127.0.0.1",
         "127.0.0.2",
     }

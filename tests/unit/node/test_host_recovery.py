@@ -163,8 +163,8 @@ def site(tmp_path, monkeypatch):
     monkeypatch.setattr(outages, "SETTINGS", str(settings))
     monkeypatch.setattr(outages, "run_on", site.ssh)
     monkeypatch.setattr(host_recovery, "run_on", site.ssh)
-    monkeypatch.setattr(host_failure, "LOCK", str(tmp_path))
-    monkeypatch.setattr(host_failure, "answering", lambda _names: {"node2"})
+    monkeypatch.setattr(host_failure, "LOCK_DIR", str(tmp_path))
+    monkeypatch.setattr(host_failure, "pingable", lambda _names: {"node2"})
     monkeypatch.setattr(host_failure, "fence", lambda name: site.did.append(f"fence {name}"))
     monkeypatch.setattr(host_failure.time, "sleep", site.sleep)
     return site
@@ -333,7 +333,7 @@ def test_the_survey_command_works_in_a_real_shell(monkeypatch):
     with subprocess.Popen(
         ["sh", "-c", "read line", "guest=one-424242,debug-threads=on"], stdin=subprocess.PIPE
     ):
-        found = outages.survey("here")
+        found = outages.survey_host("here")
     assert 424242 in found.guests
     assert found.booted < time.time()
 

@@ -16,7 +16,7 @@ from b2ct.node.programs.guard.values import check_text
 from b2ct.node.programs.jail import controller, gate, script
 from b2ct.node.programs.jail.controller import NOTE
 from b2ct.node.user_text import read_xml
-from b2ct.node.vms import ACTIVE, POWEROFF, read_machines
+from b2ct.node.vms import ACTIVE, POWEROFF, read_vms
 from tests.support.node.quarantine import DAY, Site
 from tests.support.opennebula.fixtures import make_oned
 from tests.support.pages import section
@@ -82,7 +82,7 @@ def test_a_check_that_does_not_run_leaves_it_shut_and_tells_the_owner(
 ):
     mails = []
     monkeypatch.setattr(controller.Mailer, "send", lambda _, *mail: mails.append(mail))
-    monkeypatch.setattr(controller, "_MAIL_AT", 2)
+    monkeypatch.setattr(controller, "_MAIL_AFTER_FAILURES", 2)
     site.settings |= {"check": check, "mail": {"domain": "example.org"}}
     site.settings["check_minutes"] = 0.002 if "sleep" in check else 1
     site.rounds(1)
@@ -286,11 +286,11 @@ def test_only_leased_addresses_are_checked_and_a_later_card_is_checked_too(site,
     decoy = "<NIC><NIC_ID>{}</NIC_ID><NETWORK_ID>0</NETWORK_ID><IP>192.0.2.8</IP></NIC>"
 
     def with_decoys(*arguments, **options):
-        for one in read_machines(*arguments, **options):
+        for one in read_vms(*arguments, **options):
             one.element.find("TEMPLATE").extend([read_xml(decoy.format(n)) for n in (1, 10**12)])
             yield one
 
-    monkeypatch.setattr(controller, "read_machines", with_decoys)
+    monkeypatch.setattr(controller, "read_vms", with_decoys)
     site.rounds(3)
     assert site.free == ["one-0-0"]
     assert [name for name, _ in site.told["node0"]["held"]] == ["one-0-1", "one-1-1"]
@@ -328,7 +328,7 @@ def test_a_jailed_card_of_another_name_does_not_start():
     card = "<NIC_ID>0</NIC_ID><BRIDGE>br</BRIDGE><TARGET>one-1-0</TARGET><TARGET>x</TARGET>"
     text = f"<VM><ID>1</ID><TEMPLATE><NIC>{card}</NIC></TEMPLATE></VM>"
     with pytest.raises(ValueError, match="another TARGET"):
-        gate.shut(base64.b64encode(text.encode()), ["br"])
+        gate.block_nics(base64.b64encode(text.encode()), ["br"])
 
 
 #: In namespaces of its own: a bridge with the guests 1 and 2, and the scanner and a mirror on it.

@@ -40,13 +40,13 @@ def request(name: str) -> str:
 
 @pytest.mark.parametrize("name", [*ODD, "%6bim"])
 def test_the_driver_refuses_other_spellings(name):
-    assert not ldap_login.is_plain(request(name).encode())
+    assert not ldap_login.has_plain_name(request(name).encode())
 
 
 def test_the_driver_passes_plain_names_on_with_the_answer(tmp_path):
     (tmp_path / "ldap").write_text("#!/bin/sh\ncat; exit 3\n")
     (tmp_path / "ldap").chmod(0o755)
-    replace = {ldap_login.VENDOR: str(tmp_path / "ldap")}
+    replace = {ldap_login.LDAP_DRIVER: str(tmp_path / "ldap")}
     driver = installed("ldap_login", tmp_path / "authenticate", replace)
 
     def ask(text):
@@ -54,7 +54,7 @@ def test_the_driver_passes_plain_names_on_with_the_answer(tmp_path):
         assert "a secret" not in done.stderr and "Traceback" not in done.stderr
         return done.returncode, done.stdout
 
-    assert all(ldap_login.is_plain(request(name).encode()) for name in PLAIN)
+    assert all(ldap_login.has_plain_name(request(name).encode()) for name in PLAIN)
     assert ask(request("kim")) == (3, request("kim"))
     assert ask(request("\u212aim")) == ask("<AUTHN>") == (1, "")
 
@@ -75,7 +75,7 @@ def test_accounts_that_exist_get_a_server_only_with_a_plain_name():
     argv = ["ruby", "-ryaml", "-rjson", "-ruri", "-e", CHOOSE, text]
     chosen = json.loads(subprocess.check_output(argv, input=json.dumps(names), text=True))
     assert dict(zip(names, chosen, strict=True)) == {
-        name: [["server 1", "server 2"]] if ldap_login.NAME.fullmatch(name) else []
+        name: [["server 1", "server 2"]] if ldap_login.PLAIN_NAME.fullmatch(name) else []
         for name in names
     }
 

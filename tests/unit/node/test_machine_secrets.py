@@ -20,11 +20,11 @@ import pytest
 
 from b2ct.inventory.secrets import check_required_secret
 from b2ct.node import client
-from b2ct.node.bans import Keeper
+from b2ct.node.bans import BanManager
 from b2ct.node.hypervisors import HostError
 from b2ct.node.ownership import NOTES_KEY
 from b2ct.node.programs import machine_secrets
-from b2ct.node.programs.machine_secrets import Courier, archive, on_host
+from b2ct.node.programs.machine_secrets import SecretDistributor, on_host, tar_archive
 from b2ct.node.vms import ACTIVE
 from tests.support.ansible import role_settings
 from tests.support.debs import unpack_with_needs
@@ -53,14 +53,14 @@ class Site(Client):
         self.own = client.Client(oned.endpoint, str(folder / "one_auth"))
         self.sent = []
         grants = role_settings.settings("machine-secrets", machine_secrets_grants={"se01": GRANT})
-        self.courier = Courier(grants)
+        self.courier = SecretDistributor(grants)
         self.error = None
         monkeypatch.setattr(machine_secrets, "run_on", self.run_on)
 
-    def run_on(self, host: str, command: str, feed: str) -> str:
+    def run_on(self, host: str, command: str, stdin: str) -> str:
         if self.error:
             raise self.error
-        self.sent.append((host, command, json.loads(feed)))
+        self.sent.append((host, command, json.loads(stdin)))
         return "sent"
 
     def start(self, user: str, more: str = "") -> int:
@@ -104,7 +104,7 @@ def test_an_unfit_machine_gets_nothing(site, why):
     if why == "rights":
         site("one.vm.chmod", number, -1, -1, -1, -1, 1, *[-1] * 4)
     if why == "base64":
-        site.courier = Courier({"se01": GRANT | {"base64_files": {"keytab": "sesame!"}}})
+        site.courier = SecretDistributor({"se01": GRANT | {"base64_files": {"keytab": "sesame!"}}})
     (problem,) = site.round()
     assert why in problem.replace("2 VMs", "two") and "sesame" not in problem and not site.sent
 
@@ -114,7 +114,9 @@ def test_a_banned_owner_gets_nothing(site, how):
     site.start("storage")
     owner = site.oned.world.named("user", "storage")["id"]
     if how != "disabled":
-        Keeper(site.own, client.OneError, print).close(site.own.info("one.user.info", owner), "x")
+        BanManager(site.own, client.OneError, print).close(
+            site.own.info("one.user.info", owner), "x"
+        )
     site("one.user.enable", owner, "enabled" in how)
     (problem,) = site.round()
     assert "storage, who is banned or disabled" in problem and not site.sent
@@ -164,7 +166,7 @@ def test_a_silent_agent_is_a_problem_unless_the_guest_may_be_booting(site, monke
     site.start("storage")
     site.error = silence = HostError("node1: no agent")
     assert problems_after(0) == []
-    site.courier = Courier({"se01": GRANT})  # as after a deployment
+    site.courier = SecretDistributor({"se01": GRANT})  # as after a deployment
     assert problems_after(11) == ["se01 lacks its secrets: node1: no agent"]
     site.error = None
     problems_after(20)
@@ -204,7 +206,9 @@ def real_agent(
                 return answer["return"]
 
             def deliver(version: str, grant: dict) -> bool:
-                return on_host.deliver(agent, version, base64.b64encode(archive(grant)).decode())
+                return on_host.deliver(
+                    agent, version, base64.b64encode(tar_archive(grant)).decode()
+                )
 
             yield deliver, Path(f"/proc/{guest.pid}")
         finally:
@@ -255,7 +259,7 @@ def test_the_how_to_unblocks_the_agent_of_an_el_guest(
 
 def test_a_file_that_ansible_has_parsed_is_reported(site):
     """Before 2.19, that happens to JSON behind a variable of a plain inventory."""
-    courier = Courier({"se01": GRANT | {"files": {"key.json": {"key": "sesame"}}}})
+    courier = SecretDistributor({"se01": GRANT | {"files": {"key.json": {"key": "sesame"}}}})
     (problem,) = courier.round(site.own)
     assert problem.endswith("key.json is not a text; add the filter string to its variable")
 

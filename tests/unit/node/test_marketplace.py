@@ -22,7 +22,7 @@ from b2ct.node.client import Client, RefusedError
 from b2ct.node.programs import marketplace
 from b2ct.node.programs.guard.calls import Call
 from b2ct.node.programs.guard.publishing import check_appliance
-from b2ct.node.programs.guard.values import ObjectionError
+from b2ct.node.programs.guard.values import RejectionError
 from b2ct.node.programs.storage_step.market import _keep
 from b2ct.opennebula.endorse import Endorsement, endorse
 from tests.support.ansible import role_settings
@@ -146,7 +146,7 @@ def test_only_an_image_of_the_caller_is_published(front, monkeypatch):
 def test_an_unfit_image_is_not_published(template, image, words):
     user_and_image = ElementTree.fromstring(f"<BOTH><ID>2</ID><UID>2</UID>{image}</BOTH>")
     call = Call("one.marketapp.allocate", "ada:password", (f"ORIGIN_ID=2\n{template}", 100))
-    with pytest.raises(ObjectionError, match=words):
+    with pytest.raises(RejectionError, match=words):
         check_appliance(call, lambda _: SimpleNamespace(info=lambda *_: user_and_image))
 
 
@@ -216,7 +216,7 @@ def test_the_data_and_the_name_of_a_disk_are_flushed(tmp_path, monkeypatch):
 
 
 def test_a_file_without_an_appliance_is_reported(tmp_path, monkeypatch):
-    monkeypatch.setattr(marketplace, "LINKS", str(tmp_path / "links"))
+    monkeypatch.setattr(marketplace, "LINKS_DIR", str(tmp_path / "links"))
     monkeypatch.setattr(appliances, "FOLDER", str(tmp_path))
     for name in (FIRST, SECOND):
         (tmp_path / name).touch()
@@ -225,7 +225,7 @@ def test_a_file_without_an_appliance_is_reported(tmp_path, monkeypatch):
 
 
 def test_a_ban_withdraws_downloads_appliances_and_endorsed_images(tmp_path, monkeypatch):
-    monkeypatch.setattr(marketplace, "LINKS", str(tmp_path))
+    monkeypatch.setattr(marketplace, "LINKS_DIR", str(tmp_path))
     (tmp_path / SECOND).symlink_to("disk")
     images = "".join(
         f"<IMAGE><ID>{number}</ID><PERMISSIONS><OTHER_U>1</OTHER_U></PERMISSIONS>"

@@ -165,7 +165,7 @@ def _served(answers: dict[str, Any]) -> Iterator[int]:
 
 
 def _found(wishes: dict[str, Any], collector: str) -> dict[str, Any]:
-    return samples.values(metrics.text(metrics.COLLECTORS[collector](wishes)))
+    return samples.parse_samples(metrics.format_samples(metrics.COLLECTORS[collector](wishes)))
 
 
 def test_squid_is_measured(tmp_path: Path) -> None:
@@ -198,8 +198,10 @@ def test_certificates_are_measured(tmp_path: Path) -> None:
     ((labels, end),) = _found(_wishes(tmp_path), "certificates")["certificate_expiry_seconds"]
     assert labels == {"name": "web"}
     assert 9.9 * 86400 < end - metrics.time.time() < 10.1 * 86400
-    measured, troubles = metrics.measured(_wishes(tmp_path))
-    code, line = metrics.judged(_wishes(tmp_path), metrics.text(measured), metrics.time.time())
+    measured, troubles = metrics.collect_all(_wishes(tmp_path))
+    code, line = metrics.nagios_status(
+        _wishes(tmp_path), metrics.format_samples(measured), metrics.time.time()
+    )
     assert code == 2, troubles
     assert "the certificate web ends in 10.0 days" in line
 
@@ -207,7 +209,7 @@ def test_certificates_are_measured(tmp_path: Path) -> None:
 def test_backups_are_measured_and_a_missing_one_is_too_old(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(system, "CONFIGURATION", tmp_path / "metrics.json")
+    monkeypatch.setattr(system, "CONFIG_FILE", tmp_path / "metrics.json")
     for name, moment in (("a.gz", 1000), ("b.gz", 2000)):
         (tmp_path / name).write_text("x")
         os.utime(tmp_path / name, (moment, moment))
@@ -218,14 +220,16 @@ def test_backups_are_measured_and_a_missing_one_is_too_old(
     wishes = _wishes(tmp_path, backups=backups)
     found = _found(wishes, "backups")
     assert found["backup_newest_seconds"] == [({"name": "there"}, 2000), ({"name": "missing"}, 0)]
-    stamp = metrics.text([*metrics.backups(wishes), ("metrics_time_seconds", {}, 8000.0)])
-    assert metrics.judged(wishes, stamp, 8000.0) == (
+    stamp = metrics.format_samples(
+        [*metrics.collect_backups(wishes), ("metrics_time_seconds", {}, 8000.0)]
+    )
+    assert metrics.nagios_status(wishes, stamp, 8000.0) == (
         2, "CRITICAL: the backup missing is too old, or missing"
     )  # fmt: skip
-    assert metrics.judged(wishes, stamp, 8300.1)[0] == 3
+    assert metrics.nagios_status(wishes, stamp, 8300.1)[0] == 3
     # A new machine has time until its first backup.
-    system.CONFIGURATION.write_text("{}")
-    os.utime(system.CONFIGURATION, (7000, 7000))
+    system.CONFIG_FILE.write_text("{}")
+    os.utime(system.CONFIG_FILE, (7000, 7000))
     assert _found(wishes, "backups")["backup_newest_seconds"][1] == ({"name": "missing"}, 7000)
 
 
@@ -264,7 +268,7 @@ def test_opennebula_is_measured(tmp_path: Path, monkeypatch: pytest.MonkeyPatch)
             name,
         )
     threading.Thread(target=server.serve_forever, daemon=True).start()
-    monkeypatch.setattr(cloud, "stands_by", lambda: False)
+    monkeypatch.setattr(cloud, "is_standby", lambda: False)
     auth = tmp_path / "one_auth"
     auth.write_text("oneadmin:secret\n")
     said = {
@@ -298,7 +302,7 @@ def test_a_machine_that_is_too_large_is_named_and_the_others_are_counted(
         return read_xml(f"<P>{'<VM><STATE>8</STATE></VM>' * len(asked)}</P>")
 
     monkeypatch.setattr(Client, "info", info)
-    monkeypatch.setattr(cloud, "stands_by", lambda: False)
+    monkeypatch.setattr(cloud, "is_standby", lambda: False)
     (tmp_path / "auth").write_text("oneadmin:secret")
     said = {"enabled": True, "auth": str(tmp_path / "auth"), "endpoint": "http://127.0.0.1:1"}
     found = _found(_wishes(tmp_path, opennebula=said), "opennebula")
@@ -317,7 +321,7 @@ def test_one_collector_that_fails_stops_no_other(tmp_path: Path) -> None:
     )  # fmt: skip
     assert done.returncode == 0, done.stderr
     assert "squid: squid on port 1" in done.stderr
-    found = samples.values(Path(wishes["output"]).read_text())
+    found = samples.parse_samples(Path(wishes["output"]).read_text())
     success = {one["collector"]: value for one, value in found["collector_success"]}
     assert success["squid"] == 0
     assert success["backups"] == success["certificates"] == 1

@@ -25,11 +25,11 @@ from b2ct.node.programs.ec2 import account
 from b2ct.node.programs.ec2.account import Ec2Error
 from b2ct.node.programs.ec2.catalogue import image_id
 from b2ct.node.programs.overflow import ledger, scaler
-from b2ct.node.programs.overflow.cloud import RUNS, Found
+from b2ct.node.programs.overflow.cloud import VM_RUNNING, ListedVm
 from b2ct.node.programs.overflow.opennebula import OpenNebula
 from b2ct.node.programs.overflow.tunnel import Tunnel
 from b2ct.node.user_text import read_xml
-from b2ct.node.vms import ACTIVE, HOLD, Machine
+from b2ct.node.vms import ACTIVE, HOLD, Vm
 from b2ct.opennebula.workers import send_image
 from tests.support.ansible import role_settings
 from tests.support.doubles.oned import Fault
@@ -78,7 +78,7 @@ class Abroad:
         )
         (self.cloud,) = settings["clouds"]
         self.settings = settings | {"clouds": clouds or [self.cloud]}
-        self.program = overflow.Overflow(self.settings)
+        self.program = overflow.BurstController(self.settings)
 
     def slurm_nodes(self):
         if not self.nodes:
@@ -132,13 +132,13 @@ def abroad(request, make_oned, tmp_path, monkeypatch):
         clock = SimpleNamespace(time=lambda: one.now, strftime=time.strftime, gmtime=time.gmtime)
         for owner, name, value in (
             (scaler, "FOLDER", str(tmp_path)),
-            (account, "RATE", 10_000),
-            (overflow, "_CLEARING_S", (0, 0)),
+            (account, "REQUESTS_PER_S", 10_000),
+            (overflow, "_CLEAR_PAUSES_S", (0, 0)),
             (scaler, "time", clock),
             (ledger, "time", clock),
-            (ledger, "FILE", str(tmp_path / "ledger.json")),
+            (ledger, "LEDGER_FILE", str(tmp_path / "ledger.json")),
             (overflow, "slurm_nodes", one.slurm_nodes),
-            (overflow, "RETRY", str(tmp_path / "retry")),
+            (overflow, "RETRY_FLAG_FILE", str(tmp_path / "retry")),
             (ExponentialBackoff, "delay_amount", lambda *_: 0),
             (slurm, "update", one.update),
             (slurm, "reason_of", lambda _: "Low CPUs"),
@@ -160,8 +160,8 @@ def test_a_machine_and_its_key_last_as_long_as_slurm_needs_the_node(abroad):
     abroad.working(1, 2)
     first, second = map(user_data, abroad.machines)
     assert (first[:2], second[:2]) == (["padova-1", "10.99.0.2"], ["padova-2", "10.99.0.3"])
-    assert first[2] != second[2] and first[2] not in Path(ledger.FILE).read_text()
-    assert Path(ledger.FILE).stat().st_mode & 0o077 == 0
+    assert first[2] != second[2] and first[2] not in Path(ledger.LEDGER_FILE).read_text()
+    assert Path(ledger.LEDGER_FILE).stat().st_mode & 0o077 == 0
     keys = dict(abroad.peers)
     abroad.round(1800, padova_1="IDLE POWERING_DOWN")
     assert len(abroad.settled()) == 1 and [*abroad.peers.values()] == ["10.99.0.3"]
@@ -190,7 +190,7 @@ def test_after_a_kill_at_any_step_each_machine_is_known_or_removed(abroad, monke
 
         return call
 
-    kind = scaler.KINDS[abroad.cloud["kind"]]
+    kind = scaler.CLOUD_CLASSES[abroad.cloud["kind"]]
     for owner, name in ((ledger, "replace_file"), (kind, "start"), (kind, "remove")):
         monkeypatch.setattr(owner, name, mortal(getattr(owner, name)))
     for steps in itertools.count(1):
@@ -223,10 +223,10 @@ def test_without_the_ledger_only_machines_with_the_mark_are_removed(abroad):
     for user, mark in (("ada", "b2ct-other-0123456789"), ("bob", MARK)):
         password = SECRETS[user] if abroad.is_ec2 else PASSWORD
         settings = abroad.cloud | {"user": user, "password": password, "mark": mark}
-        scaler.KINDS[abroad.cloud["kind"]](settings).start("1" * 32, b"")
+        scaler.CLOUD_CLASSES[abroad.cloud["kind"]](settings).start("1" * 32, b"")
         own.append(abroad.machines[-1]["id"])
     assert len(abroad.working(1)) == 5
-    Path(ledger.FILE).unlink()
+    Path(ledger.LEDGER_FILE).unlink()
     abroad.restart()
     abroad.round()
     assert abroad.settled() == own
@@ -332,7 +332,7 @@ def test_a_cloud_that_has_left_the_site_is_emptied_and_its_login_forgotten(abroa
     abroad.round(3600)
     assert abroad.settled() == []
     abroad.round()
-    assert abroad.cloud["password"] not in Path(ledger.FILE).read_text()
+    assert abroad.cloud["password"] not in Path(ledger.LEDGER_FILE).read_text()
     assert abroad.report["hours"] == {"2027-01": 1.0}
 
 
@@ -341,10 +341,10 @@ def test_a_restored_backup_never_lowers_the_hours(abroad):
     abroad.round(3600)
     saved = json.loads(json.dumps(ledger.Ledger().report()))
     abroad.round(3600)
-    ledger.Ledger().take_over(saved)
+    ledger.Ledger().import_report(saved)
     assert abroad.report["hours"] == {"2027-01": 2.0}
-    Path(ledger.FILE).unlink()
-    ledger.Ledger().take_over(saved)
+    Path(ledger.LEDGER_FILE).unlink()
+    ledger.Ledger().import_report(saved)
     assert abroad.report["hours"] == abroad.report["started"] == {"2027-01": 1}
 
 
@@ -409,12 +409,12 @@ def test_the_image_is_served_under_one_name_only(tmp_path):
 
 def test_a_controller_that_leaves_removes_its_machines_and_not_those_of_the_next(abroad):
     abroad.working(1)
-    scaler.KINDS[abroad.cloud["kind"]](abroad.cloud).start("1" * 32, b"")
+    scaler.CLOUD_CLASSES[abroad.cloud["kind"]](abroad.cloud).start("1" * 32, b"")
     _, of_next = abroad.settled()
     overflow.clear()
     assert abroad.settled() == [of_next]
     assert overflow.clear() == 0
-    assert abroad.cloud["password"] not in Path(ledger.FILE).read_text()
+    assert abroad.cloud["password"] not in Path(ledger.LEDGER_FILE).read_text()
 
 
 def test_a_machine_that_cannot_be_removed_traps_no_job(abroad):
@@ -514,14 +514,14 @@ class Meter:
         self.woken = {}
         abroad.nodes = {f"padova-{it}": OFF for it in range(1, number + 1)}
         abroad.cloud |= {"number": number, "hours_per_month": 10**6}
-        monkeypatch.setitem(scaler.KINDS, "opennebula", lambda _: self)
+        monkeypatch.setitem(scaler.CLOUD_CLASSES, "opennebula", lambda _: self)
         monkeypatch.setattr(Tunnel, "new_peer", lambda *_: ("private", "public", "10.99.0.2"))
         monkeypatch.setattr(ledger, "replace_file", lambda path, text, _: path.write_text(text))
         self.remove = self.running.remove
         self.check = lambda: None
 
     def machines(self):
-        return [Found(token, token, RUNS) for token in self.running]
+        return [ListedVm(token, token, VM_RUNNING) for token in self.running]
 
     def start(self, token, _):
         self.running.add(token)
@@ -550,7 +550,7 @@ def test_workers_that_never_join_cost_at_most_six_hours_a_day(
     meter = Meter(abroad, monkeypatch, number)
     hours = []
     for _ in range(50):
-        abroad.program = overflow.Overflow(abroad.settings)  # a restart forgets nothing
+        abroad.program = overflow.BurstController(abroad.settings)  # a restart forgets nothing
         hours.append(meter.live(1, timeout_s))
     first_round = 1 if timeout_s <= 600 else min(timeout_s // 3600, 2)
     assert sum(hours[:first_round]) >= number / 6
@@ -604,7 +604,7 @@ def test_throttled_calls_are_repeated_and_pause_nothing(abroad, monkeypatch):
 @pytest.mark.parametrize("abroad", ["opennebula"], indirect=True)
 def test_a_listing_may_lack_a_new_machine_for_some_minutes(abroad, monkeypatch):
     abroad.working(1)
-    monkeypatch.setattr(OpenNebula, "machines", lambda _: [])
+    monkeypatch.setattr(OpenNebula, "list_vms", lambda _: [])
     assert abroad.round(290) == [] and abroad.updates == [] and len(abroad.peers) == 1
 
 
@@ -620,7 +620,7 @@ def test_no_volume_outlives_its_worker():
         "user": "dummy", "password": "dummy", "image": "ami-1", "type": "small",
         "parameters": {"BlockDeviceMappings": given},
     })  # fmt: skip
-    cloud._ec2 = cloud._client()
+    cloud._ec2 = cloud._new_client()
     deleted = {"DeleteOnTermination": True}
     tags = [{"Key": "b2ct-mark", "Value": MARK}]
     expected = {
@@ -644,10 +644,10 @@ def test_no_volume_outlives_its_worker():
 
 
 def test_a_newer_ledger_or_report_is_refused(tmp_path, monkeypatch):
-    monkeypatch.setattr(ledger, "FILE", str(file := tmp_path / "ledger.json"))
+    monkeypatch.setattr(ledger, "LEDGER_FILE", str(file := tmp_path / "ledger.json"))
     file.write_text('{"seconds": {}, "books": {}}')
     with pytest.raises(SystemExit, match="newer b2ct"):
-        ledger.Ledger().take_over({"format": 2})
+        ledger.Ledger().import_report({"format": 2})
     file.write_text('{"format": 2}')
     with pytest.raises(SystemExit, match="newer b2ct"):
         ledger.Ledger()
@@ -667,15 +667,15 @@ def test_a_misspelt_parameter_is_named_and_counts_no_machine(abroad):
 def test_home_is_not_full_while_a_burst_starts(tmp_path, monkeypatch, other, waited_s, is_full):
     def machine(state):
         begun = int(time.time()) - waited_s
-        return [Machine(read_xml(f"<VM><STATE>{state}</STATE><STIME>{begun}</STIME></VM>"))]
+        return [Vm(read_xml(f"<VM><STATE>{state}</STATE><STIME>{begun}</STIME></VM>"))]
 
     nodes = {"jobs-1": {*other.split()}, "jobs-2": {*WANTED.split()}}
     monkeypatch.setattr(slurm, "slurm_nodes", lambda: nodes)
     monkeypatch.setattr(batch, "update", lambda *_: None)
-    monkeypatch.setattr(batch, "FULL", str(tmp_path))
+    monkeypatch.setattr(batch, "CLOUD_FULL_DIR", str(tmp_path))
     settings = {"name": "jobs", "nodes": "jobs", "password": "x", "lifetime_hours": 96}
-    pool = batch.Pool("http://127.0.0.1:1", settings | {"overflows": True})
+    pool = batch.WorkerPool("http://127.0.0.1:1", settings | {"overflows": True})
     pool.template = lambda: (None, "")
-    pool.machines = lambda: {"jobs-1": machine(ACTIVE), "jobs-2": machine(HOLD)}
+    pool.vms_by_node = lambda: {"jobs-1": machine(ACTIVE), "jobs-2": machine(HOLD)}
     pool.adjust()
     assert pool.is_full() is is_full

@@ -9,7 +9,7 @@ from __future__ import annotations
 import base64
 import json
 
-from b2ct.node.bans import Bans, Keeper
+from b2ct.node.bans import BanManager, Bans
 from b2ct.node.client import OneError
 from b2ct.node.programs.ec2 import account, launch
 from tests.releases.stored import since, stored  # noqa: F401 - a fixture
@@ -38,7 +38,7 @@ def test_a_ban_by_hand_holds_until_it_is_lifted(stored, make_oned):
         banned = site.own.info("one.user.info", site.users["ada"])
         assert Bans.read(site.own.info).note(banned).endswith("UTC spam")
 
-        Keeper(site.own, OneError, print).lift(banned)
+        BanManager(site.own, OneError, print).lift(banned)
         lifted = site.own.info("one.user.info", site.users["ada"])
         assert site.disabled == [] and not Bans.read(site.own.info).note(lifted)
     gate_key = "TEMPLATE/TOKEN_PASSWORD"

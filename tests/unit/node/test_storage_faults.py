@@ -8,7 +8,7 @@ import pytest
 
 from b2ct.node.storage_drivers import disks_left_behind
 from b2ct.node.user_text import read_xml
-from b2ct.node.vms import Machine
+from b2ct.node.vms import Vm
 from tests.storage.lvm_double import EXTENT
 from tests.support.node.storage_site import Site
 from tests.support.opennebula.fixtures import cloud
@@ -185,7 +185,7 @@ def test_a_vm_leaves_a_dead_host_only_with_its_files(site):
 
 
 def test_a_kernel_from_a_datastore_stays_on_a_dead_host():
-    vm = Machine(read_xml("<VM><TEMPLATE><OS><KERNEL_DS>a</KERNEL_DS></OS></TEMPLATE></VM>"))
+    vm = Vm(read_xml("<VM><TEMPLATE><OS><KERNEL_DS>a</KERNEL_DS></OS></TEMPLATE></VM>"))
     assert disks_left_behind(vm) == ["kernel"]
 
 

@@ -13,8 +13,15 @@ from ansible_collections.b2ct.cloud.plugins.modules.pacemaker_configuration impo
     wait_until_it_runs,
 )
 
-from plugins.module_utils.cib import CibError, merged, names, same, stopped, text
-from plugins.module_utils.cluster_state import read
+from plugins.module_utils.cib import (
+    CibError,
+    diff_text,
+    is_equal,
+    merged,
+    primitive_names,
+    stopped_primitives,
+)
+from plugins.module_utils.cluster_state import parse_crm_mon
 
 CIB = """\
 <cib epoch="7"><configuration>
@@ -86,21 +93,21 @@ def test_ids_are_unique() -> None:
 
 def test_a_second_time_nothing_changes() -> None:
     after = merged(CIB, WANTED)
-    assert not same(CIB, after)
-    assert same(after, merged(after, WANTED))
+    assert not is_equal(CIB, after)
+    assert is_equal(after, merged(after, WANTED))
 
 
 def test_order_of_attributes_and_pairs_is_no_change() -> None:
     frame = "<configuration><resources>{}</resources></configuration>"
     one = frame.format('<primitive id="a" class="ocf" type="b"/>')
-    assert same(one, frame.format('<primitive type="b" id="a" class="ocf"/>'))
+    assert is_equal(one, frame.format('<primitive type="b" id="a" class="ocf"/>'))
 
 
 def test_order_within_a_group_is_a_change() -> None:
     turned = {**WANTED, "resources": [dict(WANTED["resources"][1])]}
     turned["resources"][0]["members"] = WANTED["resources"][1]["members"][::-1]
     after = merged(CIB, WANTED)
-    assert not same(after, merged(after, turned))
+    assert not is_equal(after, merged(after, turned))
 
 
 def test_a_parameter_that_is_not_described_goes_and_a_foreign_meta_attribute_stays() -> None:
@@ -132,7 +139,7 @@ def test_what_shall_be_absent_is_removed() -> None:
 
 def test_no_secret_is_shown() -> None:
     assert "hush-hush" in merged(CIB, WANTED)
-    assert "hush-hush" not in text(merged(CIB, WANTED))
+    assert "hush-hush" not in diff_text(merged(CIB, WANTED))
 
 
 def test_an_agent_must_be_one() -> None:
@@ -141,7 +148,7 @@ def test_an_agent_must_be_one() -> None:
 
 
 def test_clones_run_everywhere() -> None:
-    assert names(WANTED) == {"fence-node1-1": False, "dlm": True, "lvmlockd": True}
+    assert primitive_names(WANTED) == {"fence-node1-1": False, "dlm": True, "lvmlockd": True}
 
 
 MON = """\
@@ -165,7 +172,7 @@ MON = """\
 
 
 def test_what_is_missing_is_told() -> None:
-    state = read(MON)
+    state = parse_crm_mon(MON)
     assert state.online == ("node1", "node2")
     assert state.running == {"fence-node1-1": ("node2",), "dlm": ("node1",)}
     assert state.missing({"fence-node1-1": False, "dlm": True}, ["node1", "node2", "node3"]) == [
@@ -177,12 +184,12 @@ def test_what_is_missing_is_told() -> None:
 
 
 def test_what_failed_to_start_and_does_not_run_is_stuck() -> None:
-    state = read(MON)
+    state = parse_crm_mon(MON)
     assert state.stuck({"fence-node1-1": False, "dlm": True}) == [("dlm", "node2")]
     # What runs on one member is well on any of them, and what is not described is left alone.
     assert state.stuck({"dlm": False}) == []
     assert state.stuck({"fence-node1-1": False}) == []
-    nowhere = read(MON.replace('active="true"', 'active="false"'))
+    nowhere = parse_crm_mon(MON.replace('active="true"', 'active="false"'))
     assert nowhere.stuck({"dlm": False}) == [("dlm", "node2")]
 
 
@@ -268,13 +275,13 @@ def test_only_a_new_member_s_configuration_is_written_over(monkeypatch, is_new) 
 def test_a_node_whose_pacemaker_has_not_started_is_no_member_yet() -> None:
     """SBD holds a node that was fenced back; its Corosync runs already."""
     pending = MON.replace('name="node2" online="true"', 'name="node2" online="true" pending="true"')
-    assert read(pending).online == ("node1",)
-    assert read(pending).offline == ("node2", "node3")
+    assert parse_crm_mon(pending).online == ("node1",)
+    assert parse_crm_mon(pending).offline == ("node2", "node3")
 
 
 def test_no_xml_is_told() -> None:
     with pytest.raises(ValueError, match="did not print XML"):
-        read("Connection failed")
+        parse_crm_mon("Connection failed")
 
 
 def test_absent_elements_are_removed() -> None:
@@ -287,4 +294,4 @@ def test_absent_elements_are_removed() -> None:
 def test_a_group_is_stopped_from_its_stopped_member_on() -> None:
     oned = {"name": "oned", "meta": {"target-role": "Stopped"}}
     group = {"name": "services", "members": [{"name": "mariadb"}, oned, {"name": "flow"}]}
-    assert stopped({"resources": [group, {"name": "fence"}]}) == {"oned", "flow"}
+    assert stopped_primitives({"resources": [group, {"name": "fence"}]}) == {"oned", "flow"}

@@ -5,14 +5,14 @@ from __future__ import annotations
 import pytest
 from ansible_collections.b2ct.cloud.plugins.module_utils.network_files import (
     Activation,
-    activation,
-    devices,
-    meaning,
-    shadowing,
+    parse_devices,
+    plan_activation,
+    shadowing_files,
+    strip_comments,
 )
 from ansible_collections.b2ct.cloud.plugins.module_utils.network_ifupdown import (
-    MARK,
-    take_devices,
+    COMMENT_PREFIX,
+    comment_out_devices,
 )
 
 from b2ct.model import Family
@@ -21,12 +21,14 @@ from tests.support.network.changes import BACKENDS, CARDS, both, texts
 
 def change(family: Family, before: dict[str, str], after: dict[str, str]) -> Activation:
     backend = BACKENDS[family]
-    return activation(devices(backend, before, CARDS), devices(backend, after, CARDS))
+    return plan_activation(
+        parse_devices(backend, before, CARDS), parse_devices(backend, after, CARDS)
+    )
 
 
 @both
 def test_devices_of_a_bond_with_vlans(family: Family) -> None:
-    found = devices(BACKENDS[family], texts("vlan-on-lacp-bond", family), CARDS)
+    found = parse_devices(BACKENDS[family], texts("vlan-on-lacp-bond", family), CARDS)
     assert {name: (d.kind, d.parent, d.controller) for name, d in found.items()} == {
         "ens3": ("card", "", "bond0"),
         "eno2": ("card", "", "bond0"),
@@ -101,7 +103,7 @@ def test_every_connection_is_brought_up_by_its_uuid() -> None:
 
 
 def test_meaning_is_without_comments() -> None:
-    assert meaning("# a\n\n [x]\n;b\ny=1 # kept\n") == "[x]\ny=1 # kept\n"
+    assert strip_comments("# a\n\n [x]\n;b\ny=1 # kept\n") == "[x]\ny=1 # kept\n"
 
 
 @pytest.mark.parametrize(
@@ -122,7 +124,7 @@ def test_meaning_is_without_comments() -> None:
 )
 def test_files_that_come_before_ours_are_found(path: str, text: str, shadows: bool) -> None:
     ours = texts("bridge-on-card", Family.DEBIAN)
-    found = list(shadowing(ours, {path: text}, CARDS))
+    found = list(shadowing_files(ours, {path: text}, CARDS))
     assert ((path, "ens3") in found) is shadows
 
 
@@ -147,14 +149,14 @@ iface eno7 inet dhcp
 
 
 def test_ifupdown_keeps_what_is_not_ours() -> None:
-    taken = take_devices(INTERFACES, {"eno1", "eno2"})
+    taken = comment_out_devices(INTERFACES, {"eno1", "eno2"})
     assert taken.devices == ("br0", "eno1", "eno1.30")
     kept = [line for line in taken.text.splitlines() if line and not line.startswith("#")]
     assert kept == ["auto lo", "iface lo inet loopback", "iface eno7 inet dhcp"]
-    assert f"{MARK}    gateway 10.20.0.1" in taken.text
-    assert take_devices(taken.text, {"eno1"}).devices == ()
+    assert f"{COMMENT_PREFIX}    gateway 10.20.0.1" in taken.text
+    assert comment_out_devices(taken.text, {"eno1"}).devices == ()
 
 
 def test_what_the_media_leave_to_ifupdown_stays_as_it_is() -> None:
     text = "# See /etc/systemd/network\nauto lo\niface lo inet loopback\n"
-    assert take_devices(text, {"eno1"}).text == text
+    assert comment_out_devices(text, {"eno1"}).text == text

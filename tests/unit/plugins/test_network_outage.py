@@ -13,8 +13,8 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.cluster_links import Li
 from ansible_collections.b2ct.cloud.plugins.module_utils.network_files import (
     NETWORKD,
     Device,
-    devices,
-    restarts_networkd,
+    needs_networkd_restart,
+    parse_devices,
 )
 from ansible_collections.b2ct.cloud.plugins.module_utils.network_outage import (
     interrupted_devices,
@@ -39,7 +39,7 @@ ROUTED = "203.0.113.5"
 
 
 def cuts(family: Family, old: dict[str, str], new: dict[str, str], peer: str = NEAR) -> bool:
-    before, after = (devices(BACKENDS[family], files, CARDS) for files in (old, new))
+    before, after = (parse_devices(BACKENDS[family], files, CARDS) for files in (old, new))
     assert before != after
     down = with_upper_devices(interrupted_devices(before, after), KERNEL)
     return is_cut(Link("Corosync", "2", "10.20.0.21", peer, "bond0.20"), down, before, after)
@@ -85,12 +85,12 @@ def test_a_further_vlan_is_harmless_unlike_a_further_port_or_an_adoption(family)
 
 
 def test_networkd_restarts_only_to_create_a_device_differently():
-    bond = devices(NETWORKD, texts(SHAPE, Family.DEBIAN), CARDS)
-    slow_bond = devices(NETWORKD, texts(SHAPE, Family.DEBIAN, fast="slow"), CARDS)
-    assert not restarts_networkd({}, bond, set())
-    assert not restarts_networkd(bond, {}, set(bond))
-    assert restarts_networkd(bond, slow_bond, set(bond))
-    assert restarts_networkd({}, {"lan": Device("lan", "vlan", "[VLAN]\nId=7\n")}, set())
+    bond = parse_devices(NETWORKD, texts(SHAPE, Family.DEBIAN), CARDS)
+    slow_bond = parse_devices(NETWORKD, texts(SHAPE, Family.DEBIAN, fast="slow"), CARDS)
+    assert not needs_networkd_restart({}, bond, set())
+    assert not needs_networkd_restart(bond, {}, set(bond))
+    assert needs_networkd_restart(bond, slow_bond, set(bond))
+    assert needs_networkd_restart({}, {"lan": Device("lan", "vlan", "[VLAN]\nId=7\n")}, set())
 
 
 @pytest.mark.parametrize(

@@ -15,7 +15,7 @@ import pytest
 
 from b2ct.inventory.roles.opennebula import ports
 from b2ct.load import load_site
-from b2ct.node.programs.guard.port_probe import reaches
+from b2ct.node.programs.guard.port_probe import is_reachable
 from b2ct.node.serveradmin import FILTER
 from b2ct.verify.checks import test_opennebula_frontend as checks
 from tests.support.ansible.templates import evaluate
@@ -91,10 +91,10 @@ def test_knocking_tells_open_sockets_from_closed_ones(tmp_path, monkeypatch):
         tcp.bind(("127.0.0.1", 0))
         unix.bind("socket")
         targets = (f"tcp:127.0.0.1:{tcp.getsockname()[1]}", "unix:socket")
-        assert list(map(reaches, targets)) == [False, False]
+        assert list(map(is_reachable, targets)) == [False, False]
         tcp.listen()
         unix.listen()
-        assert list(map(reaches, targets)) == [True, True]
+        assert list(map(is_reachable, targets)) == [True, True]
 
 
 def monitoring_sources(site):

@@ -77,7 +77,7 @@ def test_a_secret_file_reaches_the_vm_byte_for_byte(tmp_path, secret, is_inline)
     template, variables = role_settings.source("machine-secrets")
     variables = variables | inventory.groups["all"].vars | inventory.hosts["control1"].vars
     grants = json.loads(Templar(loader, variables).template(trusted(template)))
-    with tarfile.open(fileobj=io.BytesIO(machine_secrets.archive(grants["se01"]))) as tar:
+    with tarfile.open(fileobj=io.BytesIO(machine_secrets.tar_archive(grants["se01"]))) as tar:
         assert tar.extractfile("key").read() == secret.encode()
 
 

@@ -104,7 +104,7 @@ def test_attaching_a_host_to_the_vlan_of_running_vms_is_refused(spaces, tmp_path
 @pytest.mark.parametrize(
     ("port", "after", "is_lost"),
     [
-        ("bond0.30", Device("bond0", "bond", making="another mode"), True),
+        ("bond0.30", Device("bond0", "bond", creation_settings="another mode"), True),
         ("bond0.30", Device("bond0", "bond", text="another MTU"), False),
         ("bond0", Device("bond0", "bond", controller="br-new"), True),
         ("bond0", Device("bond0", "bond", controller="onebr3"), False),

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from b2ct.node.client import Client
-from b2ct.node.vms import read_machines
+from b2ct.node.vms import read_vms
 from tests.support.waiting import until
 
 testinfra_hosts = ["ssh://control1"]
@@ -111,8 +111,8 @@ def test_the_job_of_a_worker_that_gives_way_runs_again(queue, host):
     until("it has begun", lambda: host.file("/srv/batch/phys/begun").exists, pause_s=1)
     login = (Path(os.environ["B2CT_SESSION_FOLDER"]) / "cloud/one_auth").read_text().strip()
     oned = Client("http://10.89.0.1:2633/RPC2", login=login)
-    (machine,) = read_machines(oned, print, extended=False)
-    oned.call("one.vm.action", "terminate-hard", machine.number)
+    (machine,) = read_vms(oned, print, extended=False)
+    oned.call("one.vm.action", "terminate-hard", machine.vm_id)
     queue.done()
     assert "finished" in host.file(f"/srv/batch/phys/slurm-{number}.out").content_string
     assert "its machine is gone" in host.check_output("journalctl -t b2ct-batch")

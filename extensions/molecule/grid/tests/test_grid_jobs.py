@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from b2ct.node.client import Client
-from b2ct.node.vms import read_machines
+from b2ct.node.vms import read_vms
 from tests.containers.grid import GridJobs, Submitter, on, trust
 from tests.support.waiting import until
 
@@ -28,7 +28,7 @@ def handed_over():
 
 class TestJobs(GridJobs):
     def workers(self):
-        return list(read_machines(oned(), print, extended=False))
+        return list(read_vms(oned(), print, extended=False))
 
     def test_a_job_survives_its_worker_and_an_outage_of_the_front_end(self):
         pilot = Submitter()
@@ -36,7 +36,7 @@ class TestJobs(GridJobs):
         until("it runs", lambda: on("control1", "find /srv/batch/.grid -name begun"), pause_s=5)
         until("its VO's share counts it", lambda: pilot.load("jobs_belle") == 1, 900, pause_s=10)
         (worker,) = self.workers()
-        oned().call("one.vm.action", "terminate-hard", worker.number)
+        oned().call("one.vm.action", "terminate-hard", worker.vm_id)
         process = int((CLOUD / "pid").read_text())
         os.kill(process, signal.SIGSTOP)
         try:

@@ -1,8 +1,8 @@
 """Send the counted usage to APEL with ssmsend. Run it as oneadmin on the active front-end.
 
-A record has a machine's totals up to its last running second in a month. APEL keeps one for each
-machine and month, and subtracts the one before (schemas/cloud.sql): a record that is sent twice
-counts once. So there is no queue. Each run sends what differs from what was delivered.
+A record has a VM's totals up to its last running second in a month. APEL keeps one record per VM
+and month, and subtracts the previous one (schemas/cloud.sql), so a record that is sent twice counts
+once. There is no queue: each run sends what differs from what was delivered.
 """
 
 import argparse
@@ -20,89 +20,91 @@ from itertools import groupby, islice
 from pathlib import Path
 from typing import Any, Dict, Iterator, List, Tuple
 
-STORE = "/var/lib/one/b2ct/usage.db"
+USAGE_DB = "/var/lib/one/b2ct/usage.db"
 SETTINGS = "/etc/b2ct/apel.json"
-#: Records in a message, as SSM's migrating_to_ams.md advises against too large ones.
-BATCH = 500
+#: Records per message; SSM's migrating_to_ams.md advises against very large messages.
+BATCH_SIZE = 500
 Settings = Dict[str, Any]
-#: A row of the table sent.
+#: A row of the table ``sent``: VM UUID, month, and the record's status and digest.
 Receipt = Tuple[str, str, str]
 Record = Tuple[Receipt, str]
 
 
-def records(store: sqlite3.Connection, settings: Settings) -> Iterator[Record]:
-    """Iterate over the records that are due. They have no text that a user has chosen."""
+def due_records(store: sqlite3.Connection, settings: Settings) -> Iterator[Record]:
+    """Yield the APEL records that must be sent. They contain no user-supplied text."""
     spans = store.cursor()
     spans.row_factory = sqlite3.Row
     spans.execute(
         "SELECT * FROM span JOIN machine USING(vm) WHERE month >= ? ORDER BY vm, start",
         (settings["since"],),
     )
-    reported = (one for one in spans if one["organisation"] in settings["organisations"])
-    for _, of_machine in groupby(reported, lambda one: one["vm"]):
-        # APEL knows one VO and size of a machine in a month; after a change it is another one.
-        lives: Dict[Tuple[int, int], List[sqlite3.Row]] = {}
-        for one in of_machine:
-            lives.setdefault((one["gid"], one["cores"]), []).append(one)
-        for life in lives.values():
-            yield from monthly(store, life, settings)
+    reported = (span for span in spans if span["organisation"] in settings["organisations"])
+    for _, vm_spans in groupby(reported, lambda span: span["vm"]):
+        # APEL allows one VO and size per VM and month, so a changed VM is reported as another VM.
+        spans_by_config: Dict[Tuple[int, int], List[sqlite3.Row]] = {}
+        for span in vm_spans:
+            spans_by_config.setdefault((span["gid"], span["cores"]), []).append(span)
+        for config_spans in spans_by_config.values():
+            yield from monthly_records(store, config_spans, settings)
 
 
-def monthly(
-    store: sqlite3.Connection, life: List[sqlite3.Row], settings: Settings
+def monthly_records(
+    store: sqlite3.Connection, vm_spans: List[sqlite3.Row], settings: Settings
 ) -> Iterator[Record]:
-    """Iterate over the due records of the months in which a machine ran."""
-    first = life[0]
-    wall = 0
-    cpu = 0.0
+    """Yield a VM's cumulative record for each month, unless it was already delivered."""
+    first = vm_spans[0]
+    wall_s = 0
+    cpu_s = 0.0
     origin = settings["origin"]
     name = "/".join([origin, *(str(first[key]) for key in ("number", "created", "gid", "cores"))])
-    ident = str(uuid.uuid5(uuid.NAMESPACE_URL, name))
-    sent = dict(store.execute("SELECT month, digest FROM sent WHERE uuid = ?", (ident,)))
-    for month, spans in groupby(life, lambda one: one["month"]):
+    vm_uuid = str(uuid.uuid5(uuid.NAMESPACE_URL, name))
+    sent_digests = dict(store.execute("SELECT month, digest FROM sent WHERE uuid = ?", (vm_uuid,)))
+    for month, spans in groupby(vm_spans, lambda span: span["month"]):
         for last in spans:
-            wall += last["stop"] - last["start"]
-            cpu += last["cpu_s"]
-        ended = last is life[-1] and last["gone"]
+            wall_s += last["stop"] - last["start"]
+            cpu_s += last["cpu_s"]
+        ended = last is vm_spans[-1] and last["gone"]
         # APEL sums by status, and removes outdated sums only until two days after their month
         # (conf/summariser.cfg). A later change of the status would count twice.
-        if month < settings["open"] and month in sent:
-            ended = sent[month].startswith("completed")
-        # APEL takes the month from this time, and midnight belongs to the next one.
-        at = last["stop"] - (last["stop"] % 86400 == 0)
-        counted = {
-            "VMUUID": ident,
-            "RecordCreateTime": at,
+        if month < settings["open"] and month in sent_digests:
+            ended = sent_digests[month].startswith("completed")
+        # APEL derives the month from this time, and midnight would belong to the next month.
+        end_time = last["stop"] - (last["stop"] % 86400 == 0)
+        fields = {
+            "VMUUID": vm_uuid,
+            "RecordCreateTime": end_time,
             "MachineName": f"one-{last['number']}",
             "LocalUserId": last["uid"],
             "LocalGroupId": last["gid"],
             "FQAN": f"/{settings['organisations'][last['organisation']]}/Role=NULL/Capability=NULL",
             "Status": "completed" if ended else "started",
             "StartTime": first["start"],
-            "EndTime": at if ended else "NULL",
-            "SuspendDuration": last["stop"] - first["start"] - wall,
-            "WallDuration": wall,
-            "CpuDuration": round(cpu),
+            "EndTime": end_time if ended else "NULL",
+            "SuspendDuration": last["stop"] - first["start"] - wall_s,
+            "WallDuration": wall_s,
+            "CpuDuration": round(cpu_s),
             "CpuCount": last["cores"],
             "Memory": last["memory_mib"],
             "SiteName": settings["site"],
             "CloudType": "OpenNebula",
         }
-        text = "".join(f"{key}: {value}\n" for key, value in counted.items())
-        # The score of new hardware must not change the past.
+        text = "".join(f"{key}: {value}\n" for key, value in fields.items())
+        # The digest omits the benchmark, so that new hardware does not change past records.
         digest = hashlib.sha256((settings["server"] + text).encode()).hexdigest()[:16]
         if settings.get("hepscore"):
             text += f"BenchmarkType: HEPscore23\nBenchmark: {settings['hepscore']}\n"
-        digest = f"{counted['Status']} {digest}"
-        if digest != sent.get(month):
-            yield (ident, month, digest), text
+        digest = f"{fields['Status']} {digest}"
+        if digest != sent_digests.get(month):
+            yield (vm_uuid, month, digest), text
 
 
-def messages(store: sqlite3.Connection, settings: Settings) -> Iterator[Tuple[str, List[Receipt]]]:
-    """Iterate over the messages that are due, each with the receipts of its records."""
+def due_messages(
+    store: sqlite3.Connection, settings: Settings
+) -> Iterator[Tuple[str, List[Receipt]]]:
+    """Yield the messages that must be sent, each with the receipts of its records."""
     meta = dict(store.execute("SELECT key, value FROM meta"))
     if meta.get("format", 1) != 1:
-        sys.exit(f"{STORE} has the format of a newer b2ct; deploy with that version")
+        sys.exit(f"{USAGE_DB} has the format of a newer b2ct; deploy with that version")
     if not meta.get("counted"):
         sys.exit("the first count is not finished; see: journalctl -u b2ct-usage")
     # Totals from a later month on would be smaller than those that the server has.
@@ -111,14 +113,14 @@ def messages(store: sqlite3.Connection, settings: Settings) -> Iterator[Tuple[st
         sys.exit(f"usage since {since} was sent already; set usage.apel.since back to that")
     month = time.strftime("%Y-%m", time.gmtime(meta["counted"] - 86400))
     origin = meta.get("origin", settings["site"])
-    due = records(store, {**settings, "origin": origin, "open": month})
-    for batch in iter(lambda: list(islice(due, BATCH)), []):
+    due = due_records(store, {**settings, "origin": origin, "open": month})
+    for batch in iter(lambda: list(islice(due, BATCH_SIZE)), []):
         body = "".join(f"{text}%%\n" for _, text in batch)
         yield f"APEL-cloud-message: v0.4\n{body}", [receipt for receipt, _ in batch]
 
 
-def configure(file: Path, outgoing: Path, settings: Settings) -> None:
-    """Write the settings of ssmsend, after SSM's conf/sender.cfg."""
+def write_ssm_config(file: Path, outgoing: Path, settings: Settings) -> None:
+    """Write the configuration file of ssmsend, modelled on SSM's conf/sender.cfg."""
     config = configparser.ConfigParser()
     config["sender"] = {"protocol": "AMS"}
     config["broker"] = {"host": settings["server"]}
@@ -139,36 +141,43 @@ def configure(file: Path, outgoing: Path, settings: Settings) -> None:
 
 
 def send(store: sqlite3.Connection, settings: Settings) -> int:
-    """Send what is due, and return the number of records that were not delivered."""
+    """Send the due records with ssmsend, and return how many were not delivered."""
     with tempfile.TemporaryDirectory() as folder:
         config = Path(folder, "sender.cfg")
         outgoing = Path(folder, "outgoing")
-        files = {}
+        receipts_by_file = {}
         outgoing.mkdir()
-        configure(config, outgoing, settings)
-        for text, receipts in messages(store, settings):
+        write_ssm_config(config, outgoing, settings)
+        for text, receipts in due_messages(store, settings):
             file = outgoing / str(uuid.uuid4())
             file.write_text(text)
-            files[file] = receipts
-        with store:  # a machine keeps its VMUUID if the site gets another name
+            receipts_by_file[file] = receipts
+        with store:  # a VM keeps its VMUUID if the site is renamed
             store.execute("INSERT OR IGNORE INTO meta VALUES('origin', ?)", (settings["site"],))
-            # They may arrive without an answer.
-            tried = ((*one[:2], one[2].split()[0]) for some in files.values() for one in some)
-            store.executemany("INSERT OR IGNORE INTO sent VALUES(?, ?, ?)", tried)
-        if files:
+            # Record the attempt first: a message may arrive although no response comes back.
+            attempted = (
+                (*row[:2], row[2].split()[0]) for rows in receipts_by_file.values() for row in rows
+            )
+            store.executemany("INSERT OR IGNORE INTO sent VALUES(?, ?, ?)", attempted)
+        if receipts_by_file:
             subprocess.run(["ssmsend", "--config", str(config)], check=False)
         # ssmsend removes a message when the server has accepted it.
-        delivered = [one for file in files if not file.exists() for one in files[file]]
-    left = sum(map(len, files.values())) - len(delivered)
+        delivered = [
+            receipt
+            for file in receipts_by_file
+            if not file.exists()
+            for receipt in receipts_by_file[file]
+        ]
+    undelivered = sum(map(len, receipts_by_file.values())) - len(delivered)
     with store:
         store.executemany("REPLACE INTO sent VALUES(?, ?, ?)", delivered)
         if delivered:
             since = (f"since {settings['server']}", settings["since"])
             store.execute("REPLACE INTO meta VALUES(?, ?)", since)
-        if not left:
+        if not undelivered:
             store.execute("REPLACE INTO meta VALUES('sent', ?)", (int(time.time()),))
     print(f"{len(delivered)} records were delivered")
-    return left
+    return undelivered
 
 
 def run() -> None:
@@ -178,21 +187,21 @@ def run() -> None:
     command = parser.parse_args().command
     with Path(SETTINGS).open(encoding="utf-8") as file:
         settings = json.load(file)
-        store = sqlite3.connect(f"file:{STORE}?mode=rw", timeout=120, uri=True)
+        store = sqlite3.connect(f"file:{USAGE_DB}?mode=rw", timeout=120, uri=True)
         if command == "show":  # a pager must not keep the store locked
-            sys.stdout.writelines([text for text, _ in messages(store, settings)])
+            sys.stdout.writelines([text for text, _ in due_messages(store, settings)])
             return
         fcntl.flock(file, fcntl.LOCK_EX)  # an older record must not overtake a newer one
-        left = send(store, settings)
-    if left:
-        sys.exit(f"{left} records were not delivered; the next run sends them")
+        undelivered = send(store, settings)
+    if undelivered:
+        sys.exit(f"{undelivered} records were not delivered; the next run sends them")
 
 
 def main() -> None:
     """Run the program; a failure ends it with a message."""
     try:
         run()
-    except sqlite3.Error as problem:
-        sys.exit(f"{STORE}: {problem}")
-    except OSError as problem:
-        sys.exit(str(problem))
+    except sqlite3.Error as error:
+        sys.exit(f"{USAGE_DB}: {error}")
+    except OSError as error:
+        sys.exit(str(error))

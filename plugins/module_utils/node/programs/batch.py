@@ -1,11 +1,11 @@
-"""Start and remove virtual machines, so that each node that Slurm uses has one.
+"""Start and terminate VMs, so that each Slurm node in use has exactly one VM.
 
 Slurm runs this program when it needs nodes (ResumeProgram) and when nodes are idle
-(SuspendProgram), and b2ct-batch.timer runs it every minute. Each run compares all of Slurm's nodes
-with the machines in OpenNebula, and ignores its arguments: what one run could not do, because
-OpenNebula was down, a quota was reached or the run was killed, the next one does.
+(SuspendProgram), and b2ct-batch.timer runs it every minute. Each run ignores its arguments and
+compares all Slurm nodes with the VMs in OpenNebula. So the next run catches up if OpenNebula was
+down, a quota was reached or a run was killed.
 
-With --check it changes nothing, and says whether machines could be started.
+With --check it changes nothing, and reports whether VMs could be started.
 """
 
 import contextlib
@@ -23,185 +23,195 @@ from xml.etree.ElementTree import Element
 
 from .. import slurm
 from ..client import Client, OneError, RefusedError
-from ..ownership import find_own
+from ..ownership import find_owned
 from ..slurm import log, update
 from ..user_text import number_of, printable, text_of
-from ..vms import ACTIVE, ALL, ENDING, HOLD, MINE, PENDING, Machine, in_parts, read_machines
+from ..vms import ACTIVE, ALL, ENDING, HOLD, MINE, PENDING, Vm, read_in_ranges, read_vms
 
 FOLDER = "/etc/b2ct/batch"
-ANSWER_S = 30
+ONED_TIMEOUT_S = 30
 #: Name and ID of the owner of the workers' templates.
 ADMIN = "oneadmin"
 ADMIN_ID = 0
-#: Has a file for each kind of workers with an overflow, written when the cloud was last full.
-FULL = "/var/lib/b2ct-batch"
+#: Has a file for each worker kind with bursting; its time is when the cloud was last full.
+CLOUD_FULL_DIR = "/var/lib/b2ct-batch"
 
 
-def leave_out(_number: int, sentence: str) -> None:
-    """Name an object that cannot be read."""
-    log(sentence, syslog.LOG_WARNING)
+def log_skipped(_object_id: int, message: str) -> None:
+    """Log a warning about an OpenNebula object that cannot be read."""
+    log(message, syslog.LOG_WARNING)
 
 
-class Pool:
-    """The machines of one kind of workers, as their user sees them."""
+class WorkerPool:
+    """The VMs of one kind of workers, managed as that kind's OpenNebula user."""
 
     def __init__(self, endpoint: str, settings: "dict[str, Any]") -> None:
         self.name = settings["name"]
         self.nodes = settings["nodes"]
-        self.oned = Client(endpoint, timeout=ANSWER_S, login=f"{self.name}:{settings['password']}")
-        #: Whether the front-end's dispatcher releases the machines, a few at a time.
+        self.oned = Client(
+            endpoint, timeout=ONED_TIMEOUT_S, login=f"{self.name}:{settings['password']}"
+        )
+        #: Whether VMs start on hold, for the front-end's dispatcher to release a few at a time.
         self.is_paced = settings.get("paced", False)
         self.overflows = settings.get("overflows", False)
-        self.working_life_s = settings["lifetime_hours"] * 1800 - slurm.MARGIN_S
+        self.retire_after_s = settings["lifetime_hours"] * 1800 - slurm.MARGIN_S
 
     def find(self, kind: str, name: str, owner: str, owner_id: int = ALL) -> Element:
-        """Return an owner's object of a name. Anybody can share another one of that name.
+        """Return an object by name and owner: any user can share an object of that name.
 
         :param owner: may be empty if ``owner_id`` is given.
         """
         method = f"one.{kind}pool.info"
-        for one in in_parts(kind, partial(self.oned.info, method, owner_id), leave_out):
-            if find_own([one], name, owner or text_of(one, "UNAME")) is not None:
-                return one
+        for element in read_in_ranges(kind, partial(self.oned.info, method, owner_id), log_skipped):
+            if find_owned([element], name, owner or text_of(element, "UNAME")) is not None:
+                return element
         raise OneError(f"{self.name} may not use {name!r}, or it does not exist ({method})")
 
     def template(self) -> "tuple[Element, str]":
-        """Return the template of the machines, and the number of the image that it names today."""
+        """Return the workers' VM template, and the ID of the image it currently refers to."""
         template = self.find("template", self.name, ADMIN, ADMIN_ID)
-        disk = "TEMPLATE/DISK[1]/IMAGE"
-        image = text_of(template, f"{disk}_ID")
-        if not image:
-            # As oned does: the owner by ID, else by name, else the user who starts the machine.
-            owner_id = number_of(template, f"{disk}_UID", ALL)
-            owner = "" if owner_id >= 0 else text_of(template, f"{disk}_UNAME") or self.name
-            image = text_of(self.find("image", text_of(template, disk), owner, owner_id), "ID")
-        return template, image
+        image_path = "TEMPLATE/DISK[1]/IMAGE"
+        image_id = text_of(template, f"{image_path}_ID")
+        if not image_id:
+            # As oned does: the owner by ID, else by name, else the user who starts the VM.
+            owner_id = number_of(template, f"{image_path}_UID", ALL)
+            owner = "" if owner_id >= 0 else text_of(template, f"{image_path}_UNAME") or self.name
+            image_id = text_of(
+                self.find("image", text_of(template, image_path), owner, owner_id), "ID"
+            )
+        return template, image_id
 
-    def machines(self) -> "dict[str, list[Machine]]":
-        """Return the user's own machines of each node, the oldest first."""
-        machines: dict[str, list[Machine]] = {}  # Python does not evaluate it # novermin
-        pool = read_machines(self.oned, leave_out, extended=False, owner=MINE)
-        for one in sorted(pool, key=lambda one: one.number):
-            if re.fullmatch(rf"{re.escape(self.nodes)}-[0-9]+", one.name) and one.lcm not in ENDING:
-                machines.setdefault(one.name, []).append(one)
-        return machines
+    def vms_by_node(self) -> "dict[str, list[Vm]]":
+        """Return the pool user's VMs by Slurm node name, oldest first."""
+        by_node: dict[str, list[Vm]] = {}  # Python does not evaluate it # novermin
+        pool = read_vms(self.oned, log_skipped, extended=False, owner=MINE)
+        for vm in sorted(pool, key=lambda vm: vm.vm_id):
+            if re.fullmatch(rf"{re.escape(self.nodes)}-[0-9]+", vm.name) and vm.lcm not in ENDING:
+                by_node.setdefault(vm.name, []).append(vm)
+        return by_node
 
     def start(self, node: str, template: Element) -> None:
-        """Start the machine of a node. Its settings go into the machine's context."""
+        """Start the VM of a Slurm node, with its cloud-config in the VM's context."""
         user_data = b64encode(Path(FOLDER, f"{self.name}.cloud-config").read_bytes()).decode()
         # OpenNebula replaces the whole context of the template. It also logs the first 20
         # characters of this text, so a secret never comes first.
         context = {
             "NETWORK": "YES",
-            **{one.tag: one.text or "" for one in template.findall("TEMPLATE/CONTEXT/*")},
+            **{child.tag: child.text or "" for child in template.findall("TEMPLATE/CONTEXT/*")},
             "SET_HOSTNAME": node,
             "USERDATA_ENCODING": "base64",
             "USERDATA": user_data,
         }
         values = (f"{key}={json.dumps(text, ensure_ascii=False)}" for key, text in context.items())
         text = f"CONTEXT=[{','.join(values)}]"
-        number = number_of(template, "ID")
-        self.oned.call("one.template.instantiate", number, node, self.is_paced, text, False)
+        template_id = number_of(template, "ID")
+        self.oned.call("one.template.instantiate", template_id, node, self.is_paced, text, False)
         log(f"{node}: its VM starts")
 
-    def remove(self, machine: Machine, reason: str) -> None:
-        """Remove a machine. OpenNebula refuses that while it boots; then the next run does it."""
-        number = machine.number
-        name = machine.name
+    def remove(self, vm: Vm, reason: str) -> None:
+        """Terminate a VM. If OpenNebula refuses because it is booting, the next run retries."""
+        vm_id = vm.vm_id
+        name = vm.name
         try:
-            self.oned.call("one.vm.action", "terminate-hard", number)
+            self.oned.call("one.vm.action", "terminate-hard", vm_id)
         except RefusedError as error:
             log(
-                f"{name}: VM {number} cannot be removed yet: {error.reason}",
+                f"{name}: VM {vm_id} cannot be removed yet: {error.reason}",
                 syslog.LOG_WARNING,
             )
         else:
-            log(f"{name}: VM {number} is removed: {reason}")
+            log(f"{name}: VM {vm_id} is removed: {reason}")
 
     def adjust(self) -> bool:
-        """Start and remove machines, and return whether all that are needed exist."""
-        template, image = self.template()
-        machines = self.machines()
-        # Read after the machines: one that starts now belongs to a node that Slurm has just woken.
+        """Start and terminate VMs to match Slurm's nodes; return whether all starts worked."""
+        template, image_id = self.template()
+        by_node = self.vms_by_node()
+        # Read the nodes after the VMs: a VM that starts now belongs to a node that Slurm has just
+        # resumed.
         nodes = slurm.of_partition(slurm.slurm_nodes(), self.nodes)
-        waking = (own[0] for name, own in machines.items() if "POWERING_UP" in nodes.get(name, ()))
-        wait_s = slurm.longest_wait_s(others_boot=any(one.state == ACTIVE for one in waking))
-        for name, own in machines.items():
+        booting_vms = (
+            node_vms[0]
+            for name, node_vms in by_node.items()
+            if "POWERING_UP" in nodes.get(name, ())
+        )
+        wait_s = slurm.longest_wait_s(others_boot=any(vm.state == ACTIVE for vm in booting_vms))
+        for name, node_vms in by_node.items():
             state = nodes.get(name, {"POWERED_DOWN"})
             if state & slurm.UNUSED:
-                kept = 0
+                keep_count = 0
                 reason = "Slurm does not need it"
             else:
-                # OpenNebula may have started one after a run had given up waiting for it.
-                kept = 1
+                # A second VM appears if OpenNebula started it after an earlier run had timed out.
+                keep_count = 1
                 reason = "the node has another one"
-            for machine in own[kept:]:
-                self.remove(machine, reason)
-            if kept and not state & slurm.LEAVING:
-                self.retire(name, own[0], image)
-            waits = kept and own[0].state in (PENDING, HOLD)
-            if waits and time.time() - number_of(own[0].element, "STIME") > wait_s:
+            for vm in node_vms[keep_count:]:
+                self.remove(vm, reason)
+            if keep_count and not state & slurm.LEAVING:
+                self.retire_if_outdated(name, node_vms[0], image_id)
+            is_waiting = keep_count and node_vms[0].state in (PENDING, HOLD)
+            if is_waiting and time.time() - number_of(node_vms[0].element, "STIME") > wait_s:
                 self.overflow(name)
-        complete = True
+        all_started = True
         for name, state in nodes.items():
-            if "POWERING_UP" in state and name not in machines:
+            if "POWERING_UP" in state and name not in by_node:
                 try:
                     self.start(name, template)
                 except RefusedError as error:
                     log(f"{name}: its VM cannot start: {error.reason}", syslog.LOG_WARNING)
                     self.overflow(name)
-                    complete = False
-            elif name not in machines and not state & slurm.OFF:
-                # It has given way, for example. Slurm would notice that only after SlurmdTimeout.
+                    all_started = False
+            elif name not in by_node and not state & slurm.OFF:
+                # The VM was preempted, for example. Slurm would notice that only after
+                # SlurmdTimeout.
                 update(name, "power_down_force", "its machine is gone")
         slurm.offer(nodes, unless="the cloud is full" if self.is_full() else "")
-        return complete
+        return all_started
 
     def overflow(self, name: str) -> None:
-        """Let the jobs of a node that gets no machine go to another cloud, if there is one."""
+        """Power down a node that gets no VM, so that its jobs burst to another cloud, if any."""
         if self.overflows:
-            Path(FULL, self.name).touch()
+            Path(CLOUD_FULL_DIR, self.name).touch()
             update(name, "power_down_force", "the cloud is full")
 
     def is_full(self) -> bool:
-        """Return whether jobs had to go to another cloud a short time ago."""
-        file = Path(FULL, self.name)
-        is_noted = self.overflows and file.exists()
-        return bool(is_noted and time.time() - file.stat().st_mtime < slurm.PAUSE_S)
+        """Return whether jobs recently had to burst to another cloud."""
+        file = Path(CLOUD_FULL_DIR, self.name)
+        has_marker = self.overflows and file.exists()
+        return bool(has_marker and time.time() - file.stat().st_mtime < slurm.PAUSE_S)
 
-    def retire(self, name: str, machine: Machine, image: str) -> None:
-        """Let a node finish its jobs and leave, if its machine is old or has an old image."""
-        if text_of(machine.element, "TEMPLATE/DISK/IMAGE_ID") != image:
+    def retire_if_outdated(self, name: str, vm: Vm, image_id: str) -> None:
+        """Drain a node if its VM has passed half of its lifetime or has an outdated image."""
+        if text_of(vm.element, "TEMPLATE/DISK/IMAGE_ID") != image_id:
             update(name, "power_down_asap", "its image was replaced")
-        elif time.time() - number_of(machine.element, "STIME") > self.working_life_s:
+        elif time.time() - number_of(vm.element, "STIME") > self.retire_after_s:
             update(name, "power_down_asap", "half of its lifetime is over")
 
 
 def adjust_all(only_check: bool = False) -> int:
-    """Adjust all pools, and return the exit code."""
+    """Start and terminate the VMs of all worker pools, and return the exit code."""
     syslog.openlog("b2ct-batch", syslog.LOG_PID, syslog.LOG_DAEMON)
     settings = json.loads(Path(FOLDER, "pools.json").read_text(encoding="utf-8"))
     complete = True
-    # Slurm may run the program several times at once: the runs take turns. The role's key.sh locks
-    # the entry point, too.
-    with Path(sys.argv[0]).open(encoding="utf-8") as itself:
-        fcntl.flock(itself, fcntl.LOCK_EX)
-        for one in settings["pools"]:
+    # Slurm may start several runs at once, so they lock the launcher script. The role's key.sh
+    # takes the same lock.
+    with Path(sys.argv[0]).open(encoding="utf-8") as lock_file:
+        fcntl.flock(lock_file, fcntl.LOCK_EX)
+        for pool_settings in settings["pools"]:
             try:
-                pool = Pool(settings["endpoint"], one)
+                pool = WorkerPool(settings["endpoint"], pool_settings)
                 if only_check:
                     pool.template()
                 else:
                     complete &= pool.adjust()
             except (OneError, OSError) as error:
                 reason = getattr(error, "reason", error)
-                message = f"no VMs of {one['name']} can be started or removed: {reason}"
+                message = f"no VMs of {pool_settings['name']} can be started or removed: {reason}"
                 print(printable(message), file=sys.stderr)
                 log(message, syslog.LOG_ERR)
                 complete = False
-                if one.get("overflows") and not only_check:
+                if pool_settings.get("overflows") and not only_check:
                     with contextlib.suppress(OneError):
-                        nodes = slurm.of_partition(slurm.slurm_nodes(), one["nodes"])
+                        nodes = slurm.of_partition(slurm.slurm_nodes(), pool_settings["nodes"])
                         slurm.offer(nodes, unless="the cloud starts no machines")
     return 0 if complete else 1
 

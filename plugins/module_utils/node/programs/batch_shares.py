@@ -13,12 +13,12 @@ from pathlib import Path
 from ..user_text import printable
 
 SETTINGS = "/etc/b2ct/batch/shares.json"
-MARK = "b2ct"
+ORGANIZATION = "b2ct"
 
 
 def run(*argv: str) -> "list[list[str]]":
-    """Run a command of Slurm, and return the rows of its table."""
-    done = subprocess.run(
+    """Run a Slurm command, and return its output as rows split at ``|``; exit on failure."""
+    result = subprocess.run(
         argv,
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,
@@ -26,51 +26,60 @@ def run(*argv: str) -> "list[list[str]]":
         errors="replace",
         check=False,
     )
-    if done.returncode:
-        sys.exit(f"{' '.join(argv)}: {printable((done.stderr + done.stdout).strip())}")
-    return [line.split("|") for line in done.stdout.splitlines()]
+    if result.returncode:
+        sys.exit(f"{' '.join(argv)}: {printable((result.stderr + result.stdout).strip())}")
+    return [line.split("|") for line in result.stdout.splitlines()]
 
 
-def show(kind: str, columns: str) -> "list[list[str]]":
-    """Return a table of the accounting."""
+def sacctmgr_show(kind: str, columns: str) -> "list[list[str]]":
+    """Return the rows of ``sacctmgr show`` for a kind of entity."""
     return run("sacctmgr", "--noheader", "--parsable2", "show", kind, f"format={columns}")
 
 
-def changes(shares: "dict[str, int]", groups: "dict[str, str]") -> "Iterator[str]":
-    """Iterate over the commands for sacctmgr. ``groups`` has the group of each user."""
-    present = {(row[0], row[1]): row[2] for row in show("association", "account,user,share")}
-    if not present:
+def needed_changes(shares: "dict[str, int]", groups: "dict[str, str]") -> "Iterator[str]":
+    """Yield the sacctmgr commands that make Slurm's accounting match the settings.
+
+    ``shares`` maps each group to its fair share, and ``groups`` maps each user to a group.
+    """
+    associations = {
+        (row[0], row[1]): row[2] for row in sacctmgr_show("association", "account,user,share")
+    }
+    if not associations:
         sys.exit("the controller has not registered with slurmdbd; see: journalctl -u slurmctld")
-    own = {name for name, mark in show("account", "account,organization") if mark == MARK}
-    defaults = {row[0]: row[1] for row in show("user", "user,defaultaccount")}
+    managed_accounts = {
+        name
+        for name, organization in sacctmgr_show("account", "account,organization")
+        if organization == ORGANIZATION
+    }
+    default_accounts = {row[0]: row[1] for row in sacctmgr_show("user", "user,defaultaccount")}
     for group, share in shares.items():
-        if (group, "") not in present:
-            yield f"add account name={group} organization={MARK} fairshare={share}"
-        elif present[group, ""] != str(share):
+        if (group, "") not in associations:
+            yield f"add account name={group} organization={ORGANIZATION} fairshare={share}"
+        elif associations[group, ""] != str(share):
             yield f"modify account where name={group} set fairshare={share}"
     for user, group in groups.items():
-        if (group, user) not in present:
+        if (group, user) not in associations:
             yield f"add user name={user} account={group}"
-        if defaults.get(user, group) != group:
+        if default_accounts.get(user, group) != group:
             yield f"modify user where name={user} set defaultaccount={group}"
-    # Their jobs could not run without it.
-    busy = run("squeue", "--all", "--noheader", "--format=%a|%u")
-    for group, user in present:
-        if user and group in own and groups.get(user) != group:
-            if [group, user] in busy:
+    # Keep associations and accounts that have jobs: the jobs could not run without them.
+    job_owners = run("squeue", "--all", "--noheader", "--format=%a|%u")
+    for group, user in associations:
+        if user and group in managed_accounts and groups.get(user) != group:
+            if [group, user] in job_owners:
                 print(f"{user} has jobs in {group}; deploy again after them", file=sys.stderr)
             else:
                 yield f"delete user where name={user} account={group}"
-    for group in sorted(own - set(shares) - {row[0] for row in busy}):
+    for group in sorted(managed_accounts - set(shares) - {row[0] for row in job_owners}):
         yield f"delete account where name={group}"
 
 
 def main() -> None:
-    """Compare, and make the changes."""
+    """Print the needed changes, and apply them unless --check is given."""
     if sys.argv[1:] not in ([], ["--check"]):
         sys.exit(__doc__)
     settings = json.loads(Path(SETTINGS).read_text(encoding="utf-8"))
-    for change in changes(settings["shares"], settings["groups"]):
+    for change in needed_changes(settings["shares"], settings["groups"]):
         print(change)
         if not sys.argv[1:]:
             run("sacctmgr", "--immediate", *change.split())

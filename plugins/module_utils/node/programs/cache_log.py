@@ -1,7 +1,7 @@
-"""Print as JSON what squid's log says of the last SECONDS, for all clients or those with ADDRESS.
+"""Print a JSON summary of the last SECONDS of Squid's log, for all clients or given addresses.
 
-Usage: SECONDS [ADDRESS...]. Clients write the URLs, so only a bounded part of the log is read, and
-only a few plain names of servers are passed on.
+Usage: SECONDS [ADDRESS...]. The URLs are untrusted client input, so only a bounded part of the log
+is read, and only a few validated server names are printed.
 """
 
 import json
@@ -18,9 +18,9 @@ from ..user_text import printable
 
 LOG = Path(os.environ.get("B2CT_SQUID_LOG", "/var/log/squid/access.log"))
 #: About 180,000 requests.
-_MOST_BYTES = 32 << 20
-_LONGEST_LINE = 1 << 16
-_MOST_SERVERS = 5
+_MAX_BYTES = 32 << 20
+_MAX_LINE_BYTES = 1 << 16
+_MAX_SERVERS = 5
 #: The format ``squid``: time, duration, client, result/status, bytes, method, URL.
 _REQUEST = re.compile(
     r"\S+ +\S+ (\S+) (TCP_\w+)/([0-9]{3}) \S+ \S+ "
@@ -29,64 +29,71 @@ _REQUEST = re.compile(
 _HOST = re.compile(r"[a-z0-9.:\[\]-]{1,253}")
 
 
-def _lines(since: float) -> "Iterator[str]":
-    """Iterate over the lines after a time, also in the log that was rotated last."""
-    left = _MOST_BYTES
-    oldest = b"%.3f" % since
-    rotated = [LOG.with_name(LOG.name + ending) for ending in (".0", ".1")]
-    for path in (LOG, *(one for one in rotated if one.exists() and one.stat().st_mtime > since)):
+def _lines_since(since: float) -> "Iterator[str]":
+    """Yield the log lines after a Unix time, including those in the last rotated log."""
+    byte_budget = _MAX_BYTES
+    since_text = b"%.3f" % since
+    rotated = [LOG.with_name(LOG.name + suffix) for suffix in (".0", ".1")]
+    for path in (
+        LOG,
+        *(
+            candidate
+            for candidate in rotated
+            if candidate.exists() and candidate.stat().st_mtime > since
+        ),
+    ):
         with path.open("rb") as file:
             size = file.seek(0, os.SEEK_END)
-            start = file.seek(max(size - left, 0))
-            left -= size - start
+            start = file.seek(max(size - byte_budget, 0))
+            byte_budget -= size - start
             if start:
-                file.readline(_LONGEST_LINE)
+                file.readline(_MAX_LINE_BYTES)
             while file.tell() < size:
-                line = file.readline(_LONGEST_LINE)
+                line = file.readline(_MAX_LINE_BYTES)
                 if not line:
                     break
-                if line >= oldest:
+                if line >= since_text:
                     yield line.decode("ascii", "replace")
 
 
 def summary(seconds: float, addresses: "Sequence[str]" = ()) -> "dict[str, Any]":
     """Return the numbers of requests, hits and refusals, and the most often refused servers.
 
-    Servers of CVMFS come first. ``cvmfs`` has the hits and refusals of its requests alone.
+    CVMFS servers are listed first. ``cvmfs`` has the same counts for CVMFS requests only.
 
     :raises OSError: the log cannot be read.
     """
     counts = dict.fromkeys(("requests", "hits", "refusals"), 0)
     cvmfs = dict(counts)
     refused: Counter[str] = Counter()  # novermin
-    of_cvmfs = set()
-    for line in _lines(time.time() - seconds):
-        found = _REQUEST.match(line)
-        if not found or (addresses and found.group(1) not in addresses):
+    cvmfs_servers = set()
+    for line in _lines_since(time.time() - seconds):
+        match = _REQUEST.match(line)
+        if not match or (addresses and match.group(1) not in addresses):
             continue
-        _, result, status, scheme, host, path = found.groups()
+        _, result, status, scheme, host, path = match.groups()
         host = host.lower()
         is_cvmfs = path.startswith("/cvmfs/")
-        # The questions of b2ct-metrics, and the refusal that b2ct verify asks for.
+        # Skip the queries of b2ct-metrics, and the denied request that b2ct verify provokes.
         if scheme == "cache_object" or "/squid-internal-" in path or host.endswith(".invalid"):
             continue
         # The CVMFS client leaves the cache after any 403, even one from the origin server.
         is_refused = "DENIED" in result or (is_cvmfs and status == "403")
-        for one in (counts, cvmfs) if is_cvmfs else (counts,):
-            one["requests"] += 1
-            one["hits"] += "HIT" in result or "UNMODIFIED" in result
-            one["refusals"] += is_refused
+        for totals in (counts, cvmfs) if is_cvmfs else (counts,):
+            totals["requests"] += 1
+            totals["hits"] += "HIT" in result or "UNMODIFIED" in result
+            totals["refusals"] += is_refused
         if is_refused:
             name = host if _HOST.fullmatch(host) else "(no valid name)"
             refused[name] += 1
-            of_cvmfs.update([name] if is_cvmfs else [])
-    first = sorted(refused, key=lambda name: (name not in of_cvmfs, -refused[name], name))
-    servers = {name: refused[name] for name in first[:_MOST_SERVERS]}
+            cvmfs_servers.update([name] if is_cvmfs else [])
+    ranked = sorted(refused, key=lambda name: (name not in cvmfs_servers, -refused[name], name))
+    servers = {name: refused[name] for name in ranked[:_MAX_SERVERS]}
     return {**counts, "refused": servers, "cvmfs": cvmfs}
 
 
 def main() -> int:
-    """Print the summary, or why there is none."""
+    """Print the summary as JSON, or an ``error`` if the log cannot be read."""
     try:
         print(json.dumps(summary(float(sys.argv[1]), sys.argv[2:])))
     except OSError as error:

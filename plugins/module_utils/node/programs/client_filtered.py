@@ -7,7 +7,10 @@ from ..web_client import ProxiedClient, WebClient
 
 
 def main() -> None:
-    """Check that the filter answers. Without it, oned refuses the login, so nothing is created."""
+    """Exit with an error unless the API filter refuses a forbidden call.
+
+    If the filter is missing, oned refuses the invalid credentials, so nothing is created.
+    """
     web = WebClient()
     try:
         ProxiedClient(web, "none").call("one.template.allocate", 'B2CT_VERIFY="]"')

@@ -11,6 +11,7 @@ from ..web_client import WebClient
 
 
 def _check_page(web: WebClient) -> None:
+    """Exit with an error unless Sunstone's page has HSTS and all of its scripts load."""
     page = web.request("GET", "/fireedge/sunstone")
     if not page.header("Strict-Transport-Security").startswith("max-age="):
         sys.exit("the page has no Strict-Transport-Security")

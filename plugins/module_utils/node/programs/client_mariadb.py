@@ -12,6 +12,7 @@ _QUOTED = r'"(?:\\"|[^"])*"'
 
 
 def _database_settings(oned_conf: str) -> "dict[str, str]":
+    """Return the keys and values of the ``DB`` section of oned.conf."""
     text = re.sub(r"(?m)^\s*#.*", "", oned_conf)
     section = re.search(rf"(?m)^\s*DB\s*=\s*\[((?:{_QUOTED}|[^]\"])*)", text)
     if not section:

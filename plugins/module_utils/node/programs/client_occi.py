@@ -15,6 +15,8 @@ _TIMEOUT_S = 40
 
 
 class _UnixConnection(http.client.HTTPConnection):
+    """An HTTP connection over a Unix socket."""
+
     socket_path = ""
 
     def connect(self) -> None:
@@ -24,6 +26,8 @@ class _UnixConnection(http.client.HTTPConnection):
 
 
 class _OcciClient(WebClient):
+    """A client of rOCCI-server, through nginx or directly over the server's Unix socket."""
+
     def __init__(self, socket_path: str) -> None:
         super().__init__()
         self._socket_path = socket_path
@@ -38,6 +42,7 @@ class _OcciClient(WebClient):
         return connection
 
     def get(self, path: str, credentials: str, *expected: int) -> Response:
+        """Send an authenticated GET request; ``expected`` are the acceptable statuses."""
         if self._socket_path:
             headers = {"X-Auth-Token": basic_token(credentials), "X-Forwarded-Proto": "https"}
         else:
@@ -47,6 +52,7 @@ class _OcciClient(WebClient):
 
 
 def _check_login(occi: _OcciClient, credentials: str) -> None:
+    """Check that the credentials can list categories and VMs, and a wrong password cannot."""
     categories = occi.get("/-/", credentials, 200)
     if "Category: compute" not in categories.text:
         categories.reject()
@@ -57,7 +63,7 @@ def _check_login(occi: _OcciClient, credentials: str) -> None:
 
 
 def main() -> None:
-    """Create a temporary user, who logs in and lists VMs."""
+    """Log in to rOCCI-server as a temporary user, and list the VMs."""
     socket_path, endpoint = sys.argv[4:6]
     occi = _OcciClient(socket_path)
     try:

@@ -13,8 +13,8 @@ from ..user_text import text_of
 from ..web_client import WebClient
 
 _ACTIVE = 3
-#: So many of the oldest VMs are tried, and so many of the newest.
-_SAMPLE = 5
+#: How many of the oldest VMs, and how many of the newest, are tried.
+_SAMPLE_SIZE = 5
 
 
 def _token_file(web: WebClient, vm_id: int) -> Path:
@@ -30,8 +30,8 @@ def _vms_with_tokens(web: WebClient, endpoint: str) -> "list[int]":
         sys.exit(error.reason)
     active_ids = sorted(int(text_of(vm, "ID")) for vm in vms)
     vm_ids = [vm_id for vm_id in active_ids if _token_file(web, vm_id).is_file()]
-    older_ids = vm_ids[:-_SAMPLE]
-    return older_ids[:_SAMPLE] + vm_ids[-_SAMPLE:]
+    older_ids = vm_ids[:-_SAMPLE_SIZE]
+    return older_ids[:_SAMPLE_SIZE] + vm_ids[-_SAMPLE_SIZE:]
 
 
 def _check_wrong_token(web: WebClient, path: str) -> None:
@@ -42,9 +42,9 @@ def _check_wrong_token(web: WebClient, path: str) -> None:
 
 
 def _check_real_token(web: WebClient, path: str, vm_ids: "list[int]") -> None:
-    """Check that OneGate describes one of the VMs to itself; drop refused ones from the list.
+    """Check that OneGate accepts the token of some VM; drop refused VMs from ``vm_ids``.
 
-    A ban makes a VM's token useless, and so can its owner. So only the last refusal is a failure.
+    A ban or the VM's owner can invalidate a token, so the check fails only if all are refused.
     """
     while vm_ids:
         vm_id = vm_ids[-1]

@@ -11,6 +11,7 @@ from functools import partial
 
 
 def _request(proxy: str, method: str, url: str) -> str:
+    """Request a URL through the proxy, and return the line ``STATUS squid|server REASON``."""
     try:
         connection = http.client.HTTPConnection(proxy, timeout=20)
         connection.request(method, url, headers={"Cache-Control": "no-cache"})

@@ -1,7 +1,7 @@
-"""Try whether the CVMFS client of this machine uses the site's caches. It needs root.
+"""Check that this host's CVMFS client uses the site's caches. It needs root.
 
 Usage: servers|mounts CACHES REPOSITORY..., where CACHES are URLs, separated by commas. Prints JSON:
-``problems``, and ``failovers`` for repositories that have left a proxy since they were mounted.
+``problems``, and ``failovers`` for repositories that have switched proxy since they were mounted.
 """
 
 import http.client
@@ -16,52 +16,53 @@ from urllib.parse import urlsplit
 
 from ..user_text import printable
 
-_COMMAND_S = 120
-_ANSWER_S = 20
+_COMMAND_TIMEOUT_S = 120
+_HTTP_TIMEOUT_S = 20
 #: Reads the beginning of a file near the top of a repository, if there is one.
-_READ = """
+_READ_TEST_SCRIPT = """
 find "$0/" -maxdepth 3 -type f -size +0 -exec head -c 4096 {} + -quit >/dev/null
 mountpoint "$0"
 """
 
 
 class ClientError(Exception):
-    """A command of the client has failed."""
+    """A command of the CVMFS client has failed."""
 
 
-def _run(*words: str) -> str:
+def _run(*argv: str) -> str:
+    """Run a command and return its output; raise ClientError if it fails or times out."""
     try:
-        done = subprocess.run(
-            words,
+        result = subprocess.run(
+            argv,
             env={**os.environ, "LC_ALL": "C"},
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
-            timeout=_COMMAND_S,
+            timeout=_COMMAND_TIMEOUT_S,
             check=False,
         )
     except (OSError, subprocess.TimeoutExpired) as error:
-        raise ClientError(f"{words[0]}: {error}") from None
-    text = done.stdout.decode(errors="replace")
-    if done.returncode:
-        raise ClientError(" ".join(text.split())[-200:])
-    return text
+        raise ClientError(f"{argv[0]}: {error}") from None
+    output = result.stdout.decode(errors="replace")
+    if result.returncode:
+        raise ClientError(" ".join(output.split())[-200:])
+    return output
 
 
-def _settings(name: str) -> str:
-    """Return what ``cvmfs_config showconfig`` shows, without the thousand processes of that."""
+def _repository_config(name: str) -> str:
+    """Return a repository's settings, like ``cvmfs_config showconfig`` but much cheaper."""
     return _run("cvmfs2", "-o", "parse", name, "/")
 
 
-def _value(text: str, before: str) -> str:
-    """Return the value on the first line that starts with ``before``, or an empty string."""
-    found = re.search(f"(?m)^{before}['\"]?([^'\"\\s|]*)", text)
-    return found.group(1) if found else ""
+def _value_after(text: str, prefix: str) -> str:
+    """Return the value after the regex ``prefix`` on the first matching line, or ``""``."""
+    match = re.search(f"(?m)^{prefix}['\"]?([^'\"\\s|]*)", text)
+    return match.group(1) if match else ""
 
 
-def _answer(cache: str, url: str) -> str:
-    """Return the status with which a cache answers, or why it does not."""
-    connection = http.client.HTTPConnection(urlsplit(cache).netloc, timeout=_ANSWER_S)
+def _probe_cache(cache: str, url: str) -> str:
+    """Fetch a server's CVMFS manifest through a cache; return the HTTP status or the error."""
+    connection = http.client.HTTPConnection(urlsplit(cache).netloc, timeout=_HTTP_TIMEOUT_S)
     try:
         connection.request("GET", f"{url}/.cvmfspublished", headers={"Cache-Control": "no-cache"})
         return str(connection.getresponse().status)
@@ -71,48 +72,62 @@ def _answer(cache: str, url: str) -> str:
         connection.close()
 
 
-def servers(caches: "Sequence[str]", repositories: "Sequence[str]") -> "Iterator[str]":
-    """Ask each cache for every server of every repository: a trial mount can pass by luck."""
-    shown = {name: _settings(name) for name in repositories}
-    for name in {_value(text, "CVMFS_CONFIG_REPOSITORY=") for text in shown.values()} - {""}:
-        shown[name] = _settings(name)
-    asked = []
-    for name, text in shown.items():
-        listed = _value(text, "CVMFS_SERVER_URL=").replace("@fqrn@", name)
-        urls = re.findall("[^;,]+", listed.replace("@org@", name.partition(".")[0]))
-        asked += [(cache, name, url) for cache in caches for url in urls]
+def check_servers(caches: "Sequence[str]", repositories: "Sequence[str]") -> "Iterator[str]":
+    """Probe every server of every repository through each cache, and yield the problems.
+
+    A trial mount is not enough, because it can succeed by luck.
+    """
+    configs = {name: _repository_config(name) for name in repositories}
+    for name in {
+        _value_after(config, "CVMFS_CONFIG_REPOSITORY=") for config in configs.values()
+    } - {""}:
+        configs[name] = _repository_config(name)
+    probes = []
+    for name, config in configs.items():
+        server_urls = _value_after(config, "CVMFS_SERVER_URL=").replace("@fqrn@", name)
+        urls = re.findall("[^;,]+", server_urls.replace("@org@", name.partition(".")[0]))
+        probes += [(cache, name, url) for cache in caches for url in urls]
         if not urls:
             yield f"the client knows no server of {name}"
     with ThreadPoolExecutor(64) as pool:
-        answers = dict(zip(asked, pool.map(lambda one: _answer(one[0], one[2]), asked)))
+        statuses = dict(
+            zip(probes, pool.map(lambda probe: _probe_cache(probe[0], probe[2]), probes))
+        )
     for cache in caches:
-        own = [(name, url, said) for (one, name, url), said in answers.items() if one == cache]
-        refused = sorted({urlsplit(url).netloc for _, url, said in own if said == "403"})
+        results = [
+            (name, url, status) for (proxy, name, url), status in statuses.items() if proxy == cache
+        ]
+        refused = sorted({urlsplit(url).netloc for _, url, status in results if status == "403"})
         if refused:
             yield f"{cache} refuses {', '.join(refused)}: add the hosts to squid.destinations"
-        served = {name for name, _, said in own if said in ("200", "403")}
-        for name, said in {name: said for name, _, said in own if name not in served}.items():
-            yield f"no server of {name} answers through {cache} ({said})"
+        served = {name for name, _, status in results if status in ("200", "403")}
+        for name, status in {
+            name: status for name, _, status in results if name not in served
+        }.items():
+            yield f"no server of {name} answers through {cache} ({status})"
 
 
-def mount(caches: "Sequence[str]", name: str, failovers: "dict[str, int]") -> "Iterator[str]":
-    """Read from a repository, and ask at once which proxy its client uses.
+def check_mount(caches: "Sequence[str]", name: str, failovers: "dict[str, int]") -> "Iterator[str]":
+    """Read from a repository, and yield a problem unless its client uses one of the caches.
 
-    The count of failovers alone would miss a client that has never had a proxy.
+    The number of proxy failovers is stored in ``failovers``. That number alone would miss a client
+    that has never had a proxy.
     """
     try:
-        _run("sh", "-ec", _READ, f"/cvmfs/{name}")
+        _run("sh", "-ec", _READ_TEST_SCRIPT, f"/cvmfs/{name}")
         if not caches:
             return
         # The same as the attribute "proxy" of the repository.
-        proxy = _value(_run("cvmfs_talk", "-i", name, "proxy", "info"), r"Active proxy: \[\d+\] ")
+        proxy = _value_after(
+            _run("cvmfs_talk", "-i", name, "proxy", "info"), r"Active proxy: \[\d+\] "
+        )
         counters = _run("cvmfs_talk", "-i", name, "internal", "affairs")
     except ClientError as error:
         yield f"{name} cannot be read: {error}"
         return
     if proxy not in caches:
         yield f"{name} goes past the cache: its proxy is {proxy or 'DIRECT'}"
-    count = _value(counters, r"download\.n_proxy_failover\|")
+    count = _value_after(counters, r"download\.n_proxy_failover\|")
     if not count.isdecimal():
         yield f"the client of {name} does not tell its failovers"
     elif int(count):
@@ -120,15 +135,17 @@ def mount(caches: "Sequence[str]", name: str, failovers: "dict[str, int]") -> "I
 
 
 def main() -> int:
-    """Print what is wrong."""
-    what, listed, *names = sys.argv[1:]
-    caches = re.findall("[^,]+", listed)
+    """Run the requested check, and print its problems and failovers as JSON."""
+    mode, cache_urls, *repositories = sys.argv[1:]
+    caches = re.findall("[^,]+", cache_urls)
     failovers: dict[str, int] = {}  # novermin
     try:
-        if what == "servers":
-            problems = list(servers(caches, names))
+        if mode == "servers":
+            problems = list(check_servers(caches, repositories))
         else:
-            problems = [line for name in names for line in mount(caches, name, failovers)]
+            problems = [
+                line for name in repositories for line in check_mount(caches, name, failovers)
+            ]
     except ClientError as error:
         problems = [str(error)]
     print(json.dumps({"problems": list(map(printable, problems)), "failovers": failovers}))

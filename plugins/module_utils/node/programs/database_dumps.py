@@ -20,45 +20,45 @@ TABLES = {
     b"network_pool": "networks",
     b"host_pool": "hosts",
 }
-#: A machine that was terminated keeps its row, in this state (include/VirtualMachine.h).
+#: A terminated VM keeps its row, with this state (include/VirtualMachine.h).
 DONE = b"6"
 STATEMENT = re.compile(rb"(CREATE TABLE|INSERT INTO) `(\w+)`")
-TEXT = re.compile(rb"'[^'\\]*(?:\\.[^'\\]*)*'")
+SQL_STRING = re.compile(rb"'[^'\\]*(?:\\.[^'\\]*)*'")
 ROW = re.compile(rb"\(([^()]*)\)")
-STAMP = re.compile(r"(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)[.\d]*Z")
+TIMESTAMP = re.compile(r"(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)[.\d]*Z")
 
 
-def contents(file: Path) -> "dict[str, int] | None":
+def count_objects(file: Path) -> "dict[str, int] | None":
     """Count the objects in a dump; None if it is damaged or incomplete."""
     counts = dict.fromkeys(TABLES.values(), 0)
     verb = b""
     table = b""
     columns = []
-    whole = False
+    is_complete = False
     try:
         with gzip.open(file) as stream:
             for line in stream:
-                begun = STATEMENT.match(line)
-                if begun:
-                    verb, table = begun.groups()
+                statement = STATEMENT.match(line)
+                if statement:
+                    verb, table = statement.groups()
                 if verb == b"CREATE TABLE" and table == b"vm_pool":
                     columns += re.findall(rb"^ +`(\w+)`", line)
                 elif verb == b"INSERT INTO" and table in TABLES:
-                    rows = [row.split(b",") for row in ROW.findall(TEXT.sub(b"", line))]
+                    rows = [row.split(b",") for row in ROW.findall(SQL_STRING.sub(b"", line))]
                     if table == b"vm_pool" and b"state" in columns:
                         rows = [row for row in rows if row[columns.index(b"state")] != DONE]
                     counts[TABLES[table]] += len(rows)
                 if line.endswith(b";\n"):
                     verb = b""
-                whole = whole or line.startswith(b"-- Dump completed")
+                is_complete = is_complete or line.startswith(b"-- Dump completed")
     except (OSError, EOFError, IndexError, zlib.error):
         return None
-    return counts if whole else None
+    return counts if is_complete else None
 
 
-def made(file: Path) -> str:
-    """Return when a dump was made: its name tells, also after it was copied."""
-    stamp = STAMP.search(file.name)
+def created_at(file: Path) -> str:
+    """Return a dump's creation time from its name, which survives copying, or else its mtime."""
+    stamp = TIMESTAMP.search(file.name)
     if stamp:
         return "{}-{}-{}T{}:{}:{}Z".format(*stamp.groups())
     return time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(file.lstat().st_mtime))
@@ -69,9 +69,11 @@ def main() -> None:
     if not sys.argv[1:] or not Path(sys.argv[1]).is_dir():
         sys.exit(f"{sys.argv[1]} is not a folder" if sys.argv[1:] else __doc__)
     folder, *options = sys.argv[1:]
-    for file in sorted(Path(folder).glob("*.sql.gz"), key=lambda file: (made(file), file.name)):
-        counts = contents(file)
-        words = ", ".join(f"{name}: {count}" for name, count in (counts or {}).items())
-        line = f"{made(file)[:16].replace('T', ' ')} UTC  {file.name}  {words or 'DAMAGED'}"
-        dump = {"file": str(file), "made": made(file), "contents": counts, "line": line}
+    for file in sorted(
+        Path(folder).glob("*.sql.gz"), key=lambda file: (created_at(file), file.name)
+    ):
+        counts = count_objects(file)
+        summary = ", ".join(f"{name}: {count}" for name, count in (counts or {}).items())
+        line = f"{created_at(file)[:16].replace('T', ' ')} UTC  {file.name}  {summary or 'DAMAGED'}"
+        dump = {"file": str(file), "made": created_at(file), "contents": counts, "line": line}
         print(json.dumps(dump) if "--json" in options else line)

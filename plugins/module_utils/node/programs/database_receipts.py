@@ -14,11 +14,11 @@ ROLES = ("opennebula_frontend", "opennebula_objects", "identity")
 
 
 def main() -> None:
-    """Remove them; the mark of a role that has begun and not ended stays."""
+    """Remove the receipts of ``ROLES``, but keep the marker of a role that has not finished."""
     file = Path(sys.argv[1])
     try:
-        folder = os.open(file.parent, os.O_RDONLY)
-        fcntl.flock(folder, fcntl.LOCK_EX)
+        folder_fd = os.open(file.parent, os.O_RDONLY)
+        fcntl.flock(folder_fd, fcntl.LOCK_EX)
         receipts = dict(json.loads(file.read_text(encoding="utf-8")))
     except (FileNotFoundError, ValueError, TypeError):
         return  # without receipts that can be read, every role runs
@@ -33,11 +33,11 @@ def main() -> None:
     }
     if kept != receipts:
         os.umask(0o077)
-        part = file.with_suffix(".part")
-        with part.open("w", encoding="utf-8") as stream:
+        temporary = file.with_suffix(".part")
+        with temporary.open("w", encoding="utf-8") as stream:
             json.dump(kept, stream)
             stream.flush()
             os.fsync(stream.fileno())
-        part.replace(file)
-        os.fsync(folder)
+        temporary.replace(file)
+        os.fsync(folder_fd)
         print("removed the receipts of the roles whose work is in the database")

@@ -16,7 +16,7 @@ _STDIN = 0
 _STDOUT = 1
 _STDERR = 2
 #: An attempt that hangs is given up much earlier than TCP would.
-_CONNECT_S = 1
+_CONNECT_TIMEOUT_S = 1
 
 
 def _read_from_client() -> bytes:
@@ -34,7 +34,7 @@ def _connect(address: str, port: int, idle_s: float) -> "tuple[socket.socket, by
         if select.select([_STDIN], [], [], 0.2)[0]:
             client_data += _read_from_client()
         try:
-            server = socket.create_connection((address, port), _CONNECT_S)
+            server = socket.create_connection((address, port), _CONNECT_TIMEOUT_S)
             server.settimeout(idle_s)
             banner = server.recv(4096)
             if banner:
@@ -62,7 +62,7 @@ def _forward(server: socket.socket, idle_s: float) -> None:
 
 
 def main() -> None:
-    """Connect, report it, and relay."""
+    """Connect to the server, announce that on standard error, and relay data both ways."""
     address, port, idle, message = sys.argv[1:5]
     idle_s = float(idle)
     server, banner, client_data = _connect(address, int(port), idle_s)

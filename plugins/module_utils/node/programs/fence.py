@@ -20,14 +20,14 @@ Device = Dict[str, Any]
 
 FOLDER = Path("/etc/b2ct/fence")
 ACTIONS = ("off", "on", "reboot", "status")
-#: Timeout for one agent in seconds; management controllers are slow.
-LIMIT = 90
-#: Seconds for which the node stays off. With a shorter pause its power supply may still have power,
-#: and some machines then hang, or do not switch on again.
-PAUSE = 10
+#: Timeout for one agent in seconds; BMCs are slow.
+AGENT_TIMEOUT_S = 90
+#: Seconds for which the node stays off. After a shorter pause its power supply may still be
+#: charged, and some servers then hang, or do not switch on again.
+OFF_TIME_S = 10
 #: Switches the node on later. A systemd timer is used because it continues when the service that
 #: ran this program ends.
-LATER = """\
+DELAYED_RUN_SCRIPT = """\
 systemd-run --quiet --collect --on-active="$0" --timer-property=AccuracySec=1 "$@" ||
 { sleep "$0"; exec "$@"; }
 """
@@ -51,43 +51,43 @@ def run_agent(device: Device, action: str) -> "tuple[int, str]":
     lines = [f"{name}={value}" for name, value in device["options"].items()]
     text = "\n".join([*lines, f"action={action}", ""])
     try:
-        done = subprocess.run(
+        result = subprocess.run(
             [device["agent"]],
             input=text,
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE,
             encoding="utf-8",
             errors="replace",
-            timeout=LIMIT,
+            timeout=AGENT_TIMEOUT_S,
             check=False,
         )
     except FileNotFoundError:
         return FAILED, f"{device['agent']} is not installed"
     except subprocess.TimeoutExpired:
-        return FAILED, f"{device['agent']} did not answer within {LIMIT} s"
-    lines = (done.stderr.strip() or done.stdout.strip()).splitlines()
-    return done.returncode, lines[-1] if lines else ""
+        return FAILED, f"{device['agent']} did not answer within {AGENT_TIMEOUT_S} s"
+    lines = (result.stderr.strip() or result.stdout.strip()).splitlines()
+    return result.returncode, lines[-1] if lines else ""
 
 
 def run_level(node: str, level: "list[Device]", action: str) -> bool:
     """Run an action on all devices of a level; return whether all succeeded."""
     for device in level:
-        code, message = run_agent(device, action)
-        if code != 0:
+        exit_code, message = run_agent(device, action)
+        if exit_code != 0:
             log(f"{node}: {action} with {device['agent']} failed: {message}", syslog.LOG_ERR)
             return False
     return True
 
 
-def status(node: str, levels: "list[list[Device]]") -> int:
-    """Print whether the machine has power, from the first device that answers."""
+def print_power_status(node: str, levels: "list[list[Device]]") -> int:
+    """Print the node's power status from the first level that answers; return the exit code."""
     for level in levels:
         codes = []
         for device in level:
-            code, message = run_agent(device, "status")
-            if code not in (ON, OFF):
+            exit_code, message = run_agent(device, "status")
+            if exit_code not in (ON, OFF):
                 log(f"{node}: status with {device['agent']} failed: {message}", syslog.LOG_ERR)
-            codes.append(code)
+            codes.append(exit_code)
         if ON in codes:
             print("on")
             return ON
@@ -97,16 +97,22 @@ def status(node: str, levels: "list[list[Device]]") -> int:
     return FAILED
 
 
-def switch(node: str, levels: "list[list[Device]]", action: str) -> int:
-    """Switch the machine off or on, level by level, and return the exit code."""
-    for number, level in enumerate(levels, 1):
+def switch_power(node: str, levels: "list[list[Device]]", action: str) -> int:
+    """Switch the node off or on, trying level after level, and return the exit code."""
+    for level_number, level in enumerate(levels, 1):
         if run_level(node, level, "off" if action == "reboot" else action):
             power = "on" if action == "on" else "off"
-            log(f"{node} is {power} (level {number}: {level[0]['agent']})")
+            log(f"{node} is {power} (level {level_number}: {level[0]['agent']})")
             if action == "reboot":
-                again = [sys.executable, "-I", str(Path(sys.argv[0]).absolute()), node, "on"]
+                power_on_argv = [
+                    sys.executable,
+                    "-I",
+                    str(Path(sys.argv[0]).absolute()),
+                    node,
+                    "on",
+                ]
                 subprocess.Popen(
-                    ["/bin/sh", "-c", LATER, str(PAUSE), *again],
+                    ["/bin/sh", "-c", DELAYED_RUN_SCRIPT, str(OFF_TIME_S), *power_on_argv],
                     stdin=subprocess.DEVNULL,
                     stdout=subprocess.DEVNULL,
                     stderr=subprocess.DEVNULL,
@@ -118,7 +124,7 @@ def switch(node: str, levels: "list[list[Device]]", action: str) -> int:
 
 
 def main() -> int:
-    """Read the machine's fence devices, run the action, and return the exit code."""
+    """Read the node's fence devices, run the action, and return the exit code."""
     arguments = sys.argv[1:]
     if len(arguments) != 2 or arguments[1] not in ACTIONS or "/" in arguments[0]:
         print(__doc__, file=sys.stderr)
@@ -130,4 +136,8 @@ def main() -> int:
     except (OSError, ValueError, KeyError) as error:
         log(f"cannot read the fence devices of {node}: {error}", syslog.LOG_ERR)
         return FAILED
-    return status(node, levels) if action == "status" else switch(node, levels, action)
+    return (
+        print_power_status(node, levels)
+        if action == "status"
+        else switch_power(node, levels, action)
+    )

@@ -11,39 +11,46 @@ from typing import Any
 from .. import rounds
 from ..atomic import replace_file
 from ..causes import Problem
-from .ban_list import LOGIN, PAUSE_S, SKEW_S, BanList, download, why_not_lifted
+from .ban_list import MAX_CLOCK_SKEW_S, PAUSE_S, USER_NAME, BanList, download, why_not_lifted
 
 NAME = "grid-bans"
 #: The heading and the date of the newest list, then one subject on each line.
-COPY = Path("/var/lib/b2ct-grid-bans/listed")
+BAN_LIST_COPY = Path("/var/lib/b2ct-grid-bans/listed")
 HEADING = "# b2ct grid bans, format 1, date"
 
 
-def apply(copy: Path, settings: "dict[str, Any]", listed: BanList, now: float) -> "Iterator[str]":
-    """Make the copy agree with a list, and yield the problems."""
-    text = copy.read_text(encoding="utf-8") if copy.exists() else ""
+def update_copy(
+    copy_file: Path, settings: "dict[str, Any]", ban_list: BanList, now: float
+) -> "Iterator[str]":
+    """Update the local copy from a downloaded ban list, and yield the problems.
+
+    New bans are always added; bans are dropped only if the list is complete and recent.
+    """
+    text = copy_file.read_text(encoding="utf-8") if copy_file.exists() else ""
     first_line, _, body = (text or f"{HEADING} 0").partition("\n")
-    heading, _, date = first_line.rpartition(" ")
+    heading, _, stored_date = first_line.rpartition(" ")
     if heading != HEADING:
-        yield Problem(f"{copy} has an unknown format; deploy with a newer b2ct, or remove the file")
+        yield Problem(
+            f"{copy_file} has an unknown format; deploy with a newer b2ct, or remove the file"
+        )
         return
-    banned = set(filter(LOGIN.fullmatch, listed.entries))
-    before = set(body.splitlines())
-    if len(listed.entries) == 1 and banned:
-        listed = listed._replace(doubt="has one word, which may be a message of its server")
-    flaw = listed.fault or listed.doubt
-    if flaw and not copy.exists():
-        remedy = f"to start without a complete list, run: sudo touch {copy}"
+    banned = set(filter(USER_NAME.fullmatch, ban_list.entries))
+    banned_before = set(body.splitlines())
+    if len(ban_list.entries) == 1 and banned:
+        ban_list = ban_list._replace(doubt="has one word, which may be a message of its server")
+    flaw = ban_list.fault or ban_list.doubt
+    if flaw and not copy_file.exists():
+        remedy = f"to start without a complete list, run: sudo touch {copy_file}"
         yield f"the list {settings['url']} {flaw}, so the CE admits nobody; {remedy}"
         return
-    doubt = why_not_lifted(listed, int(date), settings["max_age_days"], now)
-    if doubt and (listed.fault or before - banned):
+    doubt = why_not_lifted(ban_list, int(stored_date), settings["max_age_days"], now)
+    if doubt and (ban_list.fault or banned_before - banned):
         yield f"the list {settings['url']} {doubt}; no ban is lifted"
-    list_date = int(min(listed.date or now, now + SKEW_S)) if banned else 0
+    list_date = int(min(ban_list.date or now, now + MAX_CLOCK_SKEW_S)) if banned else 0
     if doubt:
-        banned |= before
-    lines = [f"{HEADING} {max(int(date), list_date)}", *sorted(banned)]
-    replace_file(copy, "\n".join(lines) + "\n", 0o644)
+        banned |= banned_before
+    lines = [f"{HEADING} {max(int(stored_date), list_date)}", *sorted(banned)]
+    replace_file(copy_file, "\n".join(lines) + "\n", 0o644)
 
 
 def main() -> int:
@@ -51,6 +58,9 @@ def main() -> int:
     settings = rounds.settings_of(NAME)
 
     def work() -> "Iterator[str]":
-        return apply(COPY, settings, download(settings["url"], settings["proxy"]), time.time())
+        """Download the list and update the copy, once."""
+        return update_copy(
+            BAN_LIST_COPY, settings, download(settings["url"], settings["proxy"]), time.time()
+        )
 
     rounds.repeat(NAME, work, PAUSE_S)

@@ -10,7 +10,7 @@ storage, unless another host reports that it runs them. The program host_recover
 from a timer, so it is safe to interrupt.
 
 If the front-end loses its own network, all hosts seem to fail. So the hook fences no host if more
-than a quarter of the hosts (and more than one) have failed, or if no other machine answers.
+than a quarter of the hosts (and more than one) have failed, or if no other host or router answers.
 """
 
 import argparse
@@ -28,23 +28,23 @@ import time
 from collections.abc import Iterator
 
 from ..client import BadAnswerError, Client, OneError, RefusedError
-from ..outages import FENCED_AT, fenced_at, started, survey
+from ..outages import FENCED_AT, fenced_at, survey_host, vm_started_at
 from ..storage_drivers import disks_left_behind
 from ..user_text import number_of, printable, read_xml, text_of
-from ..vms import ACTIVE, RELAUNCH, UNKNOWN, Machine, read_machine
+from ..vms import ACTIVE, RELAUNCH, UNKNOWN, Vm, read_vm
 
-FENCE = ["sudo", "-n", "/usr/local/sbin/b2ct-fence"]
+FENCE_COMMAND = ["sudo", "-n", "/usr/local/sbin/b2ct-fence"]
 #: States of a host in ERROR, monitored or not.
 HOST_ERROR = {"3", "5"}
 #: States set by the admin: disabled (monitored or not) and offline.
-HOST_ASIDE = {"4", "7", "8"}
+HOST_OUT_OF_SERVICE = {"4", "7", "8"}
 CYCLE_S = 60
-#: Seconds until oned must have noticed that the virtual machines of a failed host are gone.
-UNKNOWN_S = 300
+#: Seconds within which oned must show the VMs of a failed host as UNKNOWN.
+UNKNOWN_TIMEOUT_S = 300
 #: Seconds after its boot in which a host may still be starting its cluster, storage and probes.
-BOOT_S = 600
+BOOT_GRACE_S = 600
 #: Only root and oneadmin can open this folder, so nobody else can hold the lock.
-LOCK = "/var/lib/one/remotes/hooks/b2ct"
+LOCK_DIR = "/var/lib/one/remotes/hooks/b2ct"
 _MERGE = 1
 
 
@@ -55,15 +55,15 @@ def log(message: str, priority: int = syslog.LOG_NOTICE) -> None:
 
 
 def run(*argv: str) -> "subprocess.CompletedProcess[str]":
-    """Run a program; the arguments capture_output and text are newer than Python 3.6."""
+    """Run a program and capture its output as text, in a way that works on Python 3.6."""
     pipe = subprocess.PIPE
     return subprocess.run(argv, stdout=pipe, stderr=pipe, universal_newlines=True, check=False)
 
 
 @contextlib.contextmanager
-def exclusively() -> "Iterator[None]":
-    """Wait until no other hook or timer run is acting on a host."""
-    descriptor = os.open(LOCK, os.O_RDONLY)
+def exclusive_lock() -> "Iterator[None]":
+    """Hold the lock that keeps other hook and timer runs from acting on a host."""
+    descriptor = os.open(LOCK_DIR, os.O_RDONLY)
     try:
         fcntl.flock(descriptor, fcntl.LOCK_EX)
         yield
@@ -71,8 +71,8 @@ def exclusively() -> "Iterator[None]":
         os.close(descriptor)
 
 
-def answering(names: "list[str]") -> "set[str]":
-    """Return the machines that answer a ping; all are pinged in parallel."""
+def pingable(names: "list[str]") -> "set[str]":
+    """Return the hosts that answer a ping; all are pinged in parallel."""
     quiet = subprocess.DEVNULL
     pings = {
         name: subprocess.Popen(["ping", "-c3", "-W3", name], stdout=quiet, stderr=quiet)
@@ -81,41 +81,50 @@ def answering(names: "list[str]") -> "set[str]":
     return {name for name, ping in pings.items() if ping.wait() == 0}
 
 
-def routers(name: str) -> "list[str]":
-    """Return the routers of the network over which this machine reaches a host."""
+def routers(host_name: str) -> "list[str]":
+    """Return the routers of the network over which this node reaches a host."""
     try:
         # IPv4 first, if the host has both.
-        address = min(socket.getaddrinfo(name, None))[4][0]
+        address = min(socket.getaddrinfo(host_name, None))[4][0]
         (route,) = json.loads(run("ip", "-j", "route", "get", str(address)).stdout)
         family = ["-6"] if ":" in str(address) else []
-        shown = run("ip", "-j", *family, "route", "show", "default", "dev", route["dev"])
-        defaults = json.loads(shown.stdout)
+        result = run("ip", "-j", *family, "route", "show", "default", "dev", route["dev"])
+        default_routes = json.loads(result.stdout)
     except (OSError, ValueError):  # the name or the network is unknown
         return []
-    gateways = [one["gateway"] for one in (route, *defaults) if "gateway" in one]
-    scoped = (f"{one}%{route['dev']}" if one.startswith("fe80:") else one for one in gateways)
+    gateways = [entry["gateway"] for entry in (route, *default_routes) if "gateway" in entry]
+    scoped = (
+        f"{gateway}%{route['dev']}" if gateway.startswith("fe80:") else gateway
+        for gateway in gateways
+    )
     return list(dict.fromkeys(scoped))
 
 
 def refuse_if_isolated(oned: Client, name: str) -> None:
-    """Raise an error if this machine's own network may be the cause of the failure."""
-    hosts = {
+    """Raise an error if this node's own network may be the cause of the host's failure."""
+    states = {
         text_of(host, "NAME"): text_of(host, "STATE")
         for host in oned.info("one.hostpool.info").findall("HOST")
-        if text_of(host, "STATE") not in HOST_ASIDE
+        if text_of(host, "STATE") not in HOST_OUT_OF_SERVICE
     }
-    here = socket.gethostname().partition(".")[0]
-    others = [one for one in hosts if one.partition(".")[0] != here]
-    up = answering(others)
-    lost = [one for one in hosts if hosts[one] in HOST_ERROR or (one in others and one not in up)]
-    if len(lost) > max(1, len(hosts) // 4):
-        sign = f"{len(lost)} of {len(hosts)} hosts have failed ({', '.join(sorted(lost)[:9])})"
-    elif not up and not answering(routers(name)):
-        sign = "neither another host nor the router answers"
+    local_name = socket.gethostname().partition(".")[0]
+    others = [host_name for host_name in states if host_name.partition(".")[0] != local_name]
+    reachable = pingable(others)
+    failed = [
+        host_name
+        for host_name in states
+        if states[host_name] in HOST_ERROR or (host_name in others and host_name not in reachable)
+    ]
+    if len(failed) > max(1, len(states) // 4):
+        evidence = (
+            f"{len(failed)} of {len(states)} hosts have failed ({', '.join(sorted(failed)[:9])})"
+        )
+    elif not reachable and not pingable(routers(name)):
+        evidence = "neither another host nor the router answers"
     else:
         return
     raise OneError(
-        f"{name} was not fenced: {sign}, so this node's own network may be the cause; see"
+        f"{name} was not fenced: {evidence}, so this node's own network may be the cause; see"
         ' "Hypervisor failures" in docs/core/set-up-high-availability.md'
     )
 
@@ -124,89 +133,90 @@ def fence(name: str) -> None:
     """Fence the host, or raise an error."""
     if not re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9.-]*", name):
         raise OneError(f"{name!r} is not the name of a host")
-    done = run(*FENCE, name.partition(".")[0], "off")
-    if done.returncode != 0:
-        raise OneError(f"{name} could not be fenced: {done.stderr.strip()[-300:]}")
+    result = run(*FENCE_COMMAND, name.partition(".")[0], "off")
+    if result.returncode != 0:
+        raise OneError(f"{name} could not be fenced: {result.stderr.strip()[-300:]}")
 
 
-def runs_elsewhere(oned: Client, machine: Machine) -> bool:
+def runs_elsewhere(oned: Client, vm: Vm) -> bool:
     """Return whether another host reports a VM, as it can after a failed live migration."""
     for host in oned.info("one.hostpool.info").findall("HOST"):
-        is_there = str(machine.number) in text_of(host, "TEMPLATE/ZOMBIES").split(", ")
-        if is_there and text_of(host, "ID") != text_of(machine.last, "HID"):
+        is_zombie_there = str(vm.vm_id) in text_of(host, "TEMPLATE/ZOMBIES").split(", ")
+        if is_zombie_there and text_of(host, "ID") != text_of(vm.last, "HID"):
             name = text_of(host, "NAME")
-            log(f"virtual machine {machine.number} stays: {name} runs it", syslog.LOG_ERR)
+            log(f"virtual machine {vm.vm_id} stays: {name} runs it", syslog.LOG_ERR)
             return True
     return False
 
 
-def _disk_obstacle(oned: Client, machine: Machine, store: int) -> str:
-    shared = text_of(oned.info("one.datastore.info", store, False), "TEMPLATE/SHARED")
+def _disk_obstacle(oned: Client, vm: Vm, datastore_id: int) -> str:
+    """Return why a VM's disks keep it from moving to another host; ``""`` if they don't."""
+    shared = text_of(oned.info("one.datastore.info", datastore_id, False), "TEMPLATE/SHARED")
     if shared.upper() != "YES":
         return "its disks are on its host"
-    local_disks = disks_left_behind(machine)
+    local_disks = disks_left_behind(vm)
     return f"its disk {local_disks[0]} is on its host" if local_disks else ""
 
 
-def reschedule(oned: Client, number: int, host_id: int) -> bool:
-    """Reschedule a VM if it is marked. Return False while oned thinks that it runs."""
-    machine = read_machine(oned, number)
-    if not machine.flag(RELAUNCH) or number_of(machine.element, "RESCHED") == 1:
+def reschedule(oned: Client, vm_id: int, host_id: int) -> bool:
+    """Reschedule a VM marked B2CT_RELAUNCH. Return False while oned thinks that it runs."""
+    vm = read_vm(oned, vm_id)
+    if not vm.flag(RELAUNCH) or number_of(vm.element, "RESCHED") == 1:
         return True
-    store = number_of(machine.last, "DS_ID")
-    if machine.state != ACTIVE or not 0 <= store < 1 << 31:
-        log(f"virtual machine {number} stays: it did not run")
+    datastore_id = number_of(vm.last, "DS_ID")
+    if vm.state != ACTIVE or not 0 <= datastore_id < 1 << 31:
+        log(f"virtual machine {vm_id} stays: it did not run")
         return True
-    if number_of(machine.last, "HID") != host_id:
+    if number_of(vm.last, "HID") != host_id:
         return True
-    obstacle = _disk_obstacle(oned, machine, store)
+    obstacle = _disk_obstacle(oned, vm, datastore_id)
     if obstacle:
-        log(f"virtual machine {number} stays: {obstacle}", syslog.LOG_WARNING)
+        log(f"virtual machine {vm_id} stays: {obstacle}", syslog.LOG_WARNING)
         return True
-    if machine.lcm != UNKNOWN:
+    if vm.lcm != UNKNOWN:
         return False
-    if not runs_elsewhere(oned, machine):
-        oned.call("one.vm.action", "resched", number)
-        log(f"virtual machine {number} is rescheduled")
+    if not runs_elsewhere(oned, vm):
+        oned.call("one.vm.action", "resched", vm_id)
+        log(f"virtual machine {vm_id} is rescheduled")
     return True
 
 
-def relaunch(oned: Client, numbers: "list[int]", host_id: int, patience_s: int) -> bool:
-    """Reschedule the marked VMs, and return whether that has worked for all."""
-    waiting = set(numbers)
-    complete = True
-    for remaining_s in range(patience_s, -1, -5):
-        for number in sorted(waiting):
+def relaunch(oned: Client, vm_ids: "list[int]", host_id: int, timeout_s: int) -> bool:
+    """Reschedule the marked VMs as they turn UNKNOWN; return whether that worked for all."""
+    waiting = set(vm_ids)
+    all_succeeded = True
+    for remaining_s in range(timeout_s, -1, -5):
+        for vm_id in sorted(waiting):
             try:
-                if not reschedule(oned, number, host_id):
+                if not reschedule(oned, vm_id, host_id):
                     continue
             except (RefusedError, BadAnswerError) as error:
-                log(f"virtual machine {number} stays: {error.reason}", syslog.LOG_ERR)
-                complete = False
-            waiting.discard(number)
+                log(f"virtual machine {vm_id} stays: {error.reason}", syslog.LOG_ERR)
+                all_succeeded = False
+            waiting.discard(vm_id)
         if not waiting:
-            return complete
+            return all_succeeded
         time.sleep(min(remaining_s, 5))
     listed = ", ".join(map(str, sorted(waiting)))
     raise OneError(f"oned still considers these virtual machines as running: {listed}")
 
 
-def active_machines(oned: Client, numbers: "list[int]") -> "dict[int, int]":
+def active_vm_starts(oned: Client, vm_ids: "list[int]") -> "dict[int, int]":
     """Return the start time of each of these VMs that is active; 0 if it cannot be read."""
     starts = {}
-    for number in numbers:
+    for vm_id in vm_ids:
         try:
-            machine = read_machine(oned, number)
+            vm = read_vm(oned, vm_id)
         except (RefusedError, BadAnswerError):  # relaunch reports it
-            starts[number] = 0
+            starts[vm_id] = 0
             continue
-        if machine.state == ACTIVE:
-            starts[number] = started(machine)
+        if vm.state == ACTIVE:
+            starts[vm_id] = vm_started_at(vm)
     return starts
 
 
-def stopped_machines(oned: Client, host_id: int, may_fence: bool) -> "list[int] | None":
-    """Return the VMs of a failed host that certainly do not run.
+def ensure_vms_stopped(oned: Client, host_id: int, may_fence: bool) -> "list[int] | None":
+    """Return the IDs of a failed host's VMs that are certainly off, fencing it if needed.
 
     Return None if that cannot be known without fencing, and ``may_fence`` is false.
     """
@@ -215,43 +225,50 @@ def stopped_machines(oned: Client, host_id: int, may_fence: bool) -> "list[int] 
     if text_of(host, "STATE") not in HOST_ERROR:
         log(f"{name} has recovered; nothing was changed")
         return []
-    numbers = [int(entry.text or "") for entry in host.findall("VMS/ID")]
-    starts = active_machines(oned, numbers)
+    vm_ids = [int(entry.text or "") for entry in host.findall("VMS/ID")]
+    starts = active_vm_starts(oned, vm_ids)
     if not starts:
         return []
-    alive = survey(name)
-    if alive:
+    survey_result = survey_host(name)
+    if survey_result:
         log(f"{name} answers over SSH, so it is not fenced")
-        is_booting = time.time() - alive.booted < BOOT_S
-        gone = [number for number in starts.keys() - alive.guests if starts[number] < alive.booted]
-        return [] if is_booting else gone
+        is_booting = time.time() - survey_result.booted < BOOT_GRACE_S
+        stopped_ids = [
+            vm_id
+            for vm_id in starts.keys() - survey_result.guests
+            if starts[vm_id] < survey_result.booted
+        ]
+        return [] if is_booting else stopped_ids
     if fenced_at(host) <= max(starts.values()):
-        # In each cycle: after a general outage, the last host to return still gets its full time.
+        # Check in each cycle, so that after a general outage the last host to return still gets its
+        # full time.
         refuse_if_isolated(oned, name)
         if not may_fence:
             return None
         fence(name)
         oned.call("one.host.update", host_id, f'{FENCED_AT}="{int(time.time())}"', _MERGE)
-        log(f"{name} was fenced; it had {len(numbers)} virtual machines")
-    return numbers
+        log(f"{name} was fenced; it had {len(vm_ids)} virtual machines")
+    return vm_ids
 
 
-def handle(oned: Client, host_id: int, options: argparse.Namespace, patience_s: int) -> bool:
-    """Deal with a failed host, and return whether all its marked VMs were rescheduled.
+def handle_failed_host(
+    oned: Client, host_id: int, options: argparse.Namespace, timeout_s: int
+) -> bool:
+    """Wait for a failed host, then fence it; return whether all marked VMs were rescheduled.
 
-    :param patience_s: how long to wait for VMs that oned does not yet show as UNKNOWN.
+    :param timeout_s: how long to wait for VMs that oned does not yet show as UNKNOWN.
     """
     cycles = options.cycles
     while True:
-        with exclusively():
-            stopped = stopped_machines(oned, host_id, cycles <= 0)
+        with exclusive_lock():
+            stopped = ensure_vms_stopped(oned, host_id, cycles <= 0)
             if stopped is not None:
-                return options.no_relaunch or relaunch(oned, stopped, host_id, patience_s)
+                return options.no_relaunch or relaunch(oned, stopped, host_id, timeout_s)
         time.sleep(CYCLE_S)
         cycles -= 1
 
 
-def parse(arguments: "list[str]") -> argparse.Namespace:
+def parse_arguments(arguments: "list[str]") -> argparse.Namespace:
     """Read the hook's arguments."""
     parser = argparse.ArgumentParser(prog="host_failure")
     parser.add_argument("host")
@@ -262,11 +279,15 @@ def parse(arguments: "list[str]") -> argparse.Namespace:
 
 def main() -> int:
     """Run the hook, and return the exit code."""
-    options = parse([*sys.argv[1:], *sys.stdin.read().split()])
+    options = parse_arguments([*sys.argv[1:], *sys.stdin.read().split()])
     syslog.openlog("b2ct-host-failure", syslog.LOG_PID, syslog.LOG_DAEMON)
     try:
         host = read_xml(base64.b64decode(options.host).decode("utf-8", "replace"))
-        return 0 if handle(Client(), int(text_of(host, "ID")), options, UNKNOWN_S) else 1
+        return (
+            0
+            if handle_failed_host(Client(), int(text_of(host, "ID")), options, UNKNOWN_TIMEOUT_S)
+            else 1
+        )
     except (OneError, OSError, ValueError) as error:
         log(f"host failure hook: {getattr(error, 'reason', error)}", syslog.LOG_ERR)
         return 1

@@ -22,8 +22,8 @@ from functools import partial
 from xml.etree.ElementTree import Element
 
 from ..client import NO_EXISTS, Client, OneError, RefusedError
-from ..hypervisors import AT_ONCE, HostError, run_on
-from ..outages import listed_hosts, started, survey
+from ..hypervisors import MAX_PARALLEL_HOSTS, HostError, run_on
+from ..outages import listed_hosts, survey_host, vm_started_at
 from ..user_text import number_of, text_of
 from ..vms import (
     ACTIVE,
@@ -32,13 +32,20 @@ from ..vms import (
     RELAUNCH,
     RUNNING,
     SUSPENDED,
-    Machine,
-    read_machine,
-    read_machines,
+    Vm,
+    read_vm,
+    read_vms,
 )
-from .host_failure import HOST_ERROR, exclusively, handle, log, parse, runs_elsewhere
+from .host_failure import (
+    HOST_ERROR,
+    exclusive_lock,
+    handle_failed_host,
+    log,
+    parse_arguments,
+    runs_elsewhere,
+)
 
-VOLUMES = "/usr/local/sbin/b2ct-volumes"
+VOLUMES_PROGRAM = "/usr/local/sbin/b2ct-volumes"
 #: Host states: monitored, and disabled.
 _HOST_UP = {"1", "2", "4", "7"}
 #: The history action of a VM that vanished without a request to oned (include/VMActions.h).
@@ -46,7 +53,7 @@ _MONITOR_ACTION = 44
 #: A VM that has been off for longer stays off: its owner may count on that by now.
 _RESUME_WITHIN_S = 24 * 3600
 #: Prints the deployment files that were written since the boot; fails without the VM's folder.
-_DEPLOYED = (
+_FIND_DEPLOYED = (
     "find {}/ -maxdepth 1 -name 'deployment.*' -newermt @$(sed -n 's/^btime //p' /proc/stat)"
 )
 
@@ -56,81 +63,84 @@ def hook_options(oned: Client) -> "argparse.Namespace | None":
     if not listed_hosts("fenced") and not listed_hosts("cluster"):
         return None
     for hook in oned.info("one.hookpool.info", -2, -1, -1).findall("HOOK/TEMPLATE"):
-        is_ours = f"/{text_of(hook, 'COMMAND')}".endswith("/b2ct/host_failure")
-        if is_ours and text_of(hook, "STATE") == "ERROR":
-            return parse(text_of(hook, "ARGUMENTS").split())
+        is_b2ct_hook = f"/{text_of(hook, 'COMMAND')}".endswith("/b2ct/host_failure")
+        if is_b2ct_hook and text_of(hook, "STATE") == "ERROR":
+            return parse_arguments(text_of(hook, "ARGUMENTS").split())
     return None
 
 
-def volume_action(oned: Client, number: int, host_id: int) -> str:
-    """Return the b2ct-volumes action for a VM that was on a host before its reboot, or ""."""
+def volume_action(oned: Client, vm_id: int, host_id: int) -> str:
+    """Return ``activate``, ``forget`` or ``""`` for the held volumes of a VM.
+
+    The VM was on the host before its reboot; the result is an action of b2ct-volumes.
+    """
     try:
-        machine = read_machine(oned, number)
+        vm = read_vm(oned, vm_id)
     except RefusedError as refusal:
         if refusal.code != NO_EXISTS:
             raise
         return "forget"
-    is_here = number_of(machine.last, "HID") == host_id
-    if machine.state != ACTIVE:
-        return "activate" if is_here and machine.state in (POWEROFF, SUSPENDED) else "forget"
-    if is_here:
-        return "activate" if machine.lcm in FAILURES else ""
+    is_on_host = number_of(vm.last, "HID") == host_id
+    if vm.state != ACTIVE:
+        return "activate" if is_on_host and vm.state in (POWEROFF, SUSPENDED) else "forget"
+    if is_on_host:
+        return "activate" if vm.lcm in FAILURES else ""
     # An unfinished migration may still need the folder.
-    return "forget" if machine.lcm == RUNNING else ""
+    return "forget" if vm.lcm == RUNNING else ""
 
 
 def release_volumes(oned: Client, host: Element, folder: str) -> None:
     """Activate the volumes of a VM that belongs on a host, or remove the host's links to them."""
-    number = int(folder.partition("/")[2])
-    with exclusively():
-        action = volume_action(oned, number, number_of(host, "ID"))
+    vm_id = int(folder.partition("/")[2])
+    with exclusive_lock():
+        action = volume_action(oned, vm_id, number_of(host, "ID"))
         if action:
-            run_on(text_of(host, "NAME"), f"{VOLUMES} {action} {folder}", "", limit_s=120)
-            log(f"{text_of(host, 'NAME')}: {action} the volumes of virtual machine {number}")
+            run_on(text_of(host, "NAME"), f"{VOLUMES_PROGRAM} {action} {folder}", "", limit_s=120)
+            log(f"{text_of(host, 'NAME')}: {action} the volumes of virtual machine {vm_id}")
 
 
 def held_folders(host: Element) -> "list[str] | None":
-    """Return DATASTORE/VM for each VM whose volumes wait on a host; None if it is unreachable."""
+    """Return DATASTORE/VM for each VM with held volumes on a host; None if unreachable."""
     try:
-        answer = run_on(text_of(host, "NAME"), f"{VOLUMES} held", "")
+        output = run_on(text_of(host, "NAME"), f"{VOLUMES_PROGRAM} held", "")
     except HostError as error:
         log(str(error), syslog.LOG_WARNING)
         return None
-    return re.findall(r"^[0-9]{1,9}/[0-9]{1,9}$", answer, re.MULTILINE)
+    return re.findall(r"^[0-9]{1,9}/[0-9]{1,9}$", output, re.MULTILINE)
 
 
-def vanished(machine: Machine) -> bool:
+def stopped_unexpectedly(vm: Vm) -> bool:
     """Return whether a VM has stopped recently, without a request to oned."""
-    is_recent = time.time() - number_of(machine.last, "RETIME") < _RESUME_WITHIN_S
-    is_unasked = number_of(machine.last, "ACTION") == _MONITOR_ACTION
-    return machine.state == POWEROFF and is_unasked and is_recent
+    is_recent = time.time() - number_of(vm.last, "RETIME") < _RESUME_WITHIN_S
+    is_unrequested = number_of(vm.last, "ACTION") == _MONITOR_ACTION
+    return vm.state == POWEROFF and is_unrequested and is_recent
 
 
-def resume_after_reboot(oned: Client, number: int) -> None:
+def resume_after_reboot(oned: Client, vm_id: int) -> None:
     """Resume a marked VM if its host's reboot has stopped it.
 
     oned records a guest's own shutdown in the same way. The host's boot time tells them apart.
     """
-    machine = read_machine(oned, number)
-    if not machine.flag(RELAUNCH) or not vanished(machine):
+    vm = read_vm(oned, vm_id)
+    if not vm.flag(RELAUNCH) or not stopped_unexpectedly(vm):
         return
-    name = text_of(machine.last, "HOSTNAME")
-    alive = survey(name)
-    if not alive or number in alive.guests:
+    host_name = text_of(vm.last, "HOSTNAME")
+    survey_result = survey_host(host_name)
+    if not survey_result or vm_id in survey_result.guests:
         return
-    if not started(machine) < alive.booted < number_of(machine.last, "RETIME"):
+    if not vm_started_at(vm) < survey_result.booted < number_of(vm.last, "RETIME"):
         return
-    store = oned.info("one.datastore.info", number_of(machine.last, "DS_ID"), False)
-    folder = shlex.quote(f"{text_of(store, 'BASE_PATH')}/{number}")
+    datastore = oned.info("one.datastore.info", number_of(vm.last, "DS_ID"), False)
+    folder = shlex.quote(f"{text_of(datastore, 'BASE_PATH')}/{vm_id}")
     # A resume from UNKNOWN leaves no trace in the history.
-    if run_on(name, _DEPLOYED.format(folder), "") or runs_elsewhere(oned, machine):
+    if run_on(host_name, _FIND_DEPLOYED.format(folder), "") or runs_elsewhere(oned, vm):
         return
-    oned.call("one.vm.action", "resume", number)
-    log(f"virtual machine {number} is resumed: {name} has rebooted")
+    oned.call("one.vm.action", "resume", vm_id)
+    log(f"virtual machine {vm_id} is resumed: {host_name} has rebooted")
 
 
-def attempt(subject: str, work: "Callable[[], bool | None]") -> bool:
-    """Do one piece of work, and return whether it succeeded. A failure stops no other piece."""
+def run_logging_errors(subject: str, work: "Callable[[], bool | None]") -> bool:
+    """Run a step, log its error instead of raising it, and return whether it succeeded."""
     try:
         return work() is not False
     except (OneError, HostError) as error:
@@ -142,38 +152,38 @@ def release_all(oned: Client, hosts: "list[Element]") -> "set[int]":
     """Release the held volumes of these hosts; return the VMs for which that may have failed."""
     lvm_names = listed_hosts("lvm")
     lvm_hosts = [host for host in hosts if text_of(host, "NAME") in lvm_names]
-    with ThreadPoolExecutor(AT_ONCE) as threads:
-        held = list(threads.map(held_folders, lvm_hosts))
-    inactive: set[int] = set()  # novermin
-    for host, folders in zip(lvm_hosts, held):
+    with ThreadPoolExecutor(MAX_PARALLEL_HOSTS) as threads:
+        folders_per_host = list(threads.map(held_folders, lvm_hosts))
+    failed_vm_ids: set[int] = set()  # novermin
+    for host, folders in zip(lvm_hosts, folders_per_host):
         if folders is None:
-            inactive.update(number_of(entry, ".") for entry in host.findall("VMS/ID"))
+            failed_vm_ids.update(number_of(entry, ".") for entry in host.findall("VMS/ID"))
         for folder in folders or ():
-            if not attempt(folder, partial(release_volumes, oned, host, folder)):
-                inactive.add(int(folder.partition("/")[2]))
-    return inactive
+            if not run_logging_errors(folder, partial(release_volumes, oned, host, folder)):
+                failed_vm_ids.add(int(folder.partition("/")[2]))
+    return failed_vm_ids
 
 
 def recover(oned: Client) -> bool:
-    """Do all that is due, and return whether it succeeded."""
+    """Activate held volumes, resume VMs and handle failed hosts; return whether all worked."""
     hosts = oned.info("one.hostpool.info").findall("HOST")
-    ready = {number_of(host, "ID"): host for host in hosts if text_of(host, "STATE") in _HOST_UP}
+    hosts_up = {number_of(host, "ID"): host for host in hosts if text_of(host, "STATE") in _HOST_UP}
     options = hook_options(oned)
-    # Listed first: a VM that stops later may not have its volumes activated in this run.
+    # List the VMs first: a VM that stops later may not have its volumes activated in this run.
     stopped = []
     if options and not options.no_relaunch:
-        pool = read_machines(oned, lambda _, why: log(why, syslog.LOG_WARNING), state=POWEROFF)
-        stopped = [machine for machine in pool if machine.flag(RELAUNCH)]
-    inactive = release_all(oned, list(ready.values()))
-    results = [not inactive]
-    for machine in stopped:
-        if number_of(machine.last, "HID") in ready and machine.number not in inactive:
-            resume = partial(resume_after_reboot, oned, machine.number)
-            results.append(attempt(f"virtual machine {machine.number}", resume))
+        pool = read_vms(oned, lambda _, message: log(message, syslog.LOG_WARNING), state=POWEROFF)
+        stopped = [vm for vm in pool if vm.flag(RELAUNCH)]
+    failed_vm_ids = release_all(oned, list(hosts_up.values()))
+    results = [not failed_vm_ids]
+    for vm in stopped:
+        if number_of(vm.last, "HID") in hosts_up and vm.vm_id not in failed_vm_ids:
+            resume = partial(resume_after_reboot, oned, vm.vm_id)
+            results.append(run_logging_errors(f"virtual machine {vm.vm_id}", resume))
     for host in hosts:
         if options and text_of(host, "STATE") in HOST_ERROR:
-            work = partial(handle, oned, number_of(host, "ID"), options, 0)
-            results.append(attempt(text_of(host, "NAME"), work))
+            work = partial(handle_failed_host, oned, number_of(host, "ID"), options, 0)
+            results.append(run_logging_errors(text_of(host, "NAME"), work))
     return all(results)
 
 
@@ -188,8 +198,8 @@ def main() -> int:
         if not names:
             return 0 if recover(oned) else 1
         hosts = oned.info("one.hostpool.info").findall("HOST")
-        named = [host for host in hosts if text_of(host, "NAME") in names]
-        return 1 if release_all(oned, named) else 0
+        selected = [host for host in hosts if text_of(host, "NAME") in names]
+        return 1 if release_all(oned, selected) else 0
     except (OneError, OSError, ValueError) as error:
         log(f"host recovery: {getattr(error, 'reason', error)}", syslog.LOG_ERR)
         return 1

@@ -19,7 +19,7 @@ from ..vms import MINE
 NAME = "marketplace"
 PAUSE_S = 15
 #: In the unit's RuntimeDirectory, so nothing is served while this program is stopped.
-LINKS = "/run/b2ct-marketplace/public"
+LINKS_DIR = "/run/b2ct-marketplace/public"
 _MERGE = 1
 #: For chmod: -1 keeps the owner's three rights.
 _OWNER_ONLY = (-1, -1, -1, 0, 0, 0, 0, 0, 0)
@@ -54,33 +54,35 @@ def unregister() -> None:
 
 
 def run_round(oned: Client, settings: "dict[str, Any]") -> "Iterator[str]":
-    """Update the downloads, withdraw what banned users have published, and yield the problems."""
+    """Sync the download links, withdraw banned users' appliances; yield the problems."""
     market = register(oned, settings)
     banned = Bans.read(oned.info).names()
-    stored = appliances.disks_in(Path(appliances.FOLDER))
-    listed = appliances.read_appliances(oned.info, market)
-    ready = [app for app in listed if text_of(app, "STATE") == appliances.READY]
+    disk_sizes = appliances.disk_sizes(Path(appliances.FOLDER))
+    all_apps = appliances.read_appliances(oned.info, market)
+    ready = [app for app in all_apps if text_of(app, "STATE") == appliances.READY]
     offered = {appliances.file_name(app) for app in ready if text_of(app, "UNAME") not in banned}
-    # In this order: a user's appliance can make only the last step fail.
-    _link(offered - {""})
+    # Keep this order, so that a user's broken appliance can make only the last step fail.
+    _sync_links(offered - {""})
     if banned:
         _unshare_images(oned, banned)
     for app in ready:
         app_id = number_of(app, "ID")
         if text_of(app, "UNAME") in banned:
-            oned.call("one.marketapp.unlock", app_id)  # an owner's lock holds back oneadmin, too
+            oned.call("one.marketapp.unlock", app_id)  # an owner's lock blocks oneadmin, too
             oned.call("one.marketapp.enable", app_id, False)
             print(f"appliance {app_id} is withdrawn: its owner is banned")
         elif not Path(appliances.FOLDER, appliances.file_name(app)).exists():
             yield f"appliance {app_id} has no file; restore it, or: onemarketapp delete {app_id}"
-    # It may be the only copy, as after the restore of an older database.
-    for name in sorted(stored.keys() - {appliances.file_name(app) for app in listed}):
+    # An orphaned file is only reported: it may be the only copy, as after restoring an older
+    # database.
+    for name in sorted(disk_sizes.keys() - {appliances.file_name(app) for app in all_apps}):
         advice = f"{appliances.FOLDER}/{name} takes space but has no appliance; move or delete it"
         yield Problem(advice, Cause.LIMIT)
 
 
-def _link(names: "set[str]") -> None:
-    links = Path(LINKS)
+def _sync_links(names: "set[str]") -> None:
+    """Make the served folder contain symlinks to exactly these appliance files."""
+    links = Path(LINKS_DIR)
     links.mkdir(0o711, exist_ok=True)
     present = {link.name for link in links.iterdir()}
     for name in present - names:
@@ -90,9 +92,11 @@ def _link(names: "set[str]") -> None:
 
 
 def _unshare_images(oned: Client, banned: "set[str]") -> None:
-    """Make endorsed images private. oned cannot disable an image that a VM uses."""
+    """Make banned authors' endorsed images private; oned cannot disable an image in use."""
     for image in read_pool(oned.info, "one.imagepool.info", lambda *_: None, MINE):
-        is_shared = any(text_of(image, f"PERMISSIONS/{who}_U") == "1" for who in ("GROUP", "OTHER"))
+        is_shared = any(
+            text_of(image, f"PERMISSIONS/{scope}_U") == "1" for scope in ("GROUP", "OTHER")
+        )
         if is_shared and text_of(image, f"TEMPLATE/{appliances.AUTHOR}") in banned:
             image_id = number_of(image, "ID")
             oned.call("one.image.chmod", image_id, *_OWNER_ONLY)

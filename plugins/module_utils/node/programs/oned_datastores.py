@@ -15,6 +15,7 @@ def _runs_real_vms(host: Element) -> bool:
 
 
 def _describe(datastore: Element, hosts: "list[Element]") -> "dict[str, object]":
+    """Return a datastore's settings, and the names of the hosts in its clusters."""
     cluster_ids = [cluster.text for cluster in datastore.findall("CLUSTERS/ID")]
     cluster_hosts = [host for host in hosts if host.findtext("CLUSTER_ID") in cluster_ids]
     return {
@@ -30,7 +31,7 @@ def _describe(datastore: Element, hosts: "list[Element]") -> "dict[str, object]"
 
 
 def main() -> None:
-    """Print them as JSON."""
+    """Print oned's enabled datastores and their hosts as JSON."""
     oned = OnedSession().client
     all_hosts = oned.info("one.hostpool.info").findall("HOST")
     hosts = [host for host in all_hosts if _runs_real_vms(host)]

@@ -6,7 +6,7 @@ from ..oned_session import OnedSession
 
 
 def main() -> None:
-    """Print what VMs may use, as JSON pairs: hundredths of a CPU, and KiB of memory."""
+    """Print each host's capacity as a JSON pair: hundredths of a CPU, and KiB of memory."""
     hosts = OnedSession().client.info("one.hostpool.info")
     sizes = []
     for share in hosts.findall("HOST/HOST_SHARE"):

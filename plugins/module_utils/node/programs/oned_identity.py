@@ -8,13 +8,13 @@ from ..user_text import text_of
 
 
 def main() -> None:
-    """Print them as JSON."""
+    """Print oned's auth drivers, its groups and the enabled LDAP users as JSON."""
     oned = OnedSession().client
     config = oned.info("one.system.config")
     groups = oned.info("one.grouppool.info").findall("GROUP")
     try:
         users = oned.info("one.userpool.info").findall("USER[AUTH_DRIVER='ldap'][ENABLED='1']")
-    except TooLargeError:  # they are needed only for a warning
+    except TooLargeError:  # the users are needed only for a warning
         users = []
     report = {
         "people": [text_of(user, "NAME") for user in users],

@@ -8,11 +8,12 @@ from typing import Any
 from xml.etree.ElementTree import Element
 
 from ..oned_session import OnedSession
-from ..ownership import Ours
+from ..ownership import Ownership
 from ..user_text import text_of
 
 
-def _describe(image: Element, ownership: Ours) -> "dict[str, Any]":
+def _describe(image: Element, ownership: Ownership) -> "dict[str, Any]":
+    """Return an image's entry for the report; the caller fills in its VMs."""
     return {
         "name": image.findtext("NAME"),
         "sha256": image.findtext("TEMPLATE/B2CT_SHA256"),
@@ -24,7 +25,7 @@ def _describe(image: Element, ownership: Ours) -> "dict[str, Any]":
 
 
 def main() -> None:
-    """Print a JSON pair: the images, and a sentence for each object that was too large to read."""
+    """Print a JSON pair: the matching images, and a message for each unreadable object."""
     session = OnedSession()
     ownership = session.ownership()
     images = {}

@@ -11,7 +11,7 @@ from ..user_text import text_of
 
 
 def main() -> None:
-    """Print their names as JSON."""
+    """Print the names of the site's images that exist in OpenNebula, as JSON."""
     session = OnedSession()
     images = list(session.pool("one.imagepool.info"))
     ownership = session.ownership()

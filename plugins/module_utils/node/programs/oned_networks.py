@@ -24,12 +24,13 @@ def _describe_network(
 
 
 def _describe_nic(vm: Element, nic: Element) -> "list[str | None]":
+    """Return [VM ID, network ID, driver, bridge]; a reservation counts as its parent."""
     network_id = nic.findtext("PARENT_NETWORK_ID") or nic.findtext("NETWORK_ID")
     return [vm.findtext("ID"), network_id, nic.findtext("VN_MAD"), nic.findtext("BRIDGE")]
 
 
 def main() -> None:
-    """Print them as JSON; a network that does not exist is null."""
+    """Print the site's networks and all VMs' NICs as JSON; a missing network is null."""
     session = OnedSession()
     groups = session.pool("one.secgrouppool.info")
     group_names = {group.findtext("ID"): group.findtext("NAME") for group in groups}

@@ -8,7 +8,7 @@ from ..user_text import write_xml
 
 
 def main() -> None:
-    """Print their XML as a JSON string."""
+    """Print the XML of all of oned's pools, without secrets, as a JSON string."""
     oned = OnedSession().client
     pools = read_pools(oned.info, oned.user, RECORD_TYPE)
     print(json.dumps(write_xml(pools)))

@@ -12,7 +12,7 @@ from ..oned_session import OnedSession
 
 
 def main() -> None:
-    """Make calls until the input ends."""
+    """Relay each JSON line of the input as a call to oned, and print its outcome."""
     session = OnedSession()
     for line in sys.stdin:
         try:

@@ -10,13 +10,13 @@ import time
 from ..client import NO_EXISTS, Client, RefusedError
 from ..oned_session import OnedSession
 
-DELETION_S = 300
+DELETION_TIMEOUT_S = 300
 _ERROR_STATE = "5"
 
 
 def _wait_until_deleted(oned: Client, info_method: str, object_id: int) -> None:
-    """Wait for oned, which deletes images and networks in the background, where that can fail."""
-    deadline = time.monotonic() + DELETION_S
+    """Wait until oned has deleted an object in the background; exit if that fails."""
+    deadline = time.monotonic() + DELETION_TIMEOUT_S
     while True:
         try:
             element = oned.info(info_method, object_id)

@@ -17,7 +17,7 @@ _DRIVERS_WITH_PASSWORD = (DRIVER, "server_cipher")
 
 
 def main() -> None:
-    """Change the password, or store it."""
+    """Change serveradmin's password in oned, or store the new password on a standby."""
     session = OnedSession()
     oned = session.client
     if not session.arguments:

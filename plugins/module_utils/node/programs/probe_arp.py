@@ -1,4 +1,4 @@
-"""Ask on a bridge who has an IPv4 address, without having one (ARP probe, RFC 5227).
+"""Check on a bridge that an IPv4 address answers, without an own address (RFC 5227 ARP probe).
 
 Arguments: the bridge, the address.
 """
@@ -17,6 +17,7 @@ _ATTEMPTS = 5
 
 
 def _wait_for_reply(link: socket.socket, address: bytes) -> bool:
+    """Return whether an ARP reply from the address arrives within one second."""
     deadline = time.monotonic() + 1
     while select.select([link], [], [], max(deadline - time.monotonic(), 0))[0]:
         frame = link.recv(64)
@@ -28,7 +29,7 @@ def _wait_for_reply(link: socket.socket, address: bytes) -> bool:
 
 
 def main() -> None:
-    """Fail if nobody replies."""
+    """Send ARP probes, and exit with an error if none is answered."""
     link = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(_ETHERTYPE_ARP))
     link.bind((sys.argv[1], _ETHERTYPE_ARP))
     own_mac = link.getsockname()[4]

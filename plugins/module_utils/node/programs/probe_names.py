@@ -4,7 +4,7 @@ import socket
 import sys
 
 
-def _addresses(name: str, family: int) -> "set[str]":
+def _resolve(name: str, family: int) -> "set[str]":
     try:
         # With bytes, Python does not apply IDNA to the name.
         records = socket.getaddrinfo(name.encode(), None, family)
@@ -14,10 +14,10 @@ def _addresses(name: str, family: int) -> "set[str]":
 
 
 def main() -> None:
-    """Print a line for each name that does not."""
+    """Print a line for each name that does not resolve to its expected address."""
     for argument in sys.argv[1:]:
         name, expected = argument.split("=")
         family = socket.AF_INET6 if ":" in expected else socket.AF_INET
-        addresses = _addresses(name, family)
+        addresses = _resolve(name, family)
         if expected not in addresses:
             print(name, "resolves to", ", ".join(sorted(addresses)) or "nothing")

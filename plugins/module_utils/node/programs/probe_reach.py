@@ -17,7 +17,7 @@ import time
 from .trial_hypervisor import join
 
 _TIMEOUT_S = 25
-_CONNECT_S = 2.5
+_CONNECT_TIMEOUT_S = 2.5
 #: select() takes only file descriptors below 1024.
 _BATCH_SIZE = 500
 _REACHED = (0, errno.ECONNREFUSED)
@@ -40,7 +40,7 @@ def _reachable(targets: "list[str]") -> "list[str]":
     """Connect to all targets at the same time, and return those that answer."""
     reached = []
     pending = {}
-    deadline = time.monotonic() + _CONNECT_S
+    deadline = time.monotonic() + _CONNECT_TIMEOUT_S
     for target in targets:
         address, port = target.split(":")
         connection = socket.socket()
@@ -65,7 +65,7 @@ def _reachable(targets: "list[str]") -> "list[str]":
 
 
 def main() -> None:
-    """Print the targets that answer, as JSON."""
+    """Join the bridge like a VM, and print the targets that answer, as JSON."""
     signal.alarm(_TIMEOUT_S)
     bridge, own_address, gateway, *targets = sys.argv[1:]
     join(bridge, own_address, gateway)

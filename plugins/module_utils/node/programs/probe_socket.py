@@ -5,7 +5,7 @@ import sys
 
 
 def main() -> None:
-    """Print the status of the response."""
+    """Send a GET request to the Unix socket, and print the response's HTTP status."""
     with socket.socket(socket.AF_UNIX) as connection:
         connection.settimeout(20)
         connection.connect(sys.argv[1])

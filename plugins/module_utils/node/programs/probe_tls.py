@@ -18,6 +18,7 @@ _REPLY_START = struct.Struct("!B4xB3xH")
 
 
 def _with_length(data: bytes) -> bytes:
+    """Return the data with TLS's two-byte length prefix."""
     return struct.pack("!H", len(data)) + data
 
 
@@ -41,13 +42,14 @@ def _client_hello(version: int) -> bytes:
 
 
 def _is_accepted(reply: bytes, version: int) -> bool:
+    """Return whether the reply starts a ServerHello with the offered TLS version."""
     if len(reply) < _REPLY_START.size:
         return False
     return _REPLY_START.unpack(reply) == (_HANDSHAKE_RECORD, _SERVER_HELLO, version)
 
 
 def main() -> None:
-    """Print "accepted" or "refused"."""
+    """Offer one TLS version to the server, and print ``accepted`` or ``refused``."""
     version = int(sys.argv[1], 16)
     host = sys.argv[2]
     port = int(sys.argv[3])

@@ -13,7 +13,7 @@ _PAYLOAD_SIZE = 4 << 20
 
 
 def main() -> None:
-    """Print a line for each fault."""
+    """Test the VPN's firewall and a large echo transfer; print a line for each fault."""
     address = sys.argv[1]
     port = int(sys.argv[2])
     timeout_s = float(sys.argv[3])

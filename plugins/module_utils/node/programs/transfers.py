@@ -15,7 +15,7 @@ from pathlib import Path
 from xml.etree.ElementTree import Element
 
 from ..client import Client, OneError
-from ..lists import MOST_LISTED, short_list
+from ..lists import MAX_LISTED, short_list
 from ..pools import read_pool
 from ..user_text import number_of, printable, text_of
 from ..vms import ACTIVE, FAILURES, RUNNING, UNKNOWN
@@ -145,7 +145,7 @@ def wait(
         busy = [f"{label} ({name})" for label, name in transfers if label.lower() not in skipped]
         if not busy:
             return
-        listing = short_list(busy, MOST_LISTED)
+        listing = short_list(busy, MAX_LISTED)
         remaining_s = deadline - time.monotonic()
         if remaining_s <= 0:
             raise BusyError(

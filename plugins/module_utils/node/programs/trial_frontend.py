@@ -21,10 +21,10 @@ from typing import Any
 from xml.etree import ElementTree
 
 from ..client import Client, OneError, RefusedError
-from ..ownership import Ours, find_own
+from ..ownership import Ownership, find_owned
 from ..pools import read_pool
 from ..user_text import number_of, numbers_in, printable, text_of, write_xml
-from ..vms import MINE, read_machines
+from ..vms import MINE, read_vms
 
 #: The attribute of a test machine: host, process and start time of the program that started it.
 MARK = "B2CT_TEST_MACHINE"
@@ -123,7 +123,7 @@ class Machine:
     def _template(self, name: str, owner: str) -> ElementTree.Element:
         """Return the site's template. That of a user would be started with oneadmin's rights."""
         pool = self._pool("template")
-        ours = Ours.read(self._oned.info, self._oned.user)
+        ours = Ownership.read(self._oned.info, self._oned.user)
         found = ours.find("template", pool, name, owner)
         if found is not None:
             return found
@@ -142,7 +142,7 @@ class Machine:
         if card.findtext("NETWORK_UID"):
             pool = [one for one in pool if number_of(one, "UID") == number_of(card, "NETWORK_UID")]
             return next((one for one in pool if text_of(one, "NAME") == name), None)
-        return find_own(pool, name, text_of(card, "NETWORK_UNAME") or self._oned.user)
+        return find_owned(pool, name, text_of(card, "NETWORK_UNAME") or self._oned.user)
 
     def _admit(self, ssh_port: int, *, bridged: bool) -> "tuple[int, int]":
         """Give the held machine a security group that lets the ssh client in, and nobody else.
@@ -205,8 +205,8 @@ class Machine:
 
     def _remove_all(self, wanted: Any) -> "list[int]":  # noqa: ANN401 - a function
         # An admin's other machines can have the mark from a user's template.
-        pool = read_machines(self._oned, lambda *_: None, owner=MINE)
-        numbers = [one.number for one in pool if one.name == _NAME and wanted(one.attribute(MARK))]
+        pool = read_vms(self._oned, lambda *_: None, owner=MINE)
+        numbers = [one.vm_id for one in pool if one.name == _NAME and wanted(one.attribute(MARK))]
         for number in numbers:
             self._remove_one(number)
         for group in self._oned.info("one.secgrouppool.info", -3, -1, -1).findall("SECURITY_GROUP"):

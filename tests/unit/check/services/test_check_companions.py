@@ -109,22 +109,28 @@ def test_only_control_nodes_get_secrets_and_a_lab_fetches_no_list(tmp_path):
 def test_the_alert_counts_problems_and_a_program_that_is_stopped_or_stuck(tmp_path, monkeypatch):
     monkeypatch.setattr(rounds, "SETTINGS", f"{tmp_path}/{{}}.json")
     monkeypatch.setattr(rounds, "STATE", f"{tmp_path}/{{}}.state")
-    monkeypatch.setattr(system, "stands_by", lambda: False)
-    assert list(system.companions({})) == []
+    monkeypatch.setattr(system, "is_standby", lambda: False)
+    assert list(system.collect_helper_services({})) == []
     states = {"ec2": ([], 99), "jail": (["a", "b"], 99), "ban-list": ([], -1)}
     for name in (*rounds.NAMES, "overflow"):
         (tmp_path / f"{name}.json").touch()
     for name, (problems, left_s) in states.items():
         state = {"problems": problems, "due": time.time() + left_s}
         (tmp_path / f"{name}.state").write_text(json.dumps(state))
-    counts = {labels["name"]: count for _, labels, count in system.companions({})}
+    counts = {labels["name"]: count for _, labels, count in system.collect_helper_services({})}
     assert counts == {"ec2": 0, "jail": 2, "ban-list": 1, "machine-secrets": 1, "vpn": 1} | {
         "overflow": 1,
         "marketplace": 1,
     }
-    causes = {labels["name"]: labels["cause"] for _, labels, _ in system.companions({})}
+    causes = {
+        labels["name"]: labels["cause"] for _, labels, _ in system.collect_helper_services({})
+    }
     assert (causes["jail"], causes["ban-list"], causes["vpn"]) == ("site", "site", "site")
     (tmp_path / "vpn.state").write_text(json.dumps({"problems": ["down"], "due": 2**40}))
-    assert ("companion_problems", {"name": "vpn", "cause": "outside"}, 1) in system.companions({})
-    monkeypatch.setattr(system, "stands_by", lambda: True)
-    assert [labels["name"] for _, labels, _ in system.companions({})] == ["overflow"]
+    assert (
+        "companion_problems",
+        {"name": "vpn", "cause": "outside"},
+        1,
+    ) in system.collect_helper_services({})
+    monkeypatch.setattr(system, "is_standby", lambda: True)
+    assert [labels["name"] for _, labels, _ in system.collect_helper_services({})] == ["overflow"]

@@ -150,7 +150,7 @@ def test_an_impossible_size_takes_no_room_from_others(site):
 def test_too_large_an_object_is_named_and_left_out(site, monkeypatch, capsys, kind):
     site.machine()
     site.call("one.vm.chown", site.machine(), site.user("theo"), -1)
-    monkeypatch.setattr("b2ct.node.client._LARGEST_REPLY", 50000)
+    monkeypatch.setattr("b2ct.node.client._MAX_REPLY_BYTES", 50000)
     site.call(f"one.{kind}.update", 0 if kind == "vm" else site.phys, f"A={'x' * 50000}", 1)
     site.run(25.1)
     assert site.run(25) == ON + AWAY

@@ -100,8 +100,10 @@ def test_what_is_held_keeps_running(told, hold):
 
 
 def test_an_exemption_counts_until_the_last_moment(told, monkeypatch):
-    act = told.program.act
-    monkeypatch.setattr(told.program, "act", lambda it: told.call(*HOLDS["exempt"]) and act(it))
+    act = told.program.apply_verdicts
+    monkeypatch.setattr(
+        told.program, "apply_verdicts", lambda it: told.call(*HOLDS["exempt"]) and act(it)
+    )
     assert told.run(30) == ON
 
 

@@ -28,7 +28,7 @@ for number, file in enumerate(pathlib.Path(config["messaging"]["path"]).iterdir(
 @pytest.fixture
 def send(store, stand_in, monkeypatch):
     stand_in("ssmsend", SSMSEND)
-    monkeypatch.setattr(apel, "BATCH", 3)
+    monkeypatch.setattr(apel, "BATCH_SIZE", 3)
 
     def run(fault="", **settings):
         monkeypatch.setenv("FAULT", fault)

@@ -49,7 +49,7 @@ class Cloud:
 @pytest.fixture
 def cloud(store, tmp_path, monkeypatch):
     (tmp_path / "auth").write_text("oneadmin:correct-horse")
-    monkeypatch.setattr("b2ct.node.client._LARGEST_REPLY", LIMIT)
+    monkeypatch.setattr("b2ct.node.client._MAX_REPLY_BYTES", LIMIT)
     with Oned(tmp_path / "auth") as oned:
         yield Cloud(oned, store)
 
@@ -128,4 +128,4 @@ def test_odd_values_end_no_count(cloud, values):
     assert honest == (0, cloud.now - odd["created"], 9)
     assert 0 <= counted[2] < 1 << 63
     everybody = SETTINGS | {"organisations": {"oneadmin": "all"}}
-    assert all(text.isascii() for text, _ in apel.messages(cloud.store.db, everybody))
+    assert all(text.isascii() for text, _ in apel.due_messages(cloud.store.db, everybody))

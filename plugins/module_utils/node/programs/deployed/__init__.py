@@ -10,16 +10,16 @@ from typing import Any
 from . import numbers, rules, state, storage
 
 
-def compare(wanted: "dict[str, Any]") -> "dict[str, Any]":
-    """Return the edits that must be refused, and what is compared with other nodes."""
+def compare(options: "dict[str, Any]") -> "dict[str, Any]":
+    """Return the setting changes that must be refused, and facts to compare across nodes."""
     edits = [
         edit._asdict()
         for option, rule in {**rules.BY_OPTION, **storage.BY_OPTION}.items()
-        if wanted.get(option) is not None
-        for edit in rule(wanted[option])
+        if options.get(option) is not None
+        for edit in rule(options[option])
     ]
-    groups = wanted.get("groups") or []
-    vm_folder = wanted.get("find_vms")
+    groups = options.get("groups") or []
+    vm_folder = options.get("find_vms")
     return {
         "edits": edits,
         "ca_key": state.ca_key(),
@@ -33,19 +33,19 @@ def compare(wanted: "dict[str, Any]") -> "dict[str, Any]":
         "has_nat": state.has_nat(),
         "nat_gateway": state.nat_gateway(),
         "vlans": state.vlans(),
-        "has_drbd_data": state.has_drbd_data(wanted.get("drbd_resources") or []),
+        "has_drbd_data": state.has_drbd_data(options.get("drbd_resources") or []),
         "etc_hosts": state.etc_hosts() if state.has_cloud() else {},
         "vms": state.vms(vm_folder) if vm_folder else "",
         "drbd_minors": state.drbd_minors(),
         "drbd_node_ids": state.drbd_node_ids(),
-        "lvs_marks": state.lvs_marks(state.read(state.KEEPALIVED_CONF)),
+        "lvs_marks": state.lvs_marks(state.read_files(state.KEEPALIVED_CONF)),
         "relay_ports": state.relay_ports(),
         "update_window": state.update_window(),
-        "cluster_ids": numbers.cluster_ids(wanted.get("cluster_members") or {}),
-        "pair_volumes": numbers.pair_volumes(wanted.get("pair_volumes") or []),
+        "cluster_ids": numbers.cluster_ids(options.get("cluster_members") or {}),
+        "pair_volumes": numbers.pair_volumes(options.get("pair_volumes") or []),
     }
 
 
 def main() -> None:
-    """Run the program."""
+    """Read the options from the first argument, and print the comparison as JSON."""
     print(json.dumps(compare(json.loads(sys.argv[1]))))

@@ -1,4 +1,4 @@
-"""What a node runs, read from the services' own files, which every release has written."""
+"""Reads what is deployed on a node from the services' own files, which every release writes."""
 
 import hashlib
 import os
@@ -13,20 +13,22 @@ from ...user_text import UnreadableError, printable, read_xml
 DATASTORES = "/var/lib/one/datastores"
 KEEPALIVED_CONF = "/etc/keepalived/keepalived.conf"
 #: The end of b2ct's corosync.conf. Debian's package starts Corosync with a file of its own.
-_OUR_COROSYNC = "no\n    timestamp: off\n}"
+_COROSYNC_MARKER = "no\n    timestamp: off\n}"
 
 
-def at(path: str) -> Path:
-    """Return a path of the node, which in tests is a folder."""
+def node_path(path: str) -> Path:
+    """Return an absolute path of the node, relocated below ``B2CT_NODE_ROOT`` in tests."""
     return Path(os.environ.get("B2CT_NODE_ROOT", "/"), path.lstrip("/"))
 
 
-def read(pattern: str) -> str:
-    """Return the text of all files that match a pattern."""
-    return "".join(_text(file) for file in sorted(at("/").glob(pattern.lstrip("/"))))
+def read_files(pattern: str) -> str:
+    """Return the concatenated text of all files that match a glob pattern."""
+    return "".join(
+        _read_or_empty(file) for file in sorted(node_path("/").glob(pattern.lstrip("/")))
+    )
 
 
-def _text(file: Path) -> str:
+def _read_or_empty(file: Path) -> str:
     try:
         return file.read_text(encoding="utf-8", errors="replace")
     except OSError:
@@ -34,40 +36,44 @@ def _text(file: Path) -> str:
 
 
 def first_match(pattern: str, text: str) -> str:
-    """Return the group of a pattern's first match, or an empty text."""
+    """Return group 1 of a regex's first match, or an empty string."""
     match = re.search(pattern, text, re.MULTILINE)
     return match.group(1) if match else ""
 
 
-def runs(program: str) -> bool:
-    """Whether a process has this name."""
-    processes = at("/proc").glob("[0-9]*")
-    return any(_text(process / "comm").strip() == program for process in processes)
+def is_running(program: str) -> bool:
+    """Return whether a process with this name is running."""
+    processes = node_path("/proc").glob("[0-9]*")
+    return any(_read_or_empty(process / "comm").strip() == program for process in processes)
 
 
-def output(*argv: str) -> "tuple[int, str]":
-    """Return the exit code and the output of a command."""
-    limited = ["timeout", "--signal=KILL", "20", *argv]  # shared storage may hang
-    done = subprocess.run(
-        limited, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, cwd="/", check=False
+def run_command(*argv: str) -> "tuple[int, str]":
+    """Run a command for at most 20 seconds, and return its exit code and output."""
+    timed_argv = ["timeout", "--signal=KILL", "20", *argv]  # shared storage may hang
+    result = subprocess.run(
+        timed_argv, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, cwd="/", check=False
     )
-    return done.returncode, done.stdout.decode(errors="replace")
+    return result.returncode, result.stdout.decode(errors="replace")
 
 
-def _find(folder: str, *tests: str) -> "tuple[int, str]":
+def _find(folder: str, *expression: str) -> "tuple[int, str]":
+    """Run find in a folder, as oneadmin if that user exists; return exit code and output."""
     # An NFS server may refuse root.
-    as_owner = ["runuser", "-u", "oneadmin", "--"] if "\noneadmin:" in read("/etc/passwd") else []
-    return output(*as_owner, "find", "-L", str(at(folder)), *tests)
+    as_oneadmin = (
+        ["runuser", "-u", "oneadmin", "--"] if "\noneadmin:" in read_files("/etc/passwd") else []
+    )
+    return run_command(*as_oneadmin, "find", "-L", str(node_path(folder)), *expression)
 
 
 def _first_file(folder: str) -> "tuple[int, str]":
+    """Return find's exit code and the first file in a folder, ignoring OpenNebula's probes."""
     skipped = ("-name", "lost+found", "-prune", "-o", "!", "-name", ".monitor")
     return _find(folder, *skipped, "!", "-type", "d", "-print", "-quit")
 
 
 def hidden_by_mount(folder: str) -> str:
-    """Return a file that a new mount would hide; none if the folder is a mount point."""
-    if f" {folder} " in read("/proc/mounts"):
+    """Return a file that a new mount would hide; ``""`` if the folder is a mount point."""
+    if f" {folder} " in read_files("/proc/mounts"):
         return ""
     _, file = _first_file(folder)
     return printable(file.strip())
@@ -76,12 +82,12 @@ def hidden_by_mount(folder: str) -> str:
 def is_empty(folder: str) -> bool:
     """Whether a datastore folder is known to have no files but those of OpenNebula's probes."""
     code, file = _first_file(folder)
-    return not file and (code == 0 or (code == 1 and not at(folder).exists()))
+    return not file and (code == 0 or (code == 1 and not node_path(folder).exists()))
 
 
 def vms(folder: str = DATASTORES) -> str:
     """Return the VMs that run here, or else those with files here, such as ``VMs 3 and 4``."""
-    names = "\n".join(file.name for file in at("/run/libvirt/qemu").glob("one-*.xml"))
+    names = "\n".join(file.name for file in node_path("/run/libvirt/qemu").glob("one-*.xml"))
     ids = re.findall(r"one-(\d+)\.xml", names)
     if not ids:
         _, files = _find(folder, "-mindepth", "3", "-maxdepth", "3")
@@ -90,15 +96,15 @@ def vms(folder: str = DATASTORES) -> str:
 
 
 def bridged_vms(bridge: str) -> str:
-    """Return the running VMs that have a NIC in a bridge."""
-    ports = " ".join(port.name for port in at(f"/sys/class/net/{bridge}/brif").glob("one-*"))
+    """Name the running VMs that have a NIC on a bridge, such as ``VMs 3 and 4``."""
+    ports = " ".join(port.name for port in node_path(f"/sys/class/net/{bridge}/brif").glob("one-*"))
     return numbered("VM", re.findall(r"one-(\d+)-\d+", ports))
 
 
 def bridges() -> "list[str]":
     """Return the bridges in b2ct's network configuration."""
-    netdevs = read("/etc/systemd/network/[23]0-b2ct-*.netdev")
-    keyfiles = read("/etc/NetworkManager/system-connections/b2ct-*.nmconnection")
+    netdevs = read_files("/etc/systemd/network/[23]0-b2ct-*.netdev")
+    keyfiles = read_files("/etc/NetworkManager/system-connections/b2ct-*.nmconnection")
     return [
         *re.findall(r"(?m)^Name=(\S+)\nKind=bridge$", netdevs),
         *re.findall(r"(?m)^id=(\S+)\nuuid=\S+\ntype=bridge$", keyfiles),
@@ -107,106 +113,117 @@ def bridges() -> "list[str]":
 
 def has_nat() -> bool:
     """Whether this node is connected to the NAT network of VMs."""
-    return at("/etc/systemd/system/multi-user.target.wants/b2ct-vm-network.service").exists()
+    return node_path("/etc/systemd/system/multi-user.target.wants/b2ct-vm-network.service").exists()
 
 
 def nat_gateway() -> str:
     """Return the address that this node has as the gateway of the NAT network, if any."""
-    unit = read("/etc/systemd/system/b2ct-vm-gateway.service")
+    unit = read_files("/etc/systemd/system/b2ct-vm-gateway.service")
     return first_match(r"^ExecStart=\S+ address \w+ ([\d.]+)/", unit)
 
 
 def hostname() -> str:
     """Return the kernel's host name."""
-    return read("/proc/sys/kernel/hostname").strip()
+    return read_files("/proc/sys/kernel/hostname").strip()
 
 
 def etc_hosts() -> "dict[str, str]":
     """Return the first address of each name in /etc/hosts."""
-    rows = [line.partition("#")[0].split() for line in read("/etc/hosts").splitlines()]
+    rows = [line.partition("#")[0].split() for line in read_files("/etc/hosts").splitlines()]
     return {name: row[0] for row in reversed(rows) for name in row[1:]}
 
 
 def mounts(*types: str) -> "dict[str, str]":
     """Return the sources of the mounted file systems of some types, by mount point."""
-    rows = [line.split() for line in read("/proc/mounts").splitlines()]
+    rows = [line.split() for line in read_files("/proc/mounts").splitlines()]
     return {row[1]: printable(row[0]) for row in rows if row[2] in types}
 
 
 def ca_key() -> str:
     """Return a digest of the CA's key, if this node has one."""
-    key = read("/etc/b2ct/ca/key.pem")
+    key = read_files("/etc/b2ct/ca/key.pem")
     return key and hashlib.sha256(key.encode()).hexdigest()
 
 
 def is_site_ca() -> bool:
     """Whether this is a control node whose CA is the trusted one."""
-    is_trusted = read("/etc/b2ct/ca/ca.pem").strip() == read("/etc/b2ct/tls/ca.pem").strip()
-    return bool(ca_key()) and is_trusted and at("/etc/b2ct/tls/opennebula").exists()
+    is_trusted = (
+        read_files("/etc/b2ct/ca/ca.pem").strip() == read_files("/etc/b2ct/tls/ca.pem").strip()
+    )
+    return bool(ca_key()) and is_trusted and node_path("/etc/b2ct/tls/opennebula").exists()
 
 
 def has_cloud() -> bool:
-    """Whether the files of oned's first start are here."""
-    return os.path.exists(at("/var/lib/one/.one/oneflow_auth"))  # noqa: PTH110 - Path may raise
+    """Return whether oned has been initialized here: its first start creates this file."""
+    return os.path.exists(node_path("/var/lib/one/.one/oneflow_auth"))  # noqa: PTH110 - Path may raise
 
 
 def runs_oned() -> bool:
     """Whether oned runs here, or will after the next boot."""
-    enabled = at("/etc/systemd/system/multi-user.target.wants/opennebula.service").is_symlink()
-    return has_cloud() and (enabled or runs("oned"))
+    enabled = node_path(
+        "/etc/systemd/system/multi-user.target.wants/opennebula.service"
+    ).is_symlink()
+    return has_cloud() and (enabled or is_running("oned"))
 
 
 def database() -> str:
     """Return ``single`` or ``galera`` if MariaDB has tables of OpenNebula here."""
-    if not any(at("/").glob("var/lib/mysql/opennebula/*.frm")):
+    if not any(node_path("/").glob("var/lib/mysql/opennebula/*.frm")):
         return ""
-    return "galera" if at("/var/lib/mysql/galera.cache").exists() else "single"
+    return "galera" if node_path("/var/lib/mysql/galera.cache").exists() else "single"
 
 
 def exports_homes() -> bool:
     """Whether this node exports the home directories of the batch queue."""
-    return bool(read("/etc/exports.d/b2ct-batch.exports"))
+    return bool(read_files("/etc/exports.d/b2ct-batch.exports"))
 
 
 def used_homes() -> "list[str]":
-    """Return the users of the batch queue who have stored something in their homes here."""
-    return [home.name for home in at("/srv/batch").glob("[!.]*") if any(home.glob("[!.]*"))]
+    """Return the batch users whose home directories on this node contain visible files."""
+    return [home.name for home in node_path("/srv/batch").glob("[!.]*") if any(home.glob("[!.]*"))]
 
 
 def database_server() -> str:
     """Return the MariaDB server in oned.conf, if any."""
-    return first_match(r'^\s*DB\s*=[^\]]*?SERVER\s*=\s*"?([^"\s,]+)', read("/etc/one/oned.conf"))
+    return first_match(
+        r'^\s*DB\s*=[^\]]*?SERVER\s*=\s*"?([^"\s,]+)', read_files("/etc/one/oned.conf")
+    )
 
 
 def heartbeat_conf() -> str:
     """Return ha.cf, if it is b2ct's and Heartbeat runs."""
-    text = read("/etc/ha.d/ha.cf")
-    return text if "external/b2ct" in text and runs("heartbeat") else ""
+    text = read_files("/etc/ha.d/ha.cf")
+    return text if "external/b2ct" in text and is_running("heartbeat") else ""
 
 
 def is_heartbeat_alone() -> bool:
     """Whether Heartbeat knows that the other node has stopped."""
     nodes = re.findall(r"(?m)^node (\S+)", heartbeat_conf())
-    return any(output("cl_status", "nodestatus", node)[1].strip() == "dead" for node in nodes)
+    return any(run_command("cl_status", "nodestatus", node)[1].strip() == "dead" for node in nodes)
 
 
 def corosync_conf() -> str:
     """Return corosync.conf, if it is b2ct's and Corosync runs."""
-    text = read("/etc/corosync/corosync.conf")
-    return text if _OUR_COROSYNC in text and runs("corosync") else ""
+    text = read_files("/etc/corosync/corosync.conf")
+    return text if _COROSYNC_MARKER in text and is_running("corosync") else ""
 
 
 def corosync_members() -> "dict[str, tuple[int, list[str]]]":
     """Return ID and addresses of each member in corosync.conf, also while Corosync is stopped."""
-    text = read("/etc/corosync/corosync.conf")
+    text = read_files("/etc/corosync/corosync.conf")
     blocks = re.findall(r"node \{\s+name: (\S+)\s+nodeid: (\d+)([^}]*)", text)
-    return {name: (int(number), re.findall(r"_addr: (\S+)", rest)) for name, number, rest in blocks}
+    return {
+        name: (int(node_id), re.findall(r"_addr: (\S+)", body)) for name, node_id, body in blocks
+    }
 
 
 def pacemaker_resources() -> "dict[str, dict[str, str]]":
-    """Return the parameters of each resource. A stopped member's copy may be old: it has none."""
+    """Return the parameters of each Pacemaker resource, by resource ID.
+
+    The result is empty if Corosync is stopped, because the local CIB may then be stale.
+    """
     try:
-        cib = read_xml(corosync_conf() and read("/var/lib/pacemaker/cib/cib.xml"))
+        cib = read_xml(corosync_conf() and read_files("/var/lib/pacemaker/cib/cib.xml"))
     except UnreadableError:
         return {}
     return {resource.get("id", ""): _parameters(resource) for resource in cib.iter("primitive")}
@@ -218,7 +235,7 @@ def _parameters(resource: Element) -> "dict[str, str]":
 
 
 def pair_engine() -> str:
-    """Return the engine that runs the HA pair, if any."""
+    """Return ``heartbeat`` or ``pacemaker`` if an HA pair is running here; else ``""``."""
     if heartbeat_conf():
         return "heartbeat"
     return "pacemaker" if "b2ct-address" in pacemaker_resources() else ""
@@ -228,7 +245,7 @@ def pair_mounts() -> "dict[str, tuple[str, str]]":
     """Return mount point and file system of each volume of a running HA pair."""
     if heartbeat_conf():
         pattern = r"drbddisk::(\S+) \S*Filesystem::[^:]+::(\S+)::(\w+)"
-        volumes = re.findall(pattern, read("/etc/ha.d/haresources"))
+        volumes = re.findall(pattern, read_files("/etc/ha.d/haresources"))
         return {name: (mount, filesystem) for name, mount, filesystem in volumes}
     return {
         name[len("b2ct-fs-") :]: (parameters.get("directory", ""), parameters.get("fstype", ""))
@@ -240,7 +257,7 @@ def pair_mounts() -> "dict[str, tuple[str, str]]":
 def pair_services() -> "set[str]":
     """Return the units of a running HA pair, without their suffix."""
     resources = (
-        read("/etc/ha.d/haresources") if heartbeat_conf() else " ".join(pacemaker_resources())
+        read_files("/etc/ha.d/haresources") if heartbeat_conf() else " ".join(pacemaker_resources())
     )
     return set(re.findall(r"b2ct-unit(?:::|-)([^\s.]+)", resources))
 
@@ -248,14 +265,14 @@ def pair_services() -> "set[str]":
 def drbd_minors() -> "dict[str, int]":
     """Return the minor of each configured DRBD resource."""
     pattern = r"^resource (\S+) \{\s+device /dev/drbd(\d+);"
-    resources = re.findall(pattern, read("/etc/drbd.d/*.res"), re.MULTILINE)
+    resources = re.findall(pattern, read_files("/etc/drbd.d/*.res"), re.MULTILINE)
     return {name: int(minor) for name, minor in resources}
 
 
 def drbd_node_ids() -> "dict[str, int]":
-    """Return DRBD 9's ID of each host, which the volumes' metadata record."""
-    hosts = re.findall(r"on (\S+) \{[^}]*node-id (\d+);", read("/etc/drbd.d/*.res"))
-    return {name: int(number) for name, number in hosts}
+    """Return each host's DRBD 9 node ID, which is also stored in the volumes' metadata."""
+    hosts = re.findall(r"on (\S+) \{[^}]*node-id (\d+);", read_files("/etc/drbd.d/*.res"))
+    return {name: int(node_id) for name, node_id in hosts}
 
 
 def lvs_marks(keepalived_conf: str) -> "dict[str, int]":
@@ -266,8 +283,11 @@ def lvs_marks(keepalived_conf: str) -> "dict[str, int]":
 
 
 def relay_ports() -> "dict[str, int]":
-    """Return each cache's port in the workers' tunnel, by address. Higher ones are leftovers."""
-    units = read("/etc/systemd/system/b2ct-tunnel-cache-*.socket")
+    """Return the relay port of each cache in the workers' VPN, by cache address.
+
+    If a cache has several ports, the higher ones are leftovers.
+    """
+    units = read_files("/etc/systemd/system/b2ct-tunnel-cache-*.socket")
     relays = re.findall(r"to the cache (\S+).*?ListenStream=\S+:(\d+)", units, re.DOTALL)
     return {address: int(port) for address, port in reversed(relays)}
 
@@ -275,7 +295,7 @@ def relay_ports() -> "dict[str, int]":
 def update_window() -> str:
     """Return the start of the window for automatic updates, such as ``03:00``."""
     timers = ("apt-daily-upgrade", "dnf-automatic")
-    text = "".join(read(f"/etc/systemd/system/{timer}.timer.d/b2ct.conf") for timer in timers)
+    text = "".join(read_files(f"/etc/systemd/system/{timer}.timer.d/b2ct.conf") for timer in timers)
     return first_match(r"^OnCalendar=.* (\d\d:\d\d)$", text)
 
 
@@ -283,15 +303,15 @@ def has_drbd_data(resources: "list[dict[str, str]]") -> bool:
     """Whether DRBD is set up, or its volumes have survived a reinstallation."""
     if drbd_minors():
         return True
-    disks = [str(at(resource["disk"])) for resource in resources]
+    disks = [str(node_path(resource["disk"])) for resource in resources]
     listing = ("wipefs", "--no-act", "--noheadings", "--output", "TYPE")
-    return any("drbd" in output(*listing, disk)[1].split() for disk in disks)
+    return any("drbd" in run_command(*listing, disk)[1].split() for disk in disks)
 
 
 def vlans() -> "list[str] | None":
     """Return the VLAN IDs in the network's configuration; None if it has no such files yet."""
-    text = read("/etc/systemd/network/*b2ct*")
-    text += read("/etc/NetworkManager/system-connections/*")
-    text += read("/etc/sysconfig/network-scripts/ifcfg-*")
+    text = read_files("/etc/systemd/network/*b2ct*")
+    text += read_files("/etc/NetworkManager/system-connections/*")
+    text += read_files("/etc/sysconfig/network-scripts/ifcfg-*")
     pattern = r'(?im)^(?:\[vlan\][^[]*?^id=|VLAN_ID="?)(\d+)'
     return re.findall(pattern, text) if text else None

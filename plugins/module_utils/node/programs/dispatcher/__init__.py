@@ -1,7 +1,7 @@
-"""Hand workers to the scheduler a few at a time, and let opportunistic ones give way.
+"""Release workers to the scheduler a few at a time, and preempt opportunistic ones.
 
-The workers are the machines of the named users. Those beyond a limit wait on hold, and so do
-opportunistic ones for which no host has room. One that an admin has locked is left as it is.
+The workers are the VMs of the named users. Those beyond a limit wait on hold, and so do
+opportunistic ones for which no host has capacity. VMs that an admin has locked are skipped.
 """
 
 import argparse
@@ -9,55 +9,57 @@ import time
 
 from ...client import Client, OneError
 from ...user_text import number_of, text_of
-from ...vms import HOLD, MOST_PENDING, PENDING, Machine
+from ...vms import HOLD, MAX_PENDING, PENDING, Vm
 from .backfill import Backfill
-from .cloud import Cloud
+from .cloud import DispatcherClient
 
-#: Seconds between two rounds: while workers are on their way, and otherwise.
-BUSY_S = 1
-QUIET_S = 5
+#: Seconds between rounds: after a round that held or released workers, and otherwise.
+BUSY_PAUSE_S = 1
+IDLE_PAUSE_S = 5
 #: The lifetime of a worker, and that of its jobs' credentials, count from its creation.
-LONGEST_HOLD_S = 6 * 3600
+MAX_HOLD_S = 6 * 3600
 
 
-def dispatch(cloud: Cloud, users: "list[str]", backfill: Backfill) -> bool:
-    """Do one round, and return whether workers are on their way."""
-    pending = [one for one in cloud.machines(state=PENDING) if not one.locked]
-    held = [one for one in cloud.machines(state=HOLD) if not one.locked]
-    # Those that are pending stay so, as far as they may.
-    queues = {user: _of(user, pending) + _fit_to_start(cloud, _of(user, held)) for user in users}
-    # Each kind has its share: workers for which there is no room must not keep others on hold.
-    share = max(MOST_PENDING // len(users), 1)
+def dispatch(cloud: DispatcherClient, users: "list[str]", backfill: Backfill) -> bool:
+    """Hold and release workers to keep within the limits; return whether any changed."""
+    pending = [vm for vm in cloud.list_vms(state=PENDING) if not vm.locked]
+    held = [vm for vm in cloud.list_vms(state=HOLD) if not vm.locked]
+    # Pending workers come first in each queue, so they stay pending if the limit allows.
+    queues = {
+        user: _owned_by(user, pending) + _releasable(cloud, _owned_by(user, held)) for user in users
+    }
+    # Each kind gets its own share, so that workers that fit nowhere do not keep others on hold.
+    share = max(MAX_PENDING // len(users), 1)
     allowed = {user: queue[:share] for user, queue in queues.items()}
     allowed.update(backfill.adjust(pending, allowed, time.monotonic()))
-    numbers = {one.number for some in allowed.values() for one in some}
-    wrong = [
-        one
+    allowed_ids = {vm.vm_id for vms in allowed.values() for vm in vms}
+    to_toggle = [
+        vm
         for queue in queues.values()
-        for one in queue
-        if (one.state == PENDING) != (one.number in numbers)
+        for vm in queue
+        if (vm.state == PENDING) != (vm.vm_id in allowed_ids)
     ]
-    for one in sorted(wrong, key=lambda one: one.state):
-        cloud.act("hold" if one.state == PENDING else "release", one)
-    return bool(wrong)
+    for vm in sorted(to_toggle, key=lambda vm: vm.state):
+        cloud.act("hold" if vm.state == PENDING else "release", vm)
+    return bool(to_toggle)
 
 
-def _of(user: str, machines: "list[Machine]") -> "list[Machine]":
-    return [one for one in machines if one.owner_name == user]
+def _owned_by(user: str, vms: "list[Vm]") -> "list[Vm]":
+    return [vm for vm in vms if vm.owner_name == user]
 
 
-def _fit_to_start(cloud: Cloud, held: "list[Machine]") -> "list[Machine]":
-    """Return a user's machines on hold that may be released, and remove those that are too old."""
-    # A ban puts the machines of a user on hold, too.
+def _releasable(cloud: DispatcherClient, held: "list[Vm]") -> "list[Vm]":
+    """Return a user's held VMs that may be released; terminate those held for too long."""
+    # A ban also puts a user's VMs on hold; they must stay there.
     if not held or text_of(cloud.oned.info("one.user.info", held[0].owner), "ENABLED") != "1":
         return []
-    young = []
-    for one in held:
-        if time.time() - number_of(one.element, "STIME") < LONGEST_HOLD_S:
-            young.append(one)
-        elif cloud.act("terminate", one):
-            print(f"{one} has waited too long, and is removed")
-    return young
+    releasable = []
+    for vm in held:
+        if time.time() - number_of(vm.element, "STIME") < MAX_HOLD_S:
+            releasable.append(vm)
+        elif cloud.act("terminate", vm):
+            print(f"{vm} has waited too long, and is removed")
+    return releasable
 
 
 def main() -> int:
@@ -66,13 +68,13 @@ def main() -> int:
     parser.add_argument("users", nargs="+", metavar="USER")
     parser.add_argument("--opportunistic", action="append", default=[], metavar="USER")
     options = parser.parse_args()
-    cloud = Cloud()
+    cloud = DispatcherClient()
     backfill = Backfill(cloud, options.opportunistic)
     while True:
         try:
             cloud.oned = Client()  # oneadmin's password may have changed
             is_busy = dispatch(cloud, options.users, backfill)
         except OneError as error:
-            cloud.complain(f"no workers are dispatched: {error.reason}")
+            cloud.warn(f"no workers are dispatched: {error.reason}")
             is_busy = False
-        time.sleep(BUSY_S if is_busy else QUIET_S)
+        time.sleep(BUSY_PAUSE_S if is_busy else IDLE_PAUSE_S)

@@ -1,6 +1,7 @@
-"""Opportunistic workers: they get the room that is free, and give way to every other machine.
+"""Backfill: opportunistic workers use free capacity, and are preempted for any other VM.
 
-The scheduler places all machines. This only removes workers, and tells how many may be pending.
+OpenNebula's scheduler places all VMs. This module only terminates workers, and decides how many may
+be pending.
 """
 
 from collections.abc import Iterator, Sequence
@@ -20,259 +21,325 @@ from ...vms import (
     POWEROFF,
     RUNNING,
     UNKNOWN,
-    Machine,
+    Vm,
 )
-from .cloud import Cloud
+from .cloud import DispatcherClient
 
-#: If a machine has had room for so many seconds and still waits, another host is tried: at most so
-#: many hosts in so many seconds.
-PATIENCE_S = 300
-MOST_HOSTS = 3
-MEMORY_S = 3600
-#: The scheduler places a machine that has room within so many seconds.
-PLACING_S = 60
+#: If a VM has had capacity on a host for ATTEMPT_TIMEOUT_S and still waits, another host is tried:
+#: at most MAX_HOSTS hosts within ATTEMPT_WINDOW_S.
+ATTEMPT_TIMEOUT_S = 300
+MAX_HOSTS = 3
+ATTEMPT_WINDOW_S = 3600
+#: The scheduler places a VM within this many seconds once there is capacity for it.
+PLACEMENT_DELAY_S = 60
 #: ``STATE`` of the hosts that the scheduler uses.
-_ON = (1, 2)
+_SCHEDULABLE_STATES = (1, 2)
 _READY_SYSTEM_DATASTORE = "DATASTORE[TYPE='1'][STATE='0']"
 
 
-class _Attempts:
-    """The hosts for a machine. The scheduler knows more reasons against one, such as NUMA."""
+class _PlacementAttempts:
+    """The hosts tried for a waiting VM; the scheduler may reject a host, as for NUMA."""
 
     def __init__(self) -> None:
-        self._chosen: int | None = None  # novermin
-        #: Since when the machine has had room on a host.
-        self.had_room: dict[int, float] = {}  # novermin
-        #: When it has cost a host workers.
-        self.cost: dict[int, float] = {}  # novermin
+        self._chosen_host: int | None = None  # novermin
+        #: By host ID: since when the host has had capacity for the VM.
+        self.fits_since: dict[int, float] = {}  # novermin
+        #: By host ID: when workers were first preempted there for the VM.
+        self.preempted_at: dict[int, float] = {}  # novermin
 
     def is_being_placed(self, now: float) -> bool:
-        """Whether it has just got room, and the scheduler may still choose another host."""
-        return self._chosen in self.had_room and now - self.had_room[self._chosen] < PLACING_S
+        """Return whether the VM has just got capacity, so the scheduler may be placing it."""
+        return (
+            self._chosen_host in self.fits_since
+            and now - self.fits_since[self._chosen_host] < PLACEMENT_DELAY_S
+        )
 
-    def choose(self, losses: "dict[int, tuple[int, ...]]", now: float) -> "int | None":
-        """Return the best host that has not been in vain; the former one, if it costs no more."""
-        self.had_room = {host: at for host, at in self.had_room.items() if now - at < MEMORY_S}
-        vain = {host for host, at in self.had_room.items() if now - at >= PATIENCE_S}
-        self.cost = {host: at for host, at in self.cost.items() if now - at < MEMORY_S}
-        spent = len(self.cost) >= MOST_HOSTS
-        dear = {host for host in losses if spent and losses[host][0] and host != self._chosen}
-        left = sorted(losses.keys() - vain - dear, key=lambda host: (losses[host], host))
-        cheapest = [host for host in left if losses[host][0] == losses[left[0]][0]]
-        if len(vain) >= MOST_HOSTS:
-            self._chosen = None
-        elif self._chosen not in cheapest:
-            self._chosen = next(iter(cheapest), None)
-        return self._chosen
+    def choose(self, costs: "dict[int, tuple[int, ...]]", now: float) -> "int | None":
+        """Return the host with the lowest preemption cost, skipping hosts tried in vain.
+
+        The previous choice is kept if it costs no more. Return None if no host is left to try.
+        """
+        self.fits_since = {
+            host: since for host, since in self.fits_since.items() if now - since < ATTEMPT_WINDOW_S
+        }
+        failed = {
+            host for host, since in self.fits_since.items() if now - since >= ATTEMPT_TIMEOUT_S
+        }
+        self.preempted_at = {
+            host: since
+            for host, since in self.preempted_at.items()
+            if now - since < ATTEMPT_WINDOW_S
+        }
+        is_at_limit = len(self.preempted_at) >= MAX_HOSTS
+        too_costly = {
+            host for host in costs if is_at_limit and costs[host][0] and host != self._chosen_host
+        }
+        candidates = sorted(
+            costs.keys() - failed - too_costly, key=lambda host: (costs[host], host)
+        )
+        cheapest = [host for host in candidates if costs[host][0] == costs[candidates[0]][0]]
+        if len(failed) >= MAX_HOSTS:
+            self._chosen_host = None
+        elif self._chosen_host not in cheapest:
+            self._chosen_host = next(iter(cheapest), None)
+        return self._chosen_host
 
 
 class Backfill:
-    """Plans for the workers of some users."""
+    """Admits and preempts the workers of the opportunistic users."""
 
-    def __init__(self, cloud: Cloud, users: "list[str]") -> None:
+    def __init__(self, cloud: DispatcherClient, users: "list[str]") -> None:
         self._cloud = cloud
         self._users = users
-        self._ids: dict[str, int] = {}  # novermin
-        self._attempts: dict[int, _Attempts] = {}  # novermin
-        #: Since when each worker is to give way.
-        self._asked: dict[int, float] = {}  # novermin
+        self._user_ids: dict[str, int] = {}  # novermin
+        self._attempts: dict[int, _PlacementAttempts] = {}  # novermin
+        #: By VM ID: when the worker was told to terminate.
+        self._preempted_at: dict[int, float] = {}  # novermin
 
     def adjust(
-        self, pending: "list[Machine]", queues: "dict[str, list[Machine]]", now: float
-    ) -> "dict[str, list[Machine]]":
-        """Remove the workers that must give way; return those of the queues that have room."""
+        self, pending: "list[Vm]", queues: "dict[str, list[Vm]]", now: float
+    ) -> "dict[str, list[Vm]]":
+        """Preempt workers for waiting regular VMs; return the queued workers that now fit."""
         if not self._users:
             return {}
-        allowed: dict[str, list[Machine]] = {user: [] for user in self._users}  # novermin
-        others = self._others(pending)
-        self._attempts = {it.number: self._attempts.get(it.number, _Attempts()) for it in others}
-        if not others and not any(queues[user] for user in self._users):
+        allowed: dict[str, list[Vm]] = {user: [] for user in self._users}  # novermin
+        regular_vms = self._waiting_regular_vms(pending)
+        self._attempts = {
+            member.vm_id: self._attempts.get(member.vm_id, _PlacementAttempts())
+            for member in regular_vms
+        }
+        if not regular_vms and not any(queues[user] for user in self._users):
             return allowed
-        # Before the hosts: the room of a worker that ends meanwhile must not count as taken.
-        workers = self._workers(now) if others else {}
-        site = _Site(self._cloud)
-        leaving = unsure = False
-        seen: set[int] = set()  # novermin
-        for one in others:
-            if one.number in seen:
-                continue  # a unit has only the attempts of its first machine
-            unit = site.unit(one, others)
-            seen.update(it.number for it in unit)
-            # Where the scheduler puts an earlier machine may leave room for this one.
-            leaving |= self._make_room(site, unit, workers, now, unsure)
-            unsure |= self._attempts[one.number].is_being_placed(now)
-        if leaving or site.is_draining:
-            return allowed  # they would take the room that is being made
-        # The workers of a user come from one template. The users take turns.
-        firsts = self._cloud.whole(one for user in self._users for one in queues[user][:1])
-        turns = [(one.owner_name, site.free_places(one)) for one in firsts]
+        # Read the workers before the hosts, so that a worker that ends in between does not count as
+        # using capacity.
+        workers = self._preemptible_workers(now) if regular_vms else {}
+        site = _SiteCapacity(self._cloud)
+        is_preempting = is_placing = False
+        planned_ids: set[int] = set()  # novermin
+        for vm in regular_vms:
+            if vm.vm_id in planned_ids:
+                continue  # a unit is tracked under its first VM only
+            unit = site.placement_unit(vm, regular_vms)
+            planned_ids.update(member.vm_id for member in unit)
+            # The scheduler may place an earlier VM elsewhere, which would leave capacity for this
+            # VM.
+            is_preempting |= self._free_capacity(site, unit, workers, now, is_placing)
+            is_placing |= self._attempts[vm.vm_id].is_being_placed(now)
+        if is_preempting or site.is_draining:
+            return allowed  # new workers would take the capacity that is being freed
+        # All workers of a user have the same template, so the first stands for all. Users take
+        # turns.
+        first_workers = self._cloud.with_details(
+            vm for user in self._users for vm in queues[user][:1]
+        )
+        turns = [(vm.owner_name, site.reserve_slots(vm)) for vm in first_workers]
         while turns:
-            user, places = turns.pop(0)
-            number = len(allowed.get(user, ()))
-            if number < len(queues.get(user, ())) and next(places, None):
-                allowed[user].append(queues[user][number])
-                turns.append((user, places))
+            user, slots = turns.pop(0)
+            position = len(allowed.get(user, ()))
+            if position < len(queues.get(user, ())) and next(slots, None):
+                allowed[user].append(queues[user][position])
+                turns.append((user, slots))
         return allowed
 
-    def _others(self, pending: "list[Machine]") -> "list[Machine]":
-        """Return the machines that workers give way to; first those that leave a failed host."""
+    def _waiting_regular_vms(self, pending: "list[Vm]") -> "list[Vm]":
+        """Return the waiting VMs that may preempt workers; first those from a failed host."""
         hosts = self._cloud.oned.info("one.hostpool.info")
-        failed = [one for one in hosts if number_of(one, "STATE") not in _ON]
-        moving = self._cloud.machines(state=ACTIVE) if any(map(_machines_of, failed)) else []
-        found = [*self._cloud.whole(it for it in moving if text_of(it.element, "RESCHED") == "1")]
-        if any(one.owner_name not in self._users for one in pending):
-            found += self._cloud.machines(state=PENDING, extended=True)
-        return [one for one in found if one.owner_name not in self._users and not one.locked]
+        failed_hosts = [
+            host for host in hosts if number_of(host, "STATE") not in _SCHEDULABLE_STATES
+        ]
+        active_vms = (
+            self._cloud.list_vms(state=ACTIVE) if any(map(_vm_ids_on, failed_hosts)) else []
+        )
+        waiting = [
+            *self._cloud.with_details(
+                vm for vm in active_vms if text_of(vm.element, "RESCHED") == "1"
+            )
+        ]
+        if any(vm.owner_name not in self._users for vm in pending):
+            waiting += self._cloud.list_vms(state=PENDING, extended=True)
+        return [vm for vm in waiting if vm.owner_name not in self._users and not vm.locked]
 
-    def _workers(self, now: float) -> "dict[int, Machine]":
-        """Return the workers that can give way: those that do no work, then the youngest."""
-        if self._ids.keys() != set(self._users):
+    def _preemptible_workers(self, now: float) -> "dict[int, Vm]":
+        """Return the preemptible workers by ID: those already ending, then the youngest."""
+        if self._user_ids.keys() != set(self._users):
             pool = read_pool(self._cloud.oned.info, "one.userpool.info", lambda *_: None)
-            ids = {text_of(one, "NAME"): number_of(one, "ID") for one in pool}
-            self._ids = {user: ids[user] for user in self._users if user in ids}
-        found = [
-            one
-            for owner in self._ids.values()
-            for one in self._cloud.machines(owner=owner)
-            if one.state in (ACTIVE, POWEROFF) and one.lcm != UNKNOWN
+            ids = {text_of(account, "NAME"): number_of(account, "ID") for account in pool}
+            self._user_ids = {user: ids[user] for user in self._users if user in ids}
+        workers = [
+            vm
+            for owner in self._user_ids.values()
+            for vm in self._cloud.list_vms(owner=owner)
+            if vm.state in (ACTIVE, POWEROFF) and vm.lcm != UNKNOWN
         ]
-        numbers = {one.number for one in found}
-        self._asked = {number: at for number, at in self._asked.items() if number in numbers}
-        # The workers' own user can lock them, too. One that hangs does not make room.
-        locked = self._cloud.whole(one for one in found if one.locked)
-        own = {one.number for one in locked if number_of(one.element, "LOCK/OWNER") == one.owner}
-        found = [
-            one
-            for one in found
-            if (one.number in own or not one.locked)
-            and (one.lcm == RUNNING or now - self._asked.get(one.number, now) < PATIENCE_S)
+        worker_ids = {vm.vm_id for vm in workers}
+        self._preempted_at = {
+            vm_id: since for vm_id, since in self._preempted_at.items() if vm_id in worker_ids
+        }
+        # A lock by the workers' own user is no protection. A worker that hangs frees no capacity.
+        locked = self._cloud.with_details(vm for vm in workers if vm.locked)
+        self_locked_ids = {
+            vm.vm_id for vm in locked if number_of(vm.element, "LOCK/OWNER") == vm.owner
+        }
+        workers = [
+            vm
+            for vm in workers
+            if (vm.vm_id in self_locked_ids or not vm.locked)
+            and (
+                vm.lcm == RUNNING or now - self._preempted_at.get(vm.vm_id, now) < ATTEMPT_TIMEOUT_S
+            )
         ]
-        found.sort(key=lambda one: (_ends(one), one.number), reverse=True)
-        return {one.number: one for one in found}
+        workers.sort(key=lambda vm: (_is_ending(vm), vm.vm_id), reverse=True)
+        return {vm.vm_id: vm for vm in workers}
 
-    def _make_room(
+    def _free_capacity(
         self,
-        site: "_Site",
-        unit: "Sequence[Machine]",
-        workers: "dict[int, Machine]",
+        site: "_SiteCapacity",
+        unit: "Sequence[Vm]",
+        workers: "dict[int, Vm]",
         now: float,
-        wait: bool,
+        defer: bool,
     ) -> bool:
-        """Plan a place for a unit, and remove workers there. Return whether any are to leave."""
-        machine = unit[0]
-        attempts = self._attempts[unit[0].number]
-        if machine.state == PENDING and any(machine.number in it.machines for it in site.rooms):
+        """Pick a host for a unit of VMs, and terminate the workers that are in its way.
+
+        Return whether any workers must go. With ``defer``, none is terminated yet.
+        """
+        vm = unit[0]
+        attempts = self._attempts[unit[0].vm_id]
+        if vm.state == PENDING and any(
+            vm.vm_id in candidate.machines for candidate in site.capacities
+        ):
             return False  # it was placed a moment ago
         try:
-            places = {room.number: (room, gone) for room, gone in site.places(unit, workers)}
+            placements = {
+                capacity.number: (capacity, victims)
+                for capacity, victims in site.placements(unit, workers)
+            }
         except ValueError:
-            self._cloud.complain(f"no worker gives way to {machine}: unreadable requirements")
+            self._cloud.warn(f"no worker gives way to {vm}: unreadable requirements")
             return False
-        host = attempts.choose({it: _loss(places[it][1], workers) for it in places}, now)
-        if host is None:
+        chosen_id = attempts.choose(
+            {host_id: _preemption_cost(placements[host_id][1], workers) for host_id in placements},
+            now,
+        )
+        if chosen_id is None:
             return False
-        room, gone = places[host]
-        if not gone:
-            attempts.had_room.setdefault(host, now)
-        elif wait:
+        capacity, victims = placements[chosen_id]
+        if not victims:
+            attempts.fits_since.setdefault(chosen_id, now)
+        elif defer:
             return True
         else:
-            attempts.cost.setdefault(host, now)
-        room.take([*map(needs_of, unit)], gone, 0)
-        for worker in (workers.pop(one.number) for one in gone):
-            is_new = worker.number not in self._asked
-            self._asked.setdefault(worker.number, now)
-            # It is refused while the worker boots, and may fail; the next round tries again. After
-            # a shutdown of the guest, Slurm would count its jobs as failed.
+            attempts.preempted_at.setdefault(chosen_id, now)
+        capacity.take([*map(needs_of, unit)], victims, 0)
+        for worker in (workers.pop(victim.number) for victim in victims):
+            is_new = worker.vm_id not in self._preempted_at
+            self._preempted_at.setdefault(worker.vm_id, now)
+            # Terminate hard: after a guest shutdown, Slurm would count the jobs as failed. The
+            # action is refused while the worker boots, and may fail; the next round tries again.
             if (is_new or worker.lcm not in ENDING) and self._cloud.act("terminate-hard", worker):
-                self._asked[worker.number] = now
-                print(f"{worker} gives way to {machine} on {text_of(room.element, 'NAME')}")
-        return bool(gone)
+                self._preempted_at[worker.vm_id] = now
+                print(f"{worker} gives way to {vm} on {text_of(capacity.element, 'NAME')}")
+        return bool(victims)
 
 
-class _Site:
-    """The room on the hosts that the scheduler uses."""
+class _SiteCapacity:
+    """The capacity of the hosts that the scheduler uses."""
 
-    def __init__(self, cloud: Cloud) -> None:
-        ask = cloud.oned.info
-        hosts = list(ask("one.hostpool.info"))
-        on = [one for one in hosts if number_of(one, "STATE") in _ON]
-        add_measurements(on, ask)
-        self.rooms = [Room(one, _machines_of(one)) for one in on]
+    def __init__(self, cloud: DispatcherClient) -> None:
+        query_oned = cloud.oned.info
+        hosts = list(query_oned("one.hostpool.info"))
+        schedulable = [host for host in hosts if number_of(host, "STATE") in _SCHEDULABLE_STATES]
+        add_measurements(schedulable, query_oned)
+        self.capacities = [Room(host, _vm_ids_on(host)) for host in schedulable]
         self.is_draining = any(
-            one not in on and text_of(one, f"TEMPLATE/{DRAINED}") and _machines_of(one)
-            for one in hosts
+            host not in schedulable and text_of(host, f"TEMPLATE/{DRAINED}") and _vm_ids_on(host)
+            for host in hosts
         )
-        groups = read_pool(ask, "one.vmgrouppool.info", lambda _, why: cloud.complain(why))
-        self._rules = Affinities(groups)
-        self._stores = ask("one.datastorepool.info").findall(_READY_SYSTEM_DATASTORE)
+        groups = read_pool(
+            query_oned, "one.vmgrouppool.info", lambda _, message: cloud.warn(message)
+        )
+        self._affinities = Affinities(groups)
+        self._datastores = query_oned("one.datastorepool.info").findall(_READY_SYSTEM_DATASTORE)
 
-    def _mates(self, machine: Machine) -> "frozenset[int]":
-        return self._rules.together.get(machine.number, frozenset()) - {machine.number}
+    def _affine_vm_ids(self, vm: Vm) -> "frozenset[int]":
+        """Return the IDs of the other VMs that must run on the same host as this VM."""
+        return self._affinities.together.get(vm.vm_id, frozenset()) - {vm.vm_id}
 
-    def unit(self, machine: Machine, waiting: "Sequence[Machine]") -> "list[Machine]":
-        """Return a machine, and those of its VM group that are placed with it or not at all."""
-        mates = self._mates(machine)
-        if not mates or any(mates & room.machines for room in self.rooms):
-            return [machine]
-        return [machine, *(one for one in waiting if one.number in mates)]
+    def placement_unit(self, vm: Vm, waiting: "Sequence[Vm]") -> "list[Vm]":
+        """Return a VM and the waiting VMs of its VM group that must be placed with it."""
+        affine_ids = self._affine_vm_ids(vm)
+        if not affine_ids or any(affine_ids & capacity.machines for capacity in self.capacities):
+            return [vm]
+        return [vm, *(other for other in waiting if other.vm_id in affine_ids)]
 
-    def places(
-        self, unit: "Sequence[Machine]", workers: "dict[int, Machine]"
+    def placements(
+        self, unit: "Sequence[Vm]", workers: "dict[int, Vm]"
     ) -> "Iterator[tuple[Room, list[Needs]]]":
-        """Yield each host that can take a :meth:`unit`, with the workers that must go there.
+        """Yield each host that can take a unit of VMs, with the workers to preempt there.
 
-        :raises ValueError: its requirements cannot be read.
+        :raises ValueError: the VM's scheduling requirements cannot be parsed.
         """
-        machine = unit[0]
+        vm = unit[0]
         needs = [*map(needs_of, unit)]
-        stores = self._stores
-        automatic = text_of(machine.element, "TEMPLATE/AUTOMATIC_DS_REQUIREMENTS")
-        for text in (automatic, machine.attribute("SCHED_DS_REQUIREMENTS")):
-            stores = [one for one in stores if requirement(text)(one, ())]
-        mates = self._mates(machine)
-        for room in [one for one in self.rooms if mates & one.machines] or self.rooms:
-            here = (needs_of(one) for number, one in workers.items() if number in room.machines)
-            gone = room.displaced(needs, here)
-            if room.lack(needs, gone) or any(any(room.objections(it, self._rules)) for it in needs):
+        datastores = self._datastores
+        automatic = text_of(vm.element, "TEMPLATE/AUTOMATIC_DS_REQUIREMENTS")
+        for expression in (automatic, vm.attribute("SCHED_DS_REQUIREMENTS")):
+            datastores = [
+                datastore for datastore in datastores if requirement(expression)(datastore, ())
+            ]
+        affine_ids = self._affine_vm_ids(vm)
+        for capacity in [
+            candidate for candidate in self.capacities if affine_ids & candidate.machines
+        ] or self.capacities:
+            local_workers = (
+                needs_of(worker) for vm_id, worker in workers.items() if vm_id in capacity.machines
+            )
+            victims = capacity.displaced(needs, local_workers)
+            if capacity.lack(needs, victims) or any(
+                any(capacity.objections(need, self._affinities)) for need in needs
+            ):
                 continue
-            # A worker's disk is mostly holes, and what it frees is measured minutes later.
-            size = sum(one.disk for one in needs)
-            if any(_free_disk(one, room, machine) >= size for one in stores):
-                yield room, gone
+            # Preemption is not counted as freeing disk space: a worker's disk is sparse, and freed
+            # space is measured minutes later.
+            disk_mib = sum(need.disk for need in needs)
+            if any(_free_disk(datastore, capacity, vm) >= disk_mib for datastore in datastores):
+                yield capacity, victims
 
-    def free_places(self, worker: Machine) -> "Iterator[bool]":
-        """Plan one more worker of a kind in the free room, for as long as there is some."""
+    def reserve_slots(self, worker: Vm) -> "Iterator[bool]":
+        """Reserve free capacity for one more such worker per iteration, until none is left."""
         try:
-            rooms = [room for room, _ in self.places([worker], {})]
+            capacities = [capacity for capacity, _ in self.placements([worker], {})]
         except ValueError:
-            rooms = self.rooms  # the scheduler may be able to read their requirements
+            capacities = self.capacities  # the scheduler may be able to read their requirements
         unit = [needs_of(worker)]
-        for room in rooms:
-            while not room.lack(unit):
-                room.take(unit, [], 0)
+        for capacity in capacities:
+            while not capacity.lack(unit):
+                capacity.take(unit, [], 0)
                 yield True
 
 
-def _free_disk(store: Element, room: Room, machine: Machine) -> float:
-    """Return the MiB that a machine can have in a system datastore; -1 in another cluster."""
-    if text_of(room.element, "CLUSTER_ID") not in (it.text for it in store.findall("CLUSTERS/ID")):
+def _free_disk(datastore: Element, capacity: Room, vm: Vm) -> float:
+    """Return the free MiB for a VM in a system datastore; -1 if it is in another cluster."""
+    if text_of(capacity.element, "CLUSTER_ID") not in (
+        cluster.text for cluster in datastore.findall("CLUSTERS/ID")
+    ):
         return -1
-    if text_of(store, "TEMPLATE/SHARED").upper() != "YES":
-        return room.free_disk(number_of(store, "ID"))
-    # The disks of one that has run before are there already.
-    return float("inf") if number_of(machine.last, "HID") >= 0 else number_of(store, "FREE_MB")
+    if text_of(datastore, "TEMPLATE/SHARED").upper() != "YES":
+        return capacity.free_disk(number_of(datastore, "ID"))
+    # A VM that has run before already has its disks in the shared datastore.
+    return float("inf") if number_of(vm.last, "HID") >= 0 else number_of(datastore, "FREE_MB")
 
 
-def _machines_of(host: Element) -> "set[int]":
-    return {number_of(one, ".") for one in host.findall("VMS/ID")}
+def _vm_ids_on(host: Element) -> "set[int]":
+    return {number_of(id_element, ".") for id_element in host.findall("VMS/ID")}
 
 
-def _ends(worker: Machine) -> bool:
+def _is_ending(worker: Vm) -> bool:
+    """Return whether a worker does no more work: it is terminating, failed or powered off."""
     return worker.lcm in ENDING | FAILURES or worker.state == POWEROFF
 
 
-def _loss(gone: "list[Needs]", workers: "dict[int, Machine]") -> "tuple[int, ...]":
-    """Return what is least where the fewest workers lose their work, and the youngest."""
-    working = [one.number for one in gone if not _ends(workers[one.number])]
-    return len(working), -min(working, default=0), len(gone)
+def _preemption_cost(victims: "list[Needs]", workers: "dict[int, Vm]") -> "tuple[int, ...]":
+    """Return a sort key that prefers preempting the fewest, then youngest, active workers."""
+    working_ids = [victim.number for victim in victims if not _is_ending(workers[victim.number])]
+    return len(working_ids), -min(working_ids, default=0), len(victims)

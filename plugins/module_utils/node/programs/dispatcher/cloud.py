@@ -1,4 +1,4 @@
-"""The dispatcher's calls of oned, and its journal."""
+"""The dispatcher's calls to oned, and its rate-limited logging."""
 
 import sys
 import time
@@ -6,56 +6,63 @@ from collections.abc import Iterable, Iterator
 
 from ...client import BadAnswerError, Client, RefusedError
 from ...user_text import printable
-from ...vms import ALL, NOT_DONE, Machine, read_machine, read_machines
+from ...vms import ALL, NOT_DONE, Vm, read_vm, read_vms
 
-#: A complaint is repeated after this many seconds.
-_AGAIN_S = 600
+#: The same warning is logged again only after this many seconds.
+_REPEAT_AFTER_S = 600
 
 
-class Cloud:
-    """Oned, as oneadmin."""
+class DispatcherClient:
+    """The dispatcher's access to oned, as oneadmin."""
 
     oned: Client
 
     def __init__(self) -> None:
-        self._said: dict[str, float] = {}  # novermin
+        self._logged_at: dict[str, float] = {}  # novermin
 
-    def complain(self, message: str) -> None:
-        """Write a message to the journal, unless it is there from one of the last rounds."""
+    def warn(self, message: str) -> None:
+        """Write a message to the journal, unless the same message was written recently."""
         now = time.monotonic()
-        self._said = {text: at for text, at in self._said.items() if now - at < _AGAIN_S}
-        if message not in self._said:
-            self._said[message] = now
+        self._logged_at = {
+            text: logged_at
+            for text, logged_at in self._logged_at.items()
+            if now - logged_at < _REPEAT_AFTER_S
+        }
+        if message not in self._logged_at:
+            self._logged_at[message] = now
             print(printable(message), file=sys.stderr)
 
-    def machines(
+    def list_vms(
         self, *, state: int = NOT_DONE, owner: int = ALL, extended: bool = False
-    ) -> "list[Machine]":
-        """Return machines, the oldest first."""
-        pool = read_machines(
+    ) -> "list[Vm]":
+        """Return the VMs that match the filters, oldest first."""
+        pool = read_vms(
             self.oned,
-            lambda _, why: self.complain(why),
+            lambda _, message: self.warn(message),
             extended=extended,
             owner=owner,
             state=state,
         )
-        return sorted(pool, key=lambda one: one.number)
+        return sorted(pool, key=lambda vm: vm.vm_id)
 
-    def whole(self, machines: "Iterable[Machine]") -> "Iterator[Machine]":
-        """Yield the whole descriptions of some machines."""
-        for one in machines:
+    def with_details(self, vms: "Iterable[Vm]") -> "Iterator[Vm]":
+        """Yield each VM again with its full description; warn about unreadable VMs."""
+        for vm in vms:
             try:
-                yield read_machine(self.oned, one.number)
+                yield read_vm(self.oned, vm.vm_id)
             except (BadAnswerError, RefusedError) as error:
-                self.complain(f"{one} is left out: {error.reason}")
+                self.warn(f"{vm} is left out: {error.reason}")
 
-    def act(self, action: str, machine: Machine) -> bool:
-        """Do an action; oned refuses it if the machine's state has changed meanwhile."""
+    def act(self, action: str, vm: Vm) -> bool:
+        """Unlock a VM if necessary, run an action on it, and return whether oned accepted.
+
+        Oned refuses the action if the VM's state has changed in the meantime.
+        """
         try:
-            if machine.locked:
-                self.oned.call("one.vm.unlock", machine.number)
-            self.oned.call("one.vm.action", action, machine.number)
+            if vm.locked:
+                self.oned.call("one.vm.unlock", vm.vm_id)
+            self.oned.call("one.vm.action", action, vm.vm_id)
         except RefusedError as error:
-            self.complain(f"{machine}: {error.reason}")
+            self.warn(f"{vm}: {error.reason}")
             return False
         return True

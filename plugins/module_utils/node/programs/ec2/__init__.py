@@ -16,7 +16,7 @@ from ...bans import is_enabled
 from ...client import Client
 from ...serveradmin import accounts
 from ...user_text import text_of
-from .client import ask
+from .client import call_action
 from .errors import Ec2Error
 from .gateway import Gateway
 from .server import Server
@@ -26,26 +26,30 @@ PAUSE_S = 60
 #: Only root can listen on this port, so nobody can take the gateway's place while it is down.
 PORT = 264
 _USER = "daemon"
-_ASKED = "/run/b2ct-tokens"
+_LAUNCH_MARKER_DIR = "/run/b2ct-tokens"
 
 
 def main() -> int:
-    """Run the program, and return the exit code."""
+    """Run the gateway as an unprivileged user; with a URL, print the users it refuses."""
     settings = rounds.settings_of(NAME)
     if sys.argv[1:]:
         context = ssl._create_unverified_context()  # noqa: S323 - other checks judge the certificate
-        enabled = {text_of(one, "NAME") for one in accounts(Client()) if is_enabled(one)}
+        enabled = {
+            text_of(candidate, "NAME") for candidate in accounts(Client()) if is_enabled(candidate)
+        }
         for user in sorted(enabled.intersection(settings["secrets"])):
             try:
-                ask(sys.argv[1], user, settings["secrets"][user], "DescribeInstanceTypes", context)
+                call_action(
+                    sys.argv[1], user, settings["secrets"][user], "DescribeInstanceTypes", context
+                )
             except Ec2Error as error:
                 print(f"{user}: {error}")
         return 0
-    gateway = Gateway({**settings, "asked": _ASKED})
+    gateway = Gateway({**settings, "asked": _LAUNCH_MARKER_DIR})
     server = Server(PORT, gateway)
     account = pwd.getpwnam(_USER)
-    Path(_ASKED).mkdir(0o700, exist_ok=True)
-    for folder in (_ASKED, Path(rounds.STATE.format(NAME)).parent):
+    Path(_LAUNCH_MARKER_DIR).mkdir(0o700, exist_ok=True)
+    for folder in (_LAUNCH_MARKER_DIR, Path(rounds.STATE.format(NAME)).parent):
         os.chown(str(folder), account.pw_uid, account.pw_gid)
     os.setgroups([])
     os.setgid(account.pw_gid)

@@ -1,4 +1,4 @@
-"""A user of the gateway, and what the gateway keeps in that user's objects."""
+"""A user of the EC2 gateway, and the metadata that the gateway stores in that user's objects."""
 
 import base64
 import contextlib
@@ -13,92 +13,97 @@ from ...bans import is_admin
 from ...client import Client
 from ...pools import FORMAT, refuse_newer
 from ...user_text import number_of, text_of
-from .errors import Ec2Error, denied
+from .errors import Ec2Error, auth_failure
 
-#: The attribute of machines and key pairs: base64 of JSON, which oned stores whatever it says.
+#: The metadata attribute of VMs and key pairs: JSON in base64, so oned can store any content.
 ATTRIBUTE = "B2CT_EC2"
-#: Requests of one user: each second, at once after a pause, and at the same time.
-RATE = 20
-BURST = 200
-AT_ONCE = 8
-#: Seconds in which oned ends a call: one whose connection broke, and one that it was too slow for.
+#: Rate limits per user: sustained rate, burst after a pause, and concurrent requests.
+REQUESTS_PER_S = 20
+MAX_BURST = 200
+MAX_CONCURRENT = 8
+#: How long oned may still work on a call: after a broken connection, and after a timeout.
 SETTLE_S = 5
 OVERDUE_S = 600
 
 
-def packed(facts: "dict[str, Any]") -> str:
-    """Return the value of the attribute."""
-    return base64.b64encode(json.dumps({**facts, "format": FORMAT}).encode()).decode()
+def encode_metadata(metadata: "dict[str, Any]") -> str:
+    """Return EC2 metadata as base64-encoded JSON, the value of ``ATTRIBUTE``."""
+    return base64.b64encode(json.dumps({**metadata, "format": FORMAT}).encode()).decode()
 
 
-def unpacked(element: Element, template: str) -> "dict[str, Any]":
-    """Return the texts and ``tags`` in the attribute. Its owner can write anything into it.
+def decode_metadata(element: Element, template: str) -> "dict[str, Any]":
+    """Return the strings and ``tags`` in an object's EC2 metadata, which is untrusted.
 
-    :raises NewerFormatError: a newer b2ct has written it.
+    :raises NewerFormatError: a newer b2ct has written the metadata.
     """
-    facts = None
+    metadata = None
     with contextlib.suppress(ValueError, RecursionError):
-        facts = json.loads(base64.b64decode(text_of(element, f"{template}/{ATTRIBUTE}")))
-    facts = facts if isinstance(facts, dict) else {}
+        metadata = json.loads(base64.b64decode(text_of(element, f"{template}/{ATTRIBUTE}")))
+    metadata = metadata if isinstance(metadata, dict) else {}
     origin = f"{ATTRIBUTE} of {element.tag} {number_of(element, 'ID')}"
-    refuse_newer(facts.get("format", FORMAT), origin)
-    return {**_texts(facts), "tags": _texts(facts.get("tags"))}
+    refuse_newer(metadata.get("format", FORMAT), origin)
+    return {**_string_items(metadata), "tags": _string_items(metadata.get("tags"))}
 
 
-def _texts(value: object) -> "dict[str, str]":
+def _string_items(value: object) -> "dict[str, str]":
+    """Return the items of a dict whose values are strings; empty for any other type."""
     pairs = value.items() if isinstance(value, dict) else ()
     return {key: text for key, text in pairs if isinstance(text, str)}
 
 
 class Account:
-    """A user.
+    """An OpenNebula user of the gateway. As a context manager, it rate-limits a request.
 
-    :param settings: ``owners`` are the users all of whose images and templates are the site's, and
-        ``objects`` has the owners of further ones by kind and name. ``asked`` is a folder that
-        outlasts the gateway, with a file for each unanswered start.
+    :param settings: ``owners`` are the users whose images and templates all belong to the site, and
+    ``objects`` has the owners of further ones by kind and name. ``asked`` is a folder that survives
+    restarts of the gateway, with a marker file for each unanswered launch.
     """
 
     def __init__(self, oned: Client, settings: "dict[str, Any]") -> None:
         self.oned = oned
-        self.number = -1
+        self.user_id = -1
         self.asked = Path(settings["asked"])
         self._owners = settings["owners"]
         self._objects = settings.get("objects", {})
-        #: Held while something is looked up, and then made or changed.
+        #: Held from a lookup until the creation or change that depends on it.
         self.lock = threading.Lock()
-        #: Held while image IDs are bound to owners, which a long start must not hold up.
-        self.binding = threading.Lock()
-        #: Until then, a machine may still appear that an earlier request has asked for.
-        self.unsettled = time.monotonic() + SETTLE_S
-        #: Machines that a client may know of, and when they were last there.
-        self.seen: dict[int, float] = {}  # novermin
-        self._turns = threading.Semaphore(AT_ONCE)
+        #: Held while image IDs are bound to owners; separate, so a slow launch does not block it.
+        self.image_id_lock = threading.Lock()
+        #: Until this time, a VM that an earlier request asked for may still appear.
+        self.unsettled_until = time.monotonic() + SETTLE_S
+        #: By ID: VMs that a client may know of, and when each was last seen.
+        self.vms_last_seen: dict[int, float] = {}  # novermin
+        self._request_slots = threading.Semaphore(MAX_CONCURRENT)
         self._busy_until = 0.0
-        self._counting = threading.Lock()
+        self._rate_lock = threading.Lock()
 
     def __enter__(self) -> None:
-        """Count a request, or refuse it."""
-        with self._counting:
+        """Admit a request, or raise RequestLimitExceeded if the user exceeds a rate limit."""
+        with self._rate_lock:
             now = time.monotonic()
-            if self._busy_until > now + BURST / RATE or not self._turns.acquire(timeout=1):
+            if (
+                self._busy_until > now + MAX_BURST / REQUESTS_PER_S
+                or not self._request_slots.acquire(timeout=1)
+            ):
                 raise Ec2Error("RequestLimitExceeded", "Request limit exceeded.", 503)
-            self._busy_until = max(self._busy_until, now) + 1 / RATE
+            self._busy_until = max(self._busy_until, now) + 1 / REQUESTS_PER_S
 
     def __exit__(self, *_: object) -> None:
-        self._turns.release()
+        self._request_slots.release()
 
     def trusts(self, kind: str, element: Element) -> bool:
         """Return whether an image or template is the user's own, or the site's."""
-        named = self._objects.get(kind, {}).get(text_of(element, "NAME"))
-        return text_of(element, "UNAME") in (self.oned.user, named, *self._owners)
+        configured_owner = self._objects.get(kind, {}).get(text_of(element, "NAME"))
+        return text_of(element, "UNAME") in (self.oned.user, configured_owner, *self._owners)
 
     def log_in(self) -> None:
-        """Ask oned who the user is today."""
+        """Refresh the user's ID from oned; refuse administrators and group admins."""
         user = self.oned.info("one.user.info", -1)
-        self.number = number_of(user, "ID")
-        groups = (number_of(one, ".") for one in user.findall("GROUPS[1]/ID"))
+        self.user_id = number_of(user, "ID")
+        group_ids = (number_of(id_element, ".") for id_element in user.findall("GROUPS[1]/ID"))
         if is_admin(user) or any(
-            self.oned.info("one.group.info", one).find(f"ADMINS[ID='{self.number}']") is not None
-            for one in groups
+            self.oned.info("one.group.info", group_id).find(f"ADMINS[ID='{self.user_id}']")
+            is not None
+            for group_id in group_ids
         ):
-            raise denied("Administrators, also those of a group, cannot use this interface")
+            raise auth_failure("Administrators, also those of a group, cannot use this interface")

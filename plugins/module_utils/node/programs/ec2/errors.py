@@ -2,7 +2,7 @@
 
 
 class Ec2Error(Exception):
-    """An answer that refuses a request."""
+    """An EC2 error response, with its error code and HTTP status."""
 
     def __init__(self, code: str, message: str, status: int = 400) -> None:
         super().__init__(message)
@@ -10,11 +10,11 @@ class Ec2Error(Exception):
         self.status = status
 
 
-def invalid(name: str, why: str) -> Ec2Error:
-    """Return the error about the value of a parameter."""
-    return Ec2Error("InvalidParameterValue", f"The parameter {name} {why}")
+def invalid_parameter(name: str, reason: str) -> Ec2Error:
+    """Return the EC2 error for a parameter with an invalid value."""
+    return Ec2Error("InvalidParameterValue", f"The parameter {name} {reason}")
 
 
-def denied(why: str = "The credentials or the signature are not valid") -> Ec2Error:
-    """Return the error of a login. HTCondor tries again after any other status than 401."""
-    return Ec2Error("AuthFailure", why, 401)
+def auth_failure(reason: str = "The credentials or the signature are not valid") -> Ec2Error:
+    """Return an AuthFailure error with status 401; HTCondor would retry any other status."""
+    return Ec2Error("AuthFailure", reason, 401)

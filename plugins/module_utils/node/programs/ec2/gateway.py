@@ -1,4 +1,4 @@
-"""Answers one request: checks its signature, and does its action as the signer."""
+"""Handles an EC2 request: verifies its signature, and runs its action as the signing user."""
 
 import sys
 import time
@@ -11,10 +11,10 @@ from ...client import AUTHENTICATION, AUTHORIZATION, Client, OneError, RefusedEr
 from ...pools import NewerFormatError
 from . import attributes, catalogue, instances, key_pairs, launch, wire
 from .account import Account
-from .errors import Ec2Error, denied
-from .signature import Request, signer
+from .errors import Ec2Error, auth_failure
+from .signature import Request, authenticate
 
-_FUNCTIONS: "tuple[Callable[[Account, Any], Any], ...]" = (
+_HANDLERS: "tuple[Callable[[Account, Any], Any], ...]" = (
     launch.run_instances,
     instances.describe_instances,
     instances.describe_instance_status,
@@ -35,11 +35,15 @@ _FUNCTIONS: "tuple[Callable[[Account, Any], Any], ...]" = (
     catalogue.describe_instance_types,
     catalogue.describe_addresses,
 )
-ACTIONS = {one.__name__.title().replace("_", ""): one for one in _FUNCTIONS}
+ACTIONS = {handler.__name__.title().replace("_", ""): handler for handler in _HANDLERS}
 
 
 class Gateway:
-    """The settings have ``secrets`` and ``passwords`` by user, ``endpoint``, and an account's."""
+    """Authenticates EC2 requests, and dispatches them to the action handlers.
+
+    ``settings`` has ``secrets`` and ``passwords`` by user, ``endpoint``, and the keys that
+    ``Account`` needs.
+    """
 
     def __init__(self, settings: "dict[str, Any]") -> None:
         self._secrets = settings["secrets"]
@@ -56,58 +60,60 @@ class Gateway:
     def answer(
         self, method: str, target: str, headers: Message, body: bytes
     ) -> "tuple[int, bytes]":
-        """Return status and body. The log gets nothing that a client has written."""
-        who = "a request"
+        """Handle a request; return HTTP status and body. Client input is never logged."""
+        log_prefix = "a request"
         try:
             request = Request(method, target, headers, body)
-            who = user = signer(request, self._secrets, time.time())
+            log_prefix = user = authenticate(request, self._secrets, time.time())
             action, account = request.parameters.get("Action", ""), self._accounts[user]
             with account:
                 if action not in ACTIONS:
-                    words = f"The action {action} is not valid for this web service."
-                    raise Ec2Error("InvalidAction", words)
-                who, operation = f"{user}: {action}", self._operations[action]
+                    message = f"The action {action} is not valid for this web service."
+                    raise Ec2Error("InvalidAction", message)
+                log_prefix, operation = f"{user}: {action}", self._operations[action]
                 values = wire.read_request(operation, request.parameters)
                 account.log_in()
                 if values.pop("DryRun", False):
                     raise Ec2Error("DryRunOperation", "The login is valid; DryRun is set", 412)
-                answer = wire.write_answer(operation, ACTIONS[action](account, values))
+                response = wire.write_answer(operation, ACTIONS[action](account, values))
         except Exception as failure:
-            error = _as_ec2(failure)
-            print(f"{who}: {error.code}", file=sys.stderr)
+            error = _to_ec2_error(failure)
+            print(f"{log_prefix}: {error.code}", file=sys.stderr)
             return error.status, wire.write_error(error)
         if not action.startswith("Describe"):
-            print(who)
-        return 200, answer
+            print(log_prefix)
+        return 200, response
 
     def problems(self) -> "Iterator[str]":
-        """Yield the users whom the gateway refuses although OpenNebula lets them in."""
+        """Yield a message for each user whom OpenNebula accepts but the gateway refuses."""
         for name, account in self._accounts.items():
             try:
                 account.log_in()
             except Ec2Error:
                 yield f"{name} is an administrator, and cannot use EC2"
             except RefusedError:
-                continue  # such as a banned one
+                continue  # such as a banned user
 
 
-def _refusal(error: RefusedError) -> Ec2Error:
+def _translate_refusal(error: RefusedError) -> Ec2Error:
+    """Return the EC2 error that corresponds to a refusal by oned."""
     if error.code == AUTHENTICATION:
-        return denied("OpenNebula refuses this user")
+        return auth_failure("OpenNebula refuses this user")
     if error.code == AUTHORIZATION:
         return Ec2Error("UnauthorizedOperation", error.reason, 403)
     return Ec2Error("InvalidParameterCombination", error.reason)
 
 
-def _as_ec2(error: Exception) -> Ec2Error:
+def _to_ec2_error(error: Exception) -> Ec2Error:
+    """Return the EC2 error for any exception; log the traceback of an unexpected one."""
     if isinstance(error, Ec2Error):
         return error
     if isinstance(error, RefusedError):
-        return _refusal(error)
+        return _translate_refusal(error)
     if isinstance(error, NewerFormatError):
         return Ec2Error("UnsupportedOperation", error.message)
     if isinstance(error, OneError):
         return Ec2Error("Unavailable", "OpenNebula has not answered; try again", 503)
-    # Without its text, which may quote the request.
+    # Omit the exception's message, which may quote the request.
     print(type(error).__name__, *traceback.format_tb(error.__traceback__), file=sys.stderr)
     return Ec2Error("InternalError", "An internal error has occurred", 500)

@@ -1,4 +1,4 @@
-"""Instances: the virtual machines that the signer owns."""
+"""EC2 actions on instances, which are the VMs that the request's signer owns."""
 
 import re
 import time
@@ -8,23 +8,23 @@ from ... import vms as vm
 from ...client import AUTHORIZATION, NO_EXISTS, BadAnswerError, RefusedError
 from ...pools import NewerFormatError
 from ...user_text import number_of, text_of, write_template
-from ...vms import Machine
-from .account import ATTRIBUTE, Account, packed, unpacked
+from ...vms import Vm
+from .account import ATTRIBUTE, Account, decode_metadata, encode_metadata
 from .catalogue import PLATFORM, ZONE, image_id
-from .errors import Ec2Error, invalid
-from .filters import TAGS, filtered, tag_list, with_tags
+from .errors import Ec2Error, invalid_parameter
+from .filters import TAG_FILTERS, apply_filters, merge_tags, tag_list
 from .signature import timestamp
 from .states import CODES, SHUTDOWN_POWEROFF, has_failed, is_busy, state_of
 from .wire import Values
 
-#: For so long, the list of all instances has one that was terminated.
-_LISTED_S = 3600
-_MOST_IDS = 1000
+#: How long a terminated instance stays in the list of all instances.
+_TERMINATED_LISTED_S = 3600
+_MAX_IDS = 1000
 _MERGE = 1
 _FILTERS = {
     "instance-id": "InstanceId", "instance-state-name": "State.Name", "image-id": "ImageId",
     "instance-state-code": "State.Code", "instance-type": "InstanceType", "key-name": "KeyName",
-    "client-token": "ClientToken", "private-ip-address": "PrivateIpAddress", **TAGS,
+    "client-token": "ClientToken", "private-ip-address": "PrivateIpAddress", **TAG_FILTERS,
 }  # fmt: skip
 _STATUS_FILTERS = {
     "instance-state-name": "InstanceState.Name", "instance-state-code": "InstanceState.Code",
@@ -36,254 +36,287 @@ _TAG_FILTERS = {
 }  # fmt: skip
 
 
-def instance_id(machine: Machine) -> str:
-    """Return the ID in EC2, which is OpenNebula's in hexadecimal."""
-    return f"i-{machine.number:017x}"
+def instance_id(instance: Vm) -> str:
+    """Return a VM's EC2 instance ID, which is its OpenNebula ID in hexadecimal."""
+    return f"i-{instance.vm_id:017x}"
 
 
-def _state(name: str) -> Values:
+def _state_value(name: str) -> Values:
     return {"Code": CODES[name], "Name": name}
 
 
-def description(machine: Machine) -> Values:
-    """Return what EC2 says of an instance."""
-    element = machine.element
-    state = state_of(machine)
+def instance_description(instance: Vm) -> Values:
+    """Return an instance's entry for the response of DescribeInstances."""
+    element = instance.element
+    state = state_of(instance)
     address = element.findtext("TEMPLATE/NIC/IP")
     reason = None
     try:
-        facts = unpacked(element, "USER_TEMPLATE")
-    except NewerFormatError:  # it must not hide this instance, or the others
-        facts = {"tags": {}}
+        metadata = decode_metadata(element, "USER_TEMPLATE")
+    except NewerFormatError:  # list the instance anyway, and the others too
+        metadata = {"tags": {}}
     if CODES[state] > CODES["running"]:
         # HTCondor holds a job for any reason that it does not know.
-        is_failure = has_failed(machine)
+        is_failure = has_failed(instance)
         code = "Server.InternalError" if is_failure else "Client.UserInitiatedShutdown"
-        reason = {"Code": code, "Message": machine.attribute("ERROR") if is_failure else code}
+        reason = {"Code": code, "Message": instance.attribute("ERROR") if is_failure else code}
     return {
-        "InstanceId": instance_id(machine),
-        "ImageId": facts.get("image") or image_id(text_of(element, "TEMPLATE/DISK/IMAGE")),
-        "State": _state(state),
+        "InstanceId": instance_id(instance),
+        "ImageId": metadata.get("image") or image_id(text_of(element, "TEMPLATE/DISK/IMAGE")),
+        "State": _state_value(state),
         "StateReason": reason,
-        "InstanceType": facts.get("type", ""),
-        "KeyName": facts.get("key"),
-        "ClientToken": facts.get("token", ""),
+        "InstanceType": metadata.get("type", ""),
+        "KeyName": metadata.get("key"),
+        "ClientToken": metadata.get("token", ""),
         "LaunchTime": timestamp(number_of(element, "STIME", 0)),
         "Placement": {"AvailabilityZone": ZONE},
         "PrivateIpAddress": address,
         "PrivateDnsName": address,
         "PublicDnsName": address,  # the only address that HTCondor shows
         "SourceDestCheck": True,
-        "Tags": tag_list(facts["tags"]),
+        "Tags": tag_list(metadata["tags"]),
         **PLATFORM,
     }
 
 
 def reservation(account: Account, instances: "list[Values]") -> Values:
-    """Return the group in which EC2 lists instances."""
-    name = "r" + instances[0]["InstanceId"][1:]
-    return {"ReservationId": name, "OwnerId": account.oned.user, "Instances": instances}
+    """Wrap instance descriptions in a reservation, the unit in which EC2 lists them."""
+    reservation_id = "r" + instances[0]["InstanceId"][1:]
+    return {"ReservationId": reservation_id, "OwnerId": account.oned.user, "Instances": instances}
 
 
-def _own(account: Account, number: int) -> "Machine | None":
+def _read_own_vm(account: Account, vm_id: int) -> "Vm | None":
+    """Return a VM by ID, or None if it does not exist or belongs to another user."""
     try:
-        machine = vm.read_machine(account.oned, number)
+        instance = vm.read_vm(account.oned, vm_id)
     except RefusedError as error:
         if error.code in (NO_EXISTS, AUTHORIZATION):
             return None
         raise
-    return machine if machine.owner == account.number else None
+    return instance if instance.owner == account.user_id else None
 
 
-def find(account: Account, ids: "list[str]") -> "list[Machine]":
-    """Return the instances with these IDs. Another user's does not exist."""
-    if len(ids) > _MOST_IDS:
-        raise invalid("InstanceId", f"has more than {_MOST_IDS} values")
-    found = []
-    for name in dict.fromkeys(ids):
-        if not re.fullmatch("i-[0-9a-f]{8,17}", name):
-            raise Ec2Error("InvalidInstanceID.Malformed", f'Invalid id: "{name}"')
-        machine = _own(account, int(name[2:], 16))
-        if machine is None:
-            raise Ec2Error("InvalidInstanceID.NotFound", f"The instance ID '{name}' does not exist")
-        found.append(machine)
-    return found
+def find_instances(account: Account, ids: "list[str]") -> "list[Vm]":
+    """Return the instances with these EC2 IDs; other users' VMs count as not found."""
+    if len(ids) > _MAX_IDS:
+        raise invalid_parameter("InstanceId", f"has more than {_MAX_IDS} values")
+    instances = []
+    for ec2_id in dict.fromkeys(ids):
+        if not re.fullmatch("i-[0-9a-f]{8,17}", ec2_id):
+            raise Ec2Error("InvalidInstanceID.Malformed", f'Invalid id: "{ec2_id}"')
+        instance = _read_own_vm(account, int(ec2_id[2:], 16))
+        if instance is None:
+            raise Ec2Error(
+                "InvalidInstanceID.NotFound", f"The instance ID '{ec2_id}' does not exist"
+            )
+        instances.append(instance)
+    return instances
 
 
-def _every(account: Account) -> "Iterator[Machine]":
-    """Yield the instances, and those that have ended lately: oned keeps all of these for ever."""
+def _all_instances(account: Account) -> "Iterator[Vm]":
+    """Yield the user's instances, including those that were terminated recently.
+
+    Oned keeps all terminated VMs for ever, so only those that the gateway saw recently are read.
+    """
     now = time.monotonic()
-    gone = dict(account.seen)
-    for one in vm.read_machines(account.oned, lambda *_: None, owner=vm.MINE):
-        account.seen[one.number] = now
-        gone.pop(one.number, None)
-        yield one
-    for number, seen in gone.items():
+    vanished = dict(account.vms_last_seen)
+    for listed_vm in vm.read_vms(account.oned, lambda *_: None, owner=vm.MINE):
+        account.vms_last_seen[listed_vm.vm_id] = now
+        vanished.pop(listed_vm.vm_id, None)
+        yield listed_vm
+    for vm_id, last_seen in vanished.items():
         try:
-            machine = _own(account, number) if now - seen < _LISTED_S else None
+            instance = (
+                _read_own_vm(account, vm_id) if now - last_seen < _TERMINATED_LISTED_S else None
+            )
         except BadAnswerError:
-            machine = None
-        if machine is None:
-            account.seen.pop(number, None)
+            instance = None
+        if instance is None:
+            account.vms_last_seen.pop(vm_id, None)
         else:
-            yield machine
+            yield instance
 
 
 def describe_instances(account: Account, request: Values) -> Values:
-    """Do DescribeInstances, always in one page."""
+    """Handle the EC2 action DescribeInstances. The response is not paginated."""
     ids = request.get("InstanceIds")
-    found = list(map(description, find(account, ids) if ids else _every(account)))
-    found = sorted(filtered(found, request, _FILTERS), key=lambda one: one["InstanceId"])
-    return {"Reservations": [reservation(account, [one]) for one in found]}
+    descriptions = list(
+        map(instance_description, find_instances(account, ids) if ids else _all_instances(account))
+    )
+    descriptions = sorted(
+        apply_filters(descriptions, request, _FILTERS), key=lambda entry: entry["InstanceId"]
+    )
+    return {"Reservations": [reservation(account, [entry]) for entry in descriptions]}
 
 
 def describe_instance_status(account: Account, request: Values) -> Values:
-    """Do DescribeInstanceStatus. Oned knows only whether the hypervisor reports a guest."""
+    """Handle DescribeInstanceStatus; a VM is healthy if its hypervisor reports it."""
     ids = request.get("InstanceIds")
-    found = []
-    for machine in find(account, ids) if ids else _every(account):
-        state = state_of(machine)
+    statuses = []
+    for instance in find_instances(account, ids) if ids else _all_instances(account):
+        state = state_of(instance)
         status: Values = {"Status": "not-applicable"}
         if state == "running":
-            word, result = ("impaired", "failed") if machine.lcm == vm.UNKNOWN else ("ok", "passed")
-            status = {"Status": word, "Details": [{"Name": "reachability", "Status": result}]}
+            summary, result = (
+                ("impaired", "failed") if instance.lcm == vm.UNKNOWN else ("ok", "passed")
+            )
+            status = {"Status": summary, "Details": [{"Name": "reachability", "Status": result}]}
         if state == "running" or request.get("IncludeAllInstances"):
-            found.append({
-                "InstanceId": instance_id(machine), "AvailabilityZone": ZONE,
-                "InstanceState": _state(state), "InstanceStatus": status, "SystemStatus": status,
+            statuses.append({
+                "InstanceId": instance_id(instance), "AvailabilityZone": ZONE,
+                "InstanceState": _state_value(state), (
+"InstanceStatus"
+): status, "SystemStatus": status,
             })  # fmt: skip
-    found.sort(key=lambda row: row["InstanceId"])
-    return {"InstanceStatuses": filtered(found, request, _STATUS_FILTERS)}
+    statuses.sort(key=lambda row: row["InstanceId"])
+    return {"InstanceStatuses": apply_filters(statuses, request, _STATUS_FILTERS)}
 
 
-def _transition(machine: Machine, goal: "tuple[str, str]") -> Values:
-    """Return what EC2 says of an instance that is now at a goal, or on its way there."""
-    before = state_of(machine)
+def _state_change(instance: Vm, target_states: "tuple[str, str]") -> Values:
+    """Return an instance's previous and current state for a start, stop or terminate.
+
+    ``target_states`` has the transitional state and the final state.
+    """
+    before = state_of(instance)
     return {
-        "InstanceId": instance_id(machine),
+        "InstanceId": instance_id(instance),
         # libcloud takes the first state that it finds.
-        "CurrentState": _state(before if before in goal else goal[0]),
-        "PreviousState": _state(before),
+        "CurrentState": _state_value(before if before in target_states else target_states[0]),
+        "PreviousState": _state_value(before),
     }
 
 
-def _find_in(account: Account, request: Values, *states: str) -> "list[Machine]":
-    """Return the instances of a request. As in EC2, one in another state refuses all of it."""
-    machines = find(account, request["InstanceIds"])
-    for machine in machines:
-        if state_of(machine) not in states:
-            words = f"{instance_id(machine)} is {state_of(machine)}"
-            raise Ec2Error("IncorrectInstanceState", words)
-    return machines
+def _find_in_states(account: Account, request: Values, *states: str) -> "list[Vm]":
+    """Return a request's instances; as in EC2, fail if any is not in one of ``states``."""
+    instances = find_instances(account, request["InstanceIds"])
+    for instance in instances:
+        if state_of(instance) not in states:
+            message = f"{instance_id(instance)} is {state_of(instance)}"
+            raise Ec2Error("IncorrectInstanceState", message)
+    return instances
 
 
-def _act(account: Account, action: str, machine: Machine) -> None:
+def _run_vm_action(account: Account, action: str, instance: Vm) -> None:
+    """Run a VM action; translate oned's wrong-state refusal into an EC2 error."""
     try:
-        account.oned.call("one.vm.action", action, machine.number)
+        account.oned.call("one.vm.action", action, instance.vm_id)
     except RefusedError as error:
         if "state" not in error.reason:
             raise
-        # EC2 allows the action while oned copies, boots or backs up. Clients repeat after a 503.
-        if action.startswith("terminate") or is_busy(machine):
+        # EC2 allows the action while oned copies, boots or backs up. Clients retry after a 503.
+        if action.startswith("terminate") or is_busy(instance):
             raise Ec2Error("RequestLimitExceeded", f"Try again: {error.reason}", 503) from None
         raise Ec2Error("IncorrectInstanceState", error.reason) from None
 
 
-def _has_persistent_disk(machine: Machine) -> bool:
-    return machine.element.find("TEMPLATE/DISK[SAVE='YES']") is not None
+def _has_persistent_disk(instance: Vm) -> bool:
+    return instance.element.find("TEMPLATE/DISK[SAVE='YES']") is not None
 
 
-def _refuse_data_loss(machine: Machine) -> None:
-    """Refuse where oned would end a machine without saving it (DispatchManager::terminate)."""
-    if not _has_persistent_disk(machine):
+def _refuse_data_loss(instance: Vm) -> None:
+    """Refuse to terminate an instance if oned would not save its persistent disk.
+
+    See DispatchManager::terminate for these states.
+    """
+    if not _has_persistent_disk(instance):
         return
-    loss = f"Terminating {instance_id(machine)} now would lose the changes to its persistent disk"
-    if machine.lcm in vm.FAILURES:
+    loss = f"Terminating {instance_id(instance)} now would lose the changes to its persistent disk"
+    if instance.lcm in vm.FAILURES:
         raise Ec2Error(
-            "OperationNotPermitted", f"{loss}: an admin must recover VM {machine.number}"
+            "OperationNotPermitted", f"{loss}: an admin must recover VM {instance.vm_id}"
         )
-    if machine.state in (vm.PENDING, vm.HOLD) and number_of(machine.last, "SEQ") >= 0:
+    if instance.state in (vm.PENDING, vm.HOLD) and number_of(instance.last, "SEQ") >= 0:
         raise Ec2Error("OperationNotPermitted", f"{loss}: wait until it runs again")
 
 
-def terminate(account: Account, machine: Machine) -> None:
-    """End a machine. Its disks go, unless one is persistent: only then its guest is awaited."""
-    _act(account, "terminate" if _has_persistent_disk(machine) else "terminate-hard", machine)
+def terminate(account: Account, instance: Vm) -> None:
+    """Terminate an instance: gracefully if it has a persistent disk, otherwise hard."""
+    _run_vm_action(
+        account, "terminate" if _has_persistent_disk(instance) else "terminate-hard", instance
+    )
 
 
 def terminate_instances(account: Account, request: Values) -> Values:
-    """Do TerminateInstances."""
-    machines = find(account, request["InstanceIds"])
-    goal = ("shutting-down", "terminated")
-    for machine in machines:
-        _refuse_data_loss(machine)
-    for machine in machines:
-        # Only a hook of a site with workers removes one that has switched itself off.
-        if state_of(machine) not in goal or machine.state == vm.POWEROFF:
-            terminate(account, machine)
-    return {"TerminatingInstances": [_transition(machine, goal) for machine in machines]}
+    """Handle the EC2 action TerminateInstances."""
+    instances = find_instances(account, request["InstanceIds"])
+    target_states = ("shutting-down", "terminated")
+    for instance in instances:
+        _refuse_data_loss(instance)
+    for instance in instances:
+        # A VM that has powered itself off may still need terminating: only sites with workers have
+        # a hook for that.
+        if state_of(instance) not in target_states or instance.state == vm.POWEROFF:
+            terminate(account, instance)
+    return {
+        "TerminatingInstances": [_state_change(instance, target_states) for instance in instances]
+    }
 
 
 def start_instances(account: Account, request: Values) -> Values:
-    """Do StartInstances."""
-    goal = ("pending", "running")
-    machines = _find_in(account, request, "stopped", *goal)
-    for machine in machines:
-        if state_of(machine) == "stopped":
-            _act(account, "resume", machine)
-    return {"StartingInstances": [_transition(machine, goal) for machine in machines]}
+    """Handle the EC2 action StartInstances."""
+    target_states = ("pending", "running")
+    instances = _find_in_states(account, request, "stopped", *target_states)
+    for instance in instances:
+        if state_of(instance) == "stopped":
+            _run_vm_action(account, "resume", instance)
+    return {"StartingInstances": [_state_change(instance, target_states) for instance in instances]}
 
 
 def stop_instances(account: Account, request: Values) -> Values:
-    """Do StopInstances. With Force, it also ends a shutdown that the guest ignores."""
-    goal = ("stopping", "stopped")
+    """Handle StopInstances. With Force, also end a shutdown that the guest ignores."""
+    target_states = ("stopping", "stopped")
     is_forced = request.get("Force")
-    machines = _find_in(account, request, "running", *goal)
-    for machine in machines:
-        if state_of(machine) == "running" and machine.flag(vm.EPHEMERAL):
-            words = f"{instance_id(machine)} would be terminated when it is off"
-            raise Ec2Error("UnsupportedOperation", words)
-    for machine in machines:
-        if state_of(machine) == "running" or (is_forced and machine.lcm == SHUTDOWN_POWEROFF):
-            _act(account, "poweroff-hard" if is_forced else "poweroff", machine)
-    return {"StoppingInstances": [_transition(machine, goal) for machine in machines]}
+    instances = _find_in_states(account, request, "running", *target_states)
+    for instance in instances:
+        if state_of(instance) == "running" and instance.flag(vm.EPHEMERAL):
+            message = f"{instance_id(instance)} would be terminated when it is off"
+            raise Ec2Error("UnsupportedOperation", message)
+    for instance in instances:
+        if state_of(instance) == "running" or (is_forced and instance.lcm == SHUTDOWN_POWEROFF):
+            _run_vm_action(account, "poweroff-hard" if is_forced else "poweroff", instance)
+    return {"StoppingInstances": [_state_change(instance, target_states) for instance in instances]}
 
 
 def reboot_instances(account: Account, request: Values) -> None:
-    """Do RebootInstances. As in EC2, a terminated one is ignored."""
-    for machine in _find_in(account, request, "running", "terminated"):
-        if machine.state != vm.DONE:
-            _act(account, "reboot", machine)
+    """Handle RebootInstances. As in EC2, terminated instances are ignored."""
+    for instance in _find_in_states(account, request, "running", "terminated"):
+        if instance.state != vm.DONE:
+            _run_vm_action(account, "reboot", instance)
 
 
 def _retag(account: Account, request: Values, change: "Callable[[Values], Values]") -> None:
+    """Apply ``change`` to the tags of each instance in the request's ``Resources``."""
     with account.lock:
-        for machine in find(account, request["Resources"]):
-            facts = unpacked(machine.element, "USER_TEMPLATE")
-            text = write_template({ATTRIBUTE: packed({**facts, "tags": change(facts["tags"])})})
-            account.oned.call("one.vm.update", machine.number, text, _MERGE)
+        for instance in find_instances(account, request["Resources"]):
+            metadata = decode_metadata(instance.element, "USER_TEMPLATE")
+            text = write_template(
+                {ATTRIBUTE: encode_metadata({**metadata, "tags": change(metadata["tags"])})}
+            )
+            account.oned.call("one.vm.update", instance.vm_id, text, _MERGE)
 
 
 def create_tags(account: Account, request: Values) -> None:
-    """Do CreateTags."""
-    _retag(account, request, lambda tags: with_tags(tags, request["Tags"]))
+    """Handle the EC2 action CreateTags."""
+    _retag(account, request, lambda tags: merge_tags(tags, request["Tags"]))
 
 
 def delete_tags(account: Account, request: Values) -> None:
-    """Do DeleteTags: without a value, a tag goes whatever it has; without tags, all go."""
+    """Handle DeleteTags. A key without a value matches any value; no ``Tags`` deletes all."""
 
-    def stays(key: str, value: str) -> bool:
-        given = request.get("Tags") or [{"Key": key}]
-        return not any((one.get("Key"), one.get("Value", value)) == (key, value) for one in given)
+    def is_kept(key: str, value: str) -> bool:
+        to_delete = request.get("Tags") or [{"Key": key}]
+        return not any(
+            (tag.get("Key"), tag.get("Value", value)) == (key, value) for tag in to_delete
+        )
 
-    _retag(account, request, lambda tags: dict(one for one in tags.items() if stays(*one)))
+    _retag(account, request, lambda tags: dict(item for item in tags.items() if is_kept(*item)))
 
 
 def describe_tags(account: Account, request: Values) -> Values:
-    """Do DescribeTags."""
-    found = [
-        {"ResourceId": one["InstanceId"], "ResourceType": "instance", **tag}
-        for one in map(description, _every(account))
-        for tag in one["Tags"]
+    """Handle the EC2 action DescribeTags."""
+    tags = [
+        {"ResourceId": instance["InstanceId"], "ResourceType": "instance", **tag}
+        for instance in map(instance_description, _all_instances(account))
+        for tag in instance["Tags"]
     ]
-    return {"Tags": filtered(found, request, _TAG_FILTERS)}
+    return {"Tags": apply_filters(tags, request, _TAG_FILTERS)}

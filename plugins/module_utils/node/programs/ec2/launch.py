@@ -1,4 +1,7 @@
-"""RunInstances. A machine's name has the hash of its client token, so oned stores both at once."""
+"""The EC2 action RunInstances.
+
+A VM's name contains the hash of its client token, so oned stores VM and token atomically.
+"""
 
 import base64
 import hashlib
@@ -12,57 +15,61 @@ from pathlib import Path
 from ... import vms as vm
 from ...client import LostError, RefusedError
 from ...user_text import merged_vector, number_of, text_of, write_template
-from ...vms import Machine
-from .account import ATTRIBUTE, OVERDUE_S, SETTLE_S, Account, packed, unpacked
+from ...vms import Vm
+from .account import ATTRIBUTE, OVERDUE_S, SETTLE_S, Account, decode_metadata, encode_metadata
 from .catalogue import images, instance_type
-from .errors import Ec2Error, invalid
-from .filters import first_tags, named
-from .instances import description, reservation, terminate
+from .errors import Ec2Error, invalid_parameter
+from .filters import initial_tags, select_by_key
+from .instances import instance_description, reservation, terminate
 from .key_pairs import read_key_pairs
 from .wire import Values
 
-#: A token counts while its machine exists, and for at least so long after it was made.
-TOKEN_S = 86400
-LARGEST_USER_DATA = 16384
-_PAGE = 500
-_SHUTDOWN = "InstanceInitiatedShutdownBehavior"
-#: Parameters that are obeyed, and those that change nothing for the machine. Others must be off.
-_KNOWN = frozenset((
+#: A client token is remembered while its VM exists, and at least this long after the launch.
+TOKEN_LIFETIME_S = 86400
+MAX_USER_DATA_BYTES = 16384
+_PAGE_SIZE = 500
+_SHUTDOWN_BEHAVIOR = "InstanceInitiatedShutdownBehavior"
+#: Parameters that are supported, or that do not affect the VM. All others must be unset or false.
+_ACCEPTED_PARAMETERS = frozenset((
     "ImageId", "InstanceType", "MinCount", "MaxCount", "KeyName", "UserData", "ClientToken",
-    "TagSpecifications", _SHUTDOWN, "Placement", "Monitoring",
+    "TagSpecifications", _SHUTDOWN_BEHAVIOR, "Placement", "Monitoring",
 ))  # fmt: skip
 
 
-def _is_on(value: Values) -> bool:
-    return any(map(_is_on, value.values())) if isinstance(value, dict) else bool(value)
+def _is_set(value: Values) -> bool:
+    """Return whether a parameter, or any value nested in it, is neither empty nor false."""
+    return any(map(_is_set, value.values())) if isinstance(value, dict) else bool(value)
 
 
 def _validate(request: Values) -> None:
-    for name in sorted(set(request) - _KNOWN):
-        if _is_on(request[name]):
-            words = f"{name} is not supported: the instance type has the disks and networks"
-            raise Ec2Error("UnsupportedOperation", words)
-    if not 1 <= request["MinCount"] <= min(request["MaxCount"], vm.MOST_PENDING):
-        raise invalid("MinCount", f"must be from 1 to MaxCount, and at most {vm.MOST_PENDING}")
+    """Raise an Ec2Error if a RunInstances request has an unsupported or invalid parameter."""
+    for name in sorted(set(request) - _ACCEPTED_PARAMETERS):
+        if _is_set(request[name]):
+            message = f"{name} is not supported: the instance type has the disks and networks"
+            raise Ec2Error("UnsupportedOperation", message)
+    if not 1 <= request["MinCount"] <= min(request["MaxCount"], vm.MAX_PENDING):
+        raise invalid_parameter(
+            "MinCount", f"must be from 1 to MaxCount, and at most {vm.MAX_PENDING}"
+        )
     if not re.fullmatch("[ -~]{0,64}", request.get("ClientToken", "")):
-        raise invalid("ClientToken", "must have at most 64 ASCII characters")
-    if request.get(_SHUTDOWN, "stop") not in ("stop", "terminate"):
-        raise invalid(_SHUTDOWN, "must be stop or terminate")
+        raise invalid_parameter("ClientToken", "must have at most 64 ASCII characters")
+    if request.get(_SHUTDOWN_BEHAVIOR, "stop") not in ("stop", "terminate"):
+        raise invalid_parameter(_SHUTDOWN_BEHAVIOR, "must be stop or terminate")
 
 
 def checked_user_data(encoded: str) -> str:
-    """Return user data as base64 on one line."""
+    """Validate the encoding and size of user data, and return it as base64 on one line."""
     try:
         data = base64.b64decode("".join(encoded.split()), validate=True)
     except ValueError:
-        raise invalid("UserData", "is not base64") from None
-    if len(data) > LARGEST_USER_DATA:
-        raise invalid("UserData", f"is limited to {LARGEST_USER_DATA} bytes")
+        raise invalid_parameter("UserData", "is not base64") from None
+    if len(data) > MAX_USER_DATA_BYTES:
+        raise invalid_parameter("UserData", f"is limited to {MAX_USER_DATA_BYTES} bytes")
     return base64.b64encode(data).decode()
 
 
-def _additions(account: Account, request: Values, facts: Values) -> "tuple[int, str]":
-    """Return a template's ID, and the attributes that replace its own."""
+def _template_overrides(account: Account, request: Values, metadata: Values) -> "tuple[int, str]":
+    """Return the instance type's template ID, and the text that overrides its attributes."""
     template = instance_type(account, request.get("InstanceType", ""))
     image = images(account).get(request.get("ImageId", ""))
     if image is None:
@@ -73,53 +80,61 @@ def _additions(account: Account, request: Values, facts: Values) -> "tuple[int, 
         context.update(USERDATA=user_data, USERDATA_ENCODING="base64")
     if request.get("KeyName"):
         pairs = read_key_pairs(account)
-        pair = named(pairs, "KeyName", [request["KeyName"]], "InvalidKeyPair.NotFound")[0]
+        pair = select_by_key(pairs, "KeyName", [request["KeyName"]], "InvalidKeyPair.NotFound")[0]
         context["SSH_PUBLIC_KEY"] = pair["PublicKey"]
     # cloud-init prefers the other spelling, and so would take the template's user data.
     replaced = ["USER_DATA"] if "USERDATA" in context else []
     vectors = [
         merged_vector("CONTEXT", template.find("TEMPLATE/CONTEXT"), context, *replaced),
-        *vm.disks_with(template, image),
+        *vm.disks_with_image(template, image),
     ]
-    values = {ATTRIBUTE: packed(facts)}
-    if request.get(_SHUTDOWN) == "terminate":
+    values = {ATTRIBUTE: encode_metadata(metadata)}
+    if request.get(_SHUTDOWN_BEHAVIOR) == "terminate":
         values[vm.EPHEMERAL] = "YES"
     return number_of(template, "ID"), write_template(values, *vectors)
 
 
-def _recent(account: Account) -> "list[Machine]":
-    """Return the user's machines, with the terminated ones whose tokens still count."""
-    found = list(vm.read_machines(account.oned, lambda *_: None, extended=False, owner=vm.MINE))
+def _recent_instances(account: Account) -> "list[Vm]":
+    """Return the user's VMs, including terminated VMs whose client tokens still count."""
+    instances = list(vm.read_vms(account.oned, lambda *_: None, extended=False, owner=vm.MINE))
     offset = 0
     while True:
-        pool = account.oned.info("one.vmpool.info", vm.MINE, offset, -_PAGE, vm.DONE)
-        page = list(map(Machine, pool))
-        found += page
-        offset += _PAGE
-        is_last = len(page) < _PAGE or (
-            page[0].number > page[-1].number  # API_LIST_ORDER of oned.conf
-            and number_of(page[-1].element, "STIME") < time.time() - TOKEN_S
+        pool = account.oned.info("one.vmpool.info", vm.MINE, offset, -_PAGE_SIZE, vm.DONE)
+        page = list(map(Vm, pool))
+        instances += page
+        offset += _PAGE_SIZE
+        is_last_page = len(page) < _PAGE_SIZE or (
+            page[0].vm_id > page[-1].vm_id  # API_LIST_ORDER of oned.conf
+            and number_of(page[-1].element, "STIME") < time.time() - TOKEN_LIFETIME_S
         )
-        if is_last:
-            return list({one.number: one for one in found}.values())
+        if is_last_page:
+            return list({instance.vm_id: instance for instance in instances}.values())
 
 
-def _asked(account: Account, name: str, count: int) -> Path:
-    """Return the file that exists while oned may still add to a number of machines of a name."""
-    for file in account.asked.glob(f"{account.number}.*"):
+def _launch_marker(account: Account, name: str, count: int) -> Path:
+    """Return the marker file for launching the next VM of a name, after ``count`` VMs.
+
+    The file exists while oned may still be working on that launch. Expired markers are deleted.
+    """
+    for file in account.asked.glob(f"{account.user_id}.*"):
         if time.time() > file.stat().st_mtime + OVERDUE_S:
             file.unlink()
-    return account.asked / f"{account.number}.{name}.{count}"
+    return account.asked / f"{account.user_id}.{name}.{count}"
 
 
-def _start(account: Account, template: int, name: str, more: str, asked: Path) -> Machine:
-    asked.touch()
-    is_overdue = False
+def _launch_instance(
+    account: Account, template_id: int, name: str, overrides: str, marker: Path
+) -> Vm:
+    """Instantiate a template, and return the VM. The marker stays if the call times out."""
+    marker.touch()
+    timed_out = False
     try:
-        number = account.oned.call("one.template.instantiate", template, name, False, more, False)
+        vm_id = account.oned.call(
+            "one.template.instantiate", template_id, name, False, overrides, False
+        )
     except LostError as error:
-        account.unsettled = time.monotonic() + SETTLE_S
-        is_overdue = isinstance(error.__cause__, socket.timeout)
+        account.unsettled_until = time.monotonic() + SETTLE_S
+        timed_out = isinstance(error.__cause__, socket.timeout)
         raise
     except RefusedError as error:
         if "quota" in error.reason.lower():
@@ -128,62 +143,85 @@ def _start(account: Account, template: int, name: str, more: str, asked: Path) -
             raise Ec2Error("InsufficientFreeAddressesInSubnet", error.reason) from None
         raise
     finally:
-        if not is_overdue:
-            asked.unlink()
-    account.seen[number] = time.monotonic()
-    return vm.read_machine(account.oned, number)
+        if not timed_out:
+            marker.unlink()
+    account.vms_last_seen[vm_id] = time.monotonic()
+    return vm.read_vm(account.oned, vm_id)
 
 
 def run_instances(account: Account, request: Values) -> Values:
-    """Do RunInstances."""
+    """Handle RunInstances. A repeated client token returns the instances already launched."""
     _validate(request)
     token = request.get("ClientToken", "")
     name = "ec2-" + hashlib.sha256((token or str(uuid.uuid4())).encode()).hexdigest()[:24]
-    facts = {
+    metadata = {
         "token": token,
         "request": hashlib.sha256(json.dumps(request, sort_keys=True).encode()).hexdigest(),
         "type": request.get("InstanceType"),
         "image": request.get("ImageId"),
         "key": request.get("KeyName"),
-        "tags": first_tags(request, "instance"),
+        "tags": initial_tags(request, "instance"),
     }
     with account.lock:
-        time.sleep(max(account.unsettled - time.monotonic(), 0))
-        recent = _recent(account)
-        numbers = sorted(one.number for one in recent if one.name == name)
-        made = [vm.read_machine(account.oned, number) for number in numbers]
-        before = {unpacked(one.element, "USER_TEMPLATE").get("request") for one in made}
-        if before - {facts["request"], None}:
+        time.sleep(max(account.unsettled_until - time.monotonic(), 0))
+        recent = _recent_instances(account)
+        vm_ids = sorted(instance.vm_id for instance in recent if instance.name == name)
+        launched = [vm.read_vm(account.oned, vm_id) for vm_id in vm_ids]
+        earlier_hashes = {
+            decode_metadata(instance.element, "USER_TEMPLATE").get("request")
+            for instance in launched
+        }
+        if earlier_hashes - {metadata["request"], None}:
             raise Ec2Error("IdempotentParameterMismatch", "The token was used with other values")
-        if len(made) < request["MinCount"]:
-            if _asked(account, name, len(made)).exists():
+        if len(launched) < request["MinCount"]:
+            if _launch_marker(account, name, len(launched)).exists():
                 raise Ec2Error("Unavailable", "OpenNebula may still start it; try again", 503)
             # The dispatcher keeps more workers on hold.
-            room = vm.MOST_PENDING - sum(one.state == vm.PENDING for one in recent)
-            if len(made) + room < request["MinCount"]:
+            pending_slots = vm.MAX_PENDING - sum(
+                instance.state == vm.PENDING for instance in recent
+            )
+            if len(launched) + pending_slots < request["MinCount"]:
                 raise Ec2Error("RequestLimitExceeded", "Too many instances wait for a host", 503)
-            count = min(request["MaxCount"], len(made) + room)
-            _fill(account, made, count, request, name, *_additions(account, request, facts))
-    return reservation(account, list(map(description, made)))
+            count = min(request["MaxCount"], len(launched) + pending_slots)
+            _launch_up_to(
+                account,
+                launched,
+                count,
+                request,
+                name,
+                *_template_overrides(account, request, metadata),
+            )
+    return reservation(account, list(map(instance_description, launched)))
 
 
-def _fill(  # noqa: PLR0917
+def _launch_up_to(  # noqa: PLR0917
     account: Account,
-    made: "list[Machine]",
+    launched: "list[Vm]",
     count: int,
     request: Values,
     name: str,
-    template: int,
-    more: str,
+    template_id: int,
+    overrides: str,
 ) -> None:
-    """Start machines up to a count. As in EC2, none is left if MinCount is not reached."""
+    """Launch VMs until ``launched`` has ``count`` entries.
+
+    As in EC2, all of them are terminated if MinCount is not reached.
+    """
     try:
-        while len(made) < count:
-            made.append(_start(account, template, name, more, _asked(account, name, len(made))))
+        while len(launched) < count:
+            launched.append(
+                _launch_instance(
+                    account,
+                    template_id,
+                    name,
+                    overrides,
+                    _launch_marker(account, name, len(launched)),
+                )
+            )
     except (Ec2Error, RefusedError):
-        if len(made) >= request["MinCount"]:
+        if len(launched) >= request["MinCount"]:
             return
-        for machine in made:
-            terminate(account, machine)
-            account.oned.call("one.vm.rename", machine.number, f"{name}-undone")
+        for instance in launched:
+            terminate(account, instance)
+            account.oned.call("one.vm.rename", instance.vm_id, f"{name}-undone")
         raise

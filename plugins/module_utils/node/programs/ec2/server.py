@@ -7,11 +7,11 @@ from .errors import Ec2Error
 from .gateway import Gateway
 from .wire import write_error
 
-LARGEST = 128 << 10
+MAX_BODY_BYTES = 128 << 10
 
 
 class Server(socketserver.ThreadingMixIn, HTTPServer):
-    """Listens on the loopback address."""
+    """A threaded HTTP server on the loopback address that passes requests to the gateway."""
 
     daemon_threads = True
     request_queue_size = 128
@@ -21,7 +21,7 @@ class Server(socketserver.ThreadingMixIn, HTTPServer):
         self.gateway = gateway
 
     def handle_error(self, *_: object) -> None:
-        """Ignore a client that has gone."""
+        """Ignore errors of a connection, such as a client that has disconnected."""
 
 
 class _Handler(BaseHTTPRequestHandler):
@@ -29,14 +29,16 @@ class _Handler(BaseHTTPRequestHandler):
     timeout = 30
 
     def version_string(self) -> str:
-        return "AmazonEC2"  # or HTCondor does not trust client tokens
+        """Return the value of the Server header."""
+        return "AmazonEC2"  # otherwise HTCondor does not trust client tokens
 
     def log_message(self, *_: object) -> None:
-        """Log nothing: an address may have user data."""
+        """Log nothing, because a request's URL may contain user data."""
 
     def do_POST(self) -> None:
+        """Pass the request to the gateway unless it is too large, and send the XML response."""
         length = self.headers.get("Content-Length", "0")
-        if len(length) > 9 or not length.isdecimal() or int(length) > LARGEST:
+        if len(length) > 9 or not length.isdecimal() or int(length) > MAX_BODY_BYTES:
             status = 400
             body = write_error(Ec2Error("InvalidRequest", "The request is too large"))
         else:

@@ -1,4 +1,7 @@
-"""AWS's signatures of versions 4 and 2. Any region and service counts: HTCondor makes them up."""
+"""AWS request signatures, versions 4 and 2.
+
+Any region and service is accepted, because HTCondor makes them up.
+"""
 
 import base64
 import calendar
@@ -10,24 +13,24 @@ from collections.abc import Iterable
 from email.message import Message
 from urllib.parse import parse_qsl, quote
 
-from .errors import Ec2Error, denied
+from .errors import Ec2Error, auth_failure
 
-WINDOW_S = 15 * 60
-#: Parameters that belong to no action.
-COMMON = frozenset((
+MAX_CLOCK_SKEW_S = 15 * 60
+#: Parameters of the protocol itself, which do not belong to any action.
+COMMON_PARAMETERS = frozenset((
     "Action", "Version", "AWSAccessKeyId", "Signature", "SignatureMethod", "SignatureVersion",
     "Timestamp", "Expires",
 ))  # fmt: skip
-_VERSION_4 = re.compile(
+_V4_AUTHORIZATION = re.compile(
     r"AWS4-HMAC-SHA256 Credential=([^/]+)/([0-9]{8}/[^/]*/[^/]*/aws4_request), ?"
     r"SignedHeaders=([a-z0-9;-]+), ?Signature=([0-9a-f]{64})"
 )
-_TIME = re.compile(r"(\d{4})-?(\d\d)-?(\d\d)T(\d\d):?(\d\d):?(\d\d)(?:\.\d+)?(?:Z|\+00:?00)?")
+_TIMESTAMP = re.compile(r"(\d{4})-?(\d\d)-?(\d\d)T(\d\d):?(\d\d):?(\d\d)(?:\.\d+)?(?:Z|\+00:?00)?")
 _DIGESTS = {"HmacSHA256": hashlib.sha256, "HmacSHA1": hashlib.sha1}
 
 
 class Request:
-    """A request, whose parameters are in its address or its body."""
+    """An HTTP request, with the parameters from its query string and its body."""
 
     def __init__(self, method: str, target: str, headers: Message, body: bytes) -> None:
         self.method = method
@@ -44,65 +47,91 @@ class Request:
             raise Ec2Error("MalformedQueryString", "A parameter is given twice")
 
 
-def canonical(pairs: "Iterable[tuple[str, str]]") -> str:
-    """Return parameters in the form that is signed."""
+def canonical_query(pairs: "Iterable[tuple[str, str]]") -> str:
+    """Return parameters as AWS's canonical query string: URL-encoded and sorted."""
     quoted = sorted((quote(key, "~"), quote(value, "~")) for key, value in pairs)
     return "&".join(map("=".join, quoted))
 
 
-def version_2(secret: str, method: str, host: str, path: str, values: "dict[str, str]") -> str:
-    """Return the signature of some parameters."""
-    signed = canonical(pair for pair in values.items() if pair[0] != "Signature")
-    text = "\n".join((method, host.lower(), path, signed)).encode()
-    digest = hmac.new(secret.encode(), text, _DIGESTS[values["SignatureMethod"]]).digest()
+def signature_v2(
+    secret: str, method: str, host: str, path: str, parameters: "dict[str, str]"
+) -> str:
+    """Return the AWS version 2 signature of a request's parameters."""
+    query = canonical_query(pair for pair in parameters.items() if pair[0] != "Signature")
+    string_to_sign = "\n".join((method, host.lower(), path, query)).encode()
+    digest = hmac.new(
+        secret.encode(), string_to_sign, _DIGESTS[parameters["SignatureMethod"]]
+    ).digest()
     return base64.b64encode(digest).decode()
 
 
-def _version_4(secret: str, request: Request, scope: str, names: str) -> str:
-    def header(name: str) -> str:
-        return ",".join(" ".join(str(one).split()) for one in request.headers.get_all(name, []))
+def _signature_v4(secret: str, request: Request, scope: str, signed_headers: str) -> str:
+    """Return the AWS version 4 signature that the request must have for this secret."""
 
-    def hashed(text: str) -> str:
+    def header_value(name: str) -> str:
+        return ",".join(" ".join(str(value).split()) for value in request.headers.get_all(name, []))
+
+    def sha256_hex(text: str) -> str:
         return hashlib.sha256(text.encode()).hexdigest()
 
-    headers = "".join(f"{name}:{header(name)}\n" for name in names.split(";"))
-    body = hashlib.sha256(request.body).hexdigest()
-    whole = (request.method, request.path, canonical(request.query), headers, names, body)
-    text = "\n".join(("AWS4-HMAC-SHA256", header("x-amz-date"), scope, hashed("\n".join(whole))))
+    headers = "".join(f"{name}:{header_value(name)}\n" for name in signed_headers.split(";"))
+    body_hash = hashlib.sha256(request.body).hexdigest()
+    canonical_parts = (
+        request.method,
+        request.path,
+        canonical_query(request.query),
+        headers,
+        signed_headers,
+        body_hash,
+    )
+    string_to_sign = "\n".join(
+        (
+            "AWS4-HMAC-SHA256",
+            header_value("x-amz-date"),
+            scope,
+            sha256_hex("\n".join(canonical_parts)),
+        )
+    )
     key = f"AWS4{secret}".encode()
-    for part in (*scope.split("/"), text):
+    for part in (*scope.split("/"), string_to_sign):
         key = hmac.new(key, part.encode(), hashlib.sha256).digest()
     return key.hex()
 
 
-def signer(request: Request, secrets: "dict[str, str]", now: float) -> str:
-    """Return the access key that has signed a request within the last minutes."""
-    values = request.parameters
+def authenticate(request: Request, secrets: "dict[str, str]", now: float) -> str:
+    """Verify a request's signature and timestamp, and return the signer's access key."""
+    parameters = request.parameters
     host = str(request.headers.get("Host", ""))
-    four = _VERSION_4.fullmatch(str(request.headers.get("Authorization", "")))
-    if four and "host" in four.group(3).split(";"):
-        key, scope, names, given = four.groups()
-        right = _version_4(secrets.get(key, ""), request, scope, names)
-        stamp = str(request.headers.get("X-Amz-Date", ""))
-    elif values.get("SignatureVersion") == "2" and values.get("SignatureMethod") in _DIGESTS:
-        key = values.get("AWSAccessKeyId", "")
-        given = values.get("Signature", "")
-        right = version_2(secrets.get(key, ""), request.method, host, request.path, values)
-        stamp = values.get("Timestamp") or values.get("Expires", "")
+    v4_match = _V4_AUTHORIZATION.fullmatch(str(request.headers.get("Authorization", "")))
+    if v4_match and "host" in v4_match.group(3).split(";"):
+        access_key, scope, signed_headers, signature = v4_match.groups()
+        expected = _signature_v4(secrets.get(access_key, ""), request, scope, signed_headers)
+        request_time = str(request.headers.get("X-Amz-Date", ""))
+    elif (
+        parameters.get("SignatureVersion") == "2" and parameters.get("SignatureMethod") in _DIGESTS
+    ):
+        access_key = parameters.get("AWSAccessKeyId", "")
+        signature = parameters.get("Signature", "")
+        expected = signature_v2(
+            secrets.get(access_key, ""), request.method, host, request.path, parameters
+        )
+        request_time = parameters.get("Timestamp") or parameters.get("Expires", "")
     else:
-        raise denied("The request has no signature of version 4 or 2")
-    if not hmac.compare_digest(given.encode(), right.encode()) or not secrets.get(key):
-        raise denied()
-    parts = _TIME.fullmatch(stamp)
+        raise auth_failure("The request has no signature of version 4 or 2")
+    if not hmac.compare_digest(signature.encode(), expected.encode()) or not secrets.get(
+        access_key
+    ):
+        raise auth_failure()
+    time_match = _TIMESTAMP.fullmatch(request_time)
     try:
-        signed = calendar.timegm(tuple(map(int, parts.groups()))) if parts else 0
+        signed_at = calendar.timegm(tuple(map(int, time_match.groups()))) if time_match else 0
     except ValueError:
-        signed = 0
-    if abs(now - signed) > WINDOW_S:
+        signed_at = 0
+    if abs(now - signed_at) > MAX_CLOCK_SKEW_S:
         raise Ec2Error("RequestExpired", f"The request is not of about {timestamp(now)}")
-    return key
+    return access_key
 
 
 def timestamp(seconds: float) -> str:
-    """Return a time as EC2 writes it."""
+    """Format a Unix time as an EC2 timestamp (ISO 8601, UTC)."""
     return time.strftime("%Y-%m-%dT%H:%M:%S.000Z", time.gmtime(seconds))

@@ -12,10 +12,10 @@ import json
 import sys
 
 from ...client import Client, OneError
-from .port_probe import fault_of_route, reaches
+from .port_probe import is_reachable, why_unfiltered
 from .proof import report
 from .relay import serve
-from .tampering import Scan
+from .tampering import TamperingScan
 
 
 def main() -> int:
@@ -36,14 +36,15 @@ def main() -> int:
 
 
 def _run(command: str, targets: "list[str]") -> "list[str]":
+    """Run a subcommand, and return the lines to print."""
     if command == "check":
         return [json.dumps(report(Client()))]
     if command == "scan":
-        return Scan(Client(timeout=600)).suspects()
+        return TamperingScan(Client(timeout=600)).suspects()
     if command == "route":
-        faults = (fault_of_route(Client(endpoint, login="none")) for endpoint in targets)
+        faults = (why_unfiltered(Client(endpoint, login="none")) for endpoint in targets)
         return [fault for fault in faults if fault]
     if command == "knock":
-        return [target for target in targets if reaches(target)]
+        return [target for target in targets if is_reachable(target)]
     serve()
     return []

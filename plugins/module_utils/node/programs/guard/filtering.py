@@ -1,62 +1,65 @@
-"""The filter: passes on only those calls with which oned stores what the caller has asked for."""
+"""The API filter: passes only calls whose values oned stores exactly as the caller sent them."""
 
 import re
 from collections.abc import Callable
 
 from . import methods, templates
 from .calls import Call
-from .values import CDATA_END, ObjectionError, check_attribute, check_name, check_text
+from .values import CDATA_END, RejectionError, check_attribute, check_name, check_text
 
-#: oned stores only a hash of the passwords of this driver, which is also its default.
+#: The default auth driver; oned stores only a hash of its passwords.
 HASHING_DRIVER = "core"
-#: Such a text is safe as a parameter of any kind. Clients send some that oned ignores.
-_WORD = re.compile(r"(?!_)[\w.-]*", re.ASCII)
+#: A string that is safe as any kind of parameter. Clients send such extra strings, which oned
+#: ignores.
+_HARMLESS_TEXT = re.compile(r"(?!_)[\w.-]*", re.ASCII)
 
 
-def filtered(call: Call, driver_of: "Callable[[object], str]") -> Call:
-    """Return the call with its templates written anew.
+def filter_call(call: Call, driver_of: "Callable[[object], str]") -> Call:
+    """Validate each string parameter by its kind; return the call with rewritten templates.
 
     :param driver_of: asks oned for the authentication driver of an account.
-    :raises ObjectionError: only an admin may make this call.
+    :raises RejectionError: only an admin may make this call.
     """
-    if call.method in methods.FOR_ADMINS:
-        raise ObjectionError("on this site, only admins may call this method")
+    if call.method in methods.ADMIN_ONLY:
+        raise RejectionError("on this site, only admins may call this method")
     kinds = methods.PARAMETERS.get(call.method, {})
     arguments = list(call.arguments)
     for position, argument in enumerate(call.arguments, 1):
-        what = f"parameter {position}"
+        label = f"parameter {position}"
         kind = kinds.get(position)
         if kind is None or not isinstance(argument, str):
-            _check_unknown(what, argument)
+            _check_unknown(label, argument)
         elif kind == methods.TEMPLATE:
-            arguments[position - 1] = _template(call.method, argument)
+            arguments[position - 1] = _sanitized_template(call.method, argument)
         elif kind == methods.NAME:
-            check_name(what, argument)
+            check_name(label, argument)
         elif kind == methods.TEXT:
-            check_text(what, argument)
-        elif CDATA_END in argument and _driver(call, driver_of) != HASHING_DRIVER:
-            raise ObjectionError(
+            check_text(label, argument)
+        elif CDATA_END in argument and _password_driver(call, driver_of) != HASHING_DRIVER:
+            raise RejectionError(
                 "the password has the end of a CDATA section, and the driver of this account"
                 " stores it unhashed; choose another one"
             )
     return call._replace(arguments=tuple(arguments))
 
 
-def _check_unknown(what: str, argument: object) -> None:
+def _check_unknown(label: str, argument: object) -> None:
+    """Refuse a parameter of unknown kind unless all of its strings are harmless."""
     for value in argument if isinstance(argument, list) else [argument]:
-        if isinstance(value, str) and not _WORD.fullmatch(value):
-            raise ObjectionError(f"{what} is a text that the filter does not know for this method")
+        if isinstance(value, str) and not _HARMLESS_TEXT.fullmatch(value):
+            raise RejectionError(f"{label} is a text that the filter does not know for this method")
 
 
-def _template(method: str, text: str) -> str:
+def _sanitized_template(method: str, text: str) -> str:
+    """Validate every value in a template, and return the template in unambiguous form."""
     template = templates.read(text)
     for path, value in templates.values(template):
         check_attribute(path, value, names_object=not method.endswith(".update"))
     return templates.write(template, as_xml=text.startswith("<"))
 
 
-def _driver(call: Call, driver_of: "Callable[[object], str]") -> object:
-    """Return the driver with which the call would store its password."""
+def _password_driver(call: Call, driver_of: "Callable[[object], str]") -> object:
+    """Return the auth driver under which oned would store the call's password."""
     if call.method == "one.user.passwd":
         return driver_of(call.arguments[0])
     if call.method == "one.user.chauth":

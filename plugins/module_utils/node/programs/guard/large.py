@@ -1,4 +1,4 @@
-"""Keeps large calls and answers out of the memory, and out of the way of small ones."""
+"""Spools large calls and responses to disk, and throttles them so that small calls stay fast."""
 
 import contextlib
 import tempfile
@@ -11,65 +11,67 @@ from typing import IO, TypeVar
 
 from ...client import OneError
 
-#: A call of up to so many bytes is handled at once.
-SMALL_CALL = 1 << 14
-#: So many bytes of a large call or answer may be in memory while it waits.
-PIECE = 1 << 16
-#: /tmp may be memory.
-_FOLDER = "/var/tmp"  # noqa: S108 - the files have no name
-#: After each turn, the others have the interpreter for so many times as long, up to a limit.
-_REST = 3
-_LONGEST_REST_S = 5.0
+#: A call up to this size is handled immediately.
+SMALL_CALL_BYTES = 1 << 14
+#: How much of a large call or response may be in memory while it waits.
+CHUNK_BYTES = 1 << 16
+#: Not /tmp, which may be a tmpfs.
+_SPOOL_DIR = "/var/tmp"  # noqa: S108 - the files have no name
+#: After each large job, the worker rests this many times as long, up to a limit, so that other
+#: threads get the interpreter.
+_REST_FACTOR = 3
+_MAX_REST_S = 5.0
 _BETWEEN_REFUSALS_S = 0.05
-_REFUSING = threading.Lock()
-#: Held while the login of a large call is checked: oned serves only 15 connections by default.
-CHECKING = threading.Semaphore(2)
+_REFUSAL_LOCK = threading.Lock()
+#: Limits concurrent credential checks of large calls: oned serves only 15 connections by default.
+LOGIN_CHECK_SLOTS = threading.Semaphore(2)
 _Result = TypeVar("_Result")
 
 
 @contextlib.contextmanager
-def spooled(stream: BufferedIOBase, size: int, start: bytes = b"") -> "Iterator[IO[bytes]]":
-    """Yield a file with ``start`` and what follows in a stream, up to ``size`` bytes in all.
+def spooled(stream: BufferedIOBase, size: int, head: bytes = b"") -> "Iterator[IO[bytes]]":
+    """Yield a temporary file with ``head`` and the rest of the stream, up to ``size`` bytes.
 
-    Its position is at the end. A slow peer holds only this file, and never a turn.
+    The file's position is at its end. A slow peer holds only this file, never the work queue.
     """
-    with tempfile.SpooledTemporaryFile(PIECE, dir=_FOLDER) as file:
-        piece = start or stream.read(min(PIECE, size))
-        while piece:
+    with tempfile.SpooledTemporaryFile(CHUNK_BYTES, dir=_SPOOL_DIR) as file:
+        chunk = head or stream.read(min(CHUNK_BYTES, size))
+        while chunk:
             try:
-                file.write(piece)
+                file.write(chunk)
                 file.flush()
             except OSError as error:
-                raise OneError(f"it cannot write to {_FOLDER} ({error.strerror})") from None
-            piece = stream.read(min(PIECE, size - file.tell()))
+                raise OneError(f"it cannot write to {_SPOOL_DIR} ({error.strerror})") from None
+            chunk = stream.read(min(CHUNK_BYTES, size - file.tell()))
         yield file
 
 
-def wait_to_refuse() -> None:
-    """Slow down callers whose large calls are refused unread: they may send the next at once."""
-    with _REFUSING:
+def delay_refusal() -> None:
+    """Throttle refusals of unread large calls, whose callers could resend at once."""
+    with _REFUSAL_LOCK:
         time.sleep(_BETWEEN_REFUSALS_S)
 
 
-class Turns:
-    """Does large work one piece at a time. An account with much of it delays others by one turn."""
+class LargeWorkQueue:
+    """Runs large jobs one at a time. A busy account delays other accounts by one job at most."""
 
     def __init__(self) -> None:
         # Always the same thread: malloc keeps freed memory for each thread that has used it.
         self._worker = ThreadPoolExecutor(1)
-        self._accounts: dict[str, threading.Lock] = {}  # novermin
-        self._rested_at = 0.0
+        self._account_locks: dict[str, threading.Lock] = {}  # novermin
+        self._rest_until = 0.0
 
-    def take(self, account: str, work: "Callable[[], _Result]") -> _Result:
-        """Wait for a turn, and return the result of the work."""
-        with self._accounts.setdefault(account, threading.Lock()):
-            return self._worker.submit(self._after_rest, work).result()
+    def run_in_turn(self, account: str, work: "Callable[[], _Result]") -> _Result:
+        """Queue a job behind the account's earlier jobs, and return its result."""
+        with self._account_locks.setdefault(account, threading.Lock()):
+            return self._worker.submit(self._run_after_rest, work).result()
 
-    def _after_rest(self, work: "Callable[[], _Result]") -> _Result:
-        time.sleep(max(self._rested_at - time.monotonic(), 0))
-        begun = time.monotonic()
+    def _run_after_rest(self, work: "Callable[[], _Result]") -> _Result:
+        """Wait out the rest period, run a job, and set the next rest by the job's duration."""
+        time.sleep(max(self._rest_until - time.monotonic(), 0))
+        started_at = time.monotonic()
         try:
             return work()
         finally:
-            ended = time.monotonic()
-            self._rested_at = ended + min(_REST * (ended - begun), _LONGEST_REST_S)
+            ended_at = time.monotonic()
+            self._rest_until = ended_at + min(_REST_FACTOR * (ended_at - started_at), _MAX_REST_S)

@@ -1,16 +1,16 @@
-"""What the string parameters of oned's methods are, in OpenNebula 6.10 and 7.0 to 7.4.
+"""The kind of each string parameter of oned's methods, in OpenNebula 6.10 and 7.0 to 7.4.
 
-The source is each getString in src/rm: the signatures that oned publishes are partly wrong.
+The table follows each getString in src/rm, because the published signatures are partly wrong.
 """
 
-#: A template; a text that oned stores in CDATA, or not at all; one that it may store without.
+#: Kinds of parameters. TEXT is stored in CDATA or not at all; NAME may be stored without CDATA.
 TEMPLATE = "template"
 TEXT = "text"
 NAME = "name"
 PASSWORD = "password"  # noqa: S105 (a kind of parameter)
 
-#: They take SQL or finished XML, or make oned store what a guest answers.
-FOR_ADMINS = frozenset(
+#: These methods take SQL or raw XML, or make oned store what a guest answers.
+ADMIN_ONLY = frozenset(
     f"one.{method}"
     for method in (
         *("system.sql", "system.sqlquery", "zone.replicate", "zone.fedreplicate", "zone.updatedb"),
@@ -68,5 +68,5 @@ _PARAMETERS = {
     "vntemplate.instantiate": {2: NAME, 3: TEMPLATE},
     "vrouter.instantiate": {4: NAME, 6: TEMPLATE},
 }
-#: By method and position; the login has position 0.
+#: The kind of each parameter, by method and position; the credentials have position 0.
 PARAMETERS = {f"one.{method}": kinds for method, kinds in _PARAMETERS.items()}

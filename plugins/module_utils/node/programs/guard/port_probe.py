@@ -1,40 +1,40 @@
-"""Tries what the account that runs this can reach on its own node. It needs no credentials."""
+"""Probes which local sockets the current account can reach. It needs no credentials."""
 
 import socket
 
 from ...client import Client, OneError, RefusedError
-from .relay import SIGNATURE
+from .relay import REFUSAL_MARKER
 
-_KINDS = {"tcp": socket.SOCK_STREAM, "udp": socket.SOCK_DGRAM}
-_WAIT_S = 10
+_SOCKET_TYPES = {"tcp": socket.SOCK_STREAM, "udp": socket.SOCK_DGRAM}
+_TIMEOUT_S = 10
 
 
-def reaches(target: str) -> bool:
+def is_reachable(target: str) -> bool:
     """Whether a socket such as ``tcp:127.0.0.1:2101`` or ``unix:/run/agent`` can be reached."""
-    protocol, _, place = target.partition(":")
+    protocol, _, location = target.partition(":")
     try:
         if protocol == "unix":
-            with socket.socket(socket.AF_UNIX) as link:
-                link.settimeout(_WAIT_S)
-                link.connect("\0" + place[1:] if place.startswith("@") else place)
+            with socket.socket(socket.AF_UNIX) as connection:
+                connection.settimeout(_TIMEOUT_S)
+                connection.connect("\0" + location[1:] if location.startswith("@") else location)
             return True
-        address, _, port = place.rpartition(":")
+        address, _, port = location.rpartition(":")
         family = socket.AF_INET6 if ":" in address else socket.AF_INET
-        with socket.socket(family, _KINDS[protocol]) as link:
-            link.settimeout(_WAIT_S)
-            link.connect((address, int(port)))
-            link.send(b"")  # only now does a firewall see UDP
+        with socket.socket(family, _SOCKET_TYPES[protocol]) as connection:
+            connection.settimeout(_TIMEOUT_S)
+            connection.connect((address, int(port)))
+            connection.send(b"")  # only now does a firewall see UDP
     except OSError:
         return False
     return True
 
 
-def fault_of_route(oned: Client) -> str:
-    """Return why the filter is not in the way of this client; nothing if it is."""
+def why_unfiltered(oned: Client) -> str:
+    """Send a call that the filter must refuse; return why it did not, or ``""``."""
     try:
         oned.call("one.template.allocate", 'B2CT_VERIFY="]"')
     except RefusedError as error:
-        if SIGNATURE in error.reason:
+        if REFUSAL_MARKER in error.reason:
             return ""
     except OneError as error:
         return error.reason

@@ -1,4 +1,4 @@
-"""Tells oned's "no" to a question of the guard from a failure to ask it."""
+"""Distinguishes oned's refusal of a query by the guard from a failure of oned itself."""
 
 from ...client import REPLICATION, BadAnswerError, OneError, RefusedError
 
@@ -6,8 +6,8 @@ from ...client import REPLICATION, BadAnswerError, OneError, RefusedError
 INTERNAL = 0x2000
 
 
-def raise_unless_no(error: OneError) -> None:
-    """Raise an error again if it says nothing about the caller or the caller's objects."""
-    is_no = isinstance(error, RefusedError) and error.code not in (INTERNAL, REPLICATION)
-    if not is_no and not isinstance(error, BadAnswerError):
+def raise_unless_refusal(error: OneError) -> None:
+    """Re-raise an error that is a failure of oned, and not due to the caller or its objects."""
+    is_refusal = isinstance(error, RefusedError) and error.code not in (INTERNAL, REPLICATION)
+    if not is_refusal and not isinstance(error, BadAnswerError):
         raise error

@@ -1,4 +1,4 @@
-"""Passes filtered calls on to oned, and its answers back, piece by piece."""
+"""Forwards filtered calls to oned, and streams its responses back."""
 
 import contextlib
 import os
@@ -21,141 +21,151 @@ from ...user_text import printable, text_of
 from . import large
 from .calls import Call, read_call, read_login, write_call
 from .devices import with_safe_devices
-from .filtering import filtered
-from .methods import FOR_ADMINS
+from .filtering import filter_call
+from .methods import ADMIN_ONLY
 from .publishing import check_appliance
-from .questions import INTERNAL, raise_unless_no
-from .token_exchange import Voucher, objection_to
+from .questions import INTERNAL, raise_unless_refusal
+from .token_exchange import TokenExchange, why_account_unsafe
 from .tokens import Tokens
-from .values import ObjectionError
-from .workers import Workers
+from .values import RejectionError
+from .workers import ThreadPoolServer
 
-#: The driver reads it. Each start makes a new one, and systemd removes it when the guard stops.
+#: serveradmin's auth driver reads this secret. Each start creates a new one, and systemd removes it
+#: when the guard stops.
 SECRET_FILE = "/run/b2ct-guard/secret"  # noqa: S105 - its path
-#: In bytes. nginx has the same limit.
-LARGEST_CALL = 4 << 20
-#: Each refusal of the filter has these words.
-SIGNATURE = "Refused by b2ct-guard"
+#: nginx has the same limit.
+MAX_CALL_BYTES = 4 << 20
+#: Every refusal by the filter contains this text.
+REFUSAL_MARKER = "Refused by b2ct-guard"
 #: oned's error code for a wrong parameter.
 _WRONG_PARAMETER = 0x1000
-#: The description of an account is the only answer that is read whole.
-_LARGEST_ACCOUNT = 1 << 22
-_MOST_HEADERS = 100
-_LONGEST_HEADER = 1 << 16
-_PIECE = 1 << 18
-_MOST_DISCARDED = 256 << 20
-_ANSWER_S = 900
+#: The XML of a user account is the only response that the guard reads completely.
+_MAX_ACCOUNT_BYTES = 1 << 22
+_MAX_HEADERS = 100
+_MAX_HEADER_BYTES = 1 << 16
+_CHUNK_BYTES = 1 << 18
+_MAX_DISCARDED_BYTES = 256 << 20
+_ONED_TIMEOUT_S = 900
 #: The first socket that systemd passes: sd_listen_fds(3).
-_LISTENING = 3
-_REFUSAL = (
+_FIRST_LISTEN_FD = 3
+_REFUSAL_XML = (
     b'<?xml version="1.0"?><methodResponse><params><param><value><array><data>'
     b"<value><boolean>0</boolean></value><value><string>%b</string></value>"
     b"<value><i4>%d</i4></value></data></array></value></param></params></methodResponse>"
 )
-#: An account must keep its driver between the filter's question and the change of its password.
+#: An account's auth driver must not change between the filter's query and the password change.
 _DRIVER_LOCK = threading.Lock()
-_TURNS = large.Turns()
+_LARGE_WORK = large.LargeWorkQueue()
 
 
-class Relay(Workers):
-    """Takes one call on each connection to a socket that listens already.
+class Relay(ThreadPoolServer):
+    """Serves one call per connection on a listening socket, and relays it to oned.
 
-    :param voucher: only the socket of the web services has one.
+    :param token_exchange: set only for the socket that the web services use.
     """
 
-    def __init__(self, listening: socket.socket, oned: str, voucher: "Voucher | None") -> None:
-        super().__init__(listening, _Request)
+    def __init__(
+        self, listener: socket.socket, oned: str, token_exchange: "TokenExchange | None"
+    ) -> None:
+        super().__init__(listener, _CallHandler)
         parts = urlsplit(oned)
         self.endpoint = oned
-        self.voucher = voucher
+        self.token_exchange = token_exchange
         self.oned = parts.hostname, parts.port or 0
 
-    def vouched(self, body: bytes) -> "bytes | None":
-        """Return a call with the secret in place of its token; None if it goes on as it is."""
-        return self.voucher.vouch(body) if self.voucher else None
+    def exchange_token(self, body: bytes) -> "bytes | None":
+        """Return the request with its token replaced by the secret; None to leave it as is."""
+        return self.token_exchange.exchange(body) if self.token_exchange else None
 
-    def passed(self, call: Call) -> Call:
-        """Return what oned gets of a call, or refuse it.
+    def validate(self, call: Call) -> Call:
+        """Return the filtered call for oned; an admin's call passes even if it is rejected.
 
-        :raises OneError: oned cannot be asked.
+        :raises RejectionError: the call is refused.
+        :raises OneError: oned cannot be queried.
         """
         try:
             check_appliance(call, self._as_caller)
             checked = with_safe_devices(call, self._as_caller)
-            return filtered(checked, lambda account: self._driver_of(call, account))
-        except ObjectionError:
-            if self._is_of_admin(call):
+            return filter_call(checked, lambda account: self._driver_of(call, account))
+        except RejectionError:
+            if self._is_admin_call(call):
                 return call
             raise
 
-    def refusal_of_login(self, call: Call) -> str:
-        """Return oned's words if it does not accept the login of a call; else nothing."""
+    def login_error(self, call: Call) -> str:
+        """Return oned's error message if it refuses the call's credentials; else ``""``."""
         try:
             self._as_caller(call).call("one.system.version")
         except OneError as error:
-            raise_unless_no(error)
+            raise_unless_refusal(error)
             return error.reason.rpartition("] ")[2]
         return ""
 
     def _as_caller(self, call: Call) -> Client:
-        vouched = self.vouched(write_call(call._replace(arguments=())))
-        return Client(self.endpoint, login=read_call(vouched).login if vouched else call.login)
+        """Return an oned client that is logged in as the sender of the call."""
+        exchanged = self.exchange_token(write_call(call._replace(arguments=())))
+        return Client(self.endpoint, login=read_call(exchanged).login if exchanged else call.login)
 
-    def _driver_of(self, call: Call, account: object) -> str:
-        if not call.login or not isinstance(account, int):
+    def _driver_of(self, call: Call, user_id: object) -> str:
+        """Return a user's auth driver, queried as the caller; ``""`` if that is refused."""
+        if not call.login or not isinstance(user_id, int):
             return ""
         try:
-            return text_of(self._as_caller(call).info("one.user.info", account), "AUTH_DRIVER")
+            return text_of(self._as_caller(call).info("one.user.info", user_id), "AUTH_DRIVER")
         except OneError as error:
-            raise_unless_no(error)
+            raise_unless_refusal(error)
             return ""
 
-    def _is_of_admin(self, call: Call) -> bool:
-        # Without a login, the client would read oneadmin's.
+    def _is_admin_call(self, call: Call) -> bool:
+        """Return whether the call comes from an admin, who is exempt from the filter."""
+        # Without credentials, ``Client`` would fall back to oneadmin's auth file.
         if ":" not in call.login:
             return False
-        # With an admin's token, OneGate passes on what a guest has written. So a token does not
-        # excuse a value, and oned refuses it here.
+        # OneGate forwards a guest's values under an admin's token, so a token must not exempt a
+        # value from the filter. It is not exchanged here, so oned refuses it.
         caller = Client(self.endpoint, login=call.login)
-        if call.method in FOR_ADMINS:
+        if call.method in ADMIN_ONLY:
             caller = self._as_caller(call)
         try:
-            caller.call("one.acl.info")  # whoever may manage the rules can grant any right
+            caller.call("one.acl.info")  # whoever may manage the ACL rules can grant any right
         except OneError as error:
-            raise_unless_no(error)
+            raise_unless_refusal(error)
             return False
         return True
 
 
-class _Request(BaseHTTPRequestHandler):
+class _CallHandler(BaseHTTPRequestHandler):
+    """Handles one HTTP request: filters the XML-RPC call, and relays oned's response."""
+
     server: Relay
     raw_requestline: bytes
     timeout = 60
     disable_nagle_algorithm = True
     #: Whether the caller may still be sending.
-    _is_unread = False
-    #: The lock and the connection to oned, until the call is answered.
-    _held: contextlib.ExitStack
+    _has_unread_input = False
+    #: Holds the driver lock and the connection to oned, until the call is answered.
+    _resources: contextlib.ExitStack
 
     def handle(self) -> None:
-        # Either side may hang up; the caller then has an answer that is cut short.
+        """Handle the request, then drain any input that the caller is still sending."""
+        # Either side may hang up; the caller then gets a truncated response.
         with contextlib.suppress(OSError):
             super().handle()
-            if self._is_unread:
+            if self._has_unread_input:
                 self._discard_rest()
 
     def parse_request(self) -> bool:
-        """Read only the method and the length: the parent's mail parser is slow beside oned."""
+        """Parse only the method and Content-Length; the base class's parser is too slow."""
         self.command = self.raw_requestline.partition(b" ")[0][:20].decode("latin-1")
         self.requestline = ""
         self.request_version = "HTTP/1.0"
-        self._length = b""
-        for _ in range(_MOST_HEADERS):
-            name, colon, value = self.rfile.readline(_LONGEST_HEADER).partition(b":")
+        self._content_length = b""
+        for _ in range(_MAX_HEADERS):
+            name, colon, value = self.rfile.readline(_MAX_HEADER_BYTES).partition(b":")
             if not colon:
                 return True
             if name.lower() == b"content-length":
-                self._length = value.strip()
+                self._content_length = value.strip()
         self.send_error(HTTPStatus.REQUEST_HEADER_FIELDS_TOO_LARGE)
         return False
 
@@ -169,125 +179,144 @@ class _Request(BaseHTTPRequestHandler):
             self.send_error(HTTPStatus.METHOD_NOT_ALLOWED)
 
     def do_POST(self) -> None:
-        if not (self._length.isdigit() and len(self._length) < 20):
+        """Check the size of an XML-RPC call, forward it to oned, and relay the response."""
+        if not (self._content_length.isdigit() and len(self._content_length) < 20):
             self.send_error(HTTPStatus.LENGTH_REQUIRED)
             return
-        length = int(self._length)
-        if length > LARGEST_CALL:
+        length = int(self._content_length)
+        if length > MAX_CALL_BYTES:
             print(f"refused a call of {length} bytes", file=sys.stderr)
-            large.wait_to_refuse()
-            self.send_error(413, f"A call may have at most {LARGEST_CALL >> 20} MiB")
+            large.delay_refusal()
+            self.send_error(413, f"A call may have at most {MAX_CALL_BYTES >> 20} MiB")
             return
-        with contextlib.ExitStack() as self._held, self._explaining():
-            if length <= large.SMALL_CALL:
-                answer = self._pass_on(self.rfile.read(length))
+        with contextlib.ExitStack() as self._resources, self._reporting_errors():
+            if length <= large.SMALL_CALL_BYTES:
+                respond = self._forward(self.rfile.read(length))
             else:
-                answer = self._pass_on_large(length)
-            if answer:
-                answer()
+                respond = self._forward_large(length)
+            if respond:
+                respond()
 
     @contextlib.contextmanager
-    def _explaining(self) -> "Iterator[None]":
-        """Tell the caller of a refusal, or that the guard has failed."""
+    def _reporting_errors(self) -> "Iterator[None]":
+        """Turn a rejection, or a failure to query oned, into an error response."""
         try:
             yield
-        except ObjectionError as objection:
-            self._refuse(f"{SIGNATURE}: {objection}", _WRONG_PARAMETER)
+        except RejectionError as rejection:
+            self._refuse(f"{REFUSAL_MARKER}: {rejection}", _WRONG_PARAMETER)
         except OneError as error:
             message = f"b2ct-guard cannot ask oned: {printable(error.reason, 300)}"
             print(message, file=sys.stderr)
             self.send_error(HTTPStatus.SERVICE_UNAVAILABLE, "oned cannot be asked", message)
 
-    def _pass_on_large(self, length: int) -> "Callable[[], None] | None":
-        """Check the login first, so that a stranger gets neither space nor a turn."""
-        self._is_unread = True
-        start = self.rfile.read(min(length, large.PIECE))
+    def _forward_large(self, length: int) -> "Callable[[], None] | None":
+        """Spool a large call to disk, and forward it through the large work queue.
+
+        The credentials are checked first, so an anonymous caller uses neither disk nor queue.
+        """
+        self._has_unread_input = True
+        head = self.rfile.read(min(length, large.CHUNK_BYTES))
         try:
-            call = read_login(start)
-            with large.CHECKING:
-                refusal = self.server.refusal_of_login(call)
-        except (ObjectionError, OneError):
-            large.wait_to_refuse()
+            call = read_login(head)
+            with large.LOGIN_CHECK_SLOTS:
+                refusal = self.server.login_error(call)
+        except (RejectionError, OneError):
+            large.delay_refusal()
             raise
         if refusal:
-            large.wait_to_refuse()
+            large.delay_refusal()
             self._refuse(f"[{call.method}] {refusal}", AUTHENTICATION)
             return None
-        with large.spooled(self.rfile, length, start) as file:
-            self._is_unread = False
+        with large.spooled(self.rfile, length, head) as file:
+            self._has_unread_input = False
             file.seek(0)
-            return _TURNS.take(_claimed_user(call), lambda: self._pass_on(file.read()))
+            return _LARGE_WORK.run_in_turn(_claimed_user(call), lambda: self._forward(file.read()))
 
-    def _pass_on(self, body: bytes) -> "Callable[[], None] | None":
-        """Send a call to oned, or refuse it. Return what relays the answer, without the call."""
-        with self._explaining():
+    def _forward(self, body: bytes) -> "Callable[[], None] | None":
+        """Filter a call and send it to oned; return a function that relays the response.
+
+        That function does not keep the call in memory. Return None if the call was refused.
+        """
+        with self._reporting_errors():
             call = read_call(body)
             if call.method in ("one.user.passwd", "one.user.chauth"):
-                self._held.enter_context(_DRIVER_LOCK)
+                self._resources.enter_context(_DRIVER_LOCK)
             try:
-                return self._send(self.server.passed(call))
-            except ObjectionError as objection:
-                message = f"[{call.method}] {SIGNATURE}: {objection}"
+                return self._send_to_oned(self.server.validate(call))
+            except RejectionError as rejection:
+                message = f"[{call.method}] {REFUSAL_MARKER}: {rejection}"
                 print(f"{_claimed_user(call)}: {printable(message)}", file=sys.stderr)
                 self._refuse(message, _WRONG_PARAMETER)
         return None
 
-    def _send(self, call: Call) -> "Callable[[], None]":
+    def _send_to_oned(self, call: Call) -> "Callable[[], None]":
+        """Send a filtered call to oned, and return a function that relays the response."""
         body = write_call(call)
-        vouched = self.server.vouched(body)
+        exchanged = self.server.exchange_token(body)
         # With HTTP 1.0, the answer has no chunks, and ends with the connection.
         head = b"POST /RPC2 HTTP/1.0\r\nContent-Type: text/xml\r\nContent-Length: %d\r\n\r\n"
         try:
-            oned = self._held.enter_context(socket.create_connection(self.server.oned, _ANSWER_S))
-            oned.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            oned.sendall(head % len(vouched or body) + (vouched or body))
+            connection = self._resources.enter_context(
+                socket.create_connection(self.server.oned, _ONED_TIMEOUT_S)
+            )
+            connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            connection.sendall(head % len(exchanged or body) + (exchanged or body))
         except OSError as error:
             raise OneError(f"it does not answer ({error.strerror or error})") from None
-        if self.server.voucher and call.method == "one.user.info":
-            return partial(self._answer_account, oned, _claimed_user(call), login=not vouched)
-        return partial(self._answer, oned)
+        if self.server.token_exchange and call.method == "one.user.info":
+            return partial(
+                self._relay_account, connection, _claimed_user(call), is_login=not exchanged
+            )
+        return partial(self._relay_response, connection)
 
-    def _start_of_answer(self, oned: socket.socket) -> bytes:
-        """Return oned's first bytes. Without any, tell the caller."""
+    def _first_response_chunk(self, oned: socket.socket) -> bytes:
+        """Return the first bytes of oned's response; if none come, send the caller an error."""
         with contextlib.suppress(OSError):
-            start = oned.recv(large.PIECE)
-            if start:
-                return start
+            chunk = oned.recv(large.CHUNK_BYTES)
+            if chunk:
+                return chunk
         message = "oned has not answered; it may have made the call or not"
         self.send_error(HTTPStatus.BAD_GATEWAY, "oned does not answer", message)
         return b""
 
-    def _answer(self, oned: socket.socket) -> None:
-        piece = self._start_of_answer(oned)
-        while piece:
-            self.connection.sendall(piece)
-            piece = oned.recv(_PIECE)
+    def _relay_response(self, oned: socket.socket) -> None:
+        """Stream oned's response to the caller."""
+        chunk = self._first_response_chunk(oned)
+        while chunk:
+            self.connection.sendall(chunk)
+            chunk = oned.recv(_CHUNK_BYTES)
 
-    def _answer_account(self, oned: socket.socket, account: str, *, login: bool) -> None:
-        start = self._start_of_answer(oned)
-        if not start:
+    def _relay_account(self, oned: socket.socket, account: str, *, is_login: bool) -> None:
+        """Relay a one.user.info response to a web service, unless it is unsafe for tokens."""
+        head = self._first_response_chunk(oned)
+        if not head:
             return
-        with oned.makefile("rb") as stream, large.spooled(stream, _LARGEST_ACCOUNT, start) as file:
-            judge = partial(_objection_to_account, file, login=login)
-            objection = judge() if file.tell() <= large.PIECE else _TURNS.take(account, judge)
-            if not objection:
+        with oned.makefile("rb") as stream, large.spooled(stream, _MAX_ACCOUNT_BYTES, head) as file:
+            validate = partial(_account_rejection, file, is_login=is_login)
+            rejection = (
+                validate()
+                if file.tell() <= large.CHUNK_BYTES
+                else _LARGE_WORK.run_in_turn(account, validate)
+            )
+            if not rejection:
                 file.seek(0)
-                shutil.copyfileobj(file, self.wfile, large.PIECE)
+                shutil.copyfileobj(file, self.wfile, large.CHUNK_BYTES)
                 return
-        print(f"refused to describe an account: {objection}", file=sys.stderr)
-        self._refuse(objection, AUTHENTICATION)
+        print(f"refused to describe an account: {rejection}", file=sys.stderr)
+        self._refuse(rejection, AUTHENTICATION)
 
     def send_error(
         self, code: int, message: "str | None" = None, explain: "str | None" = None
     ) -> None:
-        """Send no web page: FireEdge reads only the body, and would wait for ever after one."""
-        self._is_unread = True
+        """Send an XML-RPC error, not HTML: FireEdge reads only the body, and would hang."""
+        self._has_unread_input = True
         self._refuse(explain or message or HTTPStatus(code).phrase, INTERNAL, code, message)
 
     def _refuse(
         self, message: str, code: int, status: int = HTTPStatus.OK, reason: "str | None" = None
     ) -> None:
-        refusal = _REFUSAL % (escape(message).encode(), code)
+        """Send an XML-RPC error response in oned's format, with oned's error ``code``."""
+        refusal = _REFUSAL_XML % (escape(message).encode(), code)
         self.send_response(status, reason)
         self.send_header("Content-Type", "text/xml")
         self.send_header("Content-Length", str(len(refusal)))
@@ -295,39 +324,43 @@ class _Request(BaseHTTPRequestHandler):
         self.wfile.write(refusal)
 
     def _discard_rest(self) -> None:
-        """Read until the caller hangs up. Most send the whole call before they look at answers."""
+        """Discard input until the caller hangs up: most send everything before they read."""
         self.connection.shutdown(socket.SHUT_WR)
-        left = _MOST_DISCARDED
-        while left > 0:
-            left -= len(self.connection.recv(_PIECE)) or left
+        remaining = _MAX_DISCARDED_BYTES
+        while remaining > 0:
+            remaining -= len(self.connection.recv(_CHUNK_BYTES)) or remaining
 
     def log_message(self, *_: object) -> None:
         """Log nothing: oned logs the calls."""
 
 
-def _objection_to_account(file: "IO[bytes]", *, login: bool) -> str:
-    if file.tell() == _LARGEST_ACCOUNT:
+def _account_rejection(file: "IO[bytes]", *, is_login: bool) -> str:
+    """Return why a spooled one.user.info response must be withheld; ``""`` if it is safe."""
+    if file.tell() == _MAX_ACCOUNT_BYTES:
         return "The attributes of this account are too large."
     file.seek(0)
-    return objection_to(file.read().partition(b"\r\n\r\n")[2], login=login)
+    return why_account_unsafe(file.read().partition(b"\r\n\r\n")[2], is_login=is_login)
 
 
 def _claimed_user(call: Call) -> str:
-    """Return the name in a login, and never its password or token."""
+    """Return the user name that the call's credentials claim, without password or token."""
     names = call.login.split(":")[:-1] or ["?"]
     return printable(names[1] if names[0] == "serveradmin" and names[1:] else names[0], 128)
 
 
 def serve() -> None:
-    """Make the secret, and relay calls for ever."""
-    # A small call waits so long for a large one, after each of its system calls.
+    """Create the secret, and relay calls on systemd's sockets for ever."""
+    # A short GIL switch interval: after each system call, a small call waits this long for a large
+    # one.
     sys.setswitchinterval(0.0005)
     secret = secrets.token_hex(32)
-    voucher = Voucher(DEFAULT_ENDPOINT, Tokens(DEFAULT_AUTH_FILE), secret)
+    token_exchange = TokenExchange(DEFAULT_ENDPOINT, Tokens(DEFAULT_AUTH_FILE), secret)
     with os.fdopen(os.open(SECRET_FILE, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "w") as file:
         print(secret, file=file)
-    for descriptor in range(_LISTENING, _LISTENING + int(os.environ.get("LISTEN_FDS", "1"))):
-        listening = socket.socket(socket.AF_INET, socket.SOCK_STREAM, fileno=descriptor)
-        of_services = listening.getsockname()[1] == urlsplit(GUARD).port
-        Relay(listening, DEFAULT_ENDPOINT, voucher if of_services else None).start()
+    for descriptor in range(
+        _FIRST_LISTEN_FD, _FIRST_LISTEN_FD + int(os.environ.get("LISTEN_FDS", "1"))
+    ):
+        listener = socket.socket(socket.AF_INET, socket.SOCK_STREAM, fileno=descriptor)
+        is_for_services = listener.getsockname()[1] == urlsplit(GUARD).port
+        Relay(listener, DEFAULT_ENDPOINT, token_exchange if is_for_services else None).start()
     threading.Event().wait()

@@ -1,4 +1,4 @@
-"""Reads a template in either of oned's two syntaxes, and writes it in a form with one reading."""
+"""Parses a template in oned's text or XML syntax, and writes it back in an unambiguous form."""
 
 import re
 from collections.abc import Iterator
@@ -8,17 +8,17 @@ from xml.parsers import expat
 from xml.sax.saxutils import escape
 
 from ...user_text import UnreadableError, hardened_parser
-from .values import ObjectionError
+from .values import RejectionError
 
 Template = List[Tuple[str, Union[str, Dict[str, str]]]]
-#: The values in a vector count, too.
-MOST_ATTRIBUTES = 20000
-_TOO_MANY = f"the template has more than {MOST_ATTRIBUTES} attributes"
-#: oned writes the first 20 characters of each argument into its log (LOG_CALL_FORMAT).
-_NOT_FOR_THE_LOG = " " * 20
+#: Each value in a vector counts as an attribute.
+MAX_ATTRIBUTES = 20000
+_TOO_MANY = f"the template has more than {MAX_ATTRIBUTES} attributes"
+#: Padding, because oned logs the first 20 characters of each argument (LOG_CALL_FORMAT).
+_LOG_PADDING = " " * 20
 
 # The tokens of template_parser.l. Its scanner skips each character that no rule matches.
-# Python's re takes memory for each repetition of a group.
+# The repetition is bounded, because Python's re uses memory for each repetition of a group.
 _SKIPPED = re.compile(r"(?:#[^\n]*|[^\w=,\]#]+){1,1000}", re.ASCII)
 _NAME = re.compile(r"\w+", re.ASCII)
 _EQUAL_EMPTY = re.compile(r"=[ \t]*(?:\n|\Z)")
@@ -32,12 +32,12 @@ _UNQUOTED = re.compile(r"[^=#,\[\] \t\n]+")
 
 
 def read(text: str) -> Template:
-    """Return the attributes in their order."""
+    """Parse a template in either syntax into (name, value or vector) pairs, in order."""
     return _read_xml(text) if text.startswith("<") else _TextReader(text).template()
 
 
 def values(template: Template) -> "Iterator[tuple[str, str]]":
-    """Yield each value with its path in capitals, such as ``NIC/NETWORK``."""
+    """Yield (path, value) for each value; paths are upper case, such as ``NIC/NETWORK``."""
     for name, content in template:
         if isinstance(content, str):
             yield name.upper(), content
@@ -46,104 +46,116 @@ def values(template: Template) -> "Iterator[tuple[str, str]]":
 
 
 def write(template: Template, *, as_xml: bool) -> str:
-    """Return the text of a template."""
-    padding = _NOT_FOR_THE_LOG if template else ""
-    # In the other syntax, a last backslash would escape the closing quote.
+    """Serialize a template, as XML if requested or if the text syntax cannot express it."""
+    padding = _LOG_PADDING if template else ""
+    # In the text syntax, a trailing backslash would escape the closing quote.
     if as_xml or any(value.endswith("\\") for _, value in values(template)):
-        elements = (_element(*attribute) for attribute in template)
+        elements = (_as_xml(*attribute) for attribute in template)
         return "".join(("<TEMPLATE>", padding, *elements, "</TEMPLATE>"))
-    return "".join((padding, *(f"{_statement(*attribute)}\n" for attribute in template)))
+    return "".join((padding, *(f"{_as_text(*attribute)}\n" for attribute in template)))
 
 
-def _statement(name: str, content: "str | dict[str, str]") -> str:
+def _as_text(name: str, content: "str | dict[str, str]") -> str:
+    """Return an attribute or vector in the text syntax, such as ``NAME="value"``."""
     if isinstance(content, str):
         escaped = content.replace('"', '\\"')
         return f'{name}="{escaped}"'
-    return "{}=[{}]".format(name, ",\n".join(_statement(*pair) for pair in content.items()))
+    return "{}=[{}]".format(name, ",\n".join(_as_text(*pair) for pair in content.items()))
 
 
-def _element(name: str, content: "str | dict[str, str]") -> str:
-    # oned ignores an element without a child, be it an empty value or an empty vector.
+def _as_xml(name: str, content: "str | dict[str, str]") -> str:
+    """Return an attribute or vector as an XML element."""
+    # oned ignores an element without children, so an empty value or vector gets a placeholder.
     if isinstance(content, str):
         inner = escape(content, {"\r": "&#13;"}) or "<![CDATA[]]>"
     else:
-        inner = "".join(_element(*pair) for pair in content.items()) or "<EMPTY/>"
+        inner = "".join(_as_xml(*pair) for pair in content.items()) or "<EMPTY/>"
     return f"<{name}>{inner}</{name}>"
 
 
 class _TextReader:
-    """The grammar of template_syntax.y."""
+    """A parser of OpenNebula's text template syntax, following template_syntax.y."""
 
     def __init__(self, text: str) -> None:
         self._text = text
-        self._at = 0
-        self._names = 0
+        self._position = 0
+        self._name_count = 0
 
     def template(self) -> Template:
+        """Parse the whole text, and return its attributes in order."""
         template: Template = []
-        while self._token(_END) is None:
-            name = self._name()
-            if self._token(_EQUAL_EMPTY):
+        while self._next_token(_END) is None:
+            name = self._read_name()
+            if self._next_token(_EQUAL_EMPTY):
                 template.append((name, ""))
                 continue
             self._expect(_EQUAL, "=")
-            template.append((name, self._vector() if self._take(_OPEN) else self._value()))
+            template.append(
+                (name, self._read_vector() if self._consume(_OPEN) else self._read_value())
+            )
         return template
 
-    def _vector(self) -> "dict[str, str]":
+    def _read_vector(self) -> "dict[str, str]":
+        """Parse a vector up to its ``]``; of duplicate keys, the first wins."""
         vector: dict[str, str] = {}  # novermin
-        while not self._token(_CLOSE):
+        while not self._next_token(_CLOSE):
             if vector:
                 self._expect(_COMMA, "a comma or ]")
-            key = self._name().upper()
+            key = self._read_name().upper()
             self._expect(_EQUAL, "= with a value")
-            vector.setdefault(key, self._value())
+            vector.setdefault(key, self._read_value())
         return vector
 
-    def _name(self) -> str:
-        self._names += 1
-        if self._names > MOST_ATTRIBUTES:
-            raise ObjectionError(_TOO_MANY)
+    def _read_name(self) -> str:
+        """Parse an attribute name, and enforce the limit on the number of attributes."""
+        self._name_count += 1
+        if self._name_count > MAX_ATTRIBUTES:
+            raise RejectionError(_TOO_MANY)
         return self._expect(_NAME, "the name of an attribute")
 
-    def _value(self) -> str:
-        quoted = self._ahead(_QUOTED) or ""
-        unquoted = self._ahead(_UNQUOTED) or ""
+    def _read_value(self) -> str:
+        """Parse a quoted or unquoted value, and return it unescaped."""
+        quoted = self._peek(_QUOTED) or ""
+        unquoted = self._peek(_UNQUOTED) or ""
         if not quoted and not unquoted:
             raise self._syntax_error("a value")
-        # The scanner takes the longer reading.
-        self._at += max(len(quoted), len(unquoted))
+        # Like oned's scanner, take the longer match.
+        self._position += max(len(quoted), len(unquoted))
         return (unquoted if len(unquoted) > len(quoted) else quoted[1:-1]).replace('\\"', '"')
 
-    def _ahead(self, pattern: "re.Pattern[str]") -> "str | None":
-        found = pattern.match(self._text, self._at)
-        return found.group() if found else None
+    def _peek(self, pattern: "re.Pattern[str]") -> "str | None":
+        """Return the text that a pattern matches at the position, without advancing."""
+        match = pattern.match(self._text, self._position)
+        return match.group() if match else None
 
-    def _take(self, pattern: "re.Pattern[str]") -> "str | None":
-        token = self._ahead(pattern)
-        self._at += len(token or "")
+    def _consume(self, pattern: "re.Pattern[str]") -> "str | None":
+        """Return the text that a pattern matches at the position, and advance past it."""
+        token = self._peek(pattern)
+        self._position += len(token or "")
         return token
 
-    def _token(self, pattern: "re.Pattern[str]") -> "str | None":
-        while self._take(_SKIPPED):
+    def _next_token(self, pattern: "re.Pattern[str]") -> "str | None":
+        """Skip comments and ignored characters, then consume the pattern if it matches."""
+        while self._consume(_SKIPPED):
             pass
-        return self._take(pattern)
+        return self._consume(pattern)
 
     def _expect(self, pattern: "re.Pattern[str]", expected: str) -> str:
-        token = self._token(pattern)
+        """Consume the next token, or raise a syntax error that names what was expected."""
+        token = self._next_token(pattern)
         if token is None:
             raise self._syntax_error(expected)
         return token
 
-    def _syntax_error(self, expected: str) -> ObjectionError:
-        line = self._text.count("\n", 0, self._at) + 1
-        return ObjectionError(f"syntax error in line {line} of the template: expected {expected}")
+    def _syntax_error(self, expected: str) -> RejectionError:
+        line = self._text.count("\n", 0, self._position) + 1
+        return RejectionError(f"syntax error in line {line} of the template: expected {expected}")
 
 
 def _read_xml(text: str) -> Template:
-    """Keep what Template::rebuild_attributes keeps: two levels, and no element without a child."""
+    """Parse XML as Template::rebuild_attributes does: two levels, and no empty elements."""
     template: Template = []
-    for element in _root(text):
+    for element in _parse_xml(text):
         if len(element):
             vector = {key.tag: key.text for key in element if key.text is not None}
             template.append((element.tag, vector))
@@ -152,27 +164,28 @@ def _read_xml(text: str) -> Template:
     return template
 
 
-def _root(text: str) -> Element:
+def _parse_xml(text: str) -> Element:
+    """Parse a template's XML; refuse document types, prefixes and too many elements."""
     builder = TreeBuilder()
     parser = hardened_parser()
     tags = []
 
-    def start(tag: str, _attributes: object) -> None:
+    def start_element(tag: str, _attributes: object) -> None:
         tags.append(tag)
-        if len(tags) > MOST_ATTRIBUTES:
-            raise ObjectionError(_TOO_MANY)
+        if len(tags) > MAX_ATTRIBUTES:
+            raise RejectionError(_TOO_MANY)
         if ":" in tag:  # some readers of oned's XML would drop the prefix
-            raise ObjectionError(f"the name of the attribute {tag[:100]} has a colon")
+            raise RejectionError(f"the name of the attribute {tag[:100]} has a colon")
         builder.start(tag, {})
 
-    parser.StartElementHandler = start
+    parser.StartElementHandler = start_element
     parser.EndElementHandler = builder.end
     parser.CharacterDataHandler = builder.data
     parser.StartCdataSectionHandler = lambda: builder.data("")
     try:
         parser.Parse(text, True)
     except UnreadableError:
-        raise ObjectionError("the template declares an XML document type") from None
+        raise RejectionError("the template declares an XML document type") from None
     except expat.ExpatError as error:
-        raise ObjectionError(f"the template is not well-formed XML: {error}") from None
+        raise RejectionError(f"the template is not well-formed XML: {error}") from None
     return builder.close()

@@ -1,4 +1,4 @@
-"""The tokens of OpenNebula's services, as server_cipher_auth.rb and FireEdge make them."""
+"""The tokens of OpenNebula's services, as server_cipher_auth.rb and FireEdge create them."""
 
 import base64
 from pathlib import Path
@@ -8,7 +8,7 @@ from ...serveradmin import password_hash
 
 
 class Tokens:
-    """Seals and opens tokens with the password that the services have at this moment."""
+    """Encrypts and decrypts service tokens with serveradmin's current password."""
 
     def __init__(self, auth_file: str) -> None:
         from cryptography.hazmat.primitives import ciphers, padding
@@ -18,19 +18,20 @@ class Tokens:
         self._padding = padding.PKCS7(128)
 
     def _cipher(self) -> Any:  # noqa: ANN401 - the library is imported late
+        """Return the AES-CBC cipher whose key and IV come from the current password's hash."""
         key = password_hash(self._file).encode()
         ciphers = self._ciphers
         return ciphers.Cipher(ciphers.algorithms.AES(key[:32]), ciphers.modes.CBC(key[:16]))
 
     def seal(self, text: str) -> str:
-        """Return the token for a text."""
+        """Encrypt a text, and return it as a base64 token."""
         padder = self._padding.padder()
         encryptor = self._cipher().encryptor()
         padded = padder.update(text.encode()) + padder.finalize()
         return base64.b64encode(encryptor.update(padded) + encryptor.finalize()).decode()
 
     def open(self, token: bytes) -> bytes:
-        """Return the text of a token; nothing if it is damaged."""
+        """Decrypt a token; return empty bytes if it is damaged."""
         unpadder = self._padding.unpadder()
         decryptor = self._cipher().decryptor()
         try:

@@ -1,4 +1,4 @@
-"""Serves each connection in a thread that waits already: to start one takes as long as a call."""
+"""A TCP server with waiting threads, because starting a thread takes as long as a call."""
 
 import errno
 import socket
@@ -6,46 +6,48 @@ import socketserver
 import threading
 import time
 
-#: So many threads stay when there is nothing to do.
-_SPARE = 4
+#: How many threads keep waiting when there is nothing to do.
+_MAX_IDLE_THREADS = 4
 
 
-class Workers(socketserver.TCPServer):
-    """Takes connections at a socket that listens already, until that is shut down."""
+class ThreadPoolServer(socketserver.TCPServer):
+    """Accepts connections on an already listening socket, until that is shut down."""
 
     def __init__(
-        self, listening: socket.socket, handler: "type[socketserver.BaseRequestHandler]"
+        self, listener: socket.socket, handler: "type[socketserver.BaseRequestHandler]"
     ) -> None:
-        socketserver.BaseServer.__init__(self, listening.getsockname(), handler)
-        listening.setblocking(True)
-        self.socket = listening
-        self._waiting = 0
+        socketserver.BaseServer.__init__(self, listener.getsockname(), handler)
+        listener.setblocking(True)
+        self.socket = listener
+        self._idle_threads = 0
         self._lock = threading.Lock()
 
     def start(self) -> None:
         """Add a thread that waits for a connection."""
-        threading.Thread(target=self._work, daemon=True).start()
+        threading.Thread(target=self._serve_connections, daemon=True).start()
 
-    def _work(self) -> None:
-        while self._waiting < _SPARE:
+    def _serve_connections(self) -> None:
+        """Serve connections until enough threads are idle; always leave one thread waiting."""
+        while self._idle_threads < _MAX_IDLE_THREADS:
             with self._lock:
-                self._waiting += 1
+                self._idle_threads += 1
             accepted = self._accept()
             with self._lock:
-                self._waiting -= 1
-                was_last = self._waiting == 0
+                self._idle_threads -= 1
+                was_last_idle = self._idle_threads == 0
             if accepted is None:
                 return
             try:
-                if was_last:
+                if was_last_idle:
                     self.start()
                 self.finish_request(*accepted)
-            except Exception:  # no call, and no lack of threads, may end the last worker
+            except Exception:  # neither a failed call nor a lack of threads may end the last worker
                 self.handle_error(*accepted)
             finally:
                 self.shutdown_request(accepted[0])
 
     def _accept(self) -> "tuple[socket.socket, tuple[str, int]] | None":
+        """Return the next connection, or None once the listening socket is shut down."""
         while True:
             try:
                 return self.socket.accept()

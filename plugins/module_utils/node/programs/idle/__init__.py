@@ -1,11 +1,11 @@
-"""Find idle machines, tell their owners and undeploy them; wake machines that were off for long.
+"""Find idle VMs, notify their owners and undeploy them; wake VMs that were off for long.
 
 b2ct-idle.timer runs it with --act. Without that it changes nothing, and prints a report in JSON.
 With --check-mail it logs in to the mail server, and sends nothing.
 
-A run does at most one step for each machine, and waits for none. What the next run must know is
-in a signed note, which survives a failover. A mail is noted after it was sent, an action before it
-begins: a killed run may repeat a mail, but never acts without one.
+A run does at most one step for each VM, and waits for none. Its state is in a signed note, which
+survives a failover. A mail is recorded after it was sent, an action before it starts: a killed run
+may repeat a mail, but never acts without one.
 """
 
 import argparse
@@ -20,16 +20,16 @@ from pathlib import Path
 from ...client import Client, OneError
 from ...mail import Mailer
 from ...user_text import printable
-from .cloud import Cloud
-from .notes import Notebook
-from .policy import Judge
-from .steps import act
+from .cloud import CloudView
+from .notes import NoteStore
+from .policy import IdlePolicy
+from .steps import apply_verdicts
 
 SETTINGS = "/etc/b2ct/idle.json"
 
 
 def run(arguments: "list[str]", now: int) -> int:
-    """Run the program, and return the exit code."""
+    """Run the program as of the Unix time ``now``, and return the exit code."""
     parser = argparse.ArgumentParser(description=__doc__, allow_abbrev=False)
     parser.add_argument("--act", action="store_true")
     parser.add_argument("--check-mail", action="store_true")
@@ -42,20 +42,20 @@ def run(arguments: "list[str]", now: int) -> int:
                 Mailer(settings["mail"], settings["mail_password"]).check()
                 return 0
             if options.act:
-                # Runs take turns. A deployment replaces files, but not this folder.
-                folder = os.open(Path(settings["auth_file"]).parent, os.O_RDONLY)
-                stack.callback(os.close, folder)
-                fcntl.flock(folder, fcntl.LOCK_EX)
-            notebook = Notebook(settings["auth_file"], Path(settings["store"]).with_name("idle"))
-            cloud = Cloud(Client(settings["endpoint"], settings["auth_file"]), notebook, now)
-            judge = Judge(settings, cloud, now)
+                # Serialize runs by locking this folder, which a deployment never replaces.
+                lock_fd = os.open(Path(settings["auth_file"]).parent, os.O_RDONLY)
+                stack.callback(os.close, lock_fd)
+                fcntl.flock(lock_fd, fcntl.LOCK_EX)
+            notebook = NoteStore(settings["auth_file"], Path(settings["store"]).with_name("idle"))
+            cloud = CloudView(Client(settings["endpoint"], settings["auth_file"]), notebook, now)
+            policy = IdlePolicy(settings, cloud, now)
             if options.act:
-                failures = act(judge)
-                # One user's machine does not make the site's run a failed one.
-                for sentence in sorted(set(cloud.left_out.values()).difference(failures)):
-                    print(printable(sentence), file=sys.stderr)
+                failures = apply_verdicts(policy)
+                # A problem with one user's VM is printed, but does not fail the run.
+                for message in sorted(set(cloud.left_out.values()).difference(failures)):
+                    print(printable(message), file=sys.stderr)
             else:
-                print(json.dumps(judge.report()))
+                print(json.dumps(policy.report()))
     except (OneError, OSError) as error:
         failures = [str(error)]
     for failure in failures:
@@ -64,5 +64,5 @@ def run(arguments: "list[str]", now: int) -> int:
 
 
 def main() -> int:
-    """Run the program now."""
+    """Run the program with the command line arguments and the current time."""
     return run(sys.argv[1:], int(time.time()))

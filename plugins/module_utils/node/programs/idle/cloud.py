@@ -1,4 +1,4 @@
-"""What oned knows, and the room that hosts and front-end have."""
+"""The idle program's view of oned: VMs, hosts, and the capacity of hosts and front-end."""
 
 import contextlib
 import shutil
@@ -8,158 +8,181 @@ from xml.etree.ElementTree import Element
 
 from ...client import NO_EXISTS, BadAnswerError, Client, RefusedError
 from ...user_text import number_of, text_of
-from ...vms import DRAINED, UNDEPLOYED, read_machine, read_machines
-from .notes import NOTE, Note, Notebook
-from .vm import Machine
+from ...vms import DRAINED, UNDEPLOYED, read_vm, read_vms
+from .notes import NOTE, Note, NoteStore
+from .vm import IdleVm
 
-#: ``LCM_STATE`` while a machine is stopped or undeployed, and after that has failed.
-LEAVING = (5, 10, 29, 30)
-STUCK = (41, 42)
+#: Values of ``LCM_STATE`` while a VM is being stopped or undeployed, and after that has failed.
+UNDEPLOYING_STATES = (5, 10, 29, 30)
+UNDEPLOY_FAILURES = (41, 42)
 
 
-class Cloud:
-    """What oned knows: its machines, and what keeps them from being stopped or started."""
+class CloudView:
+    """The VMs in oned, and the conditions that keep them from being stopped or started."""
 
-    def __init__(self, oned: Client, notebook: Notebook, now: int) -> None:
+    def __init__(self, oned: Client, notebook: NoteStore, now: int) -> None:
         self.oned = oned
         self.notebook = notebook
         self.now = now
-        #: A sentence for each machine that cannot be judged, and for each step that has failed.
+        #: Messages: by ID for each VM that cannot be evaluated, and for each step that has failed.
         self.left_out: dict[int, str] = {}  # novermin
         self.failures: list[str] = []  # novermin
-        pool = read_machines(oned, self.left_out.__setitem__)
-        self.machines = {one.number: Machine(one, notebook, now) for one in pool}
-        self.datastores = self._pool("datastore")
-        #: The machines that this run has undeployed; oned shows that a moment later.
-        self.leaving: set[int] = set()  # novermin
+        pool = read_vms(oned, self.left_out.__setitem__)
+        self.vms = {vm.vm_id: IdleVm(vm, notebook, now) for vm in pool}
+        self.datastores = self._pool_by_id("datastore")
+        #: The VMs that this run has undeployed; oned shows that only a moment later.
+        self.undeployed_ids: set[int] = set()  # novermin
         self.refresh()
 
-    def _pool(self, kind: str) -> "dict[int, Element]":
+    def _pool_by_id(self, kind: str) -> "dict[int, Element]":
         pool = self.oned.info(f"one.{kind}pool.info")
-        return {number_of(one, "ID"): one for one in pool.findall(kind.upper())}
+        return {number_of(element, "ID"): element for element in pool.findall(kind.upper())}
 
     def refresh(self) -> None:
-        """Read hosts, users and the zone again."""
-        self.hosts = self._pool("host")
+        """Reload the hosts and the zone's state, and clear the cache of owners."""
+        self.hosts = self._pool_by_id("host")
         self._owners: dict[int, dict[str, str]] = {}  # novermin
-        self.usable = {key for key, one in self.hosts.items() if number_of(one, "STATE") in (1, 2)}
-        self.closed = number_of(self._pool("zone")[0], "STATE") == 1
+        self.usable_host_ids = {
+            host_id for host_id, host in self.hosts.items() if number_of(host, "STATE") in (1, 2)
+        }
+        self.is_zone_disabled = number_of(self._pool_by_id("zone")[0], "STATE") == 1
 
     @contextlib.contextmanager
-    def apart(self, machine: Machine) -> "Iterator[None]":
-        """Keep the trouble with one machine from ending the run."""
+    def isolating_errors(self, vm: IdleVm) -> "Iterator[None]":
+        """Record an oned error about this VM instead of letting it end the run."""
         try:
             yield
         except BadAnswerError as error:
-            self.left_out[machine.number] = f"{machine} is left out: {error.reason}"
+            self.left_out[vm.vm_id] = f"{vm} is left out: {error.reason}"
         except RefusedError as error:
-            self.left_out[machine.number] = f"{machine}: {error.reason}"
+            self.left_out[vm.vm_id] = f"{vm}: {error.reason}"
             if error.code != NO_EXISTS:
-                self.failures.append(self.left_out[machine.number])
+                self.failures.append(self.left_out[vm.vm_id])
 
-    def read(self, number: int) -> Machine:
-        """Read a machine again, with all of its history."""
-        self.machines[number] = Machine(read_machine(self.oned, number), self.notebook, self.now)
-        return self.machines[number]
+    def reload_vm(self, vm_id: int) -> IdleVm:
+        """Reload a VM with its full history, and return it."""
+        self.vms[vm_id] = IdleVm(read_vm(self.oned, vm_id), self.notebook, self.now)
+        return self.vms[vm_id]
 
-    def write(self, number: int, note: Note) -> None:
-        """Replace the note of a machine, and keep its other attributes. One place is enough."""
-        machine = self.machines[number]
-        kept = True
-        machine.note = self.notebook.following(machine.note, note)
-        text = self.notebook.signed(number, machine.place, machine.note)
-        try:
-            self.notebook.keep(number, text)
-        except OSError as error:
-            self.failures.append(f"{machine}: the copy of its note cannot be written: {error}")
-            kept = False
-        with self.apart(machine) if kept else contextlib.ExitStack():
-            self.oned.call("one.vm.update", number, f'{NOTE}="{text}"', 1)
-            self.read(number)
+    def write_note(self, vm_id: int, note: Note) -> None:
+        """Sign a VM's new note, and store it on the front-end and in the VM's attributes.
 
-    def of_owner(self, machine: Machine, path: str) -> str:
-        """Return a value of a machine's owner; nothing if the user was deleted.
-
-        Users write into their accounts, and the pool of them cannot be read in parts.
+        One of the two copies is enough: oned's refusal is raised only if the local copy failed too.
         """
-        if machine.owner not in self._owners:
+        vm = self.vms[vm_id]
+        has_copy = True
+        vm.note = self.notebook.with_next_serial(vm.note, note)
+        text = self.notebook.signed(vm_id, vm.note_location, vm.note)
+        try:
+            self.notebook.save_copy(vm_id, text)
+        except OSError as error:
+            self.failures.append(f"{vm}: the copy of its note cannot be written: {error}")
+            has_copy = False
+        with self.isolating_errors(vm) if has_copy else contextlib.ExitStack():
+            self.oned.call("one.vm.update", vm_id, f'{NOTE}="{text}"', 1)
+            self.reload_vm(vm_id)
+
+    def owner_attribute(self, vm: IdleVm, path: str) -> str:
+        """Return a field of the account of a VM's owner; ``""`` if the user was deleted.
+
+        Accounts are read singly: users can make them large, and the user pool cannot be read in
+        ranges.
+        """
+        if vm.owner not in self._owners:
             try:
-                user = self.oned.info("one.user.info", machine.owner, False)
+                user = self.oned.info("one.user.info", vm.owner, False)
             except RefusedError as error:
                 if error.code != NO_EXISTS:
                     raise
                 user = Element("USER")
             paths = ("NAME", "ENABLED", "TEMPLATE/EMAIL")
-            self._owners[machine.owner] = {one: text_of(user, one).strip()[:999] for one in paths}
-        return self._owners[machine.owner][path]
+            self._owners[vm.owner] = {field: text_of(user, field).strip()[:999] for field in paths}
+        return self._owners[vm.owner][path]
 
-    def obstacle(self, machine: Machine) -> str:
-        """Return why nothing can be done with a machine now. `b2ct restore` uses locks."""
-        if self.closed:
+    def obstacle(self, vm: IdleVm) -> str:
+        """Return why no action on a VM is possible now, such as a lock by `b2ct restore`."""
+        if self.is_zone_disabled:
             return "the zone is disabled"
-        if machine.locked:
+        if vm.locked:
             return "it is locked"
-        if machine.state != "undeployed" and number_of(machine.last, "HID") not in self.usable:
+        if vm.state != "undeployed" and number_of(vm.last, "HID") not in self.usable_host_ids:
             return "its host is not in service"
         return ""
 
-    def hold(self, machine: Machine) -> str:
-        """Return why a machine must stay as it is."""
-        if self.of_owner(machine, "ENABLED") != "1":
+    def why_untouchable(self, vm: IdleVm) -> str:
+        """Return why a VM must not be undeployed or woken now; ``""`` if it may be."""
+        if self.owner_attribute(vm, "ENABLED") != "1":
             return "its owner is disabled"
         for host in self.hosts.values():
             for name in (DRAINED, "B2CT_SHUTDOWN"):
-                if str(machine.number) in text_of(host, f"TEMPLATE/{name}").split():
+                if str(vm.vm_id) in text_of(host, f"TEMPLATE/{name}").split():
                     return f"{text_of(host, 'NAME')} has it in {name}"
-        return self.obstacle(machine)
+        return self.obstacle(vm)
 
-    def copies(self) -> "set[int]":
-        """Return the machines that are on their way to the front-end."""
-        return self.leaving | {key for key, one in self.machines.items() if one.lcm in LEAVING}
+    def transferring_ids(self) -> "set[int]":
+        """Return the IDs of the VMs whose files are being transferred to the front-end."""
+        return self.undeployed_ids | {
+            vm_id for vm_id, vm in self.vms.items() if vm.lcm in UNDEPLOYING_STATES
+        }
 
-    def _folder(self, machine: Machine) -> str:
-        store = self.datastores.get(number_of(machine.last, "DS_ID"), Element("DATASTORE"))
-        shared = text_of(store, "TEMPLATE/SHARED").upper() == "YES"
-        return "" if shared and not machine.has_local_disks else text_of(store, "BASE_PATH")
+    def _transfer_folder(self, vm: IdleVm) -> str:
+        """Return the front-end folder that an undeploy fills; ``""`` if all disks are shared."""
+        datastore = self.datastores.get(number_of(vm.last, "DS_ID"), Element("DATASTORE"))
+        shared = text_of(datastore, "TEMPLATE/SHARED").upper() == "YES"
+        return "" if shared and not vm.has_local_disks else text_of(datastore, "BASE_PATH")
 
-    def lack_of_disk(self, machine: Machine, free_percent: int) -> str:
-        """Return why the front-end cannot take a machine's files, beside those that will come."""
-        if not self._folder(machine):
+    def why_no_disk_space(self, vm: IdleVm, free_percent: int) -> str:
+        """Return why the front-end lacks space for this VM and other incoming VMs, or ``""``."""
+        if not self._transfer_folder(vm):
             return ""
-        path = Path(self._folder(machine))
-        copies = self.copies() | {machine.number}
-        disk = shutil.disk_usage(str(next(one for one in (path, *path.parents) if one.exists())))
-        # An owner can claim any size; what could never arrive takes no room from others.
+        path = Path(self._transfer_folder(vm))
+        incoming_ids = self.transferring_ids() | {vm.vm_id}
+        disk = shutil.disk_usage(
+            str(next(folder for folder in (path, *path.parents) if folder.exists()))
+        )
+        # An owner can claim any size, so ignore other VMs that are larger than the whole disk.
         needed = sum(
-            one.size
-            for one in self.machines.values()
-            if self._folder(one)
-            and (one.size <= disk.total or one.number == machine.number)
+            other.size
+            for other in self.vms.values()
+            if self._transfer_folder(other)
+            and (other.size <= disk.total or other.vm_id == vm.vm_id)
             and (
-                one.number in copies
-                or one.lcm in STUCK
-                or (one.has_claim and one.note.state == UNDEPLOYED)
+                other.vm_id in incoming_ids
+                or other.lcm in UNDEPLOY_FAILURES
+                or (other.holds_wake_slot and other.note.state == UNDEPLOYED)
             )
         )
-        lack = needed + disk.total * free_percent // 100 - disk.free
-        return f"the front-end lacks {lack / (1 << 30):.1f} GiB in {path}" if lack > 0 else ""
+        shortfall = needed + disk.total * free_percent // 100 - disk.free
+        return (
+            f"the front-end lacks {shortfall / (1 << 30):.1f} GiB in {path}"
+            if shortfall > 0
+            else ""
+        )
 
-    def lack_of_host(self, machine: Machine, giving_way: "list[str]") -> str:
-        """Return why an undeployed machine might stay pending, which cannot be undone.
+    def why_no_host(self, vm: IdleVm, preemptible_users: "list[str]") -> str:
+        """Return why an undeployed VM might stay pending if resumed, which cannot be undone.
 
-        :param giving_way: the users whose machines are opportunistic workers.
+        :param preemptible_users: the users whose VMs are opportunistic workers.
         """
-        workers = {key: it for key, it in self.machines.items() if it.owner_name in giving_way}
-        if any(one.state == "pending" for key, one in self.machines.items() if key not in workers):
+        workers = {
+            vm_id: other
+            for vm_id, other in self.vms.items()
+            if other.owner_name in preemptible_users
+        }
+        if any(
+            other.state == "pending" for vm_id, other in self.vms.items() if vm_id not in workers
+        ):
             return "other machines wait for a host"
-        for host in (self.hosts[number] for number in self.usable):
-            here = (workers.get(number_of(one, ".")) for one in host.findall("VMS/ID"))
-            gone = [one for one in here if one and not one.locked]
+        for host in (self.hosts[host_id] for host_id in self.usable_host_ids):
+            local_workers = (
+                workers.get(number_of(id_element, ".")) for id_element in host.findall("VMS/ID")
+            )
+            preemptible = [worker for worker in local_workers if worker and not worker.locked]
             needs = {
-                "CPU": (machine.cpu - sum(one.cpu for one in gone)) * 100,
-                "MEM": (machine.memory - sum(one.memory for one in gone)) << 10,
+                "CPU": (vm.cpu - sum(worker.cpu for worker in preemptible)) * 100,
+                "MEM": (vm.memory - sum(worker.memory for worker in preemptible)) << 10,
             }
-            if number_of(host, "CLUSTER_ID") == number_of(machine.last, "CID") and all(
+            if number_of(host, "CLUSTER_ID") == number_of(vm.last, "CID") and all(
                 number_of(host, f"HOST_SHARE/{kind}_USAGE") + need
                 <= number_of(host, f"HOST_SHARE/MAX_{kind}")
                 for kind, need in needs.items()

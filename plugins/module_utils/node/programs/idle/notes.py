@@ -1,6 +1,6 @@
-"""What the next run must know of a machine, kept so that its owner cannot change it.
+"""Notes: the idle program's state for each VM, stored so that the owner cannot change it.
 
-An owner can write the attribute B2CT_IDLE, remove it, or put an earlier value back. So a note is
+An owner can write the attribute B2CT_IDLE, remove it, or restore an earlier value. So a note is
 signed and has a serial number, and the front-end keeps a copy. The newer of the two counts: either
 is enough after a failover or a restore.
 """
@@ -12,23 +12,23 @@ from collections.abc import Container
 from pathlib import Path
 from typing import NamedTuple
 
-from ...ownership import Notes
+from ...ownership import NoteSigner
 from ...user_text import number_of
-from ...vms import POWEROFF, UNDEPLOYED, Machine
+from ...vms import POWEROFF, UNDEPLOYED, Vm
 
 NOTE = "B2CT_IDLE"
 FORMAT = 1
-WOKEN = ("waking", "woken")
-_FORM = re.compile(rf"{FORMAT} ([0-9]{{1,10}}) ([a-z]*)((?: -?[0-9]{{1,10}}){{5,6}})")
+WOKEN_STEPS = ("waking", "woken")
+_NOTE_PATTERN = re.compile(rf"{FORMAT} ([0-9]{{1,10}}) ([a-z]*)((?: -?[0-9]{{1,10}}){{5,6}})")
 
 
 class Note(NamedTuple):
-    """The last step that was done with a machine, and its time.
+    """The last step that the idle program did for a VM, and its time.
 
-    ``told`` has the ``owner`` who was told, and the time ``due`` that the mail named, if any.
-    ``waking`` and ``woken`` have the machine's former ``state``, and its last ``record`` then.
-    ``on`` may have the time ``due`` before which no mail is sent.
-    ``undeploying`` and ``off`` have nothing more. Only a signed note has a ``serial``.
+    Step ``told`` has the ``owner`` who was notified, and the deadline ``due`` in the mail, if any.
+    ``waking`` and ``woken`` have the VM's former ``state``, and its last history ``record`` at that
+    time. ``on`` may have a time ``due`` before which no mail is sent. ``undeploying`` and ``off``
+    have no further fields. Only a signed note has a ``serial``.
     """
 
     step: str = ""
@@ -40,75 +40,85 @@ class Note(NamedTuple):
     serial: int = 0
 
 
-def _parsed(number: int, text: str) -> Note:
-    found = _FORM.fullmatch(text)
-    if not found or int(found[1]) != number:
+def _parse_note(vm_id: int, text: str) -> Note:
+    """Parse a note's text; return an empty note if it is malformed or for another VM."""
+    match = _NOTE_PATTERN.fullmatch(text)
+    if not match or int(match[1]) != vm_id:
         return Note()
-    return Note(found[2], *map(int, found[3].split()))
+    return Note(match[2], *map(int, match[3].split()))
 
 
-def _unsigned(machine: Machine) -> Note:
-    """Return the note of a release without signatures, if it has woken the machine.
+def _legacy_note(vm: Vm) -> Note:
+    """Return an earlier release's unsigned note, if it says that b2ct has woken the VM.
 
-    Such a note only lets its machine be put back, which the owner could do as well.
+    Such a note only causes the VM to be shut down again, which its owner could do anyway.
     """
-    note = _parsed(machine.number, machine.attribute(NOTE))
-    last = machine.last
-    started = 0 <= note.record < number_of(last, "SEQ") and note.time <= number_of(last, "STIME")
-    fits = note.step in WOKEN and note.state in (POWEROFF, UNDEPLOYED) and not note.serial
-    return note if fits and started else Note()
+    note = _parse_note(vm.vm_id, vm.attribute(NOTE))
+    last = vm.last
+    has_started = 0 <= note.record < number_of(last, "SEQ") and note.time <= number_of(
+        last, "STIME"
+    )
+    is_plausible = (
+        note.step in WOKEN_STEPS and note.state in (POWEROFF, UNDEPLOYED) and not note.serial
+    )
+    return note if is_plausible and has_started else Note()
 
 
-class Notebook:
-    """Signs and verifies the notes, and keeps their copies in a folder, one file for each."""
+class NoteStore:
+    """Signs and verifies notes, and keeps a copy of each in a folder on the front-end."""
 
     def __init__(self, auth_file: str, folder: Path) -> None:
-        self._notes = Notes(auth_file)
+        self._signer = NoteSigner(auth_file)
         self._folder = folder
 
     @staticmethod
-    def place(machine: Machine) -> str:
-        """Return what a machine's notes are bound to; after a restore, oned uses IDs again."""
-        return f"vm {machine.number} {number_of(machine.element, 'STIME')} {NOTE}"
+    def location(vm: Vm) -> str:
+        """Return the string that binds a signature to this VM; IDs recur after a restore."""
+        return f"vm {vm.vm_id} {number_of(vm.element, 'STIME')} {NOTE}"
 
-    def _verified(self, number: int, place: str, text: str) -> Note:
-        return _parsed(number, self._notes.verified(place, text))
+    def _verified_note(self, vm_id: int, location: str, text: str) -> Note:
+        """Parse a signed note; return an empty note if its signature is invalid."""
+        return _parse_note(vm_id, self._signer.verified(location, text))
 
-    def _copy(self, number: int, place: str) -> Note:
+    def _read_copy(self, vm_id: int, location: str) -> Note:
+        """Return the front-end's copy of a VM's note; an empty note if missing or invalid."""
         try:
-            text = (self._folder / str(number)).read_text(encoding="ascii")
+            text = (self._folder / str(vm_id)).read_text(encoding="ascii")
         except (OSError, ValueError):
             return Note()
-        return self._verified(number, place, text)
+        return self._verified_note(vm_id, location, text)
 
-    def latest(self, machine: Machine) -> Note:
-        """Return the note that counts."""
-        number = machine.number
-        place = self.place(machine)
-        notes = self._copy(number, place), self._verified(number, place, machine.attribute(NOTE))
-        note = max(notes, key=lambda one: one.serial)
-        return note if note.serial else _unsigned(machine)
+    def latest(self, vm: Vm) -> Note:
+        """Return the newer of a VM's two signed notes, or else its unsigned legacy note."""
+        vm_id = vm.vm_id
+        location = self.location(vm)
+        notes = (
+            self._read_copy(vm_id, location),
+            self._verified_note(vm_id, location, vm.attribute(NOTE)),
+        )
+        note = max(notes, key=lambda candidate: candidate.serial)
+        return note if note.serial else _legacy_note(vm)
 
-    def signed(self, number: int, place: str, note: Note) -> str:
-        """Return the text of a note."""
-        return self._notes.signed(place, " ".join(map(str, (FORMAT, number, *note))))
+    def signed(self, vm_id: int, location: str, note: Note) -> str:
+        """Return a note as text with its signature."""
+        return self._signer.signed(location, " ".join(map(str, (FORMAT, vm_id, *note))))
 
     @staticmethod
-    def following(before: Note, note: Note) -> Note:
+    def with_next_serial(previous: Note, note: Note) -> Note:
         """Return a note with a serial number above all earlier ones, even if those are lost."""
-        return note._replace(serial=max(before.serial + 1, int(time.time())))
+        return note._replace(serial=max(previous.serial + 1, int(time.time())))
 
-    def keep(self, number: int, text: str) -> None:
-        """Replace the copy of a machine's note."""
+    def save_copy(self, vm_id: int, text: str) -> None:
+        """Atomically replace the front-end's copy of a VM's note."""
         self._folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         with (self._folder / "new").open("w", encoding="ascii") as file:
             file.write(text)
             file.flush()
             os.fsync(file.fileno())
-        (self._folder / "new").replace(self._folder / str(number))
+        (self._folder / "new").replace(self._folder / str(vm_id))
 
-    def tidy(self, living: "Container[int]") -> None:
-        """Remove the copies of the machines that have ended."""
+    def remove_stale_copies(self, existing_ids: "Container[int]") -> None:
+        """Delete the copies of the notes of VMs that no longer exist."""
         for file in self._folder.glob("[0-9]*"):
-            if file.name.isdigit() and int(file.name) not in living:
+            if file.name.isdigit() and int(file.name) not in existing_ids:
                 file.unlink()

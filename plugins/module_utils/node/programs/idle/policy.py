@@ -1,4 +1,4 @@
-"""The verdict on each machine, and the report."""
+"""The idle policy: decides the next step for each VM, and builds the report."""
 
 import contextlib
 import sqlite3
@@ -6,27 +6,28 @@ import time
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from ...mail import is_plain
+from ...mail import is_plain_address
 from ...user_text import number_of, printable
 from ...vms import STOPPED, SUSPENDED, UNDEPLOYED
-from .cloud import STUCK, Cloud
+from .cloud import UNDEPLOY_FAILURES, CloudView
 from .notes import FORMAT
-from .vm import OFF, Machine
+from .vm import OFF_STATES, IdleVm
 
 HOUR = 3600
 DAY = 86400
-#: If more of an hour than this is not measured, the idle time begins anew.
-GAP_S = 1200
-#: How many machines may be on their way to the front-end.
-COPIES = 3
-#: How long after its time a woken machine keeps its turn; its owner can keep it from going back.
+#: If more than this of an hour is unmeasured, the idle time starts again.
+MAX_GAP_S = 1200
+#: How many VMs may be transferred to the front-end at the same time.
+MAX_TRANSFERS = 3
+#: How long past its wake period a VM still occupies a wake slot; its owner can keep it from
+#: shutting down.
 OVERDUE_S = 12 * HOUR
 #: Undeploy, stop, suspend, poweroff, and a guest's own shutdown (include/VMActions.h).
-ENDINGS = (5, 6, 9, 10, 19, 20, 44)
+SHUTDOWN_ACTIONS = (5, 6, 9, 10, 19, 20, 44)
 
 
 class Verdict(NamedTuple):
-    """What the report says of a machine, and the task of this run."""
+    """A VM's status and detail for the report, and the task to do for it in this run."""
 
     status: str = ""
     detail: str = ""
@@ -34,23 +35,25 @@ class Verdict(NamedTuple):
     problem: bool = False
 
 
-def when(moment: float) -> str:
-    """Return a time for people."""
-    return time.strftime("%Y-%m-%d %H:%M %Z", time.localtime(moment))
+def format_time(timestamp: float) -> str:
+    """Format a Unix time in local time, for messages."""
+    return time.strftime("%Y-%m-%d %H:%M %Z", time.localtime(timestamp))
 
 
-class Judge:
-    """Decides what is to be done with each machine, and changes nothing."""
+class IdlePolicy:
+    """Decides what to do with each VM, without changing anything."""
 
-    def __init__(self, settings: "dict[str, Any]", cloud: Cloud, now: int) -> None:
+    def __init__(self, settings: "dict[str, Any]", cloud: CloudView, now: int) -> None:
         self.settings = settings
         self.cloud = cloud
         self.now = now
         self.problems: set[str] = set()  # novermin
 
-    def _hours(self, machine: Machine) -> "dict[int, list[float]]":
+    def _hourly_activity(self, vm: IdleVm) -> "dict[int, list[float]]":
+        """Return a VM's [measured seconds, CPU seconds, network bytes] by hour since 1970."""
         store = Path(self.settings["store"])
-        # On a new site nothing is measured yet. A store that is locked is waited for only once.
+        # A new site has no measurements yet. After one error, do not wait for a locked database
+        # again.
         if self.problems or not store.exists():
             return {}
         query = "SELECT hour, measured_s, cpu_s, net_bytes FROM activity WHERE vm = ?"
@@ -58,203 +61,228 @@ class Judge:
             with contextlib.closing(
                 sqlite3.connect(f"{store.as_uri()}?mode=ro", timeout=60, uri=True)
             ) as db:
-                rows = db.execute(query, (machine.number,)).fetchall()
+                rows = db.execute(query, (vm.vm_id,)).fetchall()
         except sqlite3.Error as error:
             self.problems.add(f"the measurements in {store} cannot be read: {error}")
             return {}
         return {hour: values for hour, *values in rows if None not in values}
 
-    def quiet(self, machine: Machine) -> "tuple[float, int, bool]":
-        """Return the measured seconds of its idle time, its start, and whether it is calm now."""
-        hours = self._hours(machine)
-        this = self.now // HOUR
-        hour = this
-        seconds = 0.0
-        calm = this in hours
+    def idle_period(self, vm: IdleVm) -> "tuple[float, int, bool]":
+        """Return (idle seconds, start of the idle period, whether the VM is quiet right now).
+
+        The period goes back hour by hour, until the VM was busy or the measurements have a gap.
+        """
+        hours = self._hourly_activity(vm)
+        current_hour = self.now // HOUR
+        hour = current_hour
+        idle_s = 0.0
+        is_quiet = current_hour in hours
         while True:
-            measured, cpu, network = hours.get(hour, (0, 0, 0))
-            # The seconds in which an idle machine may use that much.
-            allowed = max(
+            measured_s, cpu, network = hours.get(hour, (0, 0, 0))
+            # How many seconds an idle VM would need to use this much CPU or network.
+            equivalent_s = max(
                 cpu * 100 / self.settings["cpu_percent"],
                 network * HOUR / self.settings["network_per_hour"],
             )
             # A short burst early in this hour may yet average out.
-            if allowed > (HOUR if hour == this else measured):
+            if equivalent_s > (HOUR if hour == current_hour else measured_s):
                 hour += 1
                 break
-            calm &= allowed <= measured
-            seconds += measured
-            if min(HOUR, self.now - hour * HOUR) - measured > GAP_S:
+            is_quiet &= equivalent_s <= measured_s
+            idle_s += measured_s
+            if min(HOUR, self.now - hour * HOUR) - measured_s > MAX_GAP_S:
                 break
             hour -= 1
-        if machine.note.step == "on":
-            seconds = min(seconds, self.now - machine.note.time)
-        return seconds, hour * HOUR, calm
+        if vm.note.step == "on":
+            idle_s = min(idle_s, self.now - vm.note.time)
+        return idle_s, hour * HOUR, is_quiet
 
-    def address(self, machine: Machine) -> str:
-        """Return the mail address of a machine's owner; nothing unless it is one plain address."""
-        address = self.cloud.of_owner(machine, "TEMPLATE/EMAIL")
+    def owner_address(self, vm: IdleVm) -> str:
+        """Return the mail address of a VM's owner; ``""`` unless it is one plain address."""
+        address = self.cloud.owner_attribute(vm, "TEMPLATE/EMAIL")
         domain = self.settings["mail"].get("domain")
-        if domain and not address and machine.owner != 0:
-            address = f"{self.cloud.of_owner(machine, 'NAME')}@{domain}"
-        return address if is_plain(address) else ""
+        if domain and not address and vm.owner != 0:
+            address = f"{self.cloud.owner_attribute(vm, 'NAME')}@{domain}"
+        return address if is_plain_address(address) else ""
 
-    def off_since(self, machine: Machine) -> int:
-        """Return when it was switched off. Oned renews its time with each backup and migration."""
-        if machine.note.step == "off":
-            return machine.note.time
-        ended = number_of(machine.last, "RETIME")
-        return ended if ended > 0 else self.now
+    def off_since(self, vm: IdleVm) -> int:
+        """Return when a VM was switched off.
 
-    def verdict(self, machine: Machine) -> Verdict:
-        """Return the verdict on a machine; an empty one if it is left out."""
-        with self.cloud.apart(machine):
-            return self._verdict(machine)
+        The note is preferred, because oned resets its own time with each backup and migration.
+        """
+        if vm.note.step == "off":
+            return vm.note.time
+        ended_at = number_of(vm.last, "RETIME")
+        return ended_at if ended_at > 0 else self.now
+
+    def verdict(self, vm: IdleVm) -> Verdict:
+        """Return the verdict for a VM; an empty verdict if oned fails to describe it."""
+        with self.cloud.isolating_errors(vm):
+            return self._verdict_by_state(vm)
         return Verdict()
 
-    def _verdict(self, machine: Machine) -> Verdict:
-        if machine.is_woken:
-            verdict = self._woken(machine)
-        elif machine.note.step == "undeploying":
-            verdict = self._undeploying(machine)
-        elif machine.state == "running":
-            verdict = self._running(machine)
+    def _verdict_by_state(self, vm: IdleVm) -> Verdict:
+        """Return the verdict for a VM's state; drop its task if no action is possible now."""
+        if vm.is_woken:
+            verdict = self._verdict_woken(vm)
+        elif vm.note.step == "undeploying":
+            verdict = self._verdict_undeploying(vm)
+        elif vm.state == "running":
+            verdict = self._verdict_running(vm)
         else:
-            verdict = self._off(machine) if machine.state in OFF else Verdict()
-        obstacle = verdict.task and self.cloud.obstacle(machine)
+            verdict = self._verdict_off(vm) if vm.state in OFF_STATES else Verdict()
+        obstacle = verdict.task and self.cloud.obstacle(vm)
         return Verdict(verdict.status, obstacle) if obstacle else verdict
 
-    def _running(self, machine: Machine) -> Verdict:
-        note = machine.note
+    def _verdict_running(self, vm: IdleVm) -> Verdict:
+        """Return the verdict for a running VM: if idle for long, its owner is notified."""
+        note = vm.note
         if note.step == "off":
             return Verdict(task="note on")
-        seconds, since, calm = self.quiet(machine)
-        if seconds < self.settings["days"] * DAY:
+        idle_s, since, is_quiet = self.idle_period(vm)
+        if idle_s < self.settings["days"] * DAY:
             return Verdict()
-        idle = f"idle for {seconds / DAY:.1f} days"
-        exemption = machine.exemption
-        hold = self.cloud.hold(machine)
-        if exemption or hold or self.settings["action"] == "report":
-            # When that ends, the owner gets a new mail and a new grace period.
+        idle_text = f"idle for {idle_s / DAY:.1f} days"
+        exemption = vm.exemption
+        hold_reason = self.cloud.why_untouchable(vm)
+        if exemption or hold_reason or self.settings["action"] == "report":
+            # When the exemption or hold ends, the owner gets a new mail and a new grace period.
             task = "forget" if note.step == "told" else ""
-            detail = "; ".join(filter(None, (idle, exemption or hold)))
+            detail = "; ".join(filter(None, (idle_text, exemption or hold_reason)))
             return Verdict("exempt" if exemption else "idle", detail, task)
-        current = note.time >= since + self.settings["days"] * DAY
-        warned = bool(note.due) == (self.settings["action"] == "undeploy")
-        if note.step == "told" and note.owner == machine.owner and current and warned:
-            return self._told(machine, idle, calm)
-        if not self.address(machine):
-            return Verdict("idle", f"{idle}; its owner has no valid EMAIL", problem=True)
+        is_note_current = note.time >= since + self.settings["days"] * DAY
+        matches_action = bool(note.due) == (self.settings["action"] == "undeploy")
+        if note.step == "told" and note.owner == vm.owner and is_note_current and matches_action:
+            return self._verdict_notified(vm, idle_text, is_quiet)
+        if not self.owner_address(vm):
+            return Verdict("idle", f"{idle_text}; its owner has no valid EMAIL", problem=True)
         too_soon = note.step == "on" and self.now < note.due
-        return Verdict("idle", idle, "tell" if calm and not too_soon else "")
+        return Verdict("idle", idle_text, "tell" if is_quiet and not too_soon else "")
 
-    def _told(self, machine: Machine, idle: str, calm: bool) -> Verdict:
-        due = machine.note.due
+    def _verdict_notified(self, vm: IdleVm, idle_text: str, is_quiet: bool) -> Verdict:
+        """Return the verdict for an idle VM whose owner was notified: undeploy it when due."""
+        due = vm.note.due
         if not due:
-            return Verdict("told", idle)
-        if self.now < due or not calm or len(self.cloud.copies()) >= COPIES:
-            return Verdict("told", f"{idle}; to be undeployed after {when(due)}")
-        lack = self.cloud.lack_of_disk(machine, self.settings["keep_free_percent"])
-        if lack:
-            return Verdict("told", f"{idle}; {lack}", problem=True)
-        return Verdict("told", f"{idle}; the grace period is over", "undeploy")
+            return Verdict("told", idle_text)
+        if self.now < due or not is_quiet or len(self.cloud.transferring_ids()) >= MAX_TRANSFERS:
+            return Verdict("told", f"{idle_text}; to be undeployed after {format_time(due)}")
+        shortage = self.cloud.why_no_disk_space(vm, self.settings["keep_free_percent"])
+        if shortage:
+            return Verdict("told", f"{idle_text}; {shortage}", problem=True)
+        return Verdict("told", f"{idle_text}; the grace period is over", "undeploy")
 
-    def _undeploying(self, machine: Machine) -> Verdict:
-        if machine.state == "undeployed":
-            task = "confirm" if self.settings["mail"] and self.address(machine) else "note off"
-            return Verdict("undeployed", f"since {when(machine.note.time)}", task)
-        if machine.lcm in STUCK:
-            remedy = f"that has failed; see: onevm show {machine.number}"
+    def _verdict_undeploying(self, vm: IdleVm) -> Verdict:
+        """Return the verdict for a VM that an earlier run has started to undeploy."""
+        if vm.state == "undeployed":
+            task = "confirm" if self.settings["mail"] and self.owner_address(vm) else "note off"
+            return Verdict("undeployed", f"since {format_time(vm.note.time)}", task)
+        if vm.lcm in UNDEPLOY_FAILURES:
+            remedy = f"that has failed; see: onevm show {vm.vm_id}"
             return Verdict("undeploying", remedy, problem=True)
-        # It did not shut down, or its owner has started it again.
-        if machine.state and self.now > machine.note.time + 60:
+        # The VM did not shut down, or its owner has started it again.
+        if vm.state and self.now > vm.note.time + 60:
             return Verdict(task="note on")
-        return Verdict("undeploying", f"since {when(machine.note.time)}")
+        return Verdict("undeploying", f"since {format_time(vm.note.time)}")
 
-    def _off(self, machine: Machine) -> Verdict:
+    def _verdict_off(self, vm: IdleVm) -> Verdict:
+        """Return the verdict for a VM that is off: wake it if it is due and nothing blocks."""
         wake = self.settings["wake"]
-        since = self.off_since(machine)
-        noted = machine.note.step == "off"
-        if not wake or machine.exemption or self.now - since < wake["after_days"] * DAY:
-            if noted:
-                return Verdict(machine.state, f"since {when(since)}")
-            return Verdict(task="note off" if wake or machine.note.step else "")
-        clock = time.localtime(self.now)
-        start, length = wake["window"]
-        reason = self.cloud.hold(machine)
-        if (clock.tm_hour * 60 + clock.tm_min - start) % 1440 + wake["minutes"] > length:
+        since = self.off_since(vm)
+        is_noted_off = vm.note.step == "off"
+        if not wake or vm.exemption or self.now - since < wake["after_days"] * DAY:
+            if is_noted_off:
+                return Verdict(vm.state, f"since {format_time(since)}")
+            return Verdict(task="note off" if wake or vm.note.step else "")
+        local_time = time.localtime(self.now)
+        window_start, window_minutes = wake["window"]
+        reason = self.cloud.why_untouchable(vm)
+        if (local_time.tm_hour * 60 + local_time.tm_min - window_start) % 1440 + wake[
+            "minutes"
+        ] > window_minutes:
             reason = reason or "it waits for the window"
         overdue = self.now - wake["minutes"] * 60 - OVERDUE_S
-        awake = sum(
-            one.has_claim and one.note.time > overdue for one in self.cloud.machines.values()
+        awake_count = sum(
+            other.holds_wake_slot and other.note.time > overdue for other in self.cloud.vms.values()
         )
-        if awake >= wake["at_once"]:
+        if awake_count >= wake["at_once"]:
             reason = reason or "it waits for its turn"
-        if machine.state == "undeployed":
-            reason = reason or self.cloud.lack_of_host(
-                machine, self.settings.get("opportunistic_workers", [])
+        if vm.state == "undeployed":
+            reason = reason or self.cloud.why_no_host(
+                vm, self.settings.get("opportunistic_workers", [])
             )
-            reason = reason or self.cloud.lack_of_disk(machine, self.settings["keep_free_percent"])
-        detail = f"since {when(since)}; {reason or 'to be woken'}"
-        return Verdict(machine.state, detail, "" if reason else "wake")
+            reason = reason or self.cloud.why_no_disk_space(vm, self.settings["keep_free_percent"])
+        detail = f"since {format_time(since)}; {reason or 'to be woken'}"
+        return Verdict(vm.state, detail, "" if reason else "wake")
 
-    def _woken(self, machine: Machine) -> Verdict:
-        note = machine.note
-        if machine.state in OFF and self.now > note.time + 60:
-            return self._put_back(machine)
-        if machine.state != "running":
+    def _verdict_woken(self, vm: IdleVm) -> Verdict:
+        """Return the verdict for a VM that b2ct has woken: wait, shut it down, or let it be."""
+        note = vm.note
+        if vm.state in OFF_STATES and self.now > note.time + 60:
+            return self._verdict_wake_over(vm)
+        if vm.state != "running":
             # Suspended or stopped: its owner has taken over.
-            if machine.code in (STOPPED, SUSPENDED):
+            if vm.state_code in (STOPPED, SUSPENDED):
                 return Verdict(task="note on")
-            detail = f"woken at {when(note.time)}, not running; see: onevm show {machine.number}"
+            detail = f"woken at {format_time(note.time)}, not running; see: onevm show {vm.vm_id}"
             return Verdict("awake", detail, problem=self.now > note.time + DAY)
-        records = self.cloud.read(machine.number).records
-        records = [one for one in records if number_of(one, "SEQ") > note.record] or records
-        first = min(records, key=lambda one: number_of(one, "SEQ"))
-        restarted = any(number_of(one, "ACTION") in ENDINGS for one in records)
-        # The run was killed before it could start the machine, and somebody else did that later.
-        foreign = note.step == "waking" and number_of(first, "STIME") > note.time + 120
-        if restarted or foreign or machine.exemption:
+        records = self.cloud.reload_vm(vm.vm_id).records
+        records = [
+            record for record in records if number_of(record, "SEQ") > note.record
+        ] or records
+        first_record = min(records, key=lambda record: number_of(record, "SEQ"))
+        restarted = any(number_of(record, "ACTION") in SHUTDOWN_ACTIONS for record in records)
+        # The run was killed before it could start the VM, and somebody else started it later.
+        started_by_other = (
+            note.step == "waking" and number_of(first_record, "STIME") > note.time + 120
+        )
+        if restarted or started_by_other or vm.exemption:
             return Verdict(task="note on")
-        end = number_of(first, "RSTIME") + self.settings["wake"].get("minutes", 0) * 60
-        if self.now < end and self.cloud.of_owner(machine, "ENABLED") == "1":
-            return Verdict("awake", f"until {when(end)}")
-        return self._put_back(machine)
+        awake_until = (
+            number_of(first_record, "RSTIME") + self.settings["wake"].get("minutes", 0) * 60
+        )
+        if self.now < awake_until and self.cloud.owner_attribute(vm, "ENABLED") == "1":
+            return Verdict("awake", f"until {format_time(awake_until)}")
+        return self._verdict_wake_over(vm)
 
-    def _put_back(self, machine: Machine) -> Verdict:
-        running = machine.state == "running"
-        lack = ""
-        if machine.note.state == UNDEPLOYED and machine.state != "undeployed":
-            lack = self.cloud.lack_of_disk(machine, self.settings["keep_free_percent"])
-            if not lack:
+    def _verdict_wake_over(self, vm: IdleVm) -> Verdict:
+        """Return the verdict that takes a woken VM back to its former off state."""
+        is_running = vm.state == "running"
+        shortage = ""
+        if vm.note.state == UNDEPLOYED and vm.state != "undeployed":
+            shortage = self.cloud.why_no_disk_space(vm, self.settings["keep_free_percent"])
+            if not shortage:
                 return Verdict("awake", "its time is over", "undeploy again")
-        if running or lack:
-            task = "poweroff" if running else ""
-            return Verdict("awake", lack or "its time is over", task, problem=bool(lack))
-        return Verdict(machine.state, "it is back", "note back")
+        if is_running or shortage:
+            task = "poweroff" if is_running else ""
+            return Verdict("awake", shortage or "its time is over", task, problem=bool(shortage))
+        return Verdict(vm.state, "it is back", "note back")
 
     def report(self) -> "dict[str, Any]":
-        """Return the machines of which there is something to say."""
-        machines = [one for _, one in sorted(self.cloud.machines.items())]
+        """Return the JSON report: each VM that has a status, unmeasured VMs, and problems."""
+        vms = [vm for _, vm in sorted(self.cloud.vms.items())]
         rows = [
             {
-                "id": one.number,
-                "name": one.name,
-                "owner": one.owner_name,
+                "id": vm.vm_id,
+                "name": vm.name,
+                "owner": vm.owner_name,
                 "status": verdict.status,
                 "detail": verdict.detail,
                 "problem": verdict.problem,
             }
-            for one, verdict in zip(machines, map(self.verdict, machines))
+            for vm, verdict in zip(vms, map(self.verdict, vms))
             if verdict.status
         ]
-        running = [one for one in machines if one.state == "running"]
-        recent = (self.now - GAP_S) // HOUR
+        running = [vm for vm in vms if vm.state == "running"]
+        recent_hour = (self.now - MAX_GAP_S) // HOUR
         return {
             "format": FORMAT,
             "action": self.settings["action"],
             "running": len(running),
-            "unmeasured": [it.number for it in running if max(self._hours(it), default=0) < recent],
+            "unmeasured": [
+                vm.vm_id
+                for vm in running
+                if max(self._hourly_activity(vm), default=0) < recent_hour
+            ],
             "machines": rows,
             "problems": sorted(map(printable, {*self.problems, *self.cloud.left_out.values()})),
         }

@@ -1,4 +1,4 @@
-"""The steps that follow from the verdicts: mails, notes and actions."""
+"""Carries out the idle policy's verdicts: sends mails, writes notes and runs VM actions."""
 
 from collections import defaultdict
 
@@ -6,11 +6,11 @@ from ...client import RefusedError
 from ...mail import Mailer
 from ...user_text import number_of
 from .notes import Note
-from .policy import DAY, Judge, when
-from .vm import Machine
+from .policy import DAY, IdlePolicy, format_time
+from .vm import IdleVm
 
-#: By task: the subject of a mail, and the text below its list of machines.
-LETTERS = {
+#: By task: the subject of a mail, and the text below its list of VMs.
+MAILS = {
     "tell": (
         "idle virtual machines",
         """These VMs of yours have hardly used their processors or the network.
@@ -36,88 +36,88 @@ addresses are kept. To get one back, resume it in the web interface, or run:
 }
 
 
-def send(judge: Judge, task: str, machines: "list[tuple[Machine, str]]") -> None:
-    """Send one mail about some machines of an owner, and note that the server has taken it."""
-    settings = judge.settings
-    first = machines[0][0]
-    subject, text = LETTERS[task]
-    note = Note("told" if task == "tell" else "off", judge.now, first.owner)
+def mail_owner(policy: IdlePolicy, task: str, vms_with_details: "list[tuple[IdleVm, str]]") -> None:
+    """Send an owner one mail about several VMs, then record that in each VM's note."""
+    settings = policy.settings
+    first_vm = vms_with_details[0][0]
+    subject, text = MAILS[task]
+    note = Note("told" if task == "tell" else "off", policy.now, first_vm.owner)
     if task == "tell" and settings["action"] == "undeploy":
-        note = note._replace(due=judge.now + int(settings["grace_days"] * DAY))
+        note = note._replace(due=policy.now + int(settings["grace_days"] * DAY))
         subject += " will be undeployed"
-        text = f"If they stay idle, they are undeployed after {when(note.due)}.\n\n{text}"
-    address = judge.address(first)
-    lines = "".join(f"{one}: {detail}\n" for one, detail in machines)
+        text = f"If they stay idle, they are undeployed after {format_time(note.due)}.\n\n{text}"
+    address = policy.owner_address(first_vm)
+    lines = "".join(f"{vm}: {detail}\n" for vm, detail in vms_with_details)
     # The address is the user's choice, so it may be somebody else's.
-    origin = f"You get this mail because the account {first.owner_name} has your address.\n"
+    footer = f"You get this mail because the account {first_vm.owner_name} has your address.\n"
     Mailer(settings["mail"], settings["mail_password"]).send(
-        address, f"Cloud {settings['site']}: {subject}", f"{lines}\n{text}\n{origin}"
+        address, f"Cloud {settings['site']}: {subject}", f"{lines}\n{text}\n{footer}"
     )
-    for machine, _ in machines:
-        print(f"{machine}: mail to {address}: {subject}")
-        judge.cloud.write(machine.number, note)
+    for vm, _ in vms_with_details:
+        print(f"{vm}: mail to {address}: {subject}")
+        policy.cloud.write_note(vm.vm_id, note)
 
 
-def perform(judge: Judge, machine: Machine, task: str) -> None:
-    """Do a task that needs no mail."""
-    cloud = judge.cloud
-    now = judge.now
-    before = machine.note
-    state = machine.code
-    record = number_of(machine.last, "SEQ")
+def perform_task(policy: IdlePolicy, vm: IdleVm, task: str) -> None:
+    """Do a task that needs no mail: write the VM's new note, then run its action, if any."""
+    cloud = policy.cloud
+    now = policy.now
+    old_note = vm.note
+    state = vm.state_code
+    record = number_of(vm.last, "SEQ")
     note, action = {
-        # Otherwise each change of an exemption would cause a mail.
-        "forget": (Note("on", due=before.time + DAY), ""),
+        # Wait a day before the next mail, or each change of an exemption would cause one.
+        "forget": (Note("on", due=old_note.time + DAY), ""),
         "note on": (Note("on", now), ""),
-        "note off": (Note("off", judge.off_since(machine)), ""),
+        "note off": (Note("off", policy.off_since(vm)), ""),
         "note back": (Note("off", now), ""),
         "undeploy": (Note("undeploying", now), "undeploy"),
         "wake": (Note("waking", now, state=state, record=record), "resume"),
-        "undeploy again": (before, "undeploy"),
-        "poweroff": (before, "poweroff"),
+        "undeploy again": (old_note, "undeploy"),
+        "poweroff": (old_note, "poweroff"),
     }[task]
-    # An unsigned note must not get a signature.
-    if note != before:
-        cloud.write(machine.number, note)
+    # Do not rewrite an unchanged note: an unsigned note must not get a signature.
+    if note != old_note:
+        cloud.write_note(vm.vm_id, note)
     if not action:
         return
-    print(f"{machine}: {task}")
+    print(f"{vm}: {task}")
     try:
-        cloud.oned.call("one.vm.action", action, machine.number)
+        cloud.oned.call("one.vm.action", action, vm.vm_id)
     except RefusedError:
-        if note != before:
-            cloud.write(machine.number, before)
+        if note != old_note:
+            cloud.write_note(vm.vm_id, old_note)
         raise
     if action == "undeploy":
-        cloud.leaving.add(machine.number)
+        cloud.undeployed_ids.add(vm.vm_id)
     elif action == "resume":
-        cloud.write(machine.number, note._replace(step="woken"))
+        cloud.write_note(vm.vm_id, note._replace(step="woken"))
 
 
-def act(judge: Judge) -> "list[str]":
-    """Do the next step for each machine, and return what has failed."""
-    cloud = judge.cloud
-    letters = defaultdict(list)
-    # Those first that free a turn, then those that have been off for the longest time.
-    for listed in sorted(
-        cloud.machines.values(), key=lambda it: (not it.is_woken, judge.off_since(it), it.number)
+def apply_verdicts(policy: IdlePolicy) -> "list[str]":
+    """Do the next step for each VM, and return the messages of all failures."""
+    cloud = policy.cloud
+    mails = defaultdict(list)
+    # Woken VMs first, as they may free a wake slot; then the VMs that have been off longest.
+    for listed_vm in sorted(
+        cloud.vms.values(), key=lambda vm: (not vm.is_woken, policy.off_since(vm), vm.vm_id)
     ):
-        if not judge.verdict(listed).task:
+        if not policy.verdict(listed_vm).task:
             continue
-        with cloud.apart(listed):
-            # Owners and admins go on working meanwhile.
+        with cloud.isolating_errors(listed_vm):
+            # Reload and decide again: owners and admins may have changed things in the meantime.
             cloud.refresh()
-            machine = cloud.read(listed.number)
-            verdict = judge.verdict(machine)
-            if verdict.task in LETTERS:
-                letters[verdict.task, machine.owner].append((machine, verdict.detail))
+            vm = cloud.reload_vm(listed_vm.vm_id)
+            verdict = policy.verdict(vm)
+            if verdict.task in MAILS:
+                mails[verdict.task, vm.owner].append((vm, verdict.detail))
             elif verdict.task:
-                perform(judge, machine, verdict.task)
-    for (task, owner), machines in letters.items():
+                perform_task(policy, vm, verdict.task)
+    for (task, owner), vms_with_details in mails.items():
         try:
-            with cloud.apart(machines[0][0]):
-                send(judge, task, machines)
+            with cloud.isolating_errors(vms_with_details[0][0]):
+                mail_owner(policy, task, vms_with_details)
         except OSError as error:
             cloud.failures.append(f"the mail to user {owner} has failed: {error}")
-    cloud.notebook.tidy({*cloud.machines, *cloud.left_out})
-    return [*cloud.failures, *judge.problems]
+    cloud.notebook.remove_stale_copies({*cloud.vms, *cloud.left_out})
+    return [*cloud.failures, *policy.problems]

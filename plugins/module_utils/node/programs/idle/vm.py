@@ -1,4 +1,4 @@
-"""A machine, as far as it matters for being idle."""
+"""The facts about a VM that the idle policy needs."""
 
 import contextlib
 import re
@@ -7,75 +7,78 @@ import time
 from ... import vms
 from ...storage_drivers import disks_left_behind
 from ...user_text import text_of
-from .notes import NOTE, WOKEN, Notebook
+from .notes import NOTE, WOKEN_STEPS, NoteStore
 
-#: By ``STATE`` and ``LCM_STATE``.
-STATES = {
+#: The policy's state names by ``STATE`` and ``LCM_STATE``.
+STATE_NAMES = {
     (vms.PENDING, 0): "pending",
     (vms.ACTIVE, vms.RUNNING): "running",
     (vms.POWEROFF, 0): "off",
     (vms.UNDEPLOYED, 0): "undeployed",
 }
-OFF = ("off", "undeployed")
+OFF_STATES = ("off", "undeployed")
 
 
-class Machine:
-    """The values that decide on a machine. Its description is not kept: it can have any size."""
+class IdleVm:
+    """The facts that the idle policy needs. The VM's XML is dropped, as it can be huge."""
 
-    def __init__(self, read: vms.Machine, notebook: Notebook, now: int) -> None:
-        self.number = read.number
-        self.name = read.name
-        self.label = str(read)
-        self.owner = read.owner
-        self.owner_name = read.owner_name
-        self.locked = read.locked
-        self.code = read.state
-        self.lcm = read.lcm
-        self.state = STATES.get((read.state, read.lcm), "")
-        self.records = read.records
-        self.last = read.last
-        self.cpu = read.cpu
-        self.memory = read.memory
-        self.size = _size(read)
-        self.has_local_disks = bool(disks_left_behind(read))
-        self.exemption = _exemption(read, now)
-        self.place = notebook.place(read)
-        self.note = notebook.latest(read)
+    def __init__(self, vm: vms.Vm, notebook: NoteStore, now: int) -> None:
+        self.vm_id = vm.vm_id
+        self.name = vm.name
+        self.label = str(vm)
+        self.owner = vm.owner
+        self.owner_name = vm.owner_name
+        self.locked = vm.locked
+        self.state_code = vm.state
+        self.lcm = vm.lcm
+        self.state = STATE_NAMES.get((vm.state, vm.lcm), "")
+        self.records = vm.records
+        self.last = vm.last
+        self.cpu = vm.cpu
+        self.memory = vm.memory
+        self.size = _max_file_bytes(vm)
+        self.has_local_disks = bool(disks_left_behind(vm))
+        self.exemption = _exemption_reason(vm, now)
+        self.note_location = notebook.location(vm)
+        self.note = notebook.latest(vm)
 
     def __str__(self) -> str:
         return self.label
 
     @property
     def is_woken(self) -> bool:
-        """Whether it is to be put back."""
-        return self.note.step in WOKEN
+        """Whether the VM's note says that b2ct woke it and must shut it down again."""
+        return self.note.step in WOKEN_STEPS
 
     @property
-    def has_claim(self) -> bool:
-        """Whether others must wait for it, because b2ct has certainly woken it."""
+    def holds_wake_slot(self) -> bool:
+        """Whether the VM occupies a wake slot: a signed note proves that b2ct woke it."""
         return self.is_woken and self.note.serial > 0
 
 
-def _exemption(machine: vms.Machine, now: int) -> str:
-    """Return why it is left alone, if it is. A value that cannot be read exempts it."""
-    value = machine.attribute("B2CT_EXEMPT")
+def _exemption_reason(vm: vms.Vm, now: int) -> str:
+    """Return why a VM is exempt, or ``""``. An unreadable B2CT_EXEMPT also exempts it."""
+    value = vm.attribute("B2CT_EXEMPT")
     with contextlib.suppress(ValueError):
         if value and time.strptime(value, "%Y-%m-%d")[:3] < time.localtime(now)[:3]:
             value = ""
     reasons = {
         "it has B2CT_EXEMPT": value.upper() not in ("", "NO"),
-        "it has B2CT_RELAUNCH": machine.flag(vms.RELAUNCH),
-        "a newer b2ct has written its note": re.match(r"[2-9] ", machine.attribute(NOTE)),
-        "it is a worker": machine.flag(vms.EPHEMERAL),
-        "it is part of a service": machine.attribute("SERVICE_ID"),
-        "it is a virtual router": text_of(machine.element, "TEMPLATE/VROUTER_ID"),
+        "it has B2CT_RELAUNCH": vm.flag(vms.RELAUNCH),
+        "a newer b2ct has written its note": re.match(r"[2-9] ", vm.attribute(NOTE)),
+        "it is a worker": vm.flag(vms.EPHEMERAL),
+        "it is part of a service": vm.attribute("SERVICE_ID"),
+        "it is a virtual router": text_of(vm.element, "TEMPLATE/VROUTER_ID"),
     }
-    return next((reason for reason, holds in reasons.items() if holds), "")
+    return next((reason for reason, applies in reasons.items() if applies), "")
 
 
-def _size(machine: vms.Machine) -> int:
-    """Return how many bytes its files can have; oned knows no size of a system snapshot."""
+def _max_file_bytes(vm: vms.Vm) -> int:
+    """Return an upper bound for the size of a VM's files, in bytes.
+
+    oned does not know a system snapshot's size, so each counts as all disks plus the memory.
+    """
     keys = ("SIZE", "DISK_SNAPSHOT_TOTAL_SIZE")
-    disks = sum(vms.size_of(disk, key) for disk in machine.files for key in keys)
-    snapshots = len(machine.element.findall("TEMPLATE/SNAPSHOT"))
-    return (disks + (disks + machine.memory) * snapshots) << 20
+    disk_mib = sum(vms.size_of(disk, key) for disk in vm.files for key in keys)
+    snapshot_count = len(vm.element.findall("TEMPLATE/SNAPSHOT"))
+    return (disk_mib + (disk_mib + vm.memory) * snapshot_count) << 20

@@ -1,7 +1,7 @@
-"""Copy an image to a virtual machine through the cache of its hypervisor, or fill the caches.
+"""Copy an image to a VM through its hypervisor's image cache, or fill the caches in advance.
 
-    clone.b2ct FRONTEND:IMAGE HOST:DISK MACHINE DATASTORE
-    clone.b2ct stage [FRONTEND]:IMAGE FOLDER_OF_DATASTORES HOST...
+clone.b2ct FRONTEND:IMAGE HOST:DISK VM DATASTORE
+clone.b2ct stage [FRONTEND]:IMAGE FOLDER_OF_DATASTORES HOST...
 
 OpenNebula's transfer manager runs the first in place of the driver's script clone. With
 CACHE_ENABLE that script would use the same cache, and fail the start whenever the cache fails.
@@ -21,25 +21,25 @@ from ...user_text import printable
 from . import on_host
 
 SETTINGS = "/etc/b2ct/image-cache.json"
-_AGENT = "/var/run/one/ssh-agent.sock"
-#: An image is not cached if its size is so many times that of its data.
-_MOST_HOLES = 5
-#: So many hypervisors are filled at a time.
-_AT_ONCE = 4
-#: As the drivers call it: the hypervisor fetches the image with oneadmin's agent.
+_SSH_AGENT_SOCKET = "/var/run/one/ssh-agent.sock"
+#: An image is not cached if its apparent size exceeds its allocated size by this factor.
+_MAX_SPARSE_RATIO = 5
+#: How many hypervisors are filled in parallel.
+_MAX_PARALLEL_HOSTS = 4
+#: The same ssh options as the drivers: the hypervisor fetches the image with oneadmin's agent.
 _SSH = ("ssh", "-o", "ControlMaster=no", "-o", "ControlPath=none", "-o", "ForwardAgent=yes")
-_PATIENT = ("-o", "BatchMode=yes", "-o", "ServerAliveInterval=30")
+_SSH_UNATTENDED = ("-o", "BatchMode=yes", "-o", "ServerAliveInterval=30")
 
 
 class CacheError(Exception):
-    """A hypervisor's cache does not have the image."""
+    """A hypervisor's cache cannot provide the image."""
 
 
-def _ask(host: str, datastores: str, **request: object) -> str:
-    """Run :mod:`on_host` on a hypervisor, and return its answer."""
-    words = json.dumps(dict(request, host=host, datastores=datastores))
-    done = subprocess.run(
-        [*_SSH, *_PATIENT, "--", host, f"python3 -I - {shlex.quote(words)}"],
+def _run_on_host(host: str, datastores: str, **request: object) -> str:
+    """Run :mod:`on_host` on a hypervisor with a request, and return its last output line."""
+    request_json = json.dumps(dict(request, host=host, datastores=datastores))
+    result = subprocess.run(
+        [*_SSH, *_SSH_UNATTENDED, "--", host, f"python3 -I - {shlex.quote(request_json)}"],
         input=inspect.getsource(on_host),
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,
@@ -47,15 +47,15 @@ def _ask(host: str, datastores: str, **request: object) -> str:
         errors="replace",
         check=False,
     )
-    if done.returncode:
-        raise CacheError(printable(done.stderr.strip().rpartition("\n")[2] or "no answer", 300))
-    return done.stdout.strip().rpartition("\n")[2]
+    if result.returncode:
+        raise CacheError(printable(result.stderr.strip().rpartition("\n")[2] or "no answer", 300))
+    return result.stdout.strip().rpartition("\n")[2]
 
 
-def cached(source: str, host: str, datastores: str) -> str:
-    """Bring an image into the cache of a hypervisor, and return its path there.
+def ensure_cached(source: str, host: str, datastores: str) -> str:
+    """Fetch an image into a hypervisor's cache if necessary, and return its path there.
 
-    :return: nothing for the hypervisor that is the front-end.
+    :return: an empty string if the hypervisor is the front-end itself.
     """
     frontend, _, path = source.partition(":")
     if host.partition(".")[0] == socket.gethostname().partition(".")[0]:
@@ -64,54 +64,63 @@ def cached(source: str, host: str, datastores: str) -> str:
         percent = json.loads(Path(SETTINGS).read_text(encoding="utf-8"))["percent"]
         if Path(f"{path}.snap").exists():
             raise CacheError("the image consists of several files")
-        file = Path(path).stat()
-        # scp would send the holes, too.
-        if file.st_blocks * 512 < file.st_size // _MOST_HOLES:
+        stat = Path(path).stat()
+        # scp would transfer the holes of a sparse file, too.
+        if stat.st_blocks * 512 < stat.st_size // _MAX_SPARSE_RATIO:
             raise CacheError("the image is mostly holes; convert it to qcow2")
-        # A persistent image that becomes a common one again keeps its name.
-        version = f"{file.st_mtime_ns}-{file.st_size}"
-        image = {"frontend": frontend, "path": path, "size": file.st_size, "version": version}
-        image["sparse"] = file.st_blocks * 512 < file.st_size
-        return _ask(host, datastores, percent=percent, image=image)
+        # The name is no version: an image that was persistent for a while has changed, but keeps
+        # its name.
+        version = f"{stat.st_mtime_ns}-{stat.st_size}"
+        image = {"frontend": frontend, "path": path, "size": stat.st_size, "version": version}
+        image["sparse"] = stat.st_blocks * 512 < stat.st_size
+        return _run_on_host(host, datastores, percent=percent, image=image)
     except (OSError, ValueError, KeyError) as error:
         raise CacheError(str(error)) from None
 
 
-def clone(source: str, disk: str, *others: str) -> int:
-    """Run the driver's script: with the copy in the cache, and else with the image itself."""
+def clone(source: str, disk: str, *driver_args: str) -> int:
+    """Run the driver's clone script on the cached copy; fall back to the original image."""
     script = str(Path(sys.argv[0]).with_name("clone"))
     host, _, path = disk.partition(":")
     datastores = str(Path(path).parents[2])
     try:
-        copy = cached(source, host, datastores)
-        if copy:
-            # Oned would show the errors of this attempt as those of the machine.
-            argv = [script, f"{host}:{copy}", disk, *others]
+        cached_path = ensure_cached(source, host, datastores)
+        if cached_path:
+            # Hide this attempt's errors, or oned would show them as errors of the VM.
+            argv = [script, f"{host}:{cached_path}", disk, *driver_args]
             if not subprocess.call(argv, stderr=subprocess.DEVNULL):
                 return 0
             raise CacheError("the copy from it has failed")
     except CacheError as error:
         print(f"INFO: the cache of {host} is not used: {error}", file=sys.stderr)
-    code = subprocess.call([script, source, disk, *others])
+    exit_code = subprocess.call([script, source, disk, *driver_args])
     try:
-        # The disk may lack just the room that the cache takes.
+        # The clone may have failed for lack of the space that the cache uses: empty it and retry.
         image = Path(source.partition(":")[2])
-        was_emptied = code and _ask(host, datastores, needed=image.stat().st_size) != "0"
+        was_emptied = (
+            exit_code and _run_on_host(host, datastores, needed=image.stat().st_size) != "0"
+        )
     except (CacheError, OSError):
-        return code
-    return subprocess.call([script, source, disk, *others]) if was_emptied else code
+        return exit_code
+    return subprocess.call([script, source, disk, *driver_args]) if was_emptied else exit_code
 
 
 def stage(source: str, datastores: str, *hosts: str) -> int:
-    """Fill the caches; print a line of JSON for each host when it is done."""
-    os.environ["SSH_AUTH_SOCK"] = _AGENT
+    """Copy an image into the hosts' caches; print a JSON line as each host finishes."""
+    os.environ["SSH_AUTH_SOCK"] = _SSH_AGENT_SOCKET
     if source.startswith(":"):  # as oned does without HOSTNAME
-        found = socket.getaddrinfo(socket.gethostname(), 0, flags=socket.AI_CANONNAME)
-        source = found[0][3] + source
-    with ThreadPoolExecutor(_AT_ONCE) as pool:
-        names = {pool.submit(cached, source, host, datastores): host for host in hosts}
-        for done in as_completed(names):
-            print(json.dumps({"node": names[done], "problem": str(done.exception() or "")}))
+        addresses = socket.getaddrinfo(socket.gethostname(), 0, flags=socket.AI_CANONNAME)
+        source = addresses[0][3] + source
+    with ThreadPoolExecutor(_MAX_PARALLEL_HOSTS) as pool:
+        hosts_by_future = {
+            pool.submit(ensure_cached, source, host, datastores): host for host in hosts
+        }
+        for future in as_completed(hosts_by_future):
+            print(
+                json.dumps(
+                    {"node": hosts_by_future[future], "problem": str(future.exception() or "")}
+                )
+            )
     return 0
 
 

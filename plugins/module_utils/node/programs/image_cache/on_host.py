@@ -1,7 +1,7 @@
-"""Keep room in a hypervisor's cache of images, which OpenNebula's tm_cache.rb fills.
+"""Manages the free space in a hypervisor's image cache, which OpenNebula's tm_cache.rb fills.
 
-That script ends with an error whenever it would have to make room (7.0.1 to 7.4). The front-end
-sends this file through ssh, so it imports nothing of its package.
+That script fails whenever it would have to evict an image (7.0.1 to 7.4). The front-end sends this
+file through ssh, so it imports nothing from its package.
 """
 
 import contextlib
@@ -18,21 +18,21 @@ from typing import Any
 
 #: The cache, in the folder of the datastores. The roles know this name, too.
 FOLDER = ".b2ct-cache"
-VENDOR = "/var/tmp/one/tm/lib/tm_cache.rb"  # noqa: S108 - SCRIPTS_REMOTE_DIR of oned.conf
-#: Files beside an image. The first has the version of a whole one, and is touched at each use; the
-#: others are the vendor's.
-_BESIDE = _WHOLE, _METADATA, _LOCK = "-whole", "-metadata", "-lock"
-#: A machine waits at most so long for the fetch of another one, in seconds.
-WAIT_S = 600
+TM_CACHE_SCRIPT = "/var/tmp/one/tm/lib/tm_cache.rb"  # noqa: S108 - SCRIPTS_REMOTE_DIR of oned.conf
+#: Suffixes of an image's sidecar files. The first marks a complete copy, holds its version and is
+#: touched at each use; the others belong to tm_cache.rb.
+_SIDECAR_SUFFIXES = _COMPLETE, _METADATA, _LOCK = "-whole", "-metadata", "-lock"
+#: How many seconds a VM waits at most while another image is being fetched.
+LOCK_TIMEOUT_S = 600
 
 
 @contextlib.contextmanager
-def _turn(folder: Path) -> "Iterator[None]":
-    """Have the cache alone: images arrive one after the other, so each finds its room."""
+def _cache_lock(folder: Path) -> "Iterator[None]":
+    """Lock the cache, so that images arrive one at a time and each has its free space."""
     descriptor = os.open(folder, os.O_RDONLY)
     signal.signal(signal.SIGALRM, lambda *_: sys.exit("the cache is busy with another image"))
     try:
-        signal.alarm(WAIT_S)
+        signal.alarm(LOCK_TIMEOUT_S)
         fcntl.flock(descriptor, fcntl.LOCK_EX)
         signal.alarm(0)
         yield
@@ -40,63 +40,66 @@ def _turn(folder: Path) -> "Iterator[None]":
         os.close(descriptor)
 
 
-def _images(folder: Path) -> "list[Path]":
-    """Return the images: first those that have not arrived whole, then the least recently used."""
+def _eviction_order(folder: Path) -> "list[Path]":
+    """Return the cached images: incomplete ones first, then the least recently used."""
 
-    def used(image: Path) -> float:
-        mark = Path(f"{image}{_WHOLE}")
-        return mark.stat().st_mtime if mark.exists() else 0
+    def last_used(image: Path) -> float:
+        marker = Path(f"{image}{_COMPLETE}")
+        return marker.stat().st_mtime if marker.exists() else 0
 
-    files = (one for one in folder.glob("[!.]*") if not one.name.endswith(_BESIDE))
-    return sorted(files, key=used)
+    files = (path for path in folder.glob("[!.]*") if not path.name.endswith(_SIDECAR_SUFFIXES))
+    return sorted(files, key=last_used)
 
 
 def _remove(image: Path) -> None:
-    for suffix in (*_BESIDE, ""):
+    """Delete a cached image and its sidecar files."""
+    for suffix in (*_SIDECAR_SUFFIXES, ""):
         with contextlib.suppress(FileNotFoundError):
             Path(f"{image}{suffix}").unlink()
 
 
-def _is_whole(copy: Path, image: "dict[str, Any]") -> bool:
+def _is_complete(copy: Path, image: "dict[str, Any]") -> bool:
+    """Return whether the cached copy is complete, and has the image's version and size."""
     try:
-        version = Path(f"{copy}{_WHOLE}").read_text(encoding="utf-8")
+        version = Path(f"{copy}{_COMPLETE}").read_text(encoding="utf-8")
         return (version, copy.stat().st_size) == (image["version"], image["size"])
     except (OSError, ValueError):
         return False
 
 
-def _make_room(folder: Path, size: int, percent: int) -> None:
-    """Remove images until a new one fits into the cache, and a machine's copy beside it."""
-    images = _images(folder)
+def _evict_to_fit(folder: Path, size: int, percent: int) -> None:
+    """Evict images until a new image fits in the cache, and a VM's copy fits on the disk."""
+    images = _eviction_order(folder)
     disk = shutil.disk_usage(str(folder))
     limit = disk.total * percent // 100
-    used = sum(one.stat().st_size for one in images)
+    used = sum(image.stat().st_size for image in images)
     if size > limit:
         sys.exit(f"the image has {size >> 20} MiB, and the cache may have {limit >> 20} MiB")
     if 2 * size > disk.free + used:
         sys.exit(f"{folder.parent} has too little free space")
     excess = max(used + size - limit, 2 * size - disk.free)
-    for one in images:
+    for image in images:
         if excess > 0:
-            excess -= one.stat().st_size
-            _remove(one)
+            excess -= image.stat().st_size
+            _remove(image)
 
 
 def fetch(folder: Path, request: "dict[str, Any]") -> Path:
-    """Return the copy of an image, after fetching it if need be."""
+    """Return the path of an image's cached copy, and fetch it first if necessary."""
     image = request["image"]
     copy = folder / Path(image["path"]).name
-    if not _is_whole(copy, image):
-        with _turn(folder):
-            if not _is_whole(copy, image):
+    if not _is_complete(copy, image):
+        with _cache_lock(folder):
+            if not _is_complete(copy, image):
                 _remove(copy)
-                _make_room(folder, image["size"], request["percent"])
-                _by_vendor(copy, request)
-    os.utime(f"{copy}{_WHOLE}")
+                _evict_to_fit(folder, image["size"], request["percent"])
+                _fetch_with_tm_cache(copy, request)
+    os.utime(f"{copy}{_COMPLETE}")
     return copy
 
 
-def _by_vendor(copy: Path, request: "dict[str, Any]") -> None:
+def _fetch_with_tm_cache(copy: Path, request: "dict[str, Any]") -> None:
+    """Fetch an image from the front-end with tm_cache.rb, and mark the copy as complete."""
     image = request["image"]
     settings = {
         "ds_xml": {},
@@ -106,19 +109,31 @@ def _by_vendor(copy: Path, request: "dict[str, Any]") -> None:
         "cache_path": str(copy.parent),
         "cache_max_size": 100,
     }
-    words = [json.dumps(settings), copy.name, image["version"], str(image["size"]), image["path"]]
-    subprocess.call(["ruby", VENDOR, "get", *words], stdin=subprocess.DEVNULL, stdout=sys.stderr)
+    arguments = [
+        json.dumps(settings),
+        copy.name,
+        image["version"],
+        str(image["size"]),
+        image["path"],
+    ]
+    subprocess.call(
+        ["ruby", TM_CACHE_SCRIPT, "get", *arguments], stdin=subprocess.DEVNULL, stdout=sys.stderr
+    )
     metadata = Path(f"{copy}{_METADATA}")
     if not (metadata.exists() and metadata.stat().st_size):
         _remove(copy)
-        sys.exit(f"{VENDOR} could not fetch the image from {image['frontend']}")
-    if image["sparse"]:  # scp has filled its holes, and each machine would get them so
+        sys.exit(f"{TM_CACHE_SCRIPT} could not fetch the image from {image['frontend']}")
+    if image["sparse"]:  # scp has filled the holes, and each VM would get a fully allocated copy
         subprocess.check_call(["fallocate", "--dig-holes", str(copy)])
-    Path(f"{copy}{_WHOLE}").write_text(image["version"], encoding="utf-8")
+    Path(f"{copy}{_COMPLETE}").write_text(image["version"], encoding="utf-8")
 
 
 def main() -> None:
-    """Print the path of the requested image, or how many were removed for the room needed."""
+    """Fetch the requested image and print its path, or else free disk space.
+
+    With ``needed`` instead of ``image``, empty the cache if less is free, and print the number of
+    removed images.
+    """
     request = json.loads(sys.argv[1])
     folder = Path(request["datastores"], FOLDER)
     folder.mkdir(mode=0o700, exist_ok=True)
@@ -127,10 +142,10 @@ def main() -> None:
         return
     images = []
     if shutil.disk_usage(str(folder)).free < request["needed"]:
-        with _turn(folder):
-            images = _images(folder)
-            for one in images:
-                _remove(one)
+        with _cache_lock(folder):
+            images = _eviction_order(folder)
+            for image in images:
+                _remove(image)
     print(len(images))
 
 

@@ -1,78 +1,83 @@
-"""The site's own check of machines in the jail."""
+"""Runs the site's own check script against quarantined VMs."""
 
 import time
 from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Any
 
-from ...vms import Machine
+from ...vms import Vm
 from .script import run_script
 
-#: It reads what a guest answers, so it gets no rights.
+#: The script parses a guest's responses, so it runs without privileges.
 _AS_NOBODY = ("setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", "--no-new-privs")
-#: Checks at a time: of all machines, and of those of one owner.
-AT_ONCE = 8
-OF_ONE_OWNER = 4
+#: Limits on concurrent checks: in total, and for the VMs of one owner.
+MAX_CONCURRENT = 8
+MAX_PER_OWNER = 4
 #: Seconds before the next attempt; a new guest is often still booting.
-PAUSES_S = (20, 40, 60, 120, 300, 900)
+RETRY_PAUSES_S = (20, 40, 60, 120, 300, 900)
 
 
-def run_check(settings: "dict[str, Any]", machine: Machine, addresses: "list[str]") -> str:
-    """Check each address of a machine, and return why it has failed; nothing if it has passed."""
+def run_check(settings: "dict[str, Any]", vm: Vm, addresses: "list[str]") -> str:
+    """Run the check script on each address of a VM; return the first failure, or ``""``."""
     for address in addresses:
-        given = {"ADDRESS": address, "MACHINE_ID": str(machine.number), "OWNER": machine.owner_name}
-        failure = run_script(settings["check"], given, settings["check_minutes"] * 60, *_AS_NOBODY)
+        variables = {"ADDRESS": address, "MACHINE_ID": str(vm.vm_id), "OWNER": vm.owner_name}
+        failure = run_script(
+            settings["check"], variables, settings["check_minutes"] * 60, *_AS_NOBODY
+        )
         if failure:
             return failure
     return ""
 
 
 class Checks:
-    """Runs checks in the background, and repeats failed ones."""
+    """Runs checks in the background, and schedules retries of failed checks."""
 
     def __init__(self, settings: "dict[str, Any]") -> None:
         self._settings = settings
-        self._pool = ThreadPoolExecutor(AT_ONCE)
+        self._pool = ThreadPoolExecutor(MAX_CONCURRENT)
         self._running: dict[int, tuple[object, Future[str]]] = {}  # novermin
         self._owners: dict[Future[str], int] = {}  # novermin
-        #: By machine: how often its check has failed, when it is repeated, and why it has failed.
+        #: By VM ID: the number of failures, the time of the next attempt, and the last reason.
         self.failed: dict[int, tuple[int, float, str]] = {}  # novermin
 
-    def is_due(self, machine: Machine) -> bool:
-        """Return whether a check of a machine may begin."""
+    def is_due(self, vm: Vm) -> bool:
+        """Return whether a VM may be checked now, given its retry time and owner's limit."""
         self._owners = {check: owner for check, owner in self._owners.items() if not check.done()}
         return (
-            machine.number not in self._running
-            and time.monotonic() >= self.failed.get(machine.number, (0, 0.0))[1]
-            and list(self._owners.values()).count(machine.owner) < OF_ONE_OWNER
+            vm.vm_id not in self._running
+            and time.monotonic() >= self.failed.get(vm.vm_id, (0, 0.0))[1]
+            and list(self._owners.values()).count(vm.owner) < MAX_PER_OWNER
         )
 
-    def begin(self, machine: Machine, addresses: "list[str]", run: object) -> None:
-        """Begin a check.
+    def start(self, vm: Vm, addresses: "list[str]", run: object) -> None:
+        """Start a VM's check in the background.
 
-        :param run: changes whenever the machine starts again, moves, or gets another card.
+        :param run: a value that changes whenever the VM restarts, migrates, or gets another NIC.
         """
-        begun = self._pool.submit(run_check, self._settings, machine, addresses)
-        self._running[machine.number], self._owners[begun] = (run, begun), machine.owner
+        future = self._pool.submit(run_check, self._settings, vm, addresses)
+        self._running[vm.vm_id], self._owners[future] = (run, future), vm.owner
 
-    def fail(self, number: int, why: str) -> None:
-        """Count a failure of a machine, and set the time of its next attempt."""
-        count = self.failed.get(number, (0,))[0]
-        again = time.monotonic() + PAUSES_S[min(count, len(PAUSES_S) - 1)]
-        self.failed[number] = count + 1, again, why
+    def record_failure(self, vm_id: int, reason: str) -> None:
+        """Count a failed check of a VM, and set the time of the next attempt."""
+        count = self.failed.get(vm_id, (0,))[0]
+        retry_at = time.monotonic() + RETRY_PAUSES_S[min(count, len(RETRY_PAUSES_S) - 1)]
+        self.failed[vm_id] = count + 1, retry_at, reason
 
-    def passed(self, runs: "dict[int, object]") -> "list[int]":
-        """Return the machines that have passed, and have run unchanged since their check began."""
-        self.failed = {number: one for number, one in self.failed.items() if number in runs}
-        found = []
-        for number, (run, check) in list(self._running.items()):
-            if runs.get(number) != run:
+    def collect_passed(self, runs: "dict[int, object]") -> "list[int]":
+        """Collect finished checks, and return the IDs of the VMs that have passed.
+
+        A check is discarded if the VM's entry in ``runs`` has changed since the check started.
+        """
+        self.failed = {vm_id: failure for vm_id, failure in self.failed.items() if vm_id in runs}
+        passed_ids = []
+        for vm_id, (run, check) in list(self._running.items()):
+            if runs.get(vm_id) != run:
                 check.cancel()
-                del self._running[number]
+                del self._running[vm_id]
             elif check.done():
-                del self._running[number]
+                del self._running[vm_id]
                 if check.result():
-                    self.fail(number, check.result())
+                    self.record_failure(vm_id, check.result())
                 else:
-                    self.failed.pop(number, None)
-                    found.append(number)
-        return found
+                    self.failed.pop(vm_id, None)
+                    passed_ids.append(vm_id)
+        return passed_ids

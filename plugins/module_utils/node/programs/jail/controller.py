@@ -1,4 +1,4 @@
-"""The jail on the front-end: decides which machines are free, and tells hypervisors and owners."""
+"""The quarantine controller: decides which VMs are released, and informs hosts and owners."""
 
 import contextlib
 import json
@@ -14,42 +14,44 @@ from xml.etree.ElementTree import Element
 
 from ...causes import Cause, Problem
 from ...client import BadAnswerError, Client, OneError, RefusedError
-from ...hypervisors import AT_ONCE, HostError, run_on
+from ...hypervisors import MAX_PARALLEL_HOSTS, HostError, run_on
 from ...mail import Mailer
 from ...pools import read_pool
 from ...user_text import number_of, text_of, write_template
-from ...vms import RUNNING, Machine, read_machine, read_machines
+from ...vms import RUNNING, Vm, read_vm, read_vms
 from .checks import Checks
-from .gate import LONGEST_NAME, card_name
-from .record import Record
+from .gate import MAX_IFNAME_LENGTH, nic_name
+from .record import QuarantineRecord
 from .script import CANNOT_RUN
 
-#: The attribute that tells the owner. Nothing depends on what it says.
+#: The VM attribute that informs the owner. No decision depends on its value.
 NOTE = "B2CT_JAIL"
-_GATE = "sudo -n /usr/local/sbin/b2ct-jail update"
+_UPDATE_COMMAND = "sudo -n /usr/local/sbin/b2ct-jail update"
 #: The device of b2ct-vm-gateway.service. Each start creates it anew, with another index.
 GATEWAY = "/sys/class/net/b2ct-gateway"
-_DOWN = 0
-#: Seconds after which hypervisors are told again, names are looked up, and running is noted.
+_GATEWAY_DOWN = 0
+#: Intervals in seconds: for resending the state to hypervisors, for DNS lookups of mirrors, and for
+#: recording that a VM runs.
 REFRESH_S = 120
 _LOOKUP_S = 60
-_SEEN_S = 3600
-#: The owner gets a mail when the check has failed so often.
-_MAIL_AT = 4
-#: It is a problem if no machine on a bridge has passed for so long, although some have tried.
+_SEEN_INTERVAL_S = 3600
+#: The owner gets a mail after this many failed checks.
+_MAIL_AFTER_FAILURES = 4
+#: Report a bridge on which VMs have been failing for this long, and none has passed.
 _STUCK_S = 3600
 _OFFLINE = 8
 _MERGE = 1
-#: A note quotes a guest, and oneadmin's calls are not filtered: see guard/values.py.
-_WITHIN_MARK = re.compile(r"(?<=\])(?=\])|(?<=\^)(?=_)")
-_FREE = "free: it has passed the check"
-_UNFIT = "shut: a card without an IPv4 address cannot be checked"
+#: Where a space is inserted to break up ]] and ^_ in a note: it quotes a guest, and oneadmin's
+#: calls are not filtered. See guard/values.py.
+_UNSAFE_JOINTS = re.compile(r"(?<=\])(?=\])|(?<=\^)(?=_)")
+_RELEASED_NOTE = "free: it has passed the check"
+_NO_ADDRESS_NOTE = "shut: a card without an IPv4 address cannot be checked"
 
 
-class Card(NamedTuple):
-    """A network card of a machine."""
+class Nic(NamedTuple):
+    """A NIC of a VM."""
 
-    machine: Machine
+    vm: Vm
     name: str
     address: str
     network: int
@@ -57,291 +59,367 @@ class Card(NamedTuple):
 
     @property
     def key(self) -> str:
-        """Its name in the record."""
+        """The NIC's key in the quarantine record: its device name and address."""
         return f"{self.name} {self.address}"
 
 
-class Run(NamedTuple):
-    """Where a machine runs since its last start or move, and the keys of its shut cards."""
+class VmRun(NamedTuple):
+    """Where a VM has run since its last start or migration, and the keys of its blocked NICs."""
 
     host: str
     sequence: int
-    shut: "list[str]"
-    #: The index of the gateway's device, or ``_DOWN``; None if the scan does not need it.
+    blocked: "list[str]"
+    #: The gateway device's index, or ``_GATEWAY_DOWN``; None if the check does not need it.
     gateway: "int | None"
 
 
-class Warden:
-    """Does the rounds."""
+class QuarantineController:
+    """Checks quarantined VMs, and releases those that pass."""
 
     def __init__(self, settings: "dict[str, Any]") -> None:
         self._settings = settings
         self._checks = Checks(settings)
-        #: By host: what it has last accepted, when it is told again, and its problems.
-        self._told: dict[str, tuple[object, float, str]] = {}  # novermin
+        #: By host: the state that it last accepted, when to resend it, and its problems.
+        self._host_updates: dict[str, tuple[object, float, str]] = {}  # novermin
         self._notes: dict[int, str] = {}  # novermin
-        self._mailed: set[int] = set()  # novermin
-        #: By bridge: since when machines have failed there, and none has passed.
+        self._mailed_ids: set[int] = set()  # novermin
+        #: By bridge: since when VMs have been failing there, with none passing.
         self._failing_since: dict[str, int] = {}  # novermin
-        self._addresses: dict[str, tuple[list[str], float]] = {}  # novermin
+        self._mirror_addresses: dict[str, tuple[list[str], float]] = {}  # novermin
 
     def round(self, oned: Client, now: int) -> "Iterator[str]":
-        """Do one round, and yield the problems."""
+        """Release the VMs that passed, update hosts, start due checks; yield the problems."""
         networks = list(read_pool(oned.info, "one.vnpool.info", lambda *_: None))
-        bridges = {number_of(one, "ID"): text_of(one, "BRIDGE") for one in networks}
-        machines = list(read_machines(oned, lambda *_: None, extended=False))
-        cards = [card for one in machines for card in _cards(one, bridges)]
-        record = Record(oned)
-        jailed = self._jailed(networks)
-        self._bring_up_to_date(oned, record, jailed, cards, now)
-        record.networks = sorted({*record.networks, *(n for n in bridges if bridges[n] in jailed)})
-        runs: dict[int, Run] = {}  # novermin
-        unfit = set()
-        gateways = self._gateways(cards, record)
-        for card in cards:
-            if card.bridge in jailed and card.machine.lcm == RUNNING:
-                last = card.machine.last
-                gateway = gateways.get(card.machine.number)
-                first = Run(text_of(last, "HOSTNAME"), number_of(last, "SEQ"), [], gateway)
-                run = runs.setdefault(card.machine.number, first)
-                if card.key not in record.passed and card.address:
-                    run.shut.append(card.key)
-                elif card.key not in record.passed:
-                    unfit.add(card.machine.number)
-        for number in self._checks.passed({it: run for it, run in runs.items() if run.shut}):
-            record.passed.update(dict.fromkeys(runs[number].shut, now))
-            runs[number] = runs[number]._replace(shut=[])
-            print(f"VM {number} has passed the check")
-            for card in (card for card in cards if card.machine.number == number):
-                self._failing_since.pop(card.bridge, None)
+        bridges = {number_of(network, "ID"): text_of(network, "BRIDGE") for network in networks}
+        vms = list(read_vms(oned, lambda *_: None, extended=False))
+        nics = [nic for vm in vms for nic in _nics_of(vm, bridges)]
+        record = QuarantineRecord(oned)
+        quarantined = self._quarantined_bridges(networks)
+        self._update_record(oned, record, quarantined, nics, now)
+        record.networks = sorted(
+            {
+                *record.networks,
+                *(network_id for network_id in bridges if bridges[network_id] in quarantined),
+            }
+        )
+        runs: dict[int, VmRun] = {}  # novermin
+        addressless = set()
+        gateways = self._gateway_by_vm(nics, record)
+        for nic in nics:
+            if nic.bridge in quarantined and nic.vm.lcm == RUNNING:
+                history = nic.vm.last
+                gateway = gateways.get(nic.vm.vm_id)
+                new_run = VmRun(
+                    text_of(history, "HOSTNAME"), number_of(history, "SEQ"), [], gateway
+                )
+                run = runs.setdefault(nic.vm.vm_id, new_run)
+                if nic.key not in record.passed and nic.address:
+                    run.blocked.append(nic.key)
+                elif nic.key not in record.passed:
+                    addressless.add(nic.vm.vm_id)
+        for vm_id in self._checks.collect_passed(
+            {vm_id: run for vm_id, run in runs.items() if run.blocked}
+        ):
+            record.passed.update(dict.fromkeys(runs[vm_id].blocked, now))
+            runs[vm_id] = runs[vm_id]._replace(blocked=[])
+            print(f"VM {vm_id} has passed the check")
+            for nic in (nic for nic in nics if nic.vm.vm_id == vm_id):
+                self._failing_since.pop(nic.bridge, None)
         record.save()
-        yield from self._look_up()
-        yield from self._tell_hosts(oned, self._wish(cards, record), runs)
-        running = [one for one in machines if one.number in runs]
-        self._begin_checks(oned, running, runs, [it for it in bridges if bridges[it] in jailed])
-        yield from self._tell_owners(oned, running, runs, unfit)
-        yield from self._stuck_bridges(cards, record, now)
-        if any(run.gateway == _DOWN for run in runs.values()):
+        yield from self._resolve_mirrors()
+        yield from self._update_hosts(oned, self._desired_state(nics, record), runs)
+        running = [vm for vm in vms if vm.vm_id in runs]
+        self._start_checks(
+            oned,
+            running,
+            runs,
+            [network_id for network_id in bridges if bridges[network_id] in quarantined],
+        )
+        yield from self._notify_owners(oned, running, runs, addressless)
+        yield from self._stuck_bridges(nics, record, now)
+        if any(run.gateway == _GATEWAY_DOWN for run in runs.values()):
             yield "VMs behind NAT cannot be checked, because b2ct-vm-gateway does not run"
 
-    def _gateways(self, cards: "list[Card]", record: Record) -> "dict[int, int]":
-        """Return ``Run.gateway`` by machine. An HA pair starts the gateway after this program."""
+    def _gateway_by_vm(self, nics: "list[Nic]", record: QuarantineRecord) -> "dict[int, int]":
+        """Return the NAT gateway's device index for each blocked VM behind NAT, by VM ID.
+
+        The gateway may be down: an HA pair starts it after this program.
+        """
         bridge = self._settings.get("nat_bridge")
         if bridge not in record.bridges:
             return {}
-        shut = (card for card in cards if card.bridge == bridge and card.key not in record.passed)
-        return dict.fromkeys((card.machine.number for card in shut), _gateway_index())
+        blocked = (nic for nic in nics if nic.bridge == bridge and nic.key not in record.passed)
+        return dict.fromkeys((nic.vm.vm_id for nic in blocked), _gateway_index())
 
-    def _jailed(self, networks: "list[Element]") -> "list[str]":
-        """Return the jail's bridges. A network may not have the one of the settings yet."""
+    def _quarantined_bridges(self, networks: "list[Element]") -> "list[str]":
+        """Return the bridges in the settings, and the current bridges of the named networks.
+
+        A network may not have been moved to the bridge in the settings yet.
+        """
         names = self._settings.get("networks", ())
-        whole = (one for one in networks if not text_of(one, "PARENT_NETWORK_ID"))
-        named = {text_of(one, "ID") for one in whole if text_of(one, "NAME") in names}
-        own = (
-            it for it in networks if named & {text_of(it, "ID"), text_of(it, "PARENT_NETWORK_ID")}
+        top_level = (network for network in networks if not text_of(network, "PARENT_NETWORK_ID"))
+        named_ids = {
+            text_of(network, "ID") for network in top_level if text_of(network, "NAME") in names
+        }
+        with_reservations = (
+            network
+            for network in networks
+            if named_ids & {text_of(network, "ID"), text_of(network, "PARENT_NETWORK_ID")}
         )
-        return sorted({*self._settings["bridges"], *(text_of(one, "BRIDGE") for one in own)} - {""})
+        return sorted(
+            {
+                *self._settings["bridges"],
+                *(text_of(network, "BRIDGE") for network in with_reservations),
+            }
+            - {""}
+        )
 
-    def _bring_up_to_date(
-        self, oned: Client, record: Record, jailed: "list[str]", cards: "list[Card]", now: int
+    def _update_record(
+        self,
+        oned: Client,
+        record: QuarantineRecord,
+        quarantined: "list[str]",
+        nics: "list[Nic]",
+        now: int,
     ) -> None:
-        """Take in the machines from before the jail, and drop those that were off for long.
+        """Accept the VMs that predate the quarantine, and expire passes of long-stopped VMs.
 
-        A network that has left the jail keeps its passes: a standby may only lack the setting.
+        A network that is no longer quarantined keeps its passes: a standby may just lack the
+        setting.
         """
         passed = {}
-        longest_off_s = self._settings["off_days"] * 86400 + _SEEN_S
-        for card in cards:
-            is_known = card.bridge in record.bridges or card.network in record.networks
-            seen = now if card.bridge in jailed and not is_known else record.passed.get(card.key)
-            if seen is None:
+        max_off_s = self._settings["off_days"] * 86400 + _SEEN_INTERVAL_S
+        for nic in nics:
+            is_known = nic.bridge in record.bridges or nic.network in record.networks
+            seen_at = (
+                now if nic.bridge in quarantined and not is_known else record.passed.get(nic.key)
+            )
+            if seen_at is None:
                 continue
-            if now - seen >= longest_off_s:  # or the record is old, as after a restore
-                seen = _last_running(oned, card.machine.number, seen, now, longest_off_s)
-            if now - seen < longest_off_s:
-                passed[card.key] = now - now % _SEEN_S if card.machine.lcm == RUNNING else seen
-        record.former = sorted({*record.former, *record.bridges} - {*jailed})
-        record.bridges = jailed
+            if now - seen_at >= max_off_s:  # or the record is old, as after a restore
+                seen_at = _last_running(oned, nic.vm.vm_id, seen_at, now, max_off_s)
+            if now - seen_at < max_off_s:
+                passed[nic.key] = now - now % _SEEN_INTERVAL_S if nic.vm.lcm == RUNNING else seen_at
+        record.former = sorted({*record.former, *record.bridges} - {*quarantined})
+        record.bridges = quarantined
         record.passed = passed
 
-    def _stuck_bridges(self, cards: "list[Card]", record: Record, now: int) -> "Iterator[str]":
-        """Yield the bridges on which the check seems to fail whatever a guest does."""
-        before = self._failing_since
+    def _stuck_bridges(
+        self, nics: "list[Nic]", record: QuarantineRecord, now: int
+    ) -> "Iterator[str]":
+        """Yield a problem for each bridge on which the check seems to fail for every guest."""
+        previous = self._failing_since
         self._failing_since = {}
         for bridge in record.bridges:
-            there = [card for card in cards if card.bridge == bridge]
-            shut = [card.machine for card in there if card.key not in record.passed]
-            failing = [machine for machine in shut if machine.number in self._checks.failed]
+            bridge_nics = [nic for nic in nics if nic.bridge == bridge]
+            blocked = [nic.vm for nic in bridge_nics if nic.key not in record.passed]
+            failing = [vm for vm in blocked if vm.vm_id in self._checks.failed]
             if not failing:
                 continue
-            self._failing_since[bridge] = before.get(bridge, now)
-            # Where others have passed, one owner's failures are no fault of the site.
-            is_general = len(shut) == len(there) or len({vm.owner for vm in failing}) > 1
+            self._failing_since[bridge] = previous.get(bridge, now)
+            # If other VMs have passed, one owner's failures are not the site's fault.
+            is_general = len(blocked) == len(bridge_nics) or len({vm.owner for vm in failing}) > 1
             if is_general and now - self._failing_since[bridge] >= _STUCK_S:
                 yield (
                     f"no VM on {bridge} has passed the check for an hour; see {NOTE} of"
-                    f" VM {failing[0].number}, and whether the scanner reaches that network"
+                    f" VM {failing[0].vm_id}, and whether the scanner reaches that network"
                 )
 
-    def _begin_checks(
-        self, oned: Client, running: "list[Machine]", runs: "dict[int, Run]", networks: "list[int]"
+    def _start_checks(
+        self, oned: Client, running: "list[Vm]", runs: "dict[int, VmRun]", network_ids: "list[int]"
     ) -> None:
+        """Start the check of each blocked VM that is reachable and due."""
         leases = None
-        for machine in sorted(running, key=lambda one: one.number):
-            run = runs[machine.number]
-            # A scanner finds nothing wrong with a machine that it cannot reach.
-            is_reachable = run.host in self._told and run.gateway != _DOWN
-            if run.shut and is_reachable and self._checks.is_due(machine):
-                leases = _leases(oned, networks) if leases is None else leases
-                addresses = [key.split()[1] for key in run.shut]
-                # With NETWORK_MODE dummy, a card has any address that its owner has written.
-                if all((machine.number, one) in leases for one in addresses):
-                    self._checks.begin(machine, addresses, run)
+        for vm in sorted(running, key=lambda vm: vm.vm_id):
+            run = runs[vm.vm_id]
+            # A scanner would find nothing wrong with a VM that it cannot reach.
+            is_reachable = run.host in self._host_updates and run.gateway != _GATEWAY_DOWN
+            if run.blocked and is_reachable and self._checks.is_due(vm):
+                leases = _leases(oned, network_ids) if leases is None else leases
+                addresses = [key.split()[1] for key in run.blocked]
+                # With NETWORK_MODE dummy, a NIC can have any address that its owner has written.
+                if all((vm.vm_id, address) in leases for address in addresses):
+                    self._checks.start(vm, addresses, run)
                 else:
-                    self._checks.fail(machine.number, "a card has an address without a lease")
+                    self._checks.record_failure(vm.vm_id, "a card has an address without a lease")
 
-    def _look_up(self) -> "Iterator[str]":
-        """Find the addresses of the mirrors; the last known ones stay if that fails."""
+    def _resolve_mirrors(self) -> "Iterator[str]":
+        """Resolve the mirrors' names, keeping old addresses on failure; yield problems."""
         for host in sorted({host for host, _ in self._settings["mirrors"]}):
-            known, due = self._addresses.get(host, ([], 0.0))
-            if time.monotonic() >= due:
+            addresses, due_at = self._mirror_addresses.get(host, ([], 0.0))
+            if time.monotonic() >= due_at:
                 with contextlib.suppress(OSError, UnicodeError):
-                    known = sorted(socket.gethostbyname_ex(host)[2])
-                self._addresses[host] = known, time.monotonic() + _LOOKUP_S * bool(known)
-            if not known:
-                why = f"the mirror {host} has no IPv4 address, so quarantined VMs cannot reach it"
-                yield Problem(why, Cause.OUTSIDE)
+                    addresses = sorted(socket.gethostbyname_ex(host)[2])
+                self._mirror_addresses[host] = (
+                    addresses,
+                    time.monotonic() + _LOOKUP_S * bool(addresses),
+                )
+            if not addresses:
+                reason = (
+                    f"the mirror {host} has no IPv4 address, so quarantined VMs cannot reach it"
+                )
+                yield Problem(reason, Cause.OUTSIDE)
 
-    def _wish(self, cards: "list[Card]", record: Record) -> str:
+    def _desired_state(self, nics: "list[Nic]", record: QuarantineRecord) -> str:
+        """Return the JSON that tells hypervisors which NICs are released or blocked."""
         settings = self._settings
         tcp = socket.IPPROTO_TCP
         udp = socket.IPPROTO_UDP
         mirrors = {
             (address, tcp, port)
             for host, port in settings["mirrors"]
-            for address in self._addresses[host][0]
-        } | {(one, protocol, 53) for one in settings["name_servers"] for protocol in (tcp, udp)}
-        free = {
-            one.name for one in cards if one.key in record.passed or one.bridge in record.former
+            for address in self._mirror_addresses[host][0]
+        } | {
+            (server, protocol, 53) for server in settings["name_servers"] for protocol in (tcp, udp)
         }
-        shut = [one for one in cards if one.bridge in record.bridges and one.name not in free]
-        held = {(one.name, one.address) for one in shut if one.address}
-        unfit = {one.name for one in shut if not one.address}
-        near = {*settings["routers"], *settings["scanners"], *(one[0] for one in mirrors)}
-        wish = {"free": free, "held": held, "unfit": unfit, "near": near, "mirrors": mirrors}
+        released = {
+            nic.name for nic in nics if nic.key in record.passed or nic.bridge in record.former
+        }
+        blocked = [nic for nic in nics if nic.bridge in record.bridges and nic.name not in released]
+        with_address = {(nic.name, nic.address) for nic in blocked if nic.address}
+        addressless = {nic.name for nic in blocked if not nic.address}
+        arp_peers = {
+            *settings["routers"],
+            *settings["scanners"],
+            *(mirror[0] for mirror in mirrors),
+        }
+        desired = {
+            "free": released,
+            "held": with_address,
+            "unfit": addressless,
+            "near": arp_peers,
+            "mirrors": mirrors,
+        }
         lists = {"scanners": settings["scanners"], "bridges": record.bridges}
-        return json.dumps({**lists, **wish}, default=sorted)
+        return json.dumps({**lists, **desired}, default=sorted)
 
-    def _tell_hosts(self, oned: Client, wish: str, runs: "dict[int, Run]") -> "Iterator[str]":
-        """Tell all hosts, so that a machine is as free on the one to which it moves."""
+    def _update_hosts(
+        self, oned: Client, desired: str, runs: "dict[int, VmRun]"
+    ) -> "Iterator[str]":
+        """Send the state to all hosts, so it also holds after a migration; yield problems."""
 
-        def tell(host: str) -> str:
-            # A host that has got a machine may have restarted, and forgotten everything.
-            news = wish, {number: run for number, run in runs.items() if run.host == host}
-            told, due, said = self._told.pop(host, (None, 0.0, ""))
-            if told != news or time.monotonic() >= due:
+        def update_host(host: str) -> str:
+            """Send the state to a host if it has changed or is due; return its problems."""
+            # Resend when a host gets a VM, too: it may have rebooted and lost its sets.
+            current = desired, {vm_id: run for vm_id, run in runs.items() if run.host == host}
+            sent, due_at, output = self._host_updates.pop(host, (None, 0.0, ""))
+            if sent != current or time.monotonic() >= due_at:
                 try:
-                    said = "; ".join(run_on(host, _GATE, wish).splitlines()[:3])
+                    output = "; ".join(run_on(host, _UPDATE_COMMAND, desired).splitlines()[:3])
                 except HostError as error:
                     return str(error)
-                due = time.monotonic() + REFRESH_S
-            self._told[host] = news, due, said
-            return said and f"{host}: {said}"
+                due_at = time.monotonic() + REFRESH_S
+            self._host_updates[host] = current, due_at, output
+            return output and f"{host}: {output}"
 
         hosts = oned.info("one.hostpool.info").findall("HOST")
         states = {
-            text_of(one, "NAME"): number_of(one, "STATE")
-            for one in hosts
-            if number_of(one, "STATE") != _OFFLINE and text_of(one, "VM_MAD") != "dummy"
+            text_of(element, "NAME"): number_of(element, "STATE")
+            for element in hosts
+            if number_of(element, "STATE") != _OFFLINE and text_of(element, "VM_MAD") != "dummy"
         }
-        self._told = {host: told for host, told in self._told.items() if host in states}
-        with ThreadPoolExecutor(AT_ONCE) as pool:
-            yield from filter(None, pool.map(tell, states))
+        self._host_updates = {
+            host: sent for host, sent in self._host_updates.items() if host in states
+        }
+        with ThreadPoolExecutor(MAX_PARALLEL_HOSTS) as pool:
+            yield from filter(None, pool.map(update_host, states))
 
-    def _tell_owners(
-        self, oned: Client, running: "list[Machine]", runs: "dict[int, Run]", unfit: "set[int]"
+    def _notify_owners(
+        self, oned: Client, running: "list[Vm]", runs: "dict[int, VmRun]", addressless: "set[int]"
     ) -> "Iterator[str]":
-        before = self._notes
-        self._notes = {}
-        self._mailed &= set(self._checks.failed)
-        for machine in running:
-            number = machine.number
-            count, _, why = self._checks.failed.get(number, (0, 0, "it waits for the check"))
-            note = _UNFIT if number in unfit else _FREE
-            note = _WITHIN_MARK.sub(" ", f"shut: {why}") if runs[number].shut else note
-            if why.startswith(CANNOT_RUN):
-                yield why
-            try:
-                # An owner's lock holds back oneadmin, too.
-                if before.get(number) != note and not machine.locked:
-                    if read_machine(oned, number).attribute(NOTE) != note:
-                        oned.call("one.vm.update", number, write_template({NOTE: note}), _MERGE)
-                    self._notes[number] = note
-                elif number in before:
-                    self._notes[number] = before[number]
-            except (BadAnswerError, RefusedError):
-                self._notes[number] = note  # its owner's doing
-            if count >= _MAIL_AT and number not in self._mailed and self._settings["mail"]:
-                self._mailed.add(number)
-                try:
-                    self._mail(oned, machine, why)
-                except (OSError, OneError) as error:
-                    print(f"the owner of {machine} has got no mail: {error}")
+        """Write each VM's status into its note, and mail the owner after repeated failures.
 
-    def _mail(self, oned: Client, machine: Machine, why: str) -> None:
+        Yield the failures that are the site's fault.
+        """
+        previous_notes = self._notes
+        self._notes = {}
+        self._mailed_ids &= set(self._checks.failed)
+        for vm in running:
+            vm_id = vm.vm_id
+            failure_count, _, reason = self._checks.failed.get(
+                vm_id, (0, 0, "it waits for the check")
+            )
+            note = _NO_ADDRESS_NOTE if vm_id in addressless else _RELEASED_NOTE
+            note = _UNSAFE_JOINTS.sub(" ", f"shut: {reason}") if runs[vm_id].blocked else note
+            if reason.startswith(CANNOT_RUN):
+                yield reason
+            try:
+                # An owner's lock blocks oneadmin's updates, too.
+                if previous_notes.get(vm_id) != note and not vm.locked:
+                    if read_vm(oned, vm_id).attribute(NOTE) != note:
+                        oned.call("one.vm.update", vm_id, write_template({NOTE: note}), _MERGE)
+                    self._notes[vm_id] = note
+                elif vm_id in previous_notes:
+                    self._notes[vm_id] = previous_notes[vm_id]
+            except (BadAnswerError, RefusedError):
+                self._notes[vm_id] = note  # caused by the VM's owner; do not retry
+            if (
+                failure_count >= _MAIL_AFTER_FAILURES
+                and vm_id not in self._mailed_ids
+                and self._settings["mail"]
+            ):
+                self._mailed_ids.add(vm_id)
+                try:
+                    self._mail_owner(oned, vm, reason)
+                except (OSError, OneError) as error:
+                    print(f"the owner of {vm} has got no mail: {error}")
+
+    def _mail_owner(self, oned: Client, vm: Vm, reason: str) -> None:
+        """Mail a VM's owner why the VM is still quarantined."""
         mail = self._settings["mail"]
-        owner = oned.info("one.user.info", machine.owner)
-        usual = f"{machine.owner_name}@{mail['domain']}" if mail.get("domain") else ""
+        owner = oned.info("one.user.info", vm.owner)
+        default_address = f"{vm.owner_name}@{mail['domain']}" if mail.get("domain") else ""
         Mailer(mail, self._settings["mail_password"]).send(
-            text_of(owner, "TEMPLATE/EMAIL").strip() or usual,
-            f"Your virtual machine {machine.number} has almost no network",
-            f"Your {machine} reaches only the site's mirrors, because {why}\n\n"
+            text_of(owner, "TEMPLATE/EMAIL").strip() or default_address,
+            f"Your virtual machine {vm.vm_id} has almost no network",
+            f"Your {vm} reaches only the site's mirrors, because {reason}\n\n"
             f"The check is repeated. The VM's attribute {NOTE} has the last result.",
         )
 
 
 def _gateway_index() -> int:
+    """Return the NAT gateway device's interface index, or ``_GATEWAY_DOWN``."""
     with contextlib.suppress(OSError):
         index = int(Path(GATEWAY, "ifindex").read_bytes())
         if Path(GATEWAY, "operstate").read_bytes().strip() == b"up":
             return index
-    return _DOWN
+    return _GATEWAY_DOWN
 
 
-def _cards(machine: Machine, bridges: "dict[int, str]") -> "Iterator[Card]":
-    """Yield the cards of a machine. The address is empty where one has none."""
-    for nic in machine.element.findall("TEMPLATE/NIC"):
+def _nics_of(vm: Vm, bridges: "dict[int, str]") -> "Iterator[Nic]":
+    """Yield a VM's NICs. The address is empty for a NIC without an IPv4 address."""
+    for nic in vm.element.findall("TEMPLATE/NIC"):
         address = ""
-        number = number_of(nic, "NIC_ID")
+        nic_id = number_of(nic, "NIC_ID")
         with contextlib.suppress(ValueError):
             address = str(IPv4Address(text_of(nic, "IP")))
-        name = card_name(machine.number, number)
-        if number >= 0 and len(name) <= LONGEST_NAME:
-            network = number_of(nic, "NETWORK_ID")
-            yield Card(machine, name, address, network, bridges.get(network, ""))
+        name = nic_name(vm.vm_id, nic_id)
+        if nic_id >= 0 and len(name) <= MAX_IFNAME_LENGTH:
+            network_id = number_of(nic, "NETWORK_ID")
+            yield Nic(vm, name, address, network_id, bridges.get(network_id, ""))
 
 
-def _last_running(oned: Client, number: int, seen: int, now: int, longest_off_s: int) -> int:
-    """Return until when a machine has run since it was seen, without too long a pause."""
+def _last_running(oned: Client, vm_id: int, seen_at: int, now: int, max_off_s: int) -> int:
+    """Return when a VM last ran after ``seen_at``, stopping at a pause of ``max_off_s``."""
     try:
-        machine = read_machine(oned, number)
-    except (BadAnswerError, RefusedError):  # its owner's doing
-        return seen
-    for period in sorted(machine.records, key=lambda record: number_of(record, "SEQ")):
+        vm = read_vm(oned, vm_id)
+    except (BadAnswerError, RefusedError):  # caused by the VM's owner
+        return seen_at
+    for period in sorted(vm.records, key=lambda record: number_of(record, "SEQ")):
         start = number_of(period, "RSTIME")
-        if start - seen >= longest_off_s:
-            return seen
+        if start - seen_at >= max_off_s:
+            return seen_at
         if start > 0:
             end = number_of(period, "RETIME", 0) or number_of(period, "ETIME", 0) or now
-            seen = max(seen, end)
-    return now if machine.lcm == RUNNING else seen
+            seen_at = max(seen_at, end)
+    return now if vm.lcm == RUNNING else seen_at
 
 
-def _leases(oned: Client, networks: "list[int]") -> "set[tuple[int, str]]":
-    """Return the machines of some networks with their addresses."""
-    found = set()
-    for number in networks:
+def _leases(oned: Client, network_ids: "list[int]") -> "set[tuple[int, str]]":
+    """Return (VM ID, IP address) for each lease in the networks."""
+    leases = set()
+    for network_id in network_ids:
         with contextlib.suppress(BadAnswerError, RefusedError):  # a user's own reservation
-            for lease in oned.info("one.vn.info", number).findall("AR_POOL/AR/LEASES/LEASE"):
-                found.add((number_of(lease, "VM"), text_of(lease, "IP")))
-    return found
+            for lease in oned.info("one.vn.info", network_id).findall("AR_POOL/AR/LEASES/LEASE"):
+                leases.add((number_of(lease, "VM"), text_of(lease, "IP")))
+    return leases

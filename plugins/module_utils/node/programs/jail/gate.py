@@ -1,9 +1,10 @@
-"""The jail on a hypervisor: a table of nftables between the guests' cards and their bridges.
+"""Quarantine on a hypervisor: an nftables table between the guests' NICs and their bridges.
 
-OpenNebula applies security groups only after a guest has started. So its hook ``pre`` puts each
-card of a jailed bridge into the set ``shut`` before the card exists. The front-end says which of
-these are ``free``, and which address the others have. A card that it has not named has no network,
-unless it was free and its guest still runs: a restored database does not know the newest guests.
+OpenNebula applies security groups only after a guest has started. So its ``pre`` hook adds each NIC
+of a quarantined bridge to the set ``shut`` before the NIC exists. The front-end reports which of
+these are released (the set ``free``), and the addresses of the others. A NIC that it does not
+mention has no network, unless it was released and its guest still runs: a restored database does
+not know the newest guests.
 """
 
 import base64
@@ -19,12 +20,12 @@ from typing import Any
 from ...user_text import number_of, read_xml
 
 HOOK = "/var/tmp/one/vnm/{}/pre.d/b2ct-jail"  # noqa: S108 - SCRIPTS_REMOTE_DIR of oned.conf
-LONGEST_NAME = 15
-#: libvirt keeps the state of each running machine here.
-RUNNING = "/run/libvirt/qemu"
+MAX_IFNAME_LENGTH = 15
+#: libvirt keeps the state of each running VM here.
+LIBVIRT_RUN_DIR = "/run/libvirt/qemu"
 _TABLE = "bridge b2ct_jail"
-#: Without connection tracking, which the bridge family lacks in some kernels. A scanner's UDP
-#: ports are those that Linux hands out.
+#: The rules avoid connection tracking, which the bridge family lacks in some kernels. A scanner's
+#: UDP ports are Linux's ephemeral ports.
 _RULES = """
 table bridge b2ct_jail {
     set shut { type ifname; }
@@ -63,95 +64,111 @@ table bridge b2ct_jail {
 """
 
 
-def card_name(machine: int, card: int) -> str:
-    """Return the name that OpenNebula gives a card's device."""
-    return f"one-{machine}-{card}"
+def nic_name(vm_id: int, nic_id: int) -> str:
+    """Return the name of the host's tap device that OpenNebula gives a VM's NIC."""
+    return f"one-{vm_id}-{nic_id}"
 
 
-def _card(name: str) -> str:
+def _quoted_nic(name: str) -> str:
+    """Validate a NIC's device name, and return it quoted for nft."""
     if not re.fullmatch(r"one-[0-9]+-[0-9]+", name):
         raise ValueError(f"{name!r} is not a NIC")
     return f'"{name}"'
 
 
-def _elements(verb: str, name: str, elements: "list[str]") -> str:
-    return f"{verb} element {_TABLE} {name} {{ {', '.join(elements)} }}\n" if elements else ""
+def _set_command(verb: str, set_name: str, elements: "list[str]") -> str:
+    """Return the nft command that adds or deletes set elements; ``""`` without elements."""
+    return f"{verb} element {_TABLE} {set_name} {{ {', '.join(elements)} }}\n" if elements else ""
 
 
-def _load(changes: str) -> None:
+def _apply_nft(changes: str) -> None:
+    """Load the quarantine rules and the extra nft commands in one transaction."""
     subprocess.run(["nft", "-f", "-"], input=(_RULES + changes).encode(), check=True)
 
 
-def shut(description: bytes, bridges: "list[str]") -> None:
-    """Shut those cards of a machine that are on one of the bridges.
+def block_nics(vm_base64: bytes, bridges: "list[str]") -> None:
+    """Block a VM's NICs that are on one of the quarantined bridges.
 
-    :param description: as a hook of the network drivers gets it.
+    :param vm_base64: the VM's XML in base64, as a network driver's hook receives it.
     """
-    machine = read_xml(base64.b64decode(description).decode("utf-8", "replace"))
-    cards: dict[str, bool] = {}  # novermin
+    vm = read_xml(base64.b64decode(vm_base64).decode("utf-8", "replace"))
+    quarantined_by_nic: dict[str, bool] = {}  # novermin
     attached = []
-    for nic in machine.findall("TEMPLATE/NIC"):
-        name = card_name(number_of(machine, "ID"), number_of(nic, "NIC_ID"))
-        is_jailed = any(one.text in bridges for one in nic.findall("BRIDGE"))
-        if is_jailed and {one.text for one in nic.findall("TARGET")} != {name}:
+    for nic in vm.findall("TEMPLATE/NIC"):
+        name = nic_name(number_of(vm, "ID"), number_of(nic, "NIC_ID"))
+        is_quarantined = any(element.text in bridges for element in nic.findall("BRIDGE"))
+        if is_quarantined and {element.text for element in nic.findall("TARGET")} != {name}:
             raise ValueError(f"the NIC {name} has another TARGET, so it cannot be quarantined")
-        if len(name) <= LONGEST_NAME:
-            cards[_card(name)] = cards.get(_card(name)) or is_jailed
-            attached += [_card(name)] * (nic.find("ATTACH") is not None)
-        elif is_jailed:
+        if len(name) <= MAX_IFNAME_LENGTH:
+            quarantined_by_nic[_quoted_nic(name)] = (
+                quarantined_by_nic.get(_quoted_nic(name)) or is_quarantined
+            )
+            attached += [_quoted_nic(name)] * (nic.find("ATTACH") is not None)
+        elif is_quarantined:
             raise ValueError(f"the name {name} is too long for a device")
-    # A name may have been that of another card. Only what is in a set can be deleted.
-    others = [name for name, is_jailed in cards.items() if not is_jailed]
-    changes = _elements("add", "shut", list(cards)) + _elements("delete", "shut", others)
-    _load(changes + _elements("add", "free", attached) + _elements("delete", "free", attached))
+    # A name may have belonged to another NIC. nft can delete only existing elements, so add them
+    # first.
+    unquarantined = [
+        name for name, is_quarantined in quarantined_by_nic.items() if not is_quarantined
+    ]
+    changes = _set_command("add", "shut", list(quarantined_by_nic)) + _set_command(
+        "delete", "shut", unquarantined
+    )
+    _apply_nft(
+        changes + _set_command("add", "free", attached) + _set_command("delete", "free", attached)
+    )
 
 
-def _devices() -> "Iterator[tuple[str, str, str]]":
-    """Yield the devices of OpenNebula's running machines: machine, bridge and name."""
-    for file in Path(RUNNING).glob("one-*.xml"):
+def _running_nics() -> "Iterator[tuple[str, str, str]]":
+    """Yield (domain name, bridge, device name) for each NIC of OpenNebula's running VMs."""
+    for file in Path(LIBVIRT_RUN_DIR).glob("one-*.xml"):
         with contextlib.suppress(FileNotFoundError):
             text = file.read_text(encoding="utf-8", errors="replace")
-            for card in read_xml(text).findall("domain/devices/interface"):
-                for source, target in product(card.findall("source"), card.findall("target")):
+            for nic in read_xml(text).findall("domain/devices/interface"):
+                for source, target in product(nic.findall("source"), nic.findall("target")):
                     yield file.stem, source.get("bridge", ""), target.get("dev", "")
 
 
-def _free_now() -> "set[str]":
-    _load("")
+def _released_nics() -> "set[str]":
+    """Return the NICs that are currently released, from the nftables set ``free``."""
+    _apply_nft("")
     listing = subprocess.check_output(["nft", "list", "set", *_TABLE.split(), "free"])
     return set(re.findall(r"one-[0-9]+-[0-9]+", listing.decode()))
 
 
-def update(wish: "dict[str, Any]", drivers: "list[str]") -> None:
-    """Replace in one step what the front-end has said before, and print the problems."""
-    devices = list(_devices())
-    running = {name for machine, _, name in devices if name.startswith(f"{machine}-")}
-    unchecked = {name for name, _ in wish["held"]}.union(wish.get("unfit", ()))
-    free = ((running & _free_now()) - unchecked).union(wish["free"])
+def update(desired: "dict[str, Any]", drivers: "list[str]") -> None:
+    """Atomically replace the nftables sets with the front-end's state; print any problems."""
+    devices = list(_running_nics())
+    running = {name for domain, _, name in devices if name.startswith(f"{domain}-")}
+    unchecked = {name for name, _ in desired["held"]}.union(desired.get("unfit", ()))
+    released = ((running & _released_nics()) - unchecked).union(desired["free"])
     sets = {
-        "free": [_card(name) for name in sorted(free)],
-        "held": [f"{_card(name)} . {IPv4Address(address)}" for name, address in wish["held"]],
-        "near": [str(IPv4Address(one)) for one in wish["near"]],
-        "scanners": [str(IPv4Address(one)) for one in wish["scanners"]],
+        "free": [_quoted_nic(name) for name in sorted(released)],
+        "held": [
+            f"{_quoted_nic(name)} . {IPv4Address(address)}" for name, address in desired["held"]
+        ],
+        "near": [str(IPv4Address(address)) for address in desired["near"]],
+        "scanners": [str(IPv4Address(address)) for address in desired["scanners"]],
         "mirrors": [
             f"{IPv4Address(address)} . {int(protocol)} . {int(port)}"
-            for address, protocol, port in wish["mirrors"]
+            for address, protocol, port in desired["mirrors"]
         ],
     }
-    # The hook may have added a card since the front-end has looked, so none is ever taken out.
-    closed = {_card(name) for name, _ in wish["held"]}
-    # With a forged driver, no hook has seen a card; with a forged name, it may pass for a free one.
-    for machine, bridge, name in devices:
-        if bridge not in wish.get("bridges", []):
+    # The hook may have blocked a NIC since the front-end's last round, so no NIC leaves that set.
+    blocked = {_quoted_nic(name) for name, _ in desired["held"]}
+    # With a forged driver, no hook has seen the NIC; with a forged name, it could pass for a
+    # released NIC.
+    for domain, bridge, name in devices:
+        if bridge not in desired.get("bridges", []):
             continue
-        if re.fullmatch(r"one-[0-9]+-[0-9]+", name) and name.startswith(f"{machine}-"):
-            closed.add(_card(name))
+        if re.fullmatch(r"one-[0-9]+-[0-9]+", name) and name.startswith(f"{domain}-"):
+            blocked.add(_quoted_nic(name))
         else:
             subprocess.run(["ip", "link", "set", "dev", name, "down"], check=False)
-            print(f"NIC {name!r} of {machine} cannot be quarantined under this name, so it is down")
-    changes = _elements("add", "shut", sorted(closed))
+            print(f"NIC {name!r} of {domain} cannot be quarantined under this name, so it is down")
+    changes = _set_command("add", "shut", sorted(blocked))
     for name, elements in sets.items():
-        changes += f"flush set {_TABLE} {name}\n{_elements('add', name, elements)}"
-    _load(changes)
+        changes += f"flush set {_TABLE} {name}\n{_set_command('add', name, elements)}"
+    _apply_nft(changes)
     if not all(Path(HOOK.format(driver)).exists() for driver in drivers):
         raise ValueError("new VMs start outside quarantine; run: onehost sync --force")

@@ -8,63 +8,70 @@ from pathlib import Path
 
 from ...user_text import printable
 
-#: How a verdict begins for which the site is to blame, and not the VM's owner.
+#: The prefix of a failure message when the site is at fault, and not the VM's owner.
 CANNOT_RUN = "the check cannot run"
 #: The outer timeout ends cat, so that no leftover process keeps the output open.
-_LIMITED = 'set -o pipefail; timeout --kill-after=5 "$0" "$@" 2>&1 | cat'
+_TIMEOUT_WRAPPER = 'set -o pipefail; timeout --kill-after=5 "$0" "$@" 2>&1 | cat'
 _SHELLS = ("sh", "bash", "dash", "ksh", "zsh")
-#: Complaints of dash and bash. In a condition or a pipe, the script goes on after them.
+#: Error messages of dash and bash. In a condition or a pipe, the script continues after them.
 _SHELL_ERROR = re.compile(
     "not found|No such file|Permission denied|[Ss]yntax error|[Bb]ad substitution|Illegal number"
     "|(operator|argument|expression|integer) expected|unexpected operator|too many arguments"
 )
-_TIMED_OUT = (124, 137)
-_NOT_STARTED = (126, 127)
-_LONGEST_LINE = 4096
-_SHOWN = 400
+_TIMEOUT_CODES = (124, 137)
+_NOT_STARTED_CODES = (126, 127)
+_MAX_LINE_BYTES = 4096
+_MAX_SHOWN_CHARS = 400
 
 
 def has_commands(script: str) -> bool:
-    """Return whether a script has more than comments, with which every VM would pass."""
+    """Return whether a script has any command; with only comments, every VM would pass."""
     return bool(re.search(r"(?m)^[ \t]*[^#\s]", script))
 
 
 def _interpreter(script: str) -> "list[str]":
-    """Return the command of the #! line, or sh. A shell stops at the first failed command."""
-    words = script[2:].partition("\n")[0].split() if script.startswith("#!") else []
-    words = [word for word in words if word not in ("-", "--")] or ["sh"]
-    return [*words, "-e"] if any(Path(word).name in _SHELLS for word in words) else words
+    """Return the command of the script's #! line, or sh; shells get ``-e``."""
+    argv = script[2:].partition("\n")[0].split() if script.startswith("#!") else []
+    argv = [argument for argument in argv if argument not in ("-", "--")] or ["sh"]
+    return [*argv, "-e"] if any(Path(argument).name in _SHELLS for argument in argv) else argv
 
 
 def run_script(script: str, variables: "dict[str, str]", limit_s: float, *wrapper: str) -> str:
-    """Return why a script has failed; nothing if it has passed.
+    """Run a check script; return why it failed, or ``""`` if it passed.
 
-    :param wrapper: a command that runs it, such as setpriv.
+    :param wrapper: a command prefix, such as setpriv.
     """
     if not has_commands(script):
         return f"{CANNOT_RUN}: it has only comments"
     try:
-        code, last_line, complaint = _run(script.lstrip(), variables, limit_s, *wrapper)
+        exit_code, last_line, shell_error = _run(script.lstrip(), variables, limit_s, *wrapper)
     except (OSError, ValueError) as error:
         return f"{CANNOT_RUN}: {error}"
-    if complaint or code in _NOT_STARTED:
-        return f"{CANNOT_RUN}: {complaint or last_line}"
-    if code in _TIMED_OUT:
+    if shell_error or exit_code in _NOT_STARTED_CODES:
+        return f"{CANNOT_RUN}: {shell_error or last_line}"
+    if exit_code in _TIMEOUT_CODES:
         return "the check has not ended in time"
-    return f"the check has failed: {last_line or f'exit code {code}'}" if code else ""
+    return f"the check has failed: {last_line or f'exit code {exit_code}'}" if exit_code else ""
 
 
 def _run(
     script: str, variables: "dict[str, str]", limit_s: float, *wrapper: str
 ) -> "tuple[int, str, str]":
-    """Return the exit code, the last line of the output, and the shell's first complaint."""
-    last_line = complaint = ""
+    """Run a script; return its exit code, last output line, and first shell error."""
+    last_line = shell_error = ""
     with tempfile.NamedTemporaryFile(buffering=0) as file:
         file.write(script.encode())
         os.fchmod(file.fileno(), 0o444)
-        limited = ["bash", "-c", _LIMITED, str(limit_s), *_interpreter(script), file.name]
+        timed_argv = [
+            "bash",
+            "-c",
+            _TIMEOUT_WRAPPER,
+            str(limit_s),
+            *_interpreter(script),
+            file.name,
+        ]
         with subprocess.Popen(
-            ["timeout", str(limit_s + 10), *wrapper, *limited],
+            ["timeout", str(limit_s + 10), *wrapper, *timed_argv],
             env={"PATH": os.environ["PATH"], **variables},
             cwd="/",
             stdin=subprocess.DEVNULL,
@@ -72,12 +79,12 @@ def _run(
             stderr=subprocess.STDOUT,
         ) as process:
             while process.stdout:
-                line = process.stdout.readline(_LONGEST_LINE).decode("utf-8", "replace")
+                line = process.stdout.readline(_MAX_LINE_BYTES).decode("utf-8", "replace")
                 if not line:
                     break
-                shown = printable(line.strip().replace(file.name, "check"), _SHOWN)
+                shown = printable(line.strip().replace(file.name, "check"), _MAX_SHOWN_CHARS)
                 last_line = shown or last_line
-                # A guest cannot forge a complaint, because it does not know the file's name.
+                # A guest cannot forge a shell error, because it does not know the file's name.
                 if _SHELL_ERROR.search(line.partition(f"{file.name}: ")[2]):
-                    complaint = complaint or shown
-    return process.returncode, last_line, complaint
+                    shell_error = shell_error or shown
+    return process.returncode, last_line, shell_error

@@ -1,7 +1,7 @@
-"""Keep files in a RAM disk of the virtual machines that they are granted to.
+"""Deliver secret files to a RAM disk in the VMs that they are granted to.
 
-A machine proves nothing: the files go to the one machine that has the granted name and owner,
-through its hypervisor and QEMU's guest agent.
+A VM does not authenticate itself: the files go to the only VM with the granted name and owner,
+through its hypervisor and the QEMU guest agent.
 """
 
 import base64
@@ -18,23 +18,24 @@ from typing import Any
 
 from ... import rounds
 from ...client import BadAnswerError, Client, RefusedError
-from ...hypervisors import AT_ONCE, HostError, run_on
-from ...ownership import Notes
+from ...hypervisors import MAX_PARALLEL_HOSTS, HostError, run_on
+from ...ownership import NoteSigner
 from ...user_text import number_of, text_of
-from ...vms import RUNNING, Machine, read_machine, read_machines
+from ...vms import RUNNING, Vm, read_vm, read_vms
 from . import on_host
-from .access import objection
+from .access import why_no_secrets
 
 NAME = "machine-secrets"
 PAUSE_S = 15
-#: For so long after it started, moved or last had its secrets, a guest may lack them.
-PATIENCE_S = 600
+#: A failed delivery is reported only this long after the VM started, migrated or last had its
+#: secrets.
+GRACE_PERIOD_S = 600
 
 
-def archive(grant: "dict[str, Any]") -> bytes:
-    """Return the files of a grant; the same files give the same bytes.
+def tar_archive(grant: "dict[str, Any]") -> bytes:
+    """Return a grant's files as a tar archive; the same files give the same bytes.
 
-    :raises ValueError: one is not a text, or not base64. The message has no part of it.
+    :raises ValueError: a file is not a string, or not base64. The message never quotes it.
     """
     for name, text in grant["files"].items():
         if not isinstance(text, str):
@@ -56,67 +57,74 @@ def archive(grant: "dict[str, Any]") -> bytes:
     return stream.getvalue()
 
 
-def _is_named(machine: Machine, name: str, owner: str) -> bool:
-    return (text_of(machine.element, "NAME"), text_of(machine.element, "UNAME")) == (name, owner)
+def _is_named(vm: Vm, name: str, owner: str) -> bool:
+    return (text_of(vm.element, "NAME"), text_of(vm.element, "UNAME")) == (name, owner)
 
 
-class Courier:
-    """Brings the secrets of all grants, which have ``owner``, ``files`` and ``base64_files``."""
+class SecretDistributor:
+    """Delivers secrets to VMs. Each grant has ``owner``, ``files`` and ``base64_files``."""
 
     def __init__(self, grants: "dict[str, Any]") -> None:
         self._grants = grants
-        #: By grant: when its VM last had the files.
-        self._confirmed: dict[str, float] = {}  # novermin
+        #: By grant: when its VM was last confirmed to have the files.
+        self._confirmed_at: dict[str, float] = {}  # novermin
 
     def round(self, oned: Client) -> "Iterator[str]":
-        """Bring what is missing, and yield the problems."""
-        machines = list(read_machines(oned, lambda *_: None, extended=False))
+        """Deliver the missing secrets of all grants in parallel, and yield the problems."""
+        vms = list(read_vms(oned, lambda *_: None, extended=False))
 
-        def serve(name: str) -> str:
+        def deliver(name: str) -> str:
             try:
-                return self._serve(oned, name, machines)
+                return self._deliver_grant(oned, name, vms)
             except (BadAnswerError, RefusedError) as error:
                 return error.reason
 
-        with ThreadPoolExecutor(AT_ONCE) as pool:
-            for name, problem in zip(self._grants, pool.map(serve, self._grants)):
+        with ThreadPoolExecutor(MAX_PARALLEL_HOSTS) as pool:
+            for name, problem in zip(self._grants, pool.map(deliver, self._grants)):
                 if problem:
                     yield f"{name} lacks its secrets: {problem}"
 
-    def _serve(self, oned: Client, name: str, machines: "list[Machine]") -> str:
+    def _deliver_grant(self, oned: Client, name: str, vms: "list[Vm]") -> str:
+        """Deliver a grant's files to the running VM of that name; return a problem or ``""``."""
         grant = self._grants[name]
         try:
-            files = archive(grant)
+            files = tar_archive(grant)
         except ValueError as error:
             return str(error)
-        named = [one for one in machines if _is_named(one, name, grant["owner"]) and one.lcm > 0]
-        if len(named) > 1:
-            return f"{grant['owner']} runs {len(named)} VMs of this name; rename the others"
-        machine = read_machine(oned, named[0].number) if named else None
-        if not (machine and machine.lcm == RUNNING and _is_named(machine, name, grant["owner"])):
+        matching = [
+            candidate
+            for candidate in vms
+            if _is_named(candidate, name, grant["owner"]) and candidate.lcm > 0
+        ]
+        if len(matching) > 1:
+            return f"{grant['owner']} runs {len(matching)} VMs of this name; rename the others"
+        vm = read_vm(oned, matching[0].vm_id) if matching else None
+        if not (vm and vm.lcm == RUNNING and _is_named(vm, name, grant["owner"])):
             return ""
-        why_not = objection(oned, machine)
-        if why_not:
-            return f"{machine} {why_not}"
-        # The guest logs it, so it must not help to guess the files.
-        version = Notes(oned.auth_file).signed(NAME, hashlib.sha256(files).hexdigest()).split()[-1]
+        rejection = why_no_secrets(oned, vm)
+        if rejection:
+            return f"{vm} {rejection}"
+        # The guest logs the version, so it is keyed: a plain hash would help to guess the files.
+        version = (
+            NoteSigner(oned.auth_file).signed(NAME, hashlib.sha256(files).hexdigest()).split()[-1]
+        )
         request = {
-            "domain": f"one-{machine.number}",  # users can choose name and UUID
+            "domain": f"one-{vm.vm_id}",  # users can choose name and UUID
             "version": version,
             "files": base64.b64encode(files).decode(),
         }
         command = f"python3 -I -c {shlex.quote(inspect.getsource(on_host))}"
         try:
-            if run_on(text_of(machine.last, "HOSTNAME"), command, json.dumps(request)).strip():
-                print(f"{machine} has got its secrets")
+            if run_on(text_of(vm.last, "HOSTNAME"), command, json.dumps(request)).strip():
+                print(f"{vm} has got its secrets")
         except HostError as error:
-            since = max(number_of(machine.last, "RSTIME"), self._confirmed.get(name, 0))
-            return str(error) if time.time() - since >= PATIENCE_S else ""
-        self._confirmed[name] = time.time()
+            since = max(number_of(vm.last, "RSTIME"), self._confirmed_at.get(name, 0))
+            return str(error) if time.time() - since >= GRACE_PERIOD_S else ""
+        self._confirmed_at[name] = time.time()
         return ""
 
 
 def main() -> int:
     """Run the program until it is stopped."""
-    courier = Courier(rounds.settings_of(NAME))
-    rounds.repeat(NAME, lambda: courier.round(Client()), PAUSE_S)
+    distributor = SecretDistributor(rounds.settings_of(NAME))
+    rounds.repeat(NAME, lambda: distributor.round(Client()), PAUSE_S)

@@ -1,4 +1,4 @@
-"""Who could get at the secrets of a VM, besides its owner and the admins."""
+"""Checks whether anyone besides its owner and the admins could get at a VM's secrets."""
 
 from xml.etree.ElementTree import Element
 
@@ -6,36 +6,36 @@ from ... import serveradmin
 from ...bans import Bans, is_enabled
 from ...client import Client
 from ...user_text import number_of, printable, text_of
-from ...vms import Machine
+from ...vms import Vm
 
-#: USE opens the console. ADMIN lets the owner save the memory.
-_TOO_MUCH = ("OWNER_A", "GROUP_U", "GROUP_M", "GROUP_A", "OTHER_U", "OTHER_M", "OTHER_A")
-_SAVING = ("suspend", "stop", "snapshot-create")
+#: USE allows opening the console. ADMIN lets the owner save the VM's memory.
+_UNSAFE_PERMISSIONS = ("OWNER_A", "GROUP_U", "GROUP_M", "GROUP_A", "OTHER_U", "OTHER_M", "OTHER_A")
+_MEMORY_DUMP_ACTIONS = ("suspend", "stop", "snapshot-create")
 #: The bits of an ACL rule (src/acl/AclRule.cc), and its rights USE, MANAGE and ADMIN.
 _INDIVIDUAL = 1 << 32
 _GROUP = 1 << 33
 _ALL = 1 << 34
 _VM = 1 << 36
-_ACCESS = 0b111
-_ID = _INDIVIDUAL - 1
+_ACCESS_RIGHTS = 0b111
+_ID_MASK = _INDIVIDUAL - 1
 _ADMIN_GROUP = 0
 
 
-def objection(oned: Client, machine: Machine) -> str:
-    """Return why a VM must not have secrets."""
-    owner = oned.info("one.user.info", machine.owner)
+def why_no_secrets(oned: Client, vm: Vm) -> str:
+    """Return why a VM must not get secrets, with a remedy; ``""`` if it may."""
+    owner = oned.info("one.user.info", vm.owner)
     if not is_enabled(owner) or Bans.read(oned.info).note(owner):
         return (
-            f"belongs to {machine.owner_name}, who is banned or disabled;"
+            f"belongs to {vm.owner_name}, who is banned or disabled;"
             " remove the grant, and revoke the secrets that the VM already has"
         )
-    if any(number_of(machine.element, f"PERMISSIONS/{right}") for right in _TOO_MUCH):
-        return f"has too many rights; run: onevm chmod {machine.number} 600"
-    for action in machine.element.findall("TEMPLATE/SCHED_ACTION"):
-        if text_of(action, "ACTION").lower() in _SAVING:
+    if any(number_of(vm.element, f"PERMISSIONS/{right}") for right in _UNSAFE_PERMISSIONS):
+        return f"has too many rights; run: onevm chmod {vm.vm_id} 600"
+    for action in vm.element.findall("TEMPLATE/SCHED_ACTION"):
+        if text_of(action, "ACTION").lower() in _MEMORY_DUMP_ACTIONS:
             return "has a scheduled action that would write its memory to a disk; remove that"
     for rule in oned.info("one.acl.info"):
-        if _covers(rule, machine) and _admits_others(oned, rule, machine):
+        if _covers(rule, vm) and _admits_others(oned, rule, vm):
             return (
                 f"is open to other users through the ACL rule {printable(text_of(rule, 'STRING'))};"
                 " narrow that rule, or give the VM another group"
@@ -43,27 +43,35 @@ def objection(oned: Client, machine: Machine) -> str:
     return ""
 
 
-def _bits(rule: Element, name: str) -> int:
+def _rule_bits(rule: Element, name: str) -> int:
+    """Return a hexadecimal field of an ACL rule as an integer."""
     return int(text_of(rule, name), 16)
 
 
-def _covers(rule: Element, machine: Machine) -> bool:
-    resource = _bits(rule, "RESOURCE")
-    scopes = (_ALL, _GROUP | number_of(machine.element, "GID"), _INDIVIDUAL | machine.number)
-    return bool(resource & _VM and _bits(rule, "RIGHTS") & _ACCESS) and resource % _VM in scopes
+def _covers(rule: Element, vm: Vm) -> bool:
+    """Return whether an ACL rule grants USE, MANAGE or ADMIN on this VM."""
+    resource = _rule_bits(rule, "RESOURCE")
+    scopes = (_ALL, _GROUP | number_of(vm.element, "GID"), _INDIVIDUAL | vm.vm_id)
+    return (
+        bool(resource & _VM and _rule_bits(rule, "RIGHTS") & _ACCESS_RIGHTS)
+        and resource % _VM in scopes
+    )
 
 
-def _admits_others(oned: Client, rule: Element, machine: Machine) -> bool:
-    """Return whether a rule is for other users. A group's admin can set its users' passwords."""
+def _admits_others(oned: Client, rule: Element, vm: Vm) -> bool:
+    """Return whether an ACL rule applies to anyone but the owner, admins and serveradmin.
 
-    def members(group: int, kind: str) -> "set[int]":
-        listed = oned.info("one.group.info", group).findall(f"{kind}/ID")
-        return {number_of(user, ".") for user in listed}
+    Admins of the owner's group count as admins, because they can set the owner's password.
+    """
 
-    who = _bits(rule, "USER")
-    if who & _ALL:
+    def members(group_id: int, kind: str) -> "set[int]":
+        id_elements = oned.info("one.group.info", group_id).findall(f"{kind}/ID")
+        return {number_of(user, ".") for user in id_elements}
+
+    grantee = _rule_bits(rule, "USER")
+    if grantee & _ALL:
         return True
-    admitted = members(who & _ID, "USERS") if who & _GROUP else {who & _ID}
-    own_group = number_of(oned.info("one.user.info", machine.owner), "GID")
-    admins = members(_ADMIN_GROUP, "USERS") | members(own_group, "ADMINS")
-    return bool(admitted - admins - {machine.owner, serveradmin.ID})
+    admitted = members(grantee & _ID_MASK, "USERS") if grantee & _GROUP else {grantee & _ID_MASK}
+    owner_group_id = number_of(oned.info("one.user.info", vm.owner), "GID")
+    admins = members(_ADMIN_GROUP, "USERS") | members(owner_group_id, "ADMINS")
+    return bool(admitted - admins - {vm.owner, serveradmin.ID})

@@ -14,53 +14,59 @@ from typing import Any
 
 from ...atomic import replace_file
 from ...client import OneError
-from .cloud import libvirt, opennebula
-from .nagios import judged
-from .probe import CONFIGURATION, MetricsError, complain
-from .proxy import squid, squid_log
-from .samples import Sample, text
-from .system import backups, certificates, companions, held_updates, units
+from .cloud import collect_libvirt, opennebula
+from .nagios import nagios_status
+from .probe import CONFIG_FILE, MetricsError, log_error
+from .proxy import collect_squid, collect_squid_log
+from .samples import Sample, format_samples
+from .system import (
+    collect_backups,
+    collect_certificates,
+    collect_failed_units,
+    collect_held_updates,
+    collect_helper_services,
+)
 
 COLLECTORS: "dict[str, Callable[[dict[str, Any]], Iterable[Sample]]]" = {
-    "units": units,
-    "certificates": certificates,
-    "backups": backups,
-    "companions": companions,
-    "held_updates": held_updates,
-    "squid": squid,
-    "squid_log": squid_log,
-    "libvirt": libvirt,
+    "units": collect_failed_units,
+    "certificates": collect_certificates,
+    "backups": collect_backups,
+    "companions": collect_helper_services,
+    "held_updates": collect_held_updates,
+    "squid": collect_squid,
+    "squid_log": collect_squid_log,
+    "libvirt": collect_libvirt,
     "opennebula": opennebula,
 }
 
 
-def is_wanted(name: str, wishes: "dict[str, Any]") -> bool:
-    """Return whether a collector has anything to measure on this machine."""
+def is_enabled(name: str, settings: "dict[str, Any]") -> bool:
+    """Return whether a collector has anything to measure on this node."""
     return {
-        "squid": bool(wishes["squid_port"]),
-        "squid_log": bool(wishes["squid_port"]),
-        "libvirt": bool(wishes["libvirt"]),
-        "opennebula": bool(wishes["opennebula"]["enabled"]),
+        "squid": bool(settings["squid_port"]),
+        "squid_log": bool(settings["squid_port"]),
+        "libvirt": bool(settings["libvirt"]),
+        "opennebula": bool(settings["opennebula"]["enabled"]),
     }.get(name, True)
 
 
-def measured(wishes: "dict[str, Any]") -> "tuple[list[Sample], list[str]]":
-    """Return all samples, and the errors of the collectors."""
+def collect_all(settings: "dict[str, Any]") -> "tuple[list[Sample], list[str]]":
+    """Run the enabled collectors; return their samples and their error messages."""
     samples: list[Sample] = []  # novermin
-    troubles: list[str] = []  # novermin
+    errors: list[str] = []  # novermin
     for name, collector in COLLECTORS.items():
-        if not is_wanted(name, wishes):
+        if not is_enabled(name, settings):
             continue
         success = 1
         try:
-            # All samples of a collector, or none.
-            samples += list(collector(wishes))
+            # list() keeps all samples of a collector, or none if it fails.
+            samples += list(collector(settings))
         except (MetricsError, OneError, ValueError, KeyError) as error:
             success = 0
-            troubles.append(f"{name}: {error}")
+            errors.append(f"{name}: {error}")
         samples.append(("collector_success", {"collector": name}, success))
     samples.append(("metrics_time_seconds", {}, time.time()))
-    return samples, troubles
+    return samples, errors
 
 
 def main() -> int:
@@ -70,16 +76,16 @@ def main() -> int:
     )
     parser.add_argument("--nagios", action="store_true", help="judge the last measurement")
     options = parser.parse_args()
-    wishes: dict[str, Any] = json.loads(CONFIGURATION.read_text("utf-8"))  # novermin
-    output = Path(wishes["output"])
+    settings: dict[str, Any] = json.loads(CONFIG_FILE.read_text("utf-8"))  # novermin
+    output = Path(settings["output"])
     if options.nagios:
         content = output.read_text("utf-8") if output.exists() else ""
-        code, line = judged(wishes, content, time.time())
+        exit_code, line = nagios_status(settings, content, time.time())
         print(line)
-        return code
-    samples, troubles = measured(wishes)
-    replace_file(output, text(samples), 0o644)
-    for trouble in troubles:
-        complain(trouble)
+        return exit_code
+    samples, errors = collect_all(settings)
+    replace_file(output, format_samples(samples), 0o644)
+    for message in errors:
+        log_error(message)
     # A failed collector raises its own alert; the unit itself has not failed.
     return 0

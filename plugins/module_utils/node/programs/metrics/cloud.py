@@ -8,11 +8,11 @@ from xml.etree.ElementTree import Element
 
 from ...client import Client, RefusedError
 from ...user_text import number_of, text_of
-from ...vms import ACTIVE, FAILURES, UNKNOWN, read_machines
-from .probe import PATIENCE, MetricsError, complain, run
+from ...vms import ACTIVE, FAILURES, UNKNOWN, read_vms
+from .probe import TIMEOUT_S, MetricsError, log_error, run
 from .samples import Sample
 
-OPENNEBULA_VMS = {
+VM_STATE_NAMES = {
     0: "pending", 1: "pending", 2: "hold", 3: "active", 4: "stopped", 5: "suspended",
     8: "poweroff", 9: "undeployed", 10: "pending", 11: "failed",
 }  # fmt: skip
@@ -22,18 +22,18 @@ LIBVIRT_STATES = {
 }  # fmt: skip
 
 
-def libvirt(wishes: "dict[str, Any]") -> "Iterable[Sample]":
-    """Yield the states of this machine's virtual machines, from virsh in read-only mode."""
-    if not wishes["libvirt"]:
+def collect_libvirt(config: "dict[str, Any]") -> "Iterable[Sample]":
+    """Yield metrics of this hypervisor's VMs, from virsh in read-only mode."""
+    if not config["libvirt"]:
         return
-    text = run(
+    domstats = run(
         "virsh", "--readonly", "--connect", "qemu:///system", "domstats", "--raw",
         "--state", "--cpu-total", "--balloon", "--vcpu",
     )  # fmt: skip
     states = dict.fromkeys(LIBVIRT_STATES.values(), 0)
-    for part in re.split(r"^Domain: ", text, flags=re.MULTILINE)[1:]:
-        name = part.splitlines()[0].strip().strip("'")
-        statistics = dict(re.findall(r"^\s*([a-z0-9.]+)=(.*)$", part, re.MULTILINE))
+    for section in re.split(r"^Domain: ", domstats, flags=re.MULTILINE)[1:]:
+        name = section.splitlines()[0].strip().strip("'")
+        statistics = dict(re.findall(r"^\s*([a-z0-9.]+)=(.*)$", section, re.MULTILINE))
         state = LIBVIRT_STATES.get(int(statistics.get("state.state", 0)), "none")
         states[state] += 1
         labels = {"domain": name}
@@ -44,19 +44,19 @@ def libvirt(wishes: "dict[str, Any]") -> "Iterable[Sample]":
             int(statistics.get("balloon.current", 0)) * 1024,
         )
         yield "libvirt_domain_vcpus", labels, int(statistics.get("vcpu.current", 0))
-    for state, number in states.items():
-        yield "libvirt_domains", {"state": state}, number
+    for state, count in states.items():
+        yield "libvirt_domains", {"state": state}, count
 
 
-def opennebula(wishes: "dict[str, Any]") -> "Iterable[Sample]":
-    """Yield oned's hosts, virtual machines and datastores; nothing on a standby machine."""
-    settings = wishes["opennebula"]
+def opennebula(config: "dict[str, Any]") -> "Iterable[Sample]":
+    """Yield metrics of oned's hosts, VMs and datastores; on a standby, only that it is one."""
+    settings = config["opennebula"]
     if not settings["enabled"]:
         return
-    if stands_by():
+    if is_standby():
         yield "opennebula_active", {}, 0
         return
-    oned = Client(settings["endpoint"], settings["auth"], timeout=PATIENCE)
+    oned = Client(settings["endpoint"], settings["auth"], timeout=TIMEOUT_S)
 
     def pool(kind: str) -> "list[Element]":
         method = f"one.{kind.lower()}pool.info"
@@ -70,35 +70,36 @@ def opennebula(wishes: "dict[str, Any]") -> "Iterable[Sample]":
         labels = {"node": text_of(host, "NAME")}
         yield "opennebula_host_state", labels, number_of(host, "STATE", 0)
         yield "opennebula_host_vms", labels, number_of(host, "HOST_SHARE/RUNNING_VMS", 0)
-    states: dict[str, int] = dict.fromkeys([*OPENNEBULA_VMS.values(), "unknown"], 0)  # novermin
-    placed = 0
-    for vm in read_machines(oned, lambda _, why: complain(why), extended=False):
-        placed += vm.number + 1 if vm.state == ACTIVE else 0
-        state = OPENNEBULA_VMS.get(vm.state, "pending")
+    states: dict[str, int] = dict.fromkeys([*VM_STATE_NAMES.values(), "unknown"], 0)  # novermin
+    placed_id_sum = 0
+    for vm in read_vms(oned, lambda _, message: log_error(message), extended=False):
+        placed_id_sum += vm.vm_id + 1 if vm.state == ACTIVE else 0
+        state = VM_STATE_NAMES.get(vm.state, "pending")
         if state == "active" and vm.lcm in FAILURES:
             state = "failed"
         elif state == "active" and vm.lcm == UNKNOWN:
             state = "unknown"
         states[state] += 1
-    for state, number in states.items():
-        yield "opennebula_vms", {"state": state}, number
-    # It rises when a machine gets a host, even if an older one ends. A pool has no such time.
-    yield "opennebula_placed_vm_ids", {}, placed
-    for store in pool("DATASTORE"):
-        labels = {"datastore": text_of(store, "NAME")}
+    for state, count in states.items():
+        yield "opennebula_vms", {"state": state}, count
+    # This sum of IDs rises when a VM gets a host, even if an older VM ends. The pool has no
+    # placement time.
+    yield "opennebula_placed_vm_ids", {}, placed_id_sum
+    for datastore in pool("DATASTORE"):
+        labels = {"datastore": text_of(datastore, "NAME")}
         for key in ("TOTAL", "USED", "FREE"):
-            value = number_of(store, key + "_MB", 0) * 1048576
+            value = number_of(datastore, key + "_MB", 0) * 1048576
             yield f"opennebula_datastore_{key.lower()}_bytes", labels, value
 
 
-def stands_by() -> bool:
+def is_standby() -> bool:
     """Return whether oned is stopped on purpose: not running, and not enabled at boot."""
     states = []
-    for question in ("is-active", "is-enabled"):
-        done = subprocess.run(
-            ["systemctl", "--quiet", question, "opennebula.service"],
+    for verb in ("is-active", "is-enabled"):
+        result = subprocess.run(
+            ["systemctl", "--quiet", verb, "opennebula.service"],
             check=False,
             stderr=subprocess.DEVNULL,
         )
-        states.append(done.returncode == 0)
+        states.append(result.returncode == 0)
     return not any(states)

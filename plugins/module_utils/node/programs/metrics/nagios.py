@@ -1,17 +1,17 @@
-"""The last measurement as Nagios wants it."""
+"""Turns the last measurement into the result of a Nagios plugin."""
 
 from typing import Any
 
-from .samples import values
+from .samples import parse_samples
 
-STALE = 300  # age in seconds after which metrics are outdated
+MAX_AGE_S = 300  # age in seconds after which metrics are outdated
 
 
-def judged(wishes: "dict[str, Any]", content: str, now: float) -> "tuple[int, str]":
-    """Return Nagios's exit code and status line for the samples."""
-    samples = values(content)
+def nagios_status(settings: "dict[str, Any]", content: str, now: float) -> "tuple[int, str]":
+    """Return a Nagios exit code and status line for the content of the metrics file."""
+    samples = parse_samples(content)
     age = now - samples.get("metrics_time_seconds", [({}, 0.0)])[0][1]
-    if age > STALE:
+    if age > MAX_AGE_S:
         return 3, "UNKNOWN: nothing was measured for 5 minutes; systemctl status b2ct-metrics"
     critical = [
         f"{labels['collector']} does not answer"
@@ -21,7 +21,7 @@ def judged(wishes: "dict[str, Any]", content: str, now: float) -> "tuple[int, st
     critical += [
         f"the certificate {labels['name']} ends in {(value - now) / 86400:.1f} days"
         for labels, value in samples.get("certificate_expiry_seconds", [])
-        if value - now < wishes["certificate_days"] * 86400
+        if value - now < settings["certificate_days"] * 86400
     ]
     limits = {labels["name"]: value for labels, value in samples.get("backup_limit_seconds", [])}
     critical += [

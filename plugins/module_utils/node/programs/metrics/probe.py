@@ -1,4 +1,4 @@
-"""What the collectors share."""
+"""Helpers that the metrics collectors share."""
 
 import os
 import subprocess
@@ -7,35 +7,35 @@ from pathlib import Path
 
 from ...user_text import printable
 
-CONFIGURATION = Path(os.environ.get("B2CT_METRICS", "/etc/b2ct/metrics.json"))
-PATIENCE = 12  # timeout for one answer in seconds
+CONFIG_FILE = Path(os.environ.get("B2CT_METRICS", "/etc/b2ct/metrics.json"))
+TIMEOUT_S = 12  # for one command or request
 
 
 class MetricsError(Exception):
     """A collector has failed; the message is one line."""
 
 
-def complain(trouble: str) -> None:
+def log_error(message: str) -> None:
     """Write a line to the journal."""
-    print(f"b2ct-metrics: {printable(trouble)}", file=sys.stderr)
+    print(f"b2ct-metrics: {printable(message)}", file=sys.stderr)
 
 
-def run(*arguments: str) -> str:
-    """Return the output of a program, in English."""
+def run(*argv: str) -> str:
+    """Run a program in the C locale and return its output; raise MetricsError on failure."""
     try:
-        done = subprocess.run(
-            arguments,
+        result = subprocess.run(
+            argv,
             env={**os.environ, "LC_ALL": "C"},
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE,
-            timeout=PATIENCE,
+            timeout=TIMEOUT_S,
             check=False,
             encoding="utf-8",
             errors="replace",
         )
     except (OSError, subprocess.TimeoutExpired) as error:
-        raise MetricsError(f"{arguments[0]}: {error}") from None
-    if done.returncode:
-        errors = done.stderr.strip().splitlines() or [f"exit code {done.returncode}"]
-        raise MetricsError(f"{arguments[0]}: {errors[-1]}")
-    return done.stdout
+        raise MetricsError(f"{argv[0]}: {error}") from None
+    if result.returncode:
+        errors = result.stderr.strip().splitlines() or [f"exit code {result.returncode}"]
+        raise MetricsError(f"{argv[0]}: {errors[-1]}")
+    return result.stdout

@@ -6,18 +6,18 @@ from collections.abc import Iterable
 from typing import Any
 
 from ..cache_log import summary
-from .probe import PATIENCE, MetricsError
+from .probe import TIMEOUT_S, MetricsError
 from .samples import Sample
 
 
-def squid(wishes: "dict[str, Any]") -> "Iterable[Sample]":
-    """Yield squid's own statistics, which it returns only to this machine."""
-    port = int(wishes["squid_port"])
+def collect_squid(settings: "dict[str, Any]") -> "Iterable[Sample]":
+    """Yield metrics from Squid's cache manager, which answers only on localhost."""
+    port = int(settings["squid_port"])
     if not port:
         return
     lines = re.findall(r"^([a-z_.]+) = ([0-9.]+)$", squid_page(port, "counters"), re.MULTILINE)
     counters = {name: float(value) for name, value in lines}
-    names = {
+    metric_names = {
         "client_http.requests": "squid_requests_total",
         "client_http.hits": "squid_hits_total",
         "client_http.errors": "squid_errors_total",
@@ -28,9 +28,9 @@ def squid(wishes: "dict[str, Any]") -> "Iterable[Sample]":
     }
     if "client_http.requests" not in counters:
         raise MetricsError("squid's statistics have another form than expected")
-    for theirs, ours in names.items():
-        if theirs in counters:
-            yield ours, {}, counters[theirs]
+    for counter, metric in metric_names.items():
+        if counter in counters:
+            yield metric, {}, counters[counter]
     storage = re.search(
         r"Storage Swap capacity:\s*([0-9.]+)% used", squid_page(port, "info"), re.IGNORECASE
     )
@@ -38,7 +38,7 @@ def squid(wishes: "dict[str, Any]") -> "Iterable[Sample]":
         yield "squid_disk_used_percent", {}, float(storage[1])
 
 
-def squid_log(_wishes: "dict[str, Any]") -> "Iterable[Sample]":
+def collect_squid_log(_settings: "dict[str, Any]") -> "Iterable[Sample]":
     """Yield how often squid has refused each of a few servers in the last hour."""
     try:
         refused = summary(3600)["refused"]
@@ -50,18 +50,18 @@ def squid_log(_wishes: "dict[str, Any]") -> "Iterable[Sample]":
 
 def squid_page(port: int, page: str) -> str:
     """Return a page of squid's cache manager, whose URL differs before squid 5."""
-    trouble = ""
+    error_message = ""
     for path in (f"/squid-internal-mgr/{page}", f"cache_object://127.0.0.1/{page}"):
-        connection = http.client.HTTPConnection("127.0.0.1", port, timeout=PATIENCE)
+        connection = http.client.HTTPConnection("127.0.0.1", port, timeout=TIMEOUT_S)
         try:
             connection.request("GET", path)
-            answer = connection.getresponse()
-            text = answer.read().decode("utf-8", "replace")
-            if answer.status == http.client.OK:
+            response = connection.getresponse()
+            text = response.read().decode("utf-8", "replace")
+            if response.status == http.client.OK:
                 return text
-            trouble = f"squid answers {answer.status} on {path}"
+            error_message = f"squid answers {response.status} on {path}"
         except (OSError, http.client.HTTPException) as error:
             raise MetricsError(f"squid on port {port}: {error}") from None
         finally:
             connection.close()
-    raise MetricsError(trouble)
+    raise MetricsError(error_message)

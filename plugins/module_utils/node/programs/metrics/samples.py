@@ -1,4 +1,4 @@
-"""Samples, and their text format of Prometheus."""
+"""Metric samples, and Prometheus's text format."""
 
 import re
 from collections.abc import Iterable
@@ -10,27 +10,29 @@ from ...user_text import printable
 Sample = Tuple[str, Dict[str, str], float]
 
 
-def text(samples: "Iterable[Sample]") -> str:
+def format_samples(samples: "Iterable[Sample]") -> str:
     """Return samples in Prometheus's text format."""
     by_name: dict[str, list[str]] = {}  # novermin
     for name, labels, value in samples:
-        inner = ",".join(f'{key}="{escaped(text)}"' for key, text in labels.items())
-        braces = f"{{{inner}}}" if inner else ""
+        label_text = ",".join(
+            f'{key}="{escape_label(label_value)}"' for key, label_value in labels.items()
+        )
+        braces = f"{{{label_text}}}" if label_text else ""
         by_name.setdefault(name, []).append(f"b2ct_{name}{braces} {value:.15g}")
     lines: list[str] = []  # novermin
-    for name, these in by_name.items():
+    for name, sample_lines in by_name.items():
         kind = "counter" if name.endswith("_total") else "gauge"
-        lines += [f"# TYPE b2ct_{name} {kind}", *these]
+        lines += [f"# TYPE b2ct_{name} {kind}", *sample_lines]
     return "\n".join(lines) + "\n"
 
 
-def escaped(value: str) -> str:
+def escape_label(value: str) -> str:
     """Escape a label's value."""
     return printable(value).replace("\\", "\\\\").replace('"', '\\"')
 
 
-def values(content: str) -> "dict[str, list[tuple[dict[str, str], float]]]":
-    """Return the samples of a file by name."""
+def parse_samples(content: str) -> "dict[str, list[tuple[dict[str, str], float]]]":
+    """Parse Prometheus's text format into (labels, value) pairs by metric name."""
     samples: dict[str, list[tuple[dict[str, str], float]]] = {}  # novermin
     for line in content.splitlines():
         match = re.fullmatch(r"b2ct_(\w+)(?:\{(.*)\})? (\S+)", line)

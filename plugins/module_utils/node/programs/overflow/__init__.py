@@ -1,10 +1,10 @@
-"""Give machines in other clouds to the nodes of Slurm that the site's own cloud has no room for.
+"""Cloud bursting: start VMs in other clouds for Slurm nodes that the site cannot host.
 
-serve: compare Slurm's nodes with the machines in each cloud, again and again.
+serve: compare Slurm's nodes with the VMs in each cloud, in a loop.
 retry: end the pauses after failed workers; each such cloud then tries one VM.
-report: print machines and hours as JSON.
-clear: remove the machines that it has started. For this and the next, the service must be stopped.
-load: take over the hours of a report on the standard input.
+report: print VMs and hours as JSON.
+clear: remove the VMs that it has started. For this and the next, the service must be stopped.
+load: import the hours of a report on the standard input.
 """
 
 import argparse
@@ -21,54 +21,62 @@ from ...causes import Problem
 from ...client import OneError
 from ...slurm import Nodes, slurm_nodes
 from .ledger import Ledger
-from .scaler import Keeper
-from .tunnel import SignOfLife, Tunnel
+from .scaler import Scaler
+from .tunnel import Keepalive, Tunnel
 
 NAME = "overflow"
-#: Asks the service to end its pauses; only the service writes the ledger while it runs.
-RETRY = "/run/b2ct-overflow/retry"
+#: This file asks the service to end its pauses; only the service writes the ledger while it runs.
+RETRY_FLAG_FILE = "/run/b2ct-overflow/retry"
 _ROUND_S = 15
-_CLEARING_S = (1, 4, 10, 0)
+_CLEAR_PAUSES_S = (1, 4, 10, 0)
 
 
-def _adjust(keeper: Keeper, nodes: "Nodes | None") -> "Iterator[str]":
+def _adjust_safely(scaler: Scaler, nodes: "Nodes | None") -> "Iterator[str]":
+    """Run a scaler's round; yield its problems, and any exception as another problem."""
     try:
-        yield from keeper.adjust(nodes)
-    except Exception as error:  # the other clouds still cost money
-        yield f"{keeper.name}: {type(error).__name__}: {str(error)[:300]}"
+        yield from scaler.adjust(nodes)
+    except Exception as error:  # go on: the other clouds still cost money
+        yield f"{scaler.name}: {type(error).__name__}: {str(error)[:300]}"
 
 
-class Overflow:
-    """All clouds of the settings, and the former ones that still have machines."""
+class BurstController:
+    """Scales all configured clouds, and the former clouds that still have VMs."""
 
     def __init__(self, settings: "dict[str, Any]") -> None:
         self.ledger = Ledger()
         self.tunnel = Tunnel(settings["device"], settings["subnet"])
-        current = [self.ledger.book(cloud) for cloud in settings["clouds"]]
-        self.keepers = [
-            Keeper(book, self.ledger, self.tunnel, settings, is_former=book not in current)
-            for book in self.ledger.books.values()
+        current = [self.ledger.state_of(cloud) for cloud in settings["clouds"]]
+        self.scalers = [
+            Scaler(
+                cloud_state,
+                self.ledger,
+                self.tunnel,
+                settings,
+                is_former=cloud_state not in current,
+            )
+            for cloud_state in self.ledger.books.values()
         ]
         #: When Slurm last answered, by the monotonic clock.
-        self.heard = float("-inf")
+        self.slurm_seen_at = float("-inf")
 
     def round(self) -> "Iterator[str]":
-        """Adjust all clouds, and yield the problems."""
-        if Path(RETRY).exists():
-            Path(RETRY).unlink()
-            for keeper in self.keepers:
-                keeper.book.backoff = keeper.book.backoff._replace(until=0)
-        yield from self._admit()
-        for keeper in self.keepers:
-            nodes = None  # asked anew, because the cloud before may have taken minutes
+        """Scale each cloud to Slurm's needs, update the VPN peers, and yield the problems."""
+        if Path(RETRY_FLAG_FILE).exists():
+            Path(RETRY_FLAG_FILE).unlink()
+            for scaler in self.scalers:
+                scaler.cloud_state.backoff = scaler.cloud_state.backoff._replace(until=0)
+        yield from self._sync_vpn_peers()
+        for scaler in self.scalers:
+            nodes = None  # ask Slurm again: the previous cloud may have taken minutes
             try:
-                nodes, self.heard = slurm_nodes(), time.monotonic()
+                nodes, self.slurm_seen_at = slurm_nodes(), time.monotonic()
             except OneError as error:
                 yield Problem(error.reason)
-            yield from _adjust(keeper, nodes)
-        yield from self._admit()
+            yield from _adjust_safely(scaler, nodes)
+        yield from self._sync_vpn_peers()
 
-    def _admit(self) -> "Iterator[str]":
+    def _sync_vpn_peers(self) -> "Iterator[str]":
+        """Make the VPN's peers match the ledger; yield a problem if that fails."""
         try:
             self.tunnel.admit(self.ledger.peers())
         except OneError as error:
@@ -76,15 +84,23 @@ class Overflow:
 
 
 def clear() -> int:
-    """Empty each cloud as a former one, which needs no settings; return the exit code."""
-    overflow = Overflow({"device": "", "subnet": "0.0.0.0/32", "clouds": [], "lost_minutes": 15})
-    for pause_s in _CLEARING_S:
-        problems = [problem for one in overflow.keepers for problem in _adjust(one, {})]
-        if not any(one.book.starts and not one.unlisted for one in overflow.keepers):
+    """Remove the VMs in all clouds, using only the ledger; return the exit code."""
+    controller = BurstController(
+        {"device": "", "subnet": "0.0.0.0/32", "clouds": [], "lost_minutes": 15}
+    )
+    for pause_s in _CLEAR_PAUSES_S:
+        problems = [
+            problem for scaler in controller.scalers for problem in _adjust_safely(scaler, {})
+        ]
+        if not any(
+            scaler.cloud_state.starts and not scaler.listing_error for scaler in controller.scalers
+        ):
             break
         time.sleep(pause_s)
-    for book in overflow.ledger.books.values():
-        problems.append(f"{book.cloud['name']}: machines may be left; they switch themselves off")
+    for cloud_state in controller.ledger.books.values():
+        problems.append(
+            f"{cloud_state.cloud['name']}: machines may be left; they switch themselves off"
+        )
     print(*problems, sep="\n")
     return 1 if problems else 0
 
@@ -102,16 +118,16 @@ def main() -> int:
         return 0
     if command == "retry":
         try:
-            Path(RETRY).touch()
+            Path(RETRY_FLAG_FILE).touch()
         except OSError as error:
             sys.exit(f"{error}; run this as root, while the service b2ct-overflow runs")
         return 0
     if command == "load":
-        Ledger().take_over(json.load(sys.stdin))
+        Ledger().import_report(json.load(sys.stdin))
         return 0
     if command == "clear":
         return clear()
     settings = rounds.settings_of(NAME)
-    overflow = Overflow(settings)
-    SignOfLife(settings["address"], settings["port"], lambda: overflow.heard).start()
-    return rounds.repeat(NAME, lambda: dict.fromkeys(overflow.round()), _ROUND_S)
+    controller = BurstController(settings)
+    Keepalive(settings["address"], settings["port"], lambda: controller.slurm_seen_at).start()
+    return rounds.repeat(NAME, lambda: dict.fromkeys(controller.round()), _ROUND_S)

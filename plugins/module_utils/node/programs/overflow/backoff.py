@@ -4,16 +4,16 @@ from typing import NamedTuple
 
 from ...slurm import PAUSE_S
 
-LONGEST_PAUSE_S = 7200
+MAX_PAUSE_S = 7200
 #: A worker that has not joined after this time is removed, however long Slurm would wait.
-JOINING_S = 7200
-#: A failed probe is followed by a pause of this many times its lifetime. So probes run for at
-#: most a sixth of the time; with JOINING_S, for less than six hours in any day.
+JOIN_TIMEOUT_S = 7200
+#: After a failed probe VM, the pause is this many times its lifetime. So probes run for at most a
+#: sixth of the time; with JOIN_TIMEOUT_S, for less than six hours in any day.
 _PAUSE_PER_LIFETIME = 5
 
 
 class Backoff(NamedTuple):
-    """The failed rounds since a worker last joined. After one, only a single VM is tried."""
+    """Counts failed rounds since a worker last joined. After a failure, only one VM is tried."""
 
     rounds: int = 0
     #: When the last round failed, and when the next one may begin.
@@ -21,11 +21,11 @@ class Backoff(NamedTuple):
     until: float = 0
     reason: str = ""
 
-    def after_failure(self, begun: float, now: float, reason: str) -> "Backoff":
-        """Return the state after a VM has failed. Those that ran together are one round."""
-        if self.rounds and begun < self.since:
+    def after_failure(self, started_at: float, now: float, reason: str) -> "Backoff":
+        """Return the back-off after a VM failed. VMs that ran together count as one round."""
+        if self.rounds and started_at < self.since:
             return self._replace(until=max(self.until, now + PAUSE_S))
-        pause_s: float = min(PAUSE_S * 2**self.rounds, LONGEST_PAUSE_S)  # novermin
+        pause_s: float = min(PAUSE_S * 2**self.rounds, MAX_PAUSE_S)  # novermin
         if self.rounds:
-            pause_s = max(pause_s, min(now - begun, JOINING_S) * _PAUSE_PER_LIFETIME)
+            pause_s = max(pause_s, min(now - started_at, JOIN_TIMEOUT_S) * _PAUSE_PER_LIFETIME)
         return Backoff(self.rounds + 1, now, now + pause_s, reason)

@@ -1,19 +1,19 @@
-"""What the keeper needs of a cloud."""
+"""The interface that the scaler needs from a remote cloud."""
 
 from abc import ABC, abstractmethod
 from typing import Any, NamedTuple
 
 from ...client import OneError
 
-ANSWER_S = 30
-#: States of a machine: it has no host yet; it starts or runs; it is off, or has failed.
-WAITS = "waits"
-RUNS = "runs"
-IS_OFF = "is off"
+API_TIMEOUT_S = 30
+#: States of a remote VM: it has no host yet; it starts or runs; it is off, or has failed.
+VM_PENDING = "waits"
+VM_RUNNING = "runs"
+VM_OFF = "is off"
 
 
-class Found(NamedTuple):
-    """A machine with the site's mark. ``token`` names the start that has made it."""
+class ListedVm(NamedTuple):
+    """A remote VM with the site's mark. ``token`` identifies the launch that created it."""
 
     ident: str
     token: str
@@ -21,32 +21,32 @@ class Found(NamedTuple):
 
 
 class NotStartedError(OneError):
-    """It is certain that no machine was made."""
+    """A launch has failed, and it is certain that no VM was created."""
 
 
-class FullError(NotStartedError):
-    """The cloud, or the site's quota in it, has no room."""
+class CloudFullError(NotStartedError):
+    """The cloud has no capacity left, or the site's quota is used up."""
 
 
-class Cloud(ABC):
-    """An account in another cloud. Each method raises ``OneError``."""
+class RemoteCloud(ABC):
+    """An account in a remote cloud. Each method raises ``OneError`` on failure."""
 
     def __init__(self, settings: "dict[str, Any]") -> None:
         self.settings = settings
         self.mark: str = settings["mark"]  # novermin
 
     @abstractmethod
-    def machines(self) -> "list[Found]":
-        """Return all machines with the mark that are not on their way out; never only some."""
+    def list_vms(self) -> "list[ListedVm]":
+        """Return all VMs with the site's mark that are not terminating; never a partial list."""
 
     @abstractmethod
     def check(self) -> None:
-        """Look for what a start needs, and start nothing."""
+        """Check that everything that a launch needs exists, without launching a VM."""
 
     @abstractmethod
     def start(self, token: str, user_data: bytes) -> None:
-        """Make a machine that has mark and token from its first moment, and ends when it is off."""
+        """Launch a VM that has mark and token from the start, and terminates when off."""
 
     @abstractmethod
-    def remove(self, ident: str) -> None:
-        """End a machine at once."""
+    def remove(self, vm_id: str) -> None:
+        """Terminate a VM immediately."""

@@ -1,60 +1,70 @@
-"""Workers through EC2, with boto3. A tag has the mark, and the client token is the token."""
+"""Remote workers on EC2, with boto3. The site's mark is a tag; the token is the client token."""
 
 import tempfile
 from typing import Any
 
 from ...client import OneError
-from .cloud import ANSWER_S, IS_OFF, RUNS, Cloud, Found, FullError, NotStartedError
+from .cloud import (
+    API_TIMEOUT_S,
+    VM_OFF,
+    VM_RUNNING,
+    CloudFullError,
+    ListedVm,
+    NotStartedError,
+    RemoteCloud,
+)
 
 _TAG = "b2ct-mark"
-#: Of each call. The client token makes a second RunInstances harmless.
-_ATTEMPTS = 4
-_STATES = {"pending": RUNS, "running": RUNS, "stopping": IS_OFF, "stopped": IS_OFF}
+#: Attempts per call. The client token makes a repeated RunInstances harmless.
+_MAX_ATTEMPTS = 4
+_STATES = {"pending": VM_RUNNING, "running": VM_RUNNING, "stopping": VM_OFF, "stopped": VM_OFF}
 #: Amazon EC2 API Reference, "Error codes".
-_FULL = (
+_CAPACITY_ERRORS = (
     "InstanceLimitExceeded", "VcpuLimitExceeded", "InsufficientInstanceCapacity",
     "InsufficientFreeAddressesInSubnet", "RequestLimitExceeded",
 )  # fmt: skip
 
 
-class Ec2(Cloud):
-    """An access key of EC2."""
+class Ec2(RemoteCloud):
+    """A remote cloud with an EC2 API, used with an access key."""
 
     _ec2: Any = None
     #: The device names of the image's EBS volumes, once the image was looked up.
     _volumes: "list[str] | None" = None
 
-    def _client(self) -> Any:  # noqa: ANN401 - boto3 is untyped
+    def _new_client(self) -> Any:  # noqa: ANN401 - boto3 is untyped
+        """Return a boto3 client for the configured endpoint, credentials and CA."""
         import boto3
         from botocore.config import Config
 
-        given = self.settings
+        settings = self.settings
         # boto3 reads the file for each connection, so it must outlive this call.
-        self._authority = tempfile.NamedTemporaryFile("w", buffering=1)  # noqa: SIM115
-        print(given["authority"], file=self._authority)
+        self._ca_file = tempfile.NamedTemporaryFile("w", buffering=1)  # noqa: SIM115
+        print(settings["authority"], file=self._ca_file)
         return boto3.client(
             "ec2",
-            endpoint_url=given["endpoint"],
-            region_name=given["region"],
-            aws_access_key_id=given["user"],
-            aws_secret_access_key=given["password"],
-            verify=self._authority.name if given["authority"] else None,
+            endpoint_url=settings["endpoint"],
+            region_name=settings["region"],
+            aws_access_key_id=settings["user"],
+            aws_secret_access_key=settings["password"],
+            verify=self._ca_file.name if settings["authority"] else None,
             config=Config(
-                connect_timeout=ANSWER_S,
-                read_timeout=ANSWER_S,
-                retries={"mode": "standard", "total_max_attempts": _ATTEMPTS},
+                connect_timeout=API_TIMEOUT_S,
+                read_timeout=API_TIMEOUT_S,
+                retries={"mode": "standard", "total_max_attempts": _MAX_ATTEMPTS},
             ),
         )
 
-    def _call(self, action: str, **values: object) -> Any:  # noqa: ANN401 - boto3 is untyped
+    def _call(self, action: str, **parameters: object) -> Any:  # noqa: ANN401 - boto3 is untyped
+        """Call a boto3 method, and translate its exceptions into the scaler's errors."""
         from botocore import exceptions, parsers
 
         try:
-            self._ec2 = self._ec2 or self._client()
-            return getattr(self._ec2, action)(**values)
+            self._ec2 = self._ec2 or self._new_client()
+            return getattr(self._ec2, action)(**parameters)
         except exceptions.ClientError as error:
-            if error.response.get("Error", {}).get("Code") in _FULL:
-                raise FullError(str(error)) from None
+            if error.response.get("Error", {}).get("Code") in _CAPACITY_ERRORS:
+                raise CloudFullError(str(error)) from None
             is_refused = error.response.get("ResponseMetadata", {}).get("HTTPStatusCode", 500) < 500
             raise (NotStartedError if is_refused else OneError)(str(error)) from None
         except exceptions.ParamValidationError as error:
@@ -62,51 +72,67 @@ class Ec2(Cloud):
         except (exceptions.BotoCoreError, parsers.ResponseParserError, ValueError) as error:
             raise OneError(str(error)[:300]) from None
 
-    def machines(self) -> "list[Found]":
-        """Return the instances with the mark. Not every cloud obeys a filter."""
-        found: list[Found] = []  # novermin
-        marked = {"Name": f"tag:{_TAG}", "Values": [self.mark]}
-        page: dict[str, Any] = {"Filters": [marked]}  # novermin
-        while page.get("NextToken", True):
-            answer = self._call("describe_instances", **page)
-            if "Reservations" not in answer:
+    def list_vms(self) -> "list[ListedVm]":
+        """Return the instances with the site's tag; recheck it, as some clouds ignore filters."""
+        vms: list[ListedVm] = []  # novermin
+        tag_filter = {"Name": f"tag:{_TAG}", "Values": [self.mark]}
+        request: dict[str, Any] = {"Filters": [tag_filter]}  # novermin
+        while request.get("NextToken", True):
+            response = self._call("describe_instances", **request)
+            if "Reservations" not in response:
                 raise OneError("the answer is not a list of instances")
-            for one in (it for group in answer["Reservations"] for it in group["Instances"]):
-                state = _STATES.get(one["State"]["Name"])
-                if state and {"Key": _TAG, "Value": self.mark} in one.get("Tags", []):
-                    found.append(Found(one["InstanceId"], one.get("ClientToken", ""), state))
-            page["NextToken"] = answer.get("NextToken")
-        return found
+            for instance in (
+                member
+                for reservation in response["Reservations"]
+                for member in reservation["Instances"]
+            ):
+                state = _STATES.get(instance["State"]["Name"])
+                if state and {"Key": _TAG, "Value": self.mark} in instance.get("Tags", []):
+                    vms.append(
+                        ListedVm(instance["InstanceId"], instance.get("ClientToken", ""), state)
+                    )
+            request["NextToken"] = response.get("NextToken")
+        return vms
 
     def check(self) -> None:
-        """Look for the image. Not every cloud describes its types."""
-        found = self._call("describe_images", ImageIds=[self.settings["image"]]).get("Images", ())
-        if not any(one.get("State") == "available" for one in found):
+        """Check that the image is available, and remember its EBS volumes.
+
+        The instance type is not checked, because not every cloud describes its types.
+        """
+        images = self._call("describe_images", ImageIds=[self.settings["image"]]).get("Images", ())
+        if not any(image.get("State") == "available" for image in images):
             raise NotStartedError(f"the image {self.settings['image']} is not available")
-        disks = found[0].get("BlockDeviceMappings", ())
+        disks = images[0].get("BlockDeviceMappings", ())
         self._volumes = [disk["DeviceName"] for disk in disks if "Ebs" in disk]
 
-    def _disks(self) -> "list[dict[str, Any]]":
-        """Return the block devices. No volume may outlive its worker: it has the queue's key."""
+    def _block_devices(self) -> "list[dict[str, Any]]":
+        """Return the block device mappings, with DeleteOnTermination on every EBS volume.
+
+        No volume may outlive its worker, because it holds the batch queue's key.
+        """
         if self._volumes is None:
             self.check()
-        given = self.settings["parameters"].get("BlockDeviceMappings", [])
-        named = {disk.get("DeviceName") for disk in given}
-        of_image = [{"DeviceName": name} for name in self._volumes or () if name not in named]
+        configured = self.settings["parameters"].get("BlockDeviceMappings", [])
+        configured_names = {disk.get("DeviceName") for disk in configured}
+        image_disks = [
+            {"DeviceName": name} for name in self._volumes or () if name not in configured_names
+        ]
         disks = []
-        for disk in [*given, *of_image]:
+        for disk in [*configured, *image_disks]:
             is_replaced = "NoDevice" in disk or "VirtualName" in disk
             volume = {**disk.get("Ebs", {}), "DeleteOnTermination": True}
             disks.append(disk if is_replaced else {**disk, "Ebs": volume})
         return disks
 
     def start(self, token: str, user_data: bytes) -> None:
-        """Run an instance."""
-        disks = self._disks()
+        """Launch one tagged instance, which terminates when it shuts down."""
+        disks = self._block_devices()
         # EC2 refuses tags for a kind of resource that the request does not create.
-        kinds = ["instance", "volume"] if any("Ebs" in disk for disk in disks) else ["instance"]
+        resource_types = (
+            ["instance", "volume"] if any("Ebs" in disk for disk in disks) else ["instance"]
+        )
         tags = [{"Key": _TAG, "Value": self.mark}]
-        own = {
+        required = {
             "ImageId": self.settings["image"],
             "InstanceType": self.settings["type"],
             "MinCount": 1,
@@ -114,12 +140,12 @@ class Ec2(Cloud):
             "ClientToken": token,
             "UserData": user_data,
             "InstanceInitiatedShutdownBehavior": "terminate",
-            "TagSpecifications": [{"ResourceType": kind, "Tags": tags} for kind in kinds],
+            "TagSpecifications": [{"ResourceType": kind, "Tags": tags} for kind in resource_types],
         }
         if disks:
-            own["BlockDeviceMappings"] = disks
-        self._call("run_instances", **{**self.settings["parameters"], **own})
+            required["BlockDeviceMappings"] = disks
+        self._call("run_instances", **{**self.settings["parameters"], **required})
 
-    def remove(self, ident: str) -> None:
+    def remove(self, vm_id: str) -> None:
         """Terminate an instance."""
-        self._call("terminate_instances", InstanceIds=[ident])
+        self._call("terminate_instances", InstanceIds=[vm_id])

@@ -1,4 +1,4 @@
-"""What the controller knows of its machines abroad, and their hours; one file, replaced whole."""
+"""The ledger: the remote VMs and their hours, in one JSON file that is replaced atomically."""
 
 import json
 import time
@@ -8,137 +8,176 @@ from typing import Any
 from ...atomic import replace_file
 from .backoff import Backoff
 
-FILE = "/var/lib/b2ct-overflow/ledger.json"
-#: With another value of one of these, the machines are in another place.
-_PLACE = ("mark", "kind", "endpoint", "region")
+LEDGER_FILE = "/var/lib/b2ct-overflow/ledger.json"
+#: If one of these settings changes, the VMs are in a different cloud.
+_CLOUD_IDENTITY_KEYS = ("mark", "kind", "endpoint", "region")
 
 
 def _refuse_newer(stored: "dict[str, Any]", origin: str) -> None:
+    """Exit if stored data have a newer format than this b2ct can read."""
     if stored.get("format", 1) != 1:
         raise SystemExit(f"a newer b2ct has written {origin}; deploy with that one")
 
 
-def month_of(moment: float) -> str:
-    """Return a month in UTC, such as 2027-03."""
-    return time.strftime("%Y-%m", time.gmtime(moment))
+def month_of(timestamp: float) -> str:
+    """Return the month of a Unix time in UTC, such as 2027-03."""
+    return time.strftime("%Y-%m", time.gmtime(timestamp))
 
 
-class Start:
-    """One machine, from before it is asked for until a listing lacks it."""
+class Instance:
+    """A remote VM, recorded before launch and kept until the cloud no longer lists it.
+
+    The attribute names are keys of ledger.json.
+    """
 
     def __init__(self, begun: float, **values: object) -> None:
-        #: When it was asked for; until when its hours are counted; when it last could run.
+        """Create the record of a launch at the time ``begun``, or restore stored ``values``."""
+        #: When the VM was launched; until when its hours are counted; when it was last alive.
         self.begun = self.counted = self.alive = begun
-        #: Its node in Slurm, its public key and its address; all empty once it must go.
+        #: The VM's Slurm node, VPN public key and VPN address; all empty once it must be removed.
         self.node = self.key = self.address = ""
-        #: Its ID in the cloud, once it was listed.
+        #: The VM's ID in the cloud, once it has been listed.
         self.ident = ""
         self.has_joined = False
         vars(self).update(values)
 
 
-class Book:
-    """The machines in one place. It has the login, so a former cloud can still be emptied."""
+class CloudState:
+    """The VMs and pauses of one remote cloud.
+
+    It includes the cloud's credentials, so that a cloud removed from the settings can still be
+    emptied. The attribute names are keys of ledger.json.
+    """
 
     def __init__(self, stored: "dict[str, Any]") -> None:
         self.cloud: dict[str, Any] = stored["cloud"]  # novermin
-        self.starts = {token: Start(**one) for token, one in stored.get("starts", {}).items()}
-        #: Until when no machine is started there, why, and whether an admin must act.
+        self.starts = {
+            token: Instance(**fields) for token, fields in stored.get("starts", {}).items()
+        }
+        #: Until when no VM is launched in this cloud, why, and whether an admin must act.
         self.pause: tuple[float, str, bool] = stored.get("pause", (0, "", False))  # novermin
         self.backoff = Backoff(*stored.get("backoff", ()))
 
     def paused(self, now: float) -> str:
-        """Return why no machine is started there now, if so."""
+        """Return why launches are paused now; ``""`` if they are not."""
         if now < self.backoff.until:
             return self.backoff.reason
         return self.pause[1] if now < self.pause[0] else ""
 
 
 class Ledger:
-    """The books of all clouds, and the started machines and their seconds by cloud and month."""
+    """The state of every remote cloud, and the launches and VM seconds by cloud and month."""
 
     def __init__(self) -> None:
-        self._text = Path(FILE).read_text(encoding="utf-8") if Path(FILE).exists() else ""
+        self._text = (
+            Path(LEDGER_FILE).read_text(encoding="utf-8") if Path(LEDGER_FILE).exists() else ""
+        )
         stored = json.loads(self._text or '{"format": 1, "seconds": {}, "books": {}}')
-        _refuse_newer(stored, FILE)
+        _refuse_newer(stored, LEDGER_FILE)
         self.seconds: dict[str, dict[str, float]] = stored["seconds"]  # novermin
         self.started: dict[str, dict[str, int]] = stored.get("started", {})  # novermin
-        self.books = {place: Book(one) for place, one in stored["books"].items()}
+        self.books = {
+            cloud_key: CloudState(fields) for cloud_key, fields in stored["books"].items()
+        }
 
-    def book(self, cloud: "dict[str, Any]") -> Book:
-        """Return the book of a cloud of today's settings. Changed settings end a pause."""
-        # In EC2, each new key of an account has a new ID.
-        place = [*map(cloud.__getitem__, _PLACE), "" if cloud["kind"] == "ec2" else cloud["user"]]
-        book = self.books.setdefault(" ".join(place), Book({"cloud": {}}))
-        if book.cloud != cloud:
-            book.cloud = cloud
-            book.pause = (0, "", False)
-            book.backoff = book.backoff._replace(until=0)
-        return book
+    def state_of(self, cloud: "dict[str, Any]") -> CloudState:
+        """Return the state for a configured cloud, creating it; changed settings end a pause."""
+        # For EC2 the user is left out, because each new access key of an account has a new ID.
+        key_parts = [
+            *map(cloud.__getitem__, _CLOUD_IDENTITY_KEYS),
+            "" if cloud["kind"] == "ec2" else cloud["user"],
+        ]
+        cloud_state = self.books.setdefault(" ".join(key_parts), CloudState({"cloud": {}}))
+        if cloud_state.cloud != cloud:
+            cloud_state.cloud = cloud
+            cloud_state.pause = (0, "", False)
+            cloud_state.backoff = cloud_state.backoff._replace(until=0)
+        return cloud_state
 
-    def forget(self, book: Book) -> None:
-        """Forget a former cloud and its login; its hours stay."""
-        self.books = {place: one for place, one in self.books.items() if one is not book}
+    def forget(self, cloud_state: CloudState) -> None:
+        """Forget a former cloud and its credentials; its hours are kept."""
+        self.books = {
+            cloud_key: other for cloud_key, other in self.books.items() if other is not cloud_state
+        }
 
-    def count(self, name: str, start: Start, until: float) -> None:
-        """Add a machine's time since the last count."""
-        if until > start.counted:
-            months = self.seconds.setdefault(name, {})
+    def add_running_time(self, cloud_name: str, instance: Instance, until: float) -> None:
+        """Add a VM's running time since it was last counted to the cloud's monthly total."""
+        if until > instance.counted:
+            months = self.seconds.setdefault(cloud_name, {})
             month = month_of(until)
-            months[month] = months.get(month, 0) + until - start.counted
-            start.counted = until
+            months[month] = months.get(month, 0) + until - instance.counted
+            instance.counted = until
 
-    def count_start(self, name: str, now: float) -> None:
-        """Add a machine that is listed for the first time."""
-        months = self.started.setdefault(name, {})
+    def count_launch(self, cloud_name: str, now: float) -> None:
+        """Count a VM that is listed for the first time in the cloud's monthly launches."""
+        months = self.started.setdefault(cloud_name, {})
         month = month_of(now)
         months[month] = months.get(month, 0) + 1
 
-    def hours(self, name: str, now: float) -> float:
-        """Return the hours of this month."""
-        return self.seconds.get(name, {}).get(month_of(now), 0) / 3600
+    def hours(self, cloud_name: str, now: float) -> float:
+        """Return the VM hours that a cloud has used in the current month."""
+        return self.seconds.get(cloud_name, {}).get(month_of(now), 0) / 3600
 
     def peers(self) -> "dict[str, str]":
-        """Return the address of each public key that may use the tunnel."""
-        starts = (one for book in self.books.values() for one in book.starts.values())
-        return {one.key: one.address for one in starts if one.key}
+        """Return the VPN address of each worker, by its public key."""
+        instances = (
+            instance
+            for cloud_state in self.books.values()
+            for instance in cloud_state.starts.values()
+        )
+        return {instance.key: instance.address for instance in instances if instance.key}
 
     def save(self) -> None:
-        """Write the file, if something has changed."""
-        books = {
-            place: {**vars(book), "starts": {token: vars(it) for token, it in book.starts.items()}}
-            for place, book in self.books.items()
+        """Write the ledger file atomically, if anything has changed."""
+        stored_clouds = {
+            cloud_key: {
+                **vars(cloud_state),
+                "starts": {token: vars(instance) for token, instance in cloud_state.starts.items()},
+            }
+            for cloud_key, cloud_state in self.books.items()
         }
-        counted = {"seconds": self.seconds, "started": self.started}
-        text = json.dumps({"format": 1, **counted, "books": books})
+        totals = {"seconds": self.seconds, "started": self.started}
+        text = json.dumps({"format": 1, **totals, "books": stored_clouds})
         if text != self._text:
-            replace_file(Path(FILE), text, 0o600)
+            replace_file(Path(LEDGER_FILE), text, 0o600)
             self._text = text
 
     def report(self) -> "dict[str, Any]":
-        """Return for each cloud its machines, hours by month, and why it is left alone."""
+        """Return each cloud's VMs, monthly hours and launches, and the reason for any pause."""
         now = time.time()
         clouds = {}
-        for name in sorted({*self.seconds, *(it.cloud["name"] for it in self.books.values())}):
-            books = [one for one in self.books.values() if one.cloud["name"] == name]
-            starts = [one for book in books for one in book.starts.values()]
+        for name in sorted(
+            {*self.seconds, *(state.cloud["name"] for state in self.books.values())}
+        ):
+            states = [state for state in self.books.values() if state.cloud["name"] == name]
+            instances = [
+                instance for cloud_state in states for instance in cloud_state.starts.values()
+            ]
             clouds[name] = {
-                "machines": len(starts),
-                "addresses": [one.address for one in starts if one.key and one.has_joined],
-                "hours": {month: s / 3600 for month, s in self.seconds.get(name, {}).items()},
+                "machines": len(instances),
+                "addresses": [
+                    instance.address
+                    for instance in instances
+                    if instance.key and instance.has_joined
+                ],
+                "hours": {
+                    month: seconds / 3600 for month, seconds in self.seconds.get(name, {}).items()
+                },
                 "started": self.started.get(name, {}),
-                "paused": next(filter(None, (book.paused(now) for book in books)), ""),
+                "paused": next(
+                    filter(None, (cloud_state.paused(now) for cloud_state in states)), ""
+                ),
             }
         return {"format": 1, "month": month_of(now), "clouds": clouds}
 
-    def take_over(self, report: "dict[str, Any]") -> None:
-        """Take the hours and starts of an earlier report where they are more."""
+    def import_report(self, report: "dict[str, Any]") -> None:
+        """Import the hours and launches of an earlier report, where they exceed the ledger's."""
         _refuse_newer(report, "the hours in this backup")
-        for name, one in report["clouds"].items():
+        for name, cloud_report in report["clouds"].items():
             months = self.seconds.setdefault(name, {})
             started = self.started.setdefault(name, {})
-            for month, hours in one["hours"].items():
+            for month, hours in cloud_report["hours"].items():
                 months[month] = max(months.get(month, 0), hours * 3600)
-            for month, count in one.get("started", {}).items():
+            for month, count in cloud_report.get("started", {}).items():
                 started[month] = max(started.get(month, 0), count)
         self.save()

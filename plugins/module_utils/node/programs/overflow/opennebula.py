@@ -1,4 +1,4 @@
-"""Workers in another OpenNebula. A machine's name has the mark and the token."""
+"""Remote workers in another OpenNebula. A VM's name contains the site's mark and the token."""
 
 import re
 from base64 import b64encode
@@ -6,113 +6,131 @@ from xml.etree.ElementTree import Element
 
 from ... import vms as vm
 from ...client import Client, OneError, RefusedError
-from ...ownership import find_own
+from ...ownership import find_owned
 from ...pools import read_pool
 from ...user_text import merged_vector, number_of, text_of, write_template
-from .cloud import ANSWER_S, IS_OFF, RUNS, WAITS, Cloud, Found, FullError, NotStartedError
+from .cloud import (
+    API_TIMEOUT_S,
+    VM_OFF,
+    VM_PENDING,
+    VM_RUNNING,
+    CloudFullError,
+    ListedVm,
+    NotStartedError,
+    RemoteCloud,
+)
 
 _ADMIN = "oneadmin"
 #: READY and USED (include/Image.h).
-_USABLE = (1, 2)
+_USABLE_IMAGE_STATES = (1, 2)
 
 
-def _unreadable(_number: int, sentence: str) -> None:
-    raise OneError(sentence)
+def _fail_on_unreadable(_vm_id: int, message: str) -> None:
+    """Raise an error for an unreadable VM, because a partial list must not be used."""
+    raise OneError(message)
 
 
-def _state(machine: vm.Machine) -> str:
-    if machine.state in (vm.PENDING, vm.HOLD):
-        return WAITS
-    is_off = machine.state in (vm.STOPPED, vm.SUSPENDED, vm.POWEROFF, vm.UNDEPLOYED)
-    return IS_OFF if is_off or machine.lcm in vm.FAILURES else RUNS
+def _worker_state(worker: vm.Vm) -> str:
+    """Map OpenNebula's VM state to the scaler's: pending, running or off."""
+    if worker.state in (vm.PENDING, vm.HOLD):
+        return VM_PENDING
+    is_off = worker.state in (vm.STOPPED, vm.SUSPENDED, vm.POWEROFF, vm.UNDEPLOYED)
+    return VM_OFF if is_off or worker.lcm in vm.FAILURES else VM_RUNNING
 
 
-class OpenNebula(Cloud):
-    """An ordinary user of another OpenNebula."""
+class OpenNebula(RemoteCloud):
+    """A remote OpenNebula cloud, used as an ordinary user."""
 
     _oned: "Client | None" = None
 
     @property
     def oned(self) -> Client:
-        """Its client."""
+        """The client of the remote oned, created on first use."""
         if self._oned is None:
-            given = self.settings
+            settings = self.settings
             self._oned = Client(
-                given["endpoint"], "vault_cloud_passwords", timeout=ANSWER_S,
-                login=f"{given['user']}:{given['password']}", authority=given["authority"],
+                settings["endpoint"], "vault_cloud_passwords", timeout=API_TIMEOUT_S,
+                login=f"{settings['user']}:{settings['password']}", authority=settings["authority"],
             )  # fmt: skip
         return self._oned
 
-    def machines(self) -> "list[Found]":
-        """Return the user's own machines with the mark."""
+    def list_vms(self) -> "list[ListedVm]":
+        """Return the user's own VMs that have the site's mark and are not terminating."""
         pattern = re.escape(self.mark) + "-([0-9a-f]{32})"
-        pool = vm.read_machines(self.oned, _unreadable, extended=False, owner=vm.MINE)
-        named = ((one, re.fullmatch(pattern, one.name)) for one in pool)
+        pool = vm.read_vms(self.oned, _fail_on_unreadable, extended=False, owner=vm.MINE)
+        with_matches = ((worker, re.fullmatch(pattern, worker.name)) for worker in pool)
         return [
-            Found(str(one.number), match[1], _state(one))
-            for one, match in named
-            if match and one.lcm not in vm.ENDING
+            ListedVm(str(worker.vm_id), match[1], _worker_state(worker))
+            for worker, match in with_matches
+            if match and worker.lcm not in vm.ENDING
         ]
 
     def _pool(self, kind: str, owner: int = vm.ALL) -> "list[Element]":
         return list(read_pool(self.oned.info, f"one.{kind}pool.info", lambda *_: None, owner))
 
     def _find(self, kind: str, name: str) -> Element:
-        """Any other user there could share one of this name, and so get the key of the queue."""
-        found = find_own(self._pool(kind), name, self.oned.user, _ADMIN)
-        if found is None:
+        """Return the template or image of this name that the user or oneadmin owns.
+
+        Any other user could share an object of that name, and so obtain the batch queue's key.
+        """
+        element = find_owned(self._pool(kind), name, self.oned.user, _ADMIN)
+        if element is None:
             raise NotStartedError(f"{self.oned.user} may use no {kind} {name!r} there")
-        return found
+        return element
 
     def sent_images(self) -> "list[Element]":
         """Return the images from `b2ct workers send-image`, the newest first."""
         pattern = re.escape(self.mark) + "-[0-9a-f]{12}"
-        own = self._pool("image", vm.MINE)
-        found = (one for one in own if re.fullmatch(pattern, text_of(one, "NAME")))
-        return sorted(found, key=lambda one: -number_of(one, "ID"))
+        own_images = self._pool("image", vm.MINE)
+        matching = (image for image in own_images if re.fullmatch(pattern, text_of(image, "NAME")))
+        return sorted(matching, key=lambda image: -number_of(image, "ID"))
 
-    def _image(self) -> Element:
+    def _worker_image(self) -> Element:
+        """Return the configured image, or else the newest usable image that the site sent."""
         if self.settings["image"]:
             image = self._find("image", self.settings["image"])
-            if number_of(image, "STATE") not in _USABLE:
+            if number_of(image, "STATE") not in _USABLE_IMAGE_STATES:
                 raise NotStartedError(f"the image {self.settings['image']!r} is not ready")
             return image
         for image in self.sent_images():
-            if number_of(image, "STATE") in _USABLE:
+            if number_of(image, "STATE") in _USABLE_IMAGE_STATES:
                 return image
         raise NotStartedError("it has no image for the workers; run: b2ct workers send-image")
 
     def check(self) -> None:
-        """Look for template and image."""
+        """Check that the template and a usable image exist."""
         self._find("template", self.settings["type"])
-        self._image()
+        self._worker_image()
 
     def start(self, token: str, user_data: bytes) -> None:
-        """Start a machine from the operator's template, with the site's image."""
+        """Launch a VM from the remote operator's template, with the site's image."""
         template = self._find("template", self.settings["type"])
-        image = self._image()
+        image = self._worker_image()
         context = {
             "NETWORK": "YES",
             "USERDATA_ENCODING": "base64",
             "USERDATA": b64encode(user_data).decode(),
         }
-        # Only a site of b2ct removes a machine that is off.
-        end = {"ACTION": "terminate-hard", "TIME": f"+{self.settings['lifetime_hours'] * 3600}"}
+        # Schedule a termination, because only a b2ct site removes a VM that has powered off.
+        expiry_action = {
+            "ACTION": "terminate-hard",
+            "TIME": f"+{self.settings['lifetime_hours'] * 3600}",
+        }
         vectors = [
-            *vm.disks_with(template, image),
+            *vm.disks_with_image(template, image),
             merged_vector("CONTEXT", template.find("TEMPLATE/CONTEXT"), context, "USER_DATA"),
             *template.findall("TEMPLATE/SCHED_ACTION"),
-            merged_vector("SCHED_ACTION", None, end),
+            merged_vector("SCHED_ACTION", None, expiry_action),
         ]
         text = write_template({vm.EPHEMERAL: "YES"}, *vectors)
         name = f"{self.mark}-{token}"
-        number = number_of(template, "ID")
+        template_id = number_of(template, "ID")
         try:
-            self.oned.call("one.template.instantiate", number, name, False, text, False)
+            self.oned.call("one.template.instantiate", template_id, name, False, text, False)
         except RefusedError as error:
             is_full = re.search("quota|lease", error.reason, re.IGNORECASE)
-            raise (FullError if is_full else NotStartedError)(error.reason) from None
+            raise (CloudFullError if is_full else NotStartedError)(error.reason) from None
 
-    def remove(self, ident: str) -> None:
-        """Terminate a machine. OpenNebula refuses that while it boots."""
-        self.oned.call("one.vm.action", "terminate-hard", int(ident))
+    def remove(self, vm_id: str) -> None:
+        """Terminate a VM. OpenNebula refuses that while the VM boots."""
+        self.oned.call("one.vm.action", "terminate-hard", int(vm_id))

@@ -1,7 +1,7 @@
-"""Keeps the machines in one cloud in step with their nodes in Slurm.
+"""Scales the VMs in one remote cloud to match their Slurm nodes.
 
-A start is in the ledger before the cloud hears of it, and a machine with the mark that the ledger
-lacks is removed. So a kill at any step leaves no machine that is neither known nor removed.
+Each launch is recorded in the ledger before the cloud API is called, and a VM with the site's mark
+that is not in the ledger is removed. So a kill at any step leaves no untracked VM.
 """
 
 import time
@@ -14,312 +14,365 @@ from ... import slurm
 from ...causes import Cause, Problem
 from ...client import OneError
 from ...slurm import Nodes, log
-from ...vms import MOST_PENDING
-from .backoff import JOINING_S, Backoff
-from .cloud import IS_OFF, RUNS, WAITS, Found, FullError, NotStartedError
+from ...vms import MAX_PENDING
+from .backoff import JOIN_TIMEOUT_S, Backoff
+from .cloud import VM_OFF, VM_PENDING, VM_RUNNING, CloudFullError, ListedVm, NotStartedError
 from .ec2 import Ec2
-from .ledger import Book, Ledger, Start
+from .ledger import CloudState, Instance, Ledger
 from .opennebula import OpenNebula
 from .tunnel import TRUSTED_S, Tunnel
 
 FOLDER = "/etc/b2ct/batch"
-KINDS = {"opennebula": OpenNebula, "ec2": Ec2}
-#: For so long, a listing may lack a machine that was asked for.
+CLOUD_CLASSES = {"opennebula": OpenNebula, "ec2": Ec2}
+#: For this long, a listing may lack a VM that was just launched.
 SETTLE_S = 300
-#: A cloud without machines is listed so often; a round removes, and starts, for so long.
-_IDLE_S = 300
-_WORKING_S = 60
+#: How often a cloud without VMs is listed; and how long a round may spend on removals, and on
+#: launches.
+_IDLE_INTERVAL_S = 300
+_WORK_BUDGET_S = 60
 _NOT_NEEDED = "Slurm does not need it"
-#: OpenNebula cannot remove a machine while it copies or boots it.
-_REMOVING_S = 900
-#: Unless a worker joins, a problem outlasts its pause so long: the alert waits for ten minutes.
-_REPORTED_S = 1800
+#: OpenNebula cannot terminate a VM while it copies or boots it.
+_REMOVAL_TIMEOUT_S = 900
+#: Unless a worker joins, a problem is reported this long after its pause ends, because the alert
+#: waits for ten minutes.
+_REPORT_FOR_S = 1800
 _PROBING = "a worker has failed, so one VM is tried first"
 
 
-class Keeper:
-    """Starts and removes the machines of one book."""
+class Scaler:
+    """Launches and removes the VMs in one remote cloud."""
 
     def __init__(
         self,
-        book: Book,
+        cloud_state: CloudState,
         ledger: Ledger,
         tunnel: Tunnel,
         settings: "dict[str, Any]",
         *,
         is_former: bool,
     ) -> None:
-        self.book = book
+        self.cloud_state = cloud_state
         self.ledger = ledger
         self.tunnel = tunnel
         self.is_former = is_former
-        self.name: str = book.cloud["name"]  # novermin
-        self.cloud = KINDS[book.cloud["kind"]](book.cloud)
-        self.lifetime_s: int = book.cloud["lifetime_hours"] * 3600  # novermin
-        #: So long after the site last let it stay, a worker has switched itself off.
+        self.name: str = cloud_state.cloud["name"]  # novermin
+        self.cloud = CLOUD_CLASSES[cloud_state.cloud["kind"]](cloud_state.cloud)
+        self.lifetime_s: int = cloud_state.cloud["lifetime_hours"] * 3600  # novermin
+        #: A worker powers itself off this long after the site last told it to stay.
         self.grace_s = settings["lost_minutes"] * 60 + TRUSTED_S
-        self.next_listing = self.next_look = 0.0
-        #: Why its machines are unknown, and why none can start.
-        self.unlisted = self.lack = ""
-        #: Since when machines should be gone, by their ID.
-        self.doomed: dict[str, float] = {}  # novermin
+        self.next_listing = self.next_check = 0.0
+        #: Why the cloud's VMs cannot be listed, and why no VM can be launched.
+        self.listing_error = self.check_error = ""
+        #: By cloud ID: since when each VM has been due for removal.
+        self.removing_since: dict[str, float] = {}  # novermin
 
     def adjust(self, all_nodes: "Nodes | None") -> "Iterator[str]":
-        """Do one round, and yield the problems.
+        """Remove unneeded VMs, launch needed VMs, and yield the problems.
 
-        :param all_nodes: None if Slurm does not answer; then nobody knows what it needs.
+        :param all_nodes: None if Slurm does not answer, so that its needs are unknown.
         """
-        nodes = all_nodes and slurm.of_partition(all_nodes, self.book.cloud["nodes"])
+        nodes = all_nodes and slurm.of_partition(all_nodes, self.cloud_state.cloud["nodes"])
         nodes = {} if self.is_former else nodes
         now = time.time()
-        listed = self._list(
-            now, is_needed=any("POWERING_UP" in it for it in (nodes or {}).values())
+        listed = self._list_vms(
+            now, is_needed=any("POWERING_UP" in node_state for node_state in (nodes or {}).values())
         )
-        self._count(listed, nodes, now)
+        self._account_usage(listed, nodes, now)
         running = (
-            self.book.starts[token] for token, it in (listed or {}).items() if it.state == RUNS
+            self.cloud_state.starts[token]
+            for token, vm in (listed or {}).items()
+            if vm.state == VM_RUNNING
         )
         wait_s = slurm.longest_wait_s(
-            others_boot=any(it.key and not it.has_joined for it in running)
+            others_boot=any(other.key and not other.has_joined for other in running)
         )
-        for token, start in self.book.starts.items():
-            reason = start.node and self._end(start, (listed or {}).get(token), nodes, now, wait_s)
+        for token, instance in self.cloud_state.starts.items():
+            reason = instance.node and self._removal_reason(
+                instance, (listed or {}).get(token), nodes, now, wait_s
+            )
             if reason:
-                log(f"{start.node}: its machine must go: {reason}")
-                start.node = start.key = start.address = ""
-        yield from self._remove(listed or {}, now)
-        if self.is_former and not self.book.starts:
-            self.ledger.forget(self.book)
+                log(f"{instance.node}: its machine must go: {reason}")
+                instance.node = instance.key = instance.address = ""
+        yield from self._remove_unneeded(listed or {}, now)
+        if self.is_former and not self.cloud_state.starts:
+            self.ledger.forget(self.cloud_state)
             self.ledger.save()
             return
         self.ledger.save()
         if nodes:
-            self._supply(nodes, listed or {}, now)
+            self._launch_needed(nodes, listed or {}, now)
             self.ledger.save()
-        problem = self._problem(now)
+        problem = self._current_problem(now)
         if problem:
             yield f"{self.name}: {problem}"
         if self._hours_left(now) < 1:
             yield Problem(f"{self.name}: the hours of this month are used up", Cause.LIMIT)
 
-    def _problem(self, now: float) -> str:
-        until, reason, is_problem = self.book.pause
-        paused = reason if is_problem and now < until + _REPORTED_S else ""
-        backoff = self.book.backoff
-        is_recent = now < max(backoff.since, backoff.until) + _REPORTED_S or self._is_probing()
-        failed = backoff.reason if is_recent else ""
-        return self.unlisted or self.lack or failed or paused
+    def _current_problem(self, now: float) -> str:
+        """Return the cloud's most important current or recent problem; ``""`` if none."""
+        until, reason, is_problem = self.cloud_state.pause
+        pause_reason = reason if is_problem and now < until + _REPORT_FOR_S else ""
+        backoff = self.cloud_state.backoff
+        is_recent = now < max(backoff.since, backoff.until) + _REPORT_FOR_S or self._is_probing()
+        failure_reason = backoff.reason if is_recent else ""
+        return self.listing_error or self.check_error or failure_reason or pause_reason
 
     def _is_probing(self) -> bool:
-        """Return whether a round has failed, and a VM exists that has not joined."""
-        unproven = (start for start in self.book.starts.values() if not start.has_joined)
-        return bool(self.book.backoff.rounds) and any(unproven)
+        """Return whether a probe VM is running: one that has not joined, after a failure."""
+        unproven = (
+            instance for instance in self.cloud_state.starts.values() if not instance.has_joined
+        )
+        return bool(self.cloud_state.backoff.rounds) and any(unproven)
 
-    def _fail(self, begun: float, reason: str) -> None:
+    def _record_failure(self, started_at: float, reason: str) -> None:
+        """Record a failed worker, which pauses launches with a growing back-off."""
         now = time.time()
-        self.book.backoff = self.book.backoff.after_failure(begun, now, reason)
-        minutes = (self.book.backoff.until - now) / 60
+        self.cloud_state.backoff = self.cloud_state.backoff.after_failure(started_at, now, reason)
+        minutes = (self.cloud_state.backoff.until - now) / 60
         log(f"{self.name} is paused for {minutes:.0f} minutes, and then tries one VM: {reason}")
 
     def _pause(self, reason: str, *, is_problem: bool) -> None:
-        if reason != self.book.pause[1] or self.book.pause[0] < time.time():
+        """Pause launches for a fixed time; ``is_problem`` says whether an admin must act."""
+        if reason != self.cloud_state.pause[1] or self.cloud_state.pause[0] < time.time():
             log(f"{self.name} is left alone for {slurm.PAUSE_S // 60} minutes: {reason}")
-        self.book.pause = (time.time() + slurm.PAUSE_S, reason, is_problem)
+        self.cloud_state.pause = (time.time() + slurm.PAUSE_S, reason, is_problem)
 
     def _hours_left(self, now: float) -> float:
-        return float(self.book.cloud["hours_per_month"] - self.ledger.hours(self.name, now))
+        """Return how many VM hours remain in this month's budget."""
+        return float(self.cloud_state.cloud["hours_per_month"] - self.ledger.hours(self.name, now))
 
-    def _list(self, now: float, *, is_needed: bool) -> "dict[str, Found] | None":
-        """Return the machines by their tokens in the book; None if they are unknown."""
-        if not self.book.starts and (self.is_former or (now < self.next_listing and not is_needed)):
+    def _list_vms(self, now: float, *, is_needed: bool) -> "dict[str, ListedVm] | None":
+        """List the cloud's VMs by their token in the ledger; None if skipped or failed.
+
+        A VM that the ledger lacks is added without a node, so that it will be removed.
+        """
+        if not self.cloud_state.starts and (
+            self.is_former or (now < self.next_listing and not is_needed)
+        ):
             return None
-        self.next_listing = now + _IDLE_S
+        self.next_listing = now + _IDLE_INTERVAL_S
         try:
-            machines = self.cloud.machines()
+            vms = self.cloud.list_vms()
         except OneError as error:
-            is_lasting = bool(self.unlisted)
-            self.unlisted = f"its machines cannot be listed: {error.reason}"
-            if is_lasting:
-                self._pause(self.unlisted, is_problem=False)
+            failed_before = bool(self.listing_error)
+            self.listing_error = f"its machines cannot be listed: {error.reason}"
+            if failed_before:
+                self._pause(self.listing_error, is_problem=False)
             else:
                 self.next_listing = now
             return None
-        self.unlisted = ""
+        self.listing_error = ""
         listed = {}
-        for one in machines:
-            token = one.token
-            start = self.book.starts.get(one.token)
-            if start is None or start.ident not in ("", one.ident):
-                if self.is_former and start is None and one.ident not in self.book.starts:
-                    continue  # today's settings may lead to the same cloud
-                token = one.ident
-                start = self.book.starts.setdefault(token, Start(now))
-            if not start.ident:
-                self.ledger.count_start(self.name, now)
-            start.ident = one.ident
-            listed[token] = one
-        if not self.is_former and (self.lack or now >= self.next_look):
-            self._look_ahead(now)
+        for vm in vms:
+            token = vm.token
+            instance = self.cloud_state.starts.get(vm.token)
+            if instance is None or instance.ident not in ("", vm.ident):
+                if self.is_former and instance is None and vm.ident not in self.cloud_state.starts:
+                    continue  # a current cloud in the settings may be the same account
+                token = vm.ident
+                instance = self.cloud_state.starts.setdefault(token, Instance(now))
+            if not instance.ident:
+                self.ledger.count_launch(self.name, now)
+            instance.ident = vm.ident
+            listed[token] = vm
+        if not self.is_former and (self.check_error or now >= self.next_check):
+            self._check_cloud(now)
         return listed
 
-    def _look_ahead(self, now: float) -> None:
-        """Find a missing template or image before a job does, and notice when it is there."""
-        self.next_look = now + _IDLE_S
+    def _check_cloud(self, now: float) -> None:
+        """Detect a missing template or image before a job does; end the pause once it exists."""
+        self.next_check = now + _IDLE_INTERVAL_S
         try:
             self.cloud.check()
         except OneError as error:
-            self.lack = f"no machine starts: {error.reason}"
-            self.next_listing = now + _WORKING_S
+            self.check_error = f"no machine starts: {error.reason}"
+            self.next_listing = now + _WORK_BUDGET_S
         else:
-            if self.lack == self.book.pause[1]:
-                self.book.pause = (0, "", False)
-            if self.lack and self.lack == self.book.backoff.reason:
-                self.book.backoff = self.book.backoff._replace(until=0, reason="")
-            self.lack = ""
+            if self.check_error == self.cloud_state.pause[1]:
+                self.cloud_state.pause = (0, "", False)
+            if self.check_error and self.check_error == self.cloud_state.backoff.reason:
+                self.cloud_state.backoff = self.cloud_state.backoff._replace(until=0, reason="")
+            self.check_error = ""
 
-    def _was_kept(self, start: Start, nodes: "Nodes | None", now: float) -> bool:
-        """Return whether a worker was told to stay, without a gap in which it has switched off."""
-        is_awake = not (nodes or {}).get(start.node, slurm.UNUSED) & {"DOWN", *slurm.UNUSED}
-        return is_awake and now <= start.alive + self.grace_s
+    def _was_kept_alive(self, instance: Instance, nodes: "Nodes | None", now: float) -> bool:
+        """Return whether a worker has kept getting keepalives, so it has not powered off."""
+        is_awake = not (nodes or {}).get(instance.node, slurm.UNUSED) & {"DOWN", *slurm.UNUSED}
+        return is_awake and now <= instance.alive + self.grace_s
 
-    def _count(self, listed: "dict[str, Found] | None", nodes: "Nodes | None", now: float) -> None:
-        """Count the hours, and forget machines that are gone."""
-        for token, start in list(self.book.starts.items()):
+    def _account_usage(
+        self, listed: "dict[str, ListedVm] | None", nodes: "Nodes | None", now: float
+    ) -> None:
+        """Add the VMs' running time to the ledger, and forget the VMs that are gone."""
+        for token, instance in list(self.cloud_state.starts.items()):
             state = listed[token].state if listed and token in listed else ""
-            if state in (RUNS, WAITS) or (listed is None and self._was_kept(start, nodes, now)):
-                start.alive = now
-            if state == WAITS:  # it costs nothing yet
-                start.counted = now
-            self.ledger.count(self.name, start, min(now, start.alive + self.grace_s))
+            if state in (VM_RUNNING, VM_PENDING) or (
+                listed is None and self._was_kept_alive(instance, nodes, now)
+            ):
+                instance.alive = now
+            if state == VM_PENDING:  # it costs nothing yet
+                instance.counted = now
+            self.ledger.add_running_time(
+                self.name, instance, min(now, instance.alive + self.grace_s)
+            )
             if listed is None:
-                is_gone = self.is_former and now > start.begun + self.lifetime_s + self.grace_s
+                is_gone = self.is_former and now > instance.begun + self.lifetime_s + self.grace_s
             else:
-                is_awaited = now < start.begun + SETTLE_S and (start.key or not start.ident)
+                is_awaited = now < instance.begun + SETTLE_S and (
+                    instance.key or not instance.ident
+                )
                 is_gone = token not in listed and not is_awaited
             if is_gone:
-                if start.key and not start.has_joined:
-                    self._fail(start.begun, "a machine has ended before it joined the queue")
-                del self.book.starts[token]
+                if instance.key and not instance.has_joined:
+                    self._record_failure(
+                        instance.begun, "a machine has ended before it joined the queue"
+                    )
+                del self.cloud_state.starts[token]
 
-    def _end(
-        self, start: Start, found: "Found | None", nodes: "Nodes | None", now: float, wait_s: int
+    def _removal_reason(
+        self,
+        instance: Instance,
+        listed_vm: "ListedVm | None",
+        nodes: "Nodes | None",
+        now: float,
+        wait_s: int,
     ) -> str:
-        """Return why a machine must go; empty if it stays."""
+        """Return why a VM must be removed; ``""`` if it stays.
+
+        This also records that a worker has joined Slurm, or has failed to join.
+        """
         reason = ""
-        state = found.state if found else ""
+        state = listed_vm.state if listed_vm else ""
         if self._hours_left(now) <= 0:
             return "the hours of this month are used up"
-        if state == WAITS and now > start.begun + wait_s:
+        if state == VM_PENDING and now > instance.begun + wait_s:
             self._pause("it is full", is_problem=False)
             return "the cloud is full"
-        if state == IS_OFF or now > start.begun + self.lifetime_s:
+        if state == VM_OFF or now > instance.begun + self.lifetime_s:
             reason = "it is off, or its lifetime is over"
         elif nodes is not None:
-            node = nodes.get(start.node, {*slurm.UNUSED})
-            if self._is_refused(start, node):
-                reason = f"Slurm refuses a worker: {slurm.reason_of(start.node)}"
-                self._fail(start.begun, reason)
+            node_state = nodes.get(instance.node, {*slurm.UNUSED})
+            if self._is_refused(instance, node_state):
+                reason = f"Slurm refuses a worker: {slurm.reason_of(instance.node)}"
+                self._record_failure(instance.begun, reason)
                 return reason
-            if node & slurm.UNUSED or (start.has_joined and "POWERING_UP" in node):
+            if node_state & slurm.UNUSED or (instance.has_joined and "POWERING_UP" in node_state):
                 reason = _NOT_NEEDED
-            elif slurm.is_usable(node) and not start.has_joined:
-                start.has_joined = True
-                self.book.pause = (*self.book.pause[:2], False)
-                self.book.backoff = Backoff()
-        if not reason and not start.has_joined and now >= start.begun + JOINING_S:
+            elif slurm.is_usable(node_state) and not instance.has_joined:
+                instance.has_joined = True
+                self.cloud_state.pause = (*self.cloud_state.pause[:2], False)
+                self.cloud_state.backoff = Backoff()
+        if not reason and not instance.has_joined and now >= instance.begun + JOIN_TIMEOUT_S:
             reason = "it has not joined in time"
-        if reason and not start.has_joined and start.node in (nodes or {}):
-            why = "has it failed to boot, or" if state == IS_OFF else "is it slow, or"
+        if reason and not instance.has_joined and instance.node in (nodes or {}):
+            guess = "has it failed to boot, or" if state == VM_OFF else "is it slow, or"
             if reason == _NOT_NEEDED:
-                why = "was its node powered down in Slurm, is it slow, or"
-            words = f"a worker has not joined the queue; {why} is the controller out of its reach?"
-            self._fail(start.begun, words)
+                guess = "was its node powered down in Slurm, is it slow, or"
+            message = (
+                f"a worker has not joined the queue; {guess} is the controller out of its reach?"
+            )
+            self._record_failure(instance.begun, message)
         return reason
 
     @staticmethod
-    def _is_refused(start: Start, node: "set[str]") -> bool:
-        """Return whether Slurm will not use a worker. One that has joined may be drained."""
-        if node & slurm.UNUSED or slurm.is_usable(node):
+    def _is_refused(instance: Instance, node_state: "set[str]") -> bool:
+        """Return whether Slurm rejects a worker. Draining a joined worker is no rejection."""
+        if node_state & slurm.UNUSED or slurm.is_usable(node_state):
             return False
-        is_new = not start.has_joined and not node & {"POWERING_UP", "POWER_DOWN"}
-        return slurm.INVALID in node or (is_new and bool(node & slurm.REFUSED))
+        is_new = not instance.has_joined and not node_state & {"POWERING_UP", "POWER_DOWN"}
+        return slurm.INVALID in node_state or (is_new and bool(node_state & slurm.REFUSED))
 
-    def _remove(self, listed: "dict[str, Found]", now: float) -> "Iterator[str]":
-        going = (one.ident for token, one in listed.items() if not self.book.starts[token].key)
-        self.doomed = {ident: self.doomed.get(ident, now) for ident in going}
-        end = time.time() + _WORKING_S
-        # In another order each time, so that a few that hang do not keep the others.
-        for ident, since in sorted(self.doomed.items(), key=lambda one: hash((one, now))):
-            why = "it is still listed"
+    def _remove_unneeded(self, listed: "dict[str, ListedVm]", now: float) -> "Iterator[str]":
+        """Terminate the VMs that have lost their node; yield a problem for each that lingers."""
+        unneeded_ids = (
+            vm.ident for token, vm in listed.items() if not self.cloud_state.starts[token].key
+        )
+        self.removing_since = {vm_id: self.removing_since.get(vm_id, now) for vm_id in unneeded_ids}
+        deadline = time.time() + _WORK_BUDGET_S
+        # Use another order each round, so that a few hanging removals do not block the others.
+        for vm_id, since in sorted(self.removing_since.items(), key=lambda item: hash((item, now))):
+            reason = "it is still listed"
             try:
-                if time.time() < end:
-                    self.cloud.remove(ident)
+                if time.time() < deadline:
+                    self.cloud.remove(vm_id)
             except OneError as error:
-                why = error.reason
-            if now > since + _REMOVING_S:
-                yield f"{self.name}: machine {ident} cannot be removed: {why}"
+                reason = error.reason
+            if now > since + _REMOVAL_TIMEOUT_S:
+                yield f"{self.name}: machine {vm_id} cannot be removed: {reason}"
 
-    def _obstacle(self, now: float) -> str:
-        """Return why no machine is started now. Each one should get an hour at least."""
-        if self._hours_left(now) < sum(bool(one.key) for one in self.book.starts.values()) + 1:
+    def _launch_obstacle(self, now: float) -> str:
+        """Return why no VM may be launched now, or ``""``. Each VM needs an hour of budget."""
+        if (
+            self._hours_left(now)
+            < sum(bool(instance.key) for instance in self.cloud_state.starts.values()) + 1
+        ):
             return "too few hours are left this month"
-        is_stuck = any(now > since + slurm.WAIT_S for since in self.doomed.values())
-        if is_stuck and len(self.book.starts) >= self.book.cloud["number"]:
+        is_stuck = any(now > since + slurm.WAIT_S for since in self.removing_since.values())
+        if is_stuck and len(self.cloud_state.starts) >= self.cloud_state.cloud["number"]:
             return "machines that must go take up its room"
-        return self.book.paused(now) or (_PROBING if self._is_probing() else "")
+        return self.cloud_state.paused(now) or (_PROBING if self._is_probing() else "")
 
-    def _supply(self, nodes: Nodes, listed: "dict[str, Found]", now: float) -> None:
-        """Start the machines that nodes wait for, or send their jobs elsewhere."""
-        own = {one.node: one for one in self.book.starts.values()}
-        room = self.book.cloud["number"] - len(self.book.starts)
-        room = min(room, MOST_PENDING - sum(one.state == WAITS for one in listed.values()))
+    def _launch_needed(self, nodes: Nodes, listed: "dict[str, ListedVm]", now: float) -> None:
+        """Launch VMs for the nodes that power up, or power them down so the jobs move on."""
+        by_node = {instance.node: instance for instance in self.cloud_state.starts.values()}
+        free_slots = self.cloud_state.cloud["number"] - len(self.cloud_state.starts)
+        free_slots = min(
+            free_slots, MAX_PENDING - sum(vm.state == VM_PENDING for vm in listed.values())
+        )
         for name, state in nodes.items():
-            if name in own:
-                is_old = now - own[name].begun > self.lifetime_s / 2 - slurm.MARGIN_S
+            if name in by_node:
+                is_old = now - by_node[name].begun > self.lifetime_s / 2 - slurm.MARGIN_S
                 if is_old and not state & slurm.LEAVING:
                     slurm.update(name, "power_down_asap", "half of its lifetime is over")
             elif "POWERING_UP" in state:
-                may_start = not self.unlisted and not self._obstacle(now)
-                if may_start and room > 0 and time.time() < now + _WORKING_S:
-                    room -= 1
-                    if self._start(name):
+                may_start = not self.listing_error and not self._launch_obstacle(now)
+                if may_start and free_slots > 0 and time.time() < now + _WORK_BUDGET_S:
+                    free_slots -= 1
+                    if self._launch(name):
                         continue
-                if self._obstacle(now):
-                    slurm.update(name, "power_down_force", self._obstacle(now))
+                if self._launch_obstacle(now):
+                    slurm.update(name, "power_down_force", self._launch_obstacle(now))
             elif not state & slurm.OFF:
                 slurm.update(name, "power_down_force", "its machine is gone")
-        self._offer(nodes, self._obstacle(now))
+        self._offer_nodes(nodes, self._launch_obstacle(now))
 
-    def _offer(self, nodes: Nodes, obstacle: str) -> None:
-        """After a failure, offer one node, so that no further jobs come only to be sent away."""
-        if obstacle or not self.book.backoff.rounds:
+    def _offer_nodes(self, nodes: Nodes, obstacle: str) -> None:
+        """Offer the cloud's nodes to Slurm, unless there is an obstacle.
+
+        After a failure, offer only one node, so that jobs are not assigned only to be requeued.
+        """
+        if obstacle or not self.cloud_state.backoff.rounds:
             slurm.offer(nodes, unless=obstacle)
             return
-        off = [name for name, state in nodes.items() if "POWERED_DOWN" in state]
-        slurm.offer({name: nodes[name] for name in off[:1]})
-        slurm.offer({name: nodes[name] for name in off[1:]}, unless=_PROBING)
+        powered_down = [name for name, state in nodes.items() if "POWERED_DOWN" in state]
+        slurm.offer({name: nodes[name] for name in powered_down[:1]})
+        slurm.offer({name: nodes[name] for name in powered_down[1:]}, unless=_PROBING)
 
-    def _start(self, node: str) -> bool:
-        """Ask for a machine, and return whether there may be one. Only it gets its private key."""
+    def _launch(self, node: str) -> bool:
+        """Launch a VM for a Slurm node, and return whether the VM may exist now.
+
+        Only the VM gets its private VPN key; the ledger keeps the public key.
+        """
         token = uuid.uuid4().hex
         try:
-            private, public, address = self.tunnel.new_peer(self.ledger.peers().values())
-            text = Path(FOLDER, f"{self.name}.cloud-config").read_text(encoding="utf-8")
-            values = {"NODE": node, "ADDRESS": address, "KEY": private}
+            private_key, public_key, address = self.tunnel.new_peer(self.ledger.peers().values())
+            cloud_config = Path(FOLDER, f"{self.name}.cloud-config").read_text(encoding="utf-8")
+            values = {"NODE": node, "ADDRESS": address, "KEY": private_key}
             for name, value in {**values, "CONTROLLER_KEY": self.tunnel.public_key()}.items():
-                text = text.replace(f"@{name}@", value)
-            self.book.starts[token] = Start(time.time(), node=node, key=public, address=address)
+                cloud_config = cloud_config.replace(f"@{name}@", value)
+            self.cloud_state.starts[token] = Instance(
+                time.time(), node=node, key=public_key, address=address
+            )
             self.ledger.save()
-            self.cloud.start(token, text.encode())
+            self.cloud.start(token, cloud_config.encode())
         except OneError as error:
             reason = f"no machine starts: {error.reason}"
-            is_full = isinstance(error, FullError)
+            is_full = isinstance(error, CloudFullError)
             if isinstance(error, NotStartedError) and not is_full:
-                self._fail(time.time(), reason)
+                self._record_failure(time.time(), reason)
             else:
                 self._pause(reason, is_problem=not is_full)
             if isinstance(error, NotStartedError):
-                self.book.starts.pop(token, None)
+                self.cloud_state.starts.pop(token, None)
         else:
             log(f"{node}: its machine starts in {self.name}")
-        return token in self.book.starts
+        return token in self.cloud_state.starts

@@ -1,4 +1,4 @@
-"""The comparison of a database with the nodes."""
+"""Compares a restored OpenNebula database with what the nodes actually have."""
 
 import re
 import time
@@ -19,34 +19,37 @@ from ...vms import (
     SUSPENDED,
     UNDEPLOYED,
     UNKNOWN,
-    Machine,
+    Vm,
 )  # fmt: skip
 from ..survey import MAC
 from .database import MANAGE, USE, Database
 from .leases import Holds
 
-#: For each table, how many IDs are left out, for objects that have left no trace on the nodes that
-#: were asked; and the names of volumes that have its IDs (drivers fs_lvm, lvm and ceph).
+#: For each table: how many IDs to skip, for objects that left no trace on the queried nodes; and a
+#: regex for the volume names that contain its IDs (drivers fs_lvm, lvm and ceph).
 COUNTERS = {
     "vm_pool": (1000, r"(?:lv-one|vm-one|one-sys)-(\d+)-|one-\d+-(\d+)-"),
     "image_pool": (100, r"(?:img-)?one-(\d+)|lv-one-(\d+)$"),
     "datastore_pool": (100, r"vg-one-(\d+)$"),
-    # Automatic VLANs and bridges follow the ID of a network, accounting those of users and groups.
+    # Automatic VLANs and bridges depend on network IDs; accounting depends on user and group IDs.
     "network_pool": (100, ""),
     "user_pool": (100, ""),
     "group_pool": (100, ""),
 }
-PLACED = {ACTIVE, SUSPENDED, POWEROFF}
-STORED = {STOPPED, UNDEPLOYED}
+ON_HOST_STATES = {ACTIVE, SUSPENDED, POWEROFF}
+STORED_STATES = {STOPPED, UNDEPLOYED}
 
 
-def listed(things: "Iterable[Any]") -> str:
-    """Return numbers or names for a sentence."""
-    return ", ".join(map(str, sorted(things)))
+def join_sorted(items: "Iterable[Any]") -> str:
+    """Return IDs or names, sorted and joined with commas."""
+    return ", ".join(map(str, sorted(items)))
 
 
-def short(disk: str) -> str:
-    """Return datastore or pool and name of a disk's image: the datastores may be behind a link."""
+def image_key(disk: str) -> str:
+    """Return the last two parts of a disk's path: its datastore or pool, and image name.
+
+    Full paths cannot be compared, because the datastores may be behind a symlink.
+    """
     return "/".join(disk.partition(".snap/")[0].split("/")[-2:])
 
 
@@ -54,238 +57,284 @@ class Reconciler:
     """Compares a database with the nodes. Each public method yields lines for the admin."""
 
     def __init__(self, database: Database, nodes: "dict[str, Any]") -> None:
-        self.unasked = [name for name, node in nodes.items() if node is None]
+        self.unqueried = [name for name, node in nodes.items() if node is None]
         nodes = {name: node for name, node in nodes.items() if node is not None}
         self.database = database
         self.nodes = nodes
         self.unmounted = {name for name, node in nodes.items() if node.get("is_unmounted")}
-        places = (node["location"] for node in nodes.values() if "location" in node)
-        self.location = next(places, "/var/lib/one/datastores")
-        #: Lines about the objects that could not be compared.
+        locations = (node["location"] for node in nodes.values() if "location" in node)
+        self.location = next(locations, "/var/lib/one/datastores")
+        #: Messages about the objects that could not be compared.
         self.left_out = [
-            f"the files of VM {number} on {name} cannot be read; its addresses are not held"
+            f"the files of VM {vm_id} on {name} cannot be read; its addresses are not held"
             for name, node in nodes.items()
-            for number in node.get("unreadable", ())
+            for vm_id in node.get("unreadable", ())
         ]
         elements, self.unreadable = database.objects("vm_pool", f"state <> {DONE}")
-        elements.update((number, Element("VM")) for number in self.unreadable)
-        self.machines = {number: Machine(one) for number, one in elements.items()}
-        self.stores = self._objects("datastore", "datastore_pool")
-        self.runs, self.folders = self._places("guests"), self._places("folders")
-        #: For machines whose address another one has now, that one.
+        elements.update((vm_id, Element("VM")) for vm_id in self.unreadable)
+        self.vms = {vm_id: Vm(element) for vm_id, element in elements.items()}
+        self.datastores = self._read_objects("datastore", "datastore_pool")
+        self.running_on, self.folders_on = self._nodes_by_vm("guests"), self._nodes_by_vm("folders")
+        #: By VM ID: the other VM that now has this VM's address.
         self.displaced = {}  # type: dict[int, int]
 
     def _leave_out(
-        self, kind: str, number: int, why: str = "its description cannot be read"
+        self, kind: str, object_id: int, reason: str = "its description cannot be read"
     ) -> None:
-        self.left_out.append(f"{kind} {number} is left out: {why}")
+        """Record the message that an object could not be compared."""
+        self.left_out.append(f"{kind} {object_id} is left out: {reason}")
 
-    def _objects(self, kind: str, table: str, where: str = "1 = 1") -> "dict[int, Element]":
+    def _read_objects(self, kind: str, table: str, where: str = "1 = 1") -> "dict[int, Element]":
+        """Return a table's readable objects by ID, and record the unreadable ones."""
         objects, unreadable = self.database.objects(table, where)
-        for number in unreadable:
-            self._leave_out(kind, number)
+        for object_id in unreadable:
+            self._leave_out(kind, object_id)
         return objects
 
-    def _places(self, kind: str) -> "dict[int, set[str]]":
-        places = {}  # type: dict[int, set[str]]
+    def _nodes_by_vm(self, kind: str) -> "dict[int, set[str]]":
+        """Return by VM ID the nodes that list the VM under ``guests`` or ``folders``."""
+        nodes_by_vm = {}  # type: dict[int, set[str]]
         for name, node in self.nodes.items():
-            for number in node[kind]:
-                places.setdefault(int(number), set()).add(name)
-        return places
+            for vm_id in node[kind]:
+                nodes_by_vm.setdefault(int(vm_id), set()).add(name)
+        return nodes_by_vm
 
-    def _takers(self, what: str) -> "dict[str, set[int]]":
-        """Return who has each MAC address or disk. The files of a known machine may be outdated."""
-        takers = {}  # type: dict[str, set[int]]
+    def _vms_using(self, resource_kind: str) -> "dict[str, set[int]]":
+        """Return the IDs of the VMs that use each of the ``macs`` or ``disks`` on the nodes.
+
+        The folders of VMs in the database are ignored, because their files may be outdated.
+        """
+        vm_ids_by_resource = {}  # type: dict[str, set[int]]
         for node in self.nodes.values():
-            newer = [it for it in node["folders"].items() if int(it[0]) not in self.machines]
-            for number, taken in (*node["guests"].items(), *newer):
-                for one in taken[what]:
-                    takers.setdefault(one, set()).add(int(number))
-        return takers
+            unknown_vms = [
+                entry for entry in node["folders"].items() if int(entry[0]) not in self.vms
+            ]
+            for vm_id, resources in (*node["guests"].items(), *unknown_vms):
+                for resource in resources[resource_kind]:
+                    vm_ids_by_resource.setdefault(resource, set()).add(int(vm_id))
+        return vm_ids_by_resource
 
-    def _all(self, kind: str) -> "set[Any]":
-        return {one for node in self.nodes.values() for one in node[kind]}
+    def _from_all_nodes(self, kind: str) -> "set[Any]":
+        """Return the union of one list of the survey over all nodes."""
+        return {item for node in self.nodes.values() for item in node[kind]}
 
-    def _in_volumes(self, table: str) -> "set[int]":
-        found = (re.match(COUNTERS[table][1] or "(?!)", name) for name in self._all("volumes"))
-        return {int(max(one.groups(""))) for one in found if one}
+    def _ids_in_volumes(self, table: str) -> "set[int]":
+        """Return the IDs of a table's objects that appear in the names of the nodes' volumes."""
+        matches = (
+            re.match(COUNTERS[table][1] or "(?!)", name) for name in self._from_all_nodes("volumes")
+        )
+        return {int(max(match.groups(""))) for match in matches if match}
 
-    def counters(self) -> "Iterator[str]":
-        """Let new objects begin above all IDs that may be in use."""
-        last = {it[0]: int(it[1]) for it in self.database.query("SELECT * FROM pool_control")}
-        seen = {
-            "vm_pool": {*self.runs, *self.folders, *self._all("former")},
-            "datastore_pool": self._all("datastores"),
+    def raise_counters(self) -> "Iterator[str]":
+        """Raise the ID counters, so that new objects start above all IDs that may be in use."""
+        last_ids = {
+            counter[0]: int(counter[1])
+            for counter in self.database.query("SELECT * FROM pool_control")
+        }
+        ids_on_nodes = {
+            "vm_pool": {*self.running_on, *self.folders_on, *self._from_all_nodes("former")},
+            "datastore_pool": self._from_all_nodes("datastores"),
         }
         for table, (gap, _) in COUNTERS.items():
-            used = [last.get(table, -1), *seen.get(table, ()), *self._in_volumes(table)]
-            last[table] = max(used) + gap
-            row = f"('{table}', {last[table]})"
+            used = [
+                last_ids.get(table, -1),
+                *ids_on_nodes.get(table, ()),
+                *self._ids_in_volumes(table),
+            ]
+            last_ids[table] = max(used) + gap
+            row = f"('{table}', {last_ids[table]})"
             self.database.changes.append(f"REPLACE INTO pool_control VALUES {row}")  # noqa: S608
-        yield f"new VMs: their IDs begin at {last['vm_pool'] + 1}"
+        yield f"new VMs: their IDs begin at {last_ids['vm_pool'] + 1}"
 
-    def addresses(self) -> "Iterator[str]":
-        """Hold each address that a machine has and the dump does not give it."""
-        takers = {mac: who for mac, who in self._takers("macs").items() if MAC.fullmatch(mac)}
-        outside = set(takers) - {
-            mac.text
-            for one in self.machines.values()
-            for mac in one.element.iterfind("TEMPLATE/*/MAC")
+    def hold_addresses(self) -> "Iterator[str]":
+        """Put on hold each address that a VM uses but that the dump does not lease to it."""
+        vms_by_mac = {
+            mac: vm_ids for mac, vm_ids in self._vms_using("macs").items() if MAC.fullmatch(mac)
         }
-        for number, text in self.database.texts("network_pool").items():
+        unmatched_macs = set(vms_by_mac) - {
+            mac.text for vm in self.vms.values() for mac in vm.element.iterfind("TEMPLATE/*/MAC")
+        }
+        for network_id, text in self.database.texts("network_pool").items():
             try:
-                holds = Holds(text, takers)
+                holds = Holds(text, vms_by_mac)
             except (ValueError, ExpatError):
-                self._leave_out("network", number)
+                self._leave_out("network", network_id)
                 continue
-            if holds.held and not self.database.edit("network_pool", number, text, holds.edits):
-                self._leave_out("network", number, "its description has no room for holds")
+            if holds.held and not self.database.edit("network_pool", network_id, text, holds.edits):
+                self._leave_out("network", network_id, "its description has no room for holds")
                 continue
-            outside -= holds.inside
+            unmatched_macs -= holds.inside
             self.displaced.update(holds.displaced)
             if holds.held:
-                owners = listed(f"{mac} of VM {listed(takers[mac])}" for mac in holds.held)
-                yield (
-                    f"network {number} holds addresses: {owners};"
-                    f" when the VM is gone: onevnet release {number} ADDRESS"
+                owners = join_sorted(
+                    f"{mac} of VM {join_sorted(vms_by_mac[mac])}" for mac in holds.held
                 )
-        for mac in sorted(outside):
+                yield (
+                    f"network {network_id} holds addresses: {owners};"
+                    f" when the VM is gone: onevnet release {network_id} ADDRESS"
+                )
+        for mac in sorted(unmatched_macs):
             yield (
-                f"VM {listed(takers[mac])} has the address {mac} of a network or range that"
-                " OpenNebula does not know; if that is made again: onevnet hold NETWORK ADDRESS"
+                f"VM {join_sorted(vms_by_mac[mac])} has the address {mac} of a network or range"
+                " that OpenNebula does not know; if that is made again: onevnet hold"
+                " NETWORK ADDRESS"
             )
 
-    def known_machines(self) -> "Iterator[str]":
-        """Lock the machines that are not as the dump says."""
-        due = f"type = 'VM' AND time > done AND time < {int(time.time())}"
-        harmed = {
-            number_of(one, "PARENT_ID")
-            for one in self._objects("scheduled action", "schedaction_pool", due).values()
-            if re.search("terminate|revert", one.findtext("ACTION", ""))
+    def lock_changed_vms(self) -> "Iterator[str]":
+        """Lock the VMs whose real state differs from the dump; yield advice for each."""
+        is_due_sql = f"type = 'VM' AND time > done AND time < {int(time.time())}"
+        endangered_ids = {
+            number_of(action, "PARENT_ID")
+            for action in self._read_objects(
+                "scheduled action", "schedaction_pool", is_due_sql
+            ).values()
+            if re.search("terminate|revert", action.findtext("ACTION", ""))
         }
-        gone = []
-        with_volumes = self._in_volumes("vm_pool")
-        for number, machine in sorted(self.machines.items()):
-            if text_of(machine.last, "VM_MAD") == "dummy":
+        vanished_ids = []
+        with_volumes = self._ids_in_volumes("vm_pool")
+        for vm_id, vm in sorted(self.vms.items()):
+            if text_of(vm.last, "VM_MAD") == "dummy":
                 continue
-            why = self._doubt(number, machine)
-            if number in self.unreadable:
-                why = "its description cannot be read; make sure that it is where OpenNebula has it"
-            is_missing = machine.state in PLACED | STORED
-            is_missing &= number not in self.runs and number not in self.folders
-            if is_missing and number in with_volumes:
-                yield self._without_folder(number, machine)
-            if not why and is_missing and self.unmounted:
-                why = f"{listed(self.unmounted)} has not mounted the SAN; look for its files there"
-            elif not why and is_missing and self.unasked:
-                why = (
-                    f"it may have moved to {listed(self.unasked)}, which was not asked;"
+            reason = self._lock_reason(vm_id, vm)
+            if vm_id in self.unreadable:
+                reason = (
+                    "its description cannot be read; make sure that it is where OpenNebula has it"
+                )
+            is_missing = vm.state in ON_HOST_STATES | STORED_STATES
+            is_missing &= vm_id not in self.running_on and vm_id not in self.folders_on
+            if is_missing and vm_id in with_volumes:
+                yield self._missing_folder_advice(vm_id, vm)
+            if not reason and is_missing and self.unmounted:
+                reason = (
+                    f"{join_sorted(self.unmounted)} has not mounted the SAN; look for its"
+                    " files there"
+                )
+            elif not reason and is_missing and self.unqueried:
+                reason = (
+                    f"it may have moved to {join_sorted(self.unqueried)}, which was not asked;"
                     " make sure that it does not run there"
                 )
-            elif not why and is_missing and number not in with_volumes:
-                gone.append(number)
-            elif not why and number in self.displaced:
-                why = f"VM {self.displaced[number]} has its address; detach that NIC"
-            elif not why and number in harmed:
-                why = "a scheduled terminate or revert is overdue; delete it if it was withdrawn"
-            if why:
-                locked = self.database.lock("vm_pool", number, USE, "short_body")
-                yield f"VM {number} is {locked}: {why}, then: onevm unlock {number}"
-        if gone:
+            elif not reason and is_missing and vm_id not in with_volumes:
+                vanished_ids.append(vm_id)
+            elif not reason and vm_id in self.displaced:
+                reason = f"VM {self.displaced[vm_id]} has its address; detach that NIC"
+            elif not reason and vm_id in endangered_ids:
+                reason = "a scheduled terminate or revert is overdue; delete it if it was withdrawn"
+            if reason:
+                lock_status = self.database.lock("vm_pool", vm_id, USE, "short_body")
+                yield f"VM {vm_id} is {lock_status}: {reason}, then: onevm unlock {vm_id}"
+        if vanished_ids:
             yield (
                 "these VMs have no files on any node, and may have been terminated since:"
-                f" {listed(gone)}; remove each with: onevm recover --delete-db ID"
+                f" {join_sorted(vanished_ids)}; remove each with: onevm recover --delete-db ID"
             )
 
-    def _without_folder(self, number: int, machine: Machine) -> str:
-        """Say how a machine starts again: the drivers move its folder (tm_mad/ceph/mv)."""
-        host = printable(text_of(machine.last, "HOSTNAME"), 255)
+    def _missing_folder_advice(self, vm_id: int, vm: Vm) -> str:
+        """Return advice to re-create the folder of a VM that has only its volumes.
+
+        The VM cannot resume without it, because the drivers move the folder (tm_mad/ceph/mv).
+        """
+        host = printable(text_of(vm.last, "HOSTNAME"), 255)
         return (
-            f"VM {number} has its volumes, but no folder; before you resume it, run as"
-            f" oneadmin: mkdir -p {self.location}/{number_of(machine.last, 'DS_ID')}"
-            f"/{number} on {'the control node' if machine.state in STORED else host}"
+            f"VM {vm_id} has its volumes, but no folder; before you resume it, run as"
+            f" oneadmin: mkdir -p {self.location}/{number_of(vm.last, 'DS_ID')}"
+            f"/{vm_id} on {'the control node' if vm.state in STORED_STATES else host}"
         )
 
-    def _doubt(self, number: int, machine: Machine) -> str:
-        """Return why a machine must be locked, and what to do first; nothing if it need not be."""
-        state = machine.state
-        store_id = number_of(machine.last, "DS_ID")
-        host = printable(text_of(machine.last, "HOSTNAME"), 255) if state in PLACED else ""
-        folders = self.folders.get(number, set())
-        store = self.stores.get(store_id, Element("DATASTORE"))
-        shared = store.findtext("TEMPLATE/SHARED", "").upper() == "YES"
-        shared &= not disks_left_behind(machine)
-        folder = f"{self.location}/{'*' if store_id < 0 else store_id}/{number}"
-        is_on_host = shared and host in folders | self.unmounted
-        elsewhere = self.runs.get(number, set()) - {host}
+    def _lock_reason(self, vm_id: int, vm: Vm) -> str:
+        """Return why a VM must be locked and what to do first; ``""`` if it needs no lock."""
+        state = vm.state
+        datastore_id = number_of(vm.last, "DS_ID")
+        host = printable(text_of(vm.last, "HOSTNAME"), 255) if state in ON_HOST_STATES else ""
+        folder_nodes = self.folders_on.get(vm_id, set())
+        datastore = self.datastores.get(datastore_id, Element("DATASTORE"))
+        is_shared = datastore.findtext("TEMPLATE/SHARED", "").upper() == "YES"
+        is_shared &= not disks_left_behind(vm)
+        folder = f"{self.location}/{'*' if datastore_id < 0 else datastore_id}/{vm_id}"
+        is_on_host = is_shared and host in folder_nodes | self.unmounted
+        elsewhere = self.running_on.get(vm_id, set()) - {host}
         if elsewhere:
-            target = host or ("the control node" if state in STORED else "a safe place")
-            back = "" if shared else f", and move {folder} to {target}"
+            target = host or ("the control node" if state in STORED_STATES else "a safe place")
+            move_advice = "" if is_shared else f", and move {folder} to {target}"
             return (
-                f"it runs on {listed(elsewhere)}, and OpenNebula has it on {host or 'no host'};"
-                f" there run virsh shutdown one-{number}{back}"
+                f"it runs on {join_sorted(elsewhere)}, and OpenNebula has it on"
+                f" {host or 'no host'}; there run virsh shutdown one-{vm_id}{move_advice}"
             )
         if host and host not in self.nodes:
             return f"its host {host} was not asked; make sure that it does not run there"
-        if state == ACTIVE and machine.lcm not in (RUNNING, UNKNOWN):
+        if state == ACTIVE and vm.lcm not in (RUNNING, UNKNOWN):
             return (
                 "it was between two states, or had failed; it needs onevm recover, whose"
                 " --recreate and --delete erase its disks"
             )
-        if state in STORED:
-            newer = [name for name in folders if not self.nodes[name]["is_frontend"]]
-            if newer and not shared:
-                return f"it has run on {listed(newer)} since; move {folder} to the control node"
-        elif number not in self.runs and folders - {host} and not is_on_host:
+        if state in STORED_STATES:
+            hypervisors = [name for name in folder_nodes if not self.nodes[name]["is_frontend"]]
+            if hypervisors and not is_shared:
+                return (
+                    f"it has run on {join_sorted(hypervisors)} since; move {folder} to the"
+                    " control node"
+                )
+        elif vm_id not in self.running_on and folder_nodes - {host} and not is_on_host:
             return (
-                f"it has files on {listed(folders)}, and OpenNebula has it on {host or 'no host'};"
-                f" move the newest {folder} to {host or 'a safe place'}"
+                f"it has files on {join_sorted(folder_nodes)}, and OpenNebula has it on"
+                f" {host or 'no host'}; move the newest {folder} to {host or 'a safe place'}"
             )
         return "it was waiting, and may have run since; ask its owner" if state == PENDING else ""
 
-    def newer_machines(self) -> "Iterator[str]":
-        """Name the machines that the dump does not have."""
-        numbers = {*self.runs, *self.folders, *self._in_volumes("vm_pool")}
-        for number in sorted(numbers - set(self.machines)):
+    def report_unknown_vms(self) -> "Iterator[str]":
+        """Yield a line for each VM that exists on the nodes but not in the dump."""
+        vm_ids = {*self.running_on, *self.folders_on, *self._ids_in_volumes("vm_pool")}
+        for vm_id in sorted(vm_ids - set(self.vms)):
             where = "has volumes"
-            if number in self.runs:
-                where = f"runs on {listed(self.runs[number])}"
-            elif number in self.folders:
-                where = f"is off, and has files on {listed(self.folders[number])}"
+            if vm_id in self.running_on:
+                where = f"runs on {join_sorted(self.running_on[vm_id])}"
+            elif vm_id in self.folders_on:
+                where = f"is off, and has files on {join_sorted(self.folders_on[vm_id])}"
             yield (
-                f"VM {number} is unknown to OpenNebula: it {where}; leave it,"
+                f"VM {vm_id} is unknown to OpenNebula: it {where}; leave it,"
                 " or make images of its disks and a new VM of those"
             )
 
-    def images(self) -> "Iterator[str]":
-        """Lock the images that machines use without the dump knowing; name lost and new files."""
-        files = self._all("files")
-        takers = {}  # type: dict[str, set[int]]
-        for disk, numbers in self._takers("disks").items():
-            takers.setdefault(short(disk), set()).update(numbers)
-        images = self._objects("image", "image_pool")
-        lost = []
+    def check_images(self) -> "Iterator[str]":
+        """Lock images with users that the dump lacks; report missing and unknown image files."""
+        files = self._from_all_nodes("files")
+        vms_by_image = {}  # type: dict[str, set[int]]
+        for disk, vm_ids in self._vms_using("disks").items():
+            vms_by_image.setdefault(image_key(disk), set()).update(vm_ids)
+        images = self._read_objects("image", "image_pool")
+        missing_ids = []
         sources = set()
-        for number, image in sorted(images.items()):
+        for image_id, image in sorted(images.items()):
             source = image.findtext("SOURCE", "").replace("//", "/")
             sources.add(source)
-            known = {number_of(one, ".") for one in image.iterfind("VMS/ID")}
-            users = takers.get(short(source), set()) - known if source else set()
-            if users:
+            recorded_vm_ids = {
+                number_of(id_element, ".") for id_element in image.iterfind("VMS/ID")
+            }
+            unrecorded_vm_ids = (
+                vms_by_image.get(image_key(source), set()) - recorded_vm_ids if source else set()
+            )
+            if unrecorded_vm_ids:
                 is_persistent = image.findtext("PERSISTENT") == "1"
-                locked = self.database.lock("image_pool", number, USE if is_persistent else MANAGE)
-                yield (
-                    f"image {number} is {locked}: VM {listed(users)} uses it;"
-                    f" when that is gone: oneimage unlock {number}"
+                lock_status = self.database.lock(
+                    "image_pool", image_id, USE if is_persistent else MANAGE
                 )
-            store = self.stores.get(number_of(image, "DATASTORE_ID"), Element("DATASTORE"))
-            bridges = set(text_of(store, "TEMPLATE/BRIDGE_LIST").split())
-            is_seen = not bridges or any(name in self.nodes for name in bridges - self.unmounted)
-            is_here = store.findtext("DS_MAD") == "fs" and is_seen
-            if is_here and re.search(r"/[0-9a-f]{32}$", source) and source not in files:
-                lost.append(number)
-        if lost:
-            yield f"the files of these images are missing: {listed(lost)}"
-        newer = {*(files - sources), *map(str, self._in_volumes("image_pool") - set(images))}
-        if newer:
-            yield f"these images are unknown to OpenNebula: {listed(newer)}"
+                yield (
+                    f"image {image_id} is {lock_status}: VM {join_sorted(unrecorded_vm_ids)} uses"
+                    f" it; when that is gone: oneimage unlock {image_id}"
+                )
+            datastore = self.datastores.get(number_of(image, "DATASTORE_ID"), Element("DATASTORE"))
+            bridges = set(text_of(datastore, "TEMPLATE/BRIDGE_LIST").split())
+            was_surveyed = not bridges or any(
+                name in self.nodes for name in bridges - self.unmounted
+            )
+            is_checkable = datastore.findtext("DS_MAD") == "fs" and was_surveyed
+            if is_checkable and re.search(r"/[0-9a-f]{32}$", source) and source not in files:
+                missing_ids.append(image_id)
+        if missing_ids:
+            yield f"the files of these images are missing: {join_sorted(missing_ids)}"
+        unknown_images = {
+            *(files - sources),
+            *map(str, self._ids_in_volumes("image_pool") - set(images)),
+        }
+        if unknown_images:
+            yield f"these images are unknown to OpenNebula: {join_sorted(unknown_images)}"

@@ -1,4 +1,4 @@
-"""OpenNebula's tables, in MariaDB or SQLite. Users write much of the XML in them."""
+"""Access to OpenNebula's tables in MariaDB or SQLite. Much of their XML is user input."""
 
 # ruff: noqa: S608 - statements get only numbers and hexadecimal texts
 
@@ -13,143 +13,155 @@ from xml.parsers.expat import ExpatError
 
 from ...user_text import UnreadableError, hardened_parser, read_xml
 
-#: Levels of locks (include/PoolObjectSQL.h).
+#: OpenNebula's lock levels (include/PoolObjectSQL.h).
 USE = 1
 MANAGE = 2
-#: What fits into MariaDB's MEDIUMTEXT. By default, no statement or value may be longer either, so
-#: a text is read in pieces, and changed in place.
-_LARGEST = (16 << 20) - 1
-_PIECE = 4 << 20
+#: The limit of MariaDB's MEDIUMTEXT. By default no statement or value may be longer either, so XML
+#: is read in chunks, and edited in place.
+_MAX_TEXT_BYTES = (16 << 20) - 1
+_CHUNK_BYTES = 4 << 20
 
 
-def parsed(text: bytes) -> Element:
-    """Return the root element of a text.
+def parse_body(text: bytes) -> Element:
+    """Parse an object's XML from the database, and return its root element.
 
     :raises UnreadableError: it is not XML.
     """
     return read_xml(text.decode(errors="surrogateescape"))
 
 
-def spans(text: bytes, *path: str) -> "list[tuple[int, int]]":
-    """Return where the elements at a path below the root begin and end, in well-formed XML.
+def element_spans(text: bytes, *path: str) -> "list[tuple[int, int]]":
+    """Return the (start, end) byte offsets of the elements at a path below the XML's root.
 
-    A search for their tags would also find those in users' attributes.
+    The XML must be well-formed. A text search for the tags would also match inside users'
+    attributes.
     """
     parser = hardened_parser()
     tags = []
     starts = []
-    found = []
+    byte_ranges = []
 
-    def enter(tag: str, _: object) -> None:
+    def start_element(tag: str, _: object) -> None:
         tags.append(tag)
         starts.append(parser.CurrentByteIndex)
 
-    def leave(tag: str) -> None:
+    def end_element(tag: str) -> None:
         start = starts.pop()
         if len(starts) == len(path) and tuple(tags[1:]) == path:
             end = text.index(b">", start) + 1
             if not text.endswith(b"/>", start, end):
                 end = text.index(b">", parser.CurrentByteIndex) + 1
-            found.append((start, end))
+            byte_ranges.append((start, end))
         tags.pop()
 
-    parser.StartElementHandler = enter
-    parser.EndElementHandler = leave
-    # Oned stores letters that expat refuses; their stand-ins must have the same length.
+    parser.StartElementHandler = start_element
+    parser.EndElementHandler = end_element
+    # Oned stores characters that expat refuses; replace them byte for byte to keep the offsets.
     parser.Parse(re.sub(rb"[^\t\n\r -~]", b"_", text), True)
-    return found
+    return byte_ranges
 
 
 class Database:
-    """Reads at once, and keeps the changes for :meth:`commit`."""
+    """OpenNebula's database. Reads are immediate; changes are queued for :meth:`commit`."""
 
     def __init__(self, name: str) -> None:
         self.name = name
         self.changes = ["BEGIN"]
-        self._is_file = name.startswith("/")
+        self._is_sqlite = name.startswith("/")
 
-    def query(self, text: str) -> "list[list[str]]":
-        """Return rows of numbers and of texts without blanks."""
-        if self._is_file:
-            return [list(map(str, row)) for row in sqlite3.connect(self.name).execute(text)]
+    def query(self, sql: str) -> "list[list[str]]":
+        """Run SQL and return its rows as strings; the values must not contain whitespace."""
+        if self._is_sqlite:
+            return [list(map(str, row)) for row in sqlite3.connect(self.name).execute(sql)]
         argv = ["mariadb", "--skip-column-names", "--default-character-set=utf8mb4", self.name]
-        done = subprocess.run(argv, input=text.encode(), stdout=subprocess.PIPE, check=False)
-        if done.returncode:
-            sys.exit(done.returncode)
-        return [line.split("\t") for line in done.stdout.decode().splitlines()]
+        result = subprocess.run(argv, input=sql.encode(), stdout=subprocess.PIPE, check=False)
+        if result.returncode:
+            sys.exit(result.returncode)
+        return [line.split("\t") for line in result.stdout.decode().splitlines()]
 
-    def _bytes(self, column: str) -> str:
-        return f"CAST({column} AS {'BLOB' if self._is_file else 'BINARY'})"
+    def _as_binary(self, column: str) -> str:
+        """Return the SQL expression that casts a column to bytes."""
+        return f"CAST({column} AS {'BLOB' if self._is_sqlite else 'BINARY'})"
 
     def texts(self, table: str, where: str = "1 = 1", column: str = "body") -> "dict[int, bytes]":
-        """Return the XML of objects by ID."""
+        """Return the raw XML of a table's objects by ID, reading it in chunks."""
         texts: dict[int, bytes] = {}  # novermin
-        whole = self._bytes(column)
-        for done in range(0, sys.maxsize, _PIECE):
+        binary_column = self._as_binary(column)
+        for offset in range(0, sys.maxsize, _CHUNK_BYTES):
             rows = self.query(
-                f"SELECT oid, HEX(SUBSTR({whole}, {done + 1}, {_PIECE})) FROM {table}"
-                f" WHERE {where} AND LENGTH({whole}) > {done}"
+                f"SELECT oid, HEX(SUBSTR({binary_column}, {offset + 1}, {_CHUNK_BYTES})) FROM"
+                f" {table} WHERE {where} AND LENGTH({binary_column}) > {offset}"
             )
-            for number, piece in rows:
-                texts[int(number)] = texts.get(int(number), b"") + bytes.fromhex(piece)
-            if all(len(piece) < 2 * _PIECE for _, piece in rows):
+            for object_id, chunk in rows:
+                texts[int(object_id)] = texts.get(int(object_id), b"") + bytes.fromhex(chunk)
+            if all(len(chunk) < 2 * _CHUNK_BYTES for _, chunk in rows):
                 break
         return texts
 
     def objects(self, table: str, where: str = "1 = 1") -> "tuple[dict[int, Element], list[int]]":
-        """Return objects by ID, and the IDs of those that cannot be read."""
+        """Return a table's parsed objects by ID, and the IDs of the unreadable ones."""
         objects = {}
         unreadable = []
-        for number, text in self.texts(table, where).items():
+        for object_id, text in self.texts(table, where).items():
             try:
-                objects[number] = parsed(text)
+                objects[object_id] = parse_body(text)
             except UnreadableError:
-                unreadable.append(number)
+                unreadable.append(object_id)
         return objects, unreadable
 
     def edit(
         self,
         table: str,
-        number: int,
+        object_id: int,
         text: bytes,
         edits: "list[tuple[int, int, str]]",
         column: str = "body",
     ) -> bool:
-        """Replace parts of an object's XML, from start to end; return whether there is room."""
-        if not self._is_file and len(text) + sum(len(new) for _, _, new in edits) > _LARGEST:
+        """Queue (start, end, replacement) edits of an object's XML.
+
+        Return False, and queue nothing, if the result might not fit in the column.
+        """
+        if (
+            not self._is_sqlite
+            and len(text) + sum(len(replacement) for _, _, replacement in edits) > _MAX_TEXT_BYTES
+        ):
             return False
-        whole = self._bytes(column)
-        for start, end, new in sorted(edits, reverse=True):
+        binary_column = self._as_binary(column)
+        for start, end, replacement in sorted(edits, reverse=True):
             parts = (
-                f"SUBSTR({whole}, 1, {start})",
-                f"X'{new.encode().hex()}'",
-                f"SUBSTR({whole}, {end + 1})",
+                f"SUBSTR({binary_column}, 1, {start})",
+                f"X'{replacement.encode().hex()}'",
+                f"SUBSTR({binary_column}, {end + 1})",
             )
             value = f"CONCAT({', '.join(parts)})"
-            if self._is_file:
+            if self._is_sqlite:
                 value = f"CAST({' || '.join(parts)} AS TEXT)"
-            self.changes.append(f"UPDATE {table} SET {column} = {value} WHERE oid = {number}")
+            self.changes.append(f"UPDATE {table} SET {column} = {value} WHERE oid = {object_id}")
         return True
 
-    def lock(self, table: str, number: int, level: int, *columns: str) -> str:
-        """Lock an object in oneadmin's name, so that its owner cannot unlock it; say how it is."""
+    def lock(self, table: str, object_id: int, level: int, *columns: str) -> str:
+        """Queue a lock in oneadmin's name, which the object's owner cannot remove.
+
+        Return a phrase for the admin: ``locked``, or why the object is not locked.
+        """
         lock = f"<LOCKED>{level}</LOCKED><OWNER>0</OWNER><TIME>{int(time.time())}</TIME>"
         for column in ("body", *columns):
-            text = self.texts(table, f"oid = {number}", column).get(number, b"")
+            text = self.texts(table, f"oid = {object_id}", column).get(object_id, b"")
             head, tag, _ = text.partition(b"</ID>")
             edits = [(len(head + tag), len(head + tag), f"<LOCK>{lock}<REQ_ID>-1</REQ_ID></LOCK>")]
-            # Of two locks, oned reads the first.
+            # If there are two locks, oned reads the first, so the new lock holds even if this
+            # fails.
             with contextlib.suppress(ExpatError, UnreadableError):
-                edits += [(start, end, "") for start, end in spans(text, "LOCK")]
-            is_locked = tag and self.edit(table, number, text, edits, column)
+                edits += [(start, end, "") for start, end in element_spans(text, "LOCK")]
+            is_locked = tag and self.edit(table, object_id, text, edits, column)
             if not is_locked and column == "body":
                 return "NOT locked, because its description has no room for a lock"
         return "locked"
 
     def commit(self) -> None:
-        """Make all changes, or none."""
+        """Apply all queued changes in one transaction."""
         script = ";\n".join([*self.changes, "COMMIT;"])
-        if self._is_file:
+        if self._is_sqlite:
             sqlite3.connect(self.name).executescript(script)
         else:
             self.query(script)

@@ -1,7 +1,7 @@
 """The leases of a network, which oned keeps in its ranges (AddressRange.cc)."""
 
 from ...user_text import number_of, text_of
-from .database import parsed, spans
+from .database import element_spans, parse_body
 
 #: The owner of a lease is its kind and its ID; that of a held one is machine -1.
 MACHINE = 1 << 36
@@ -26,12 +26,12 @@ class Holds:
         #: For machines whose address another one has now, that one.
         self.displaced: dict[int, int] = {}  # novermin
         self.edits: list[tuple[int, int, str]] = []  # novermin
-        parsed(text)
-        for start, end in spans(text, "AR_POOL", "AR"):
+        parse_body(text)
+        for start, end in element_spans(text, "AR_POOL", "AR"):
             self._hold(text[start:end], start, takers)
 
     def _hold(self, text: bytes, offset: int, takers: "dict[str, set[int]]") -> None:
-        part = parsed(text)
+        part = parse_body(text)
         before = len(self.held)
         first = _number(text_of(part, "MAC", "0"))
         size = number_of(part, "SIZE", 0)
@@ -53,6 +53,6 @@ class Holds:
             self.held.append(mac)
         if len(self.held) > before:
             pairs = "".join(f" {place} {owner}" for place, owner in sorted(leases.items()))
-            start, end = (spans(text, "ALLOCATED") or [(len("<AR>"), len("<AR>"))])[0]
+            start, end = (element_spans(text, "ALLOCATED") or [(len("<AR>"), len("<AR>"))])[0]
             new = f"<ALLOCATED><![CDATA[{pairs}]]></ALLOCATED>"
             self.edits.append((offset + start, offset + end, new))

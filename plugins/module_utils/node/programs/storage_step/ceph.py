@@ -23,7 +23,7 @@ class RbdDisk(BlockVolume):
         self.source = text_of(self.disk, "SOURCE")
         prefix = self.source or f"{text_of(self.disk, 'POOL_NAME') or 'one'}/one-sys"
         is_copy = text_of(self.disk, "CLONE") != "NO"
-        self.name = f"{prefix}-{step.vm.number}-{path.suffix[1:]}" if is_copy else self.source
+        self.name = f"{prefix}-{step.vm.vm_id}-{path.suffix[1:]}" if is_copy else self.source
 
     def __str__(self) -> str:
         return self.name

@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from ...storage_drivers import LVM, disks_left_behind
 from ...user_text import text_of
-from ...vms import Machine
+from ...vms import Vm
 from .hosts import StepError, call, function, is_true_on, run_on, staging_folder
 
 
@@ -33,12 +33,12 @@ class Folder(NamedTuple):
         return run_on(self.host, "stat", "-f", "-c", "%T", self.path) in ("nfs", "gfs/gfs2", "ceph")
 
 
-def disk_files(vm: Machine) -> "set[str]":
+def disk_files(vm: Vm) -> "set[str]":
     """Return the names of the disks that only the VM's folder has."""
     return {f"disk.{name}" if name.isdigit() else name for name in disks_left_behind(vm)}
 
 
-def _volume_links(vm: Machine) -> "set[str]":
+def _volume_links(vm: Vm) -> "set[str]":
     disks = vm.element.findall("TEMPLATE/DISK")
     return {f"disk.{text_of(disk, 'DISK_ID')}" for disk in disks if text_of(disk, "TM_MAD") in LVM}
 
@@ -49,7 +49,7 @@ def is_same(source: Folder, target: Folder) -> bool:
         return is_true_on(source.host, "-e", source.path.with_name(probe.name))
 
 
-def move(vm: Machine, source: Folder, target: Folder) -> None:
+def move(vm: Vm, source: Folder, target: Folder) -> None:
     """Move a folder, or finish an earlier attempt."""
     if is_same(source, target):
         return
@@ -60,7 +60,7 @@ def move(vm: Machine, source: Folder, target: Folder) -> None:
     if source_files and only_on_target:
         raise StepError(
             f"{source} lacks {', '.join(only_on_target)}, which {target} has. Move the folder that"
-            f" you do not want aside, and then run: onevm recover --retry {vm.number}"
+            f" you do not want aside, and then run: onevm recover --retry {vm.vm_id}"
         )
     if source_files:
         call(target.host, "discard", target.path)
@@ -68,7 +68,7 @@ def move(vm: Machine, source: Folder, target: Folder) -> None:
     elif not target_files or not needed <= target_files:
         raise StepError(
             f"neither {source} nor {target} has the VM's files. Mount the datastore or restore"
-            f" them, and then run: onevm recover --retry {vm.number}"
+            f" them, and then run: onevm recover --retry {vm.vm_id}"
         )
     call(source.host, "discard", source.path)
 

@@ -9,7 +9,7 @@ from contextlib import suppress
 from pathlib import Path
 from xml.etree.ElementTree import Element
 
-from ...appliances import KEEP_FREE, SIZE, disks_in, file_name
+from ...appliances import KEEP_FREE, SIZE, disk_sizes, file_name
 from ...user_text import number_of, text_of
 from .bridges import encoded, read_action
 from .hosts import StepError
@@ -62,7 +62,7 @@ def _publish(step: Step, action: Element, folder: Path) -> int:
 
 
 def _room(action: Element, folder: Path) -> int:
-    used = sum(disks_in(folder).values())
+    used = sum(disk_sizes(folder).values())
     within_size = number_of(action, f"{_SETTINGS}/{SIZE}") - used
     within_volume = shutil.disk_usage(folder).free - number_of(action, f"{_SETTINGS}/{KEEP_FREE}")
     return max(min(within_size, within_volume), 0)
@@ -78,7 +78,7 @@ def _copy(step: Step, incoming: Path, room: int) -> int:
     resource.setrlimit(resource.RLIMIT_FSIZE, (room, room))
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
     code = step.run()
-    for name, size in disks_in(incoming).items():
+    for name, size in disk_sizes(incoming).items():
         if size >= room:
             sys.stderr.write(" - ")  # oned joins the script's last line to this one
             raise full

@@ -13,7 +13,7 @@ from ...storage_drivers import (
     is_thin,
 )
 from ...user_text import text_of
-from ...vms import Machine
+from ...vms import Vm
 from . import folders
 from .folders import Folder
 from .hosts import StepError, call, succeeds_on
@@ -43,7 +43,7 @@ def live(step: Step) -> int:
         is_refused = danger or (changes_kvm_host and _runs_on(vm, target))
         return 0 if is_refused else step.run(feed=feed)
     if danger:
-        command = f"onevm migrate {vm.number} {target}"
+        command = f"onevm migrate {vm.vm_id} {target}"
         raise StepError(f"{REFUSED}: {danger}. Use a cold migration: {command}")
     if changes_kvm_host:
         _require_vm_on_source(step, feed)
@@ -57,7 +57,7 @@ def _require_vm_on_source(step: Step, feed: bytes) -> None:
     if running == [target]:
         Step(str(Path(step.script).with_name("postmigrate")), step.arguments).run(feed=feed)
         # After a mere failure, oned would look for the VM on the source.
-        oned().call("one.vm.recover", step.vm.number, _RECOVER_SUCCESS)
+        oned().call("one.vm.recover", step.vm.vm_id, _RECOVER_SUCCESS)
         raise StepError(
             f"the VM had already migrated to {target}, and stays there. Power it off and resume it"
             " to be sure that its security groups apply"
@@ -69,7 +69,7 @@ def _require_vm_on_source(step: Step, feed: bytes) -> None:
         )
 
 
-def _danger(vm: Machine, source: Folder, target: Folder) -> str:
+def _danger(vm: Vm, source: Folder, target: Folder) -> str:
     if has_thin_volumes(vm):
         return "its thin LVM volumes would lose writes"
     drivers = folder_clearing_drivers(vm)
@@ -83,8 +83,8 @@ def _danger(vm: Machine, source: Folder, target: Folder) -> str:
     return f"it has {mismatch}" if mismatch else ""
 
 
-def _runs_on(vm: Machine, host: str) -> bool:
-    return succeeds_on(host, "pgrep", "-f", f"guest=[o]ne-{vm.number},")
+def _runs_on(vm: Vm, host: str) -> bool:
+    return succeeds_on(host, "pgrep", "-f", f"guest=[o]ne-{vm.vm_id},")
 
 
 def cold(step: Step) -> int:
@@ -99,7 +99,7 @@ def cold(step: Step) -> int:
     return 0  # other disks stay where they are, or move with the folder
 
 
-def _answers_without_vm(vm: Machine, host: str) -> bool:
+def _answers_without_vm(vm: Vm, host: str) -> bool:
     """Oned takes a VM in the state UNKNOWN for dead, even if only its host's probes have failed."""
     try:
         is_running = _runs_on(vm, host)
@@ -110,10 +110,10 @@ def _answers_without_vm(vm: Machine, host: str) -> bool:
     return True
 
 
-def _still_runs(vm: Machine, host: str) -> StepError:
+def _still_runs(vm: Vm, host: str) -> StepError:
     return StepError(
         f"the VM still runs on {host}. Shut it down there with virsh, and then run: onevm recover"
-        f" --retry {vm.number}"
+        f" --retry {vm.vm_id}"
     )
 
 
@@ -129,7 +129,7 @@ def _move_folder(step: Step, source: Folder, target: Folder, *, has_source: bool
     elif folders.disk_files(vm) and not target.is_on_shared_file_system():
         raise StepError(
             f"some of the VM's disks are only on {source.host}, which does not answer. Repair that"
-            f" host, and then run: onevm recover --retry {vm.number}"
+            f" host, and then run: onevm recover --retry {vm.vm_id}"
         )
     if step.driver in LVM and vm.lcm not in _TO_FRONT_END:
         call(target.host, "claim_folder", target.path)

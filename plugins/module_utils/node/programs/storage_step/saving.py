@@ -84,7 +84,7 @@ def _require_saved(step: Step, place: Place) -> None:
         step.notes.remove(_unsaved_note(step))
         raise StepError(
             f"{place.host} lacks {place.path}, so its image keeps the last saved version. Restore"
-            f" the disk and try again, or accept that: onevm recover --delete {step.vm.number}"
+            f" the disk and try again, or accept that: onevm recover --delete {step.vm.vm_id}"
         )
 
 

@@ -8,7 +8,7 @@ from xml.etree.ElementTree import Element
 
 from ...client import DEFAULT_AUTH_FILE, DEFAULT_ENDPOINT, Client
 from ...user_text import text_of
-from ...vms import Machine, read_machine
+from ...vms import Vm, read_vm
 from .hosts import StepError
 from .notes import Notes
 
@@ -28,13 +28,13 @@ class Step:
         self.is_of_datastore = path.parent.parent.name == "datastore"
         #: The ``ssh`` of ``mvds.ssh``: the disk is a copy on a host's own storage.
         self.mode = path.suffix[1:]
-        self._vm: Machine | None = None  # novermin
+        self._vm: Vm | None = None  # novermin
 
     @property
-    def vm(self) -> Machine:
+    def vm(self) -> Vm:
         """The VM of a transfer step, whose last arguments are its ID and a datastore's."""
         if self._vm is None:
-            self._vm = read_machine(oned(), int(self.arguments[-2]))
+            self._vm = read_vm(oned(), int(self.arguments[-2]))
         return self._vm
 
     @property

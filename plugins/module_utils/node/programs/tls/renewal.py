@@ -5,7 +5,7 @@ import socket
 import subprocess
 from typing import Any
 
-from ...deadline import begin
+from ...deadline import start_download
 from .own import put, why_due
 from .pem import TlsError, certificates
 from .signing import sign_due
@@ -31,7 +31,7 @@ def fetch(name: str, settings: "dict[str, Any]") -> str:
             return connection.makefile("rb").read(_ANSWER_MAX)
 
     try:
-        text = begin(read, ANSWER_S)()
+        text = start_download(read, ANSWER_S)()
     except OSError as error:
         raise TlsError("the site CA at {} port {}: {}".format(*where, error)) from None
     return text.decode("ascii", "replace")

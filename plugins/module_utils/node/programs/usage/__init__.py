@@ -35,7 +35,7 @@ def status(store: sqlite3.Connection, oned: Client, now: int) -> "dict[str, Any]
             began, stop, seen = store.execute(
                 "SELECT max(record), max(stop), (SELECT max(time) FROM sample WHERE vm = :vm)"
                 " FROM span WHERE vm = :vm",
-                {"vm": one.number},
+                {"vm": one.vm_id},
             ).fetchone()
             if began and max(began, seen or 0, noted(store, "begun")) < stop - GAP_S:
                 silent.add(text_of(one.last, "HOSTNAME"))

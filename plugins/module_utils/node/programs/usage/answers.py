@@ -10,7 +10,7 @@ from xml.etree.ElementTree import Element, SubElement
 
 from ...client import NO_EXISTS, BadAnswerError, Client, RefusedError, TooLargeError
 from ...user_text import number_of
-from ...vms import ALL, ANY_STATE, NOT_DONE, Machine, left_out, read_machine, read_machines
+from ...vms import ALL, ANY_STATE, NOT_DONE, Vm, read_vm, read_vms, skip_message
 
 #: Machines in a page of the pool.
 PAGE = 1000
@@ -43,18 +43,18 @@ class Answers:
         self.left_out.add(number)
         self._lose(sentence)
 
-    def listed(self, state: int = NOT_DONE) -> "Iterator[Machine]":
+    def listed(self, state: int = NOT_DONE) -> "Iterator[Vm]":
         """Yield the machines of a state, in their short form."""
-        return read_machines(self.oned, self._leave_out, extended=False, state=state)
+        return read_vms(self.oned, self._leave_out, extended=False, state=state)
 
-    def paged(self, state: int) -> "Iterator[Machine]":
+    def paged(self, state: int) -> "Iterator[Vm]":
         """Do the same with little memory. A machine may come twice."""
         offset = 0
         full = True
         try:
             while full:
                 page = self.oned.info("one.vmpool.info", ALL, offset, -PAGE, state)
-                yield from map(Machine, page)
+                yield from map(Vm, page)
                 offset, full = offset + PAGE, len(page) == PAGE
         except TooLargeError:
             yield from self.listed(state)
@@ -77,7 +77,7 @@ class Answers:
         """Return the machines by ID and name of their owner, who may have been deleted."""
         if not self._lives:
             for one in self.paged(ANY_STATE):
-                life = Life(one.number, *(number_of(one.element, it) for it in ("STIME", "ETIME")))
+                life = Life(one.vm_id, *(number_of(one.element, it) for it in ("STIME", "ETIME")))
                 self._lives.setdefault((one.owner, one.owner_name), set()).add(life)
         return self._lives
 
@@ -116,9 +116,9 @@ class Answers:
         records = Element("HISTORY_RECORDS")
         facts = Element("VM")
         try:
-            machine = read_machine(self.oned, number)
+            machine = read_vm(self.oned, number)
         except BadAnswerError as error:
-            self._leave_out(number, left_out("machine", number, error))
+            self._leave_out(number, skip_message("machine", number, error))
             return records
         except RefusedError as error:
             if error.code != NO_EXISTS:

@@ -66,7 +66,7 @@ class Count:
         self.previous = noted(store, "counted")
         if now < self.previous:
             raise OneError(f"the last count is {self.previous - now} s ahead", "check the clock")
-        self.states = {one.number: one.lcm for one in self.answers.listed()}
+        self.states = {one.vm_id: one.lcm for one in self.answers.listed()}
         self.states.update(dict.fromkeys(self.answers.left_out, UNREAD))
         self.lost = {(vm, record): at for vm, record, at in self.sql("SELECT * FROM lost")}
         #: The time of each machine's last fresh sample.

@@ -15,7 +15,7 @@ def uncounted(store: sqlite3.Connection, answers: Answers, end: int) -> "list[tu
     """Return time of creation and ID of the machines that ended before a time, and are unknown."""
     missing = []
     for one in answers.paged(DONE):
-        key = number_of(one.element, "STIME"), one.number
+        key = number_of(one.element, "STIME"), one.vm_id
         known = store.execute("SELECT 1 FROM machine WHERE created = ? AND vm = ?", key).fetchone()
         if len(one.last) and not known and number_of(one.element, "ETIME") < end:
             missing.append(key)

@@ -5,7 +5,7 @@ import urllib.request
 from collections.abc import Callable
 from typing import Any
 
-from ...deadline import begin
+from ...deadline import start_download
 from .tool import RefusedError, openssl
 
 LARGEST_LIST = 32 << 20
@@ -27,7 +27,7 @@ def begin_download(url: str) -> "Callable[[], bytes]":
         with urllib.request.build_opener(_Redirects).open(request) as answer:
             return bytes(answer.read(LARGEST_LIST))
 
-    wait = begin(read, ANSWER_S)
+    wait = start_download(read, ANSWER_S)
 
     def pem() -> bytes:
         try:
