@@ -129,7 +129,7 @@ def on_front_end():
     from b2ct_node.client import Client
     from b2ct_node.programs.guard.relay import SECRET_FILE
     from b2ct_node.programs.guard.tokens import Tokens
-    from b2ct_node.serveradmin import FILTER, GUARD
+    from b2ct_node.serveradmin import FILTER_ENDPOINT, GUARD_ENDPOINT
 
     oned = Client(timeout=600)
     machines = int(sys.argv[1]) if sys.argv[1:] else 10_000
@@ -137,14 +137,14 @@ def on_front_end():
         oned.call("one.vm.allocate", "CPU=1\nMEMORY=64", True)
     claim = f"serveradmin:{oned.user}:"
     token = claim + Tokens(oned.auth_file).seal(f"{claim}{int(time.time()) + 7200}")
-    timed(GUARD, token, "one.system.version")
+    timed(GUARD_ENDPOINT, token, "one.system.version")
     argv = ["systemctl", "show", "--property=MainPID", "--value", "b2ct-guard"]
     pid = int(subprocess.check_output(argv))
     password = Path(oned.auth_file).read_text().strip()
     ways = {
-        "guard": (GUARD, token),
+        "guard": (GUARD_ENDPOINT, token),
         "direct": (oned.endpoint, claim + Path(SECRET_FILE).read_text().strip()),
-        "filter": (FILTER, password),
+        "filter": (FILTER_ENDPOINT, password),
         "password": (oned.endpoint, password),
     }
     template = oned.call("one.template.allocate", f"NAME=benchmark-{int(time.time())}\n{TEMPLATE}")
@@ -166,7 +166,7 @@ def on_front_end():
             f" the guard's peak memory {peak_mb(pid):.1f} MB"
         )
     oned.call("one.template.delete", template)
-    beside_large_calls(FILTER, password, pid)
+    beside_large_calls(FILTER_ENDPOINT, password, pid)
 
 
 if __name__ == "__main__":

@@ -44,8 +44,10 @@ def summed(folder: Path, store: str, past: Past | None = None) -> None:
             return file.read_bytes()
 
     db = usage.open_store(store)
-    usage.Count(db, Replay(login="nobody:nothing"), END).run()
-    assert sum(row[3] for row in usage.sums(db)["rows"]) == int((folder / "truth").read_text())
+    usage.UsageCollector(db, Replay(login="nobody:nothing"), END).run()
+    assert sum(row[3] for row in usage.monthly_totals(db)["rows"]) == int(
+        (folder / "truth").read_text()
+    )
 
 
 def prepare(folder: Path) -> None:

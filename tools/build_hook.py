@@ -1,4 +1,4 @@
-"""Put the collection, the packaged data and manual pages into wheels, and only there.
+"""Add the collection, packaged data and manual pages to wheels, but not to editable installs.
 
 An editable installation finds both in the checkout (tools/link-collection). Files copied
 beside it would be stale at the next edit, and pip would later remove them through the link,
@@ -16,7 +16,7 @@ from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 
 #: In the repository -> in the wheel. Ansible looks for ansible_collections/ on sys.path, so
 #: that `b2ct.cloud.*` resolves from any working directory without configuration.
-CARRIED = {
+WHEEL_PATHS = {
     "build/collection": "ansible_collections/b2ct/cloud",
     "kickstart_templates": "b2ct/_data/kickstart_templates",
     "inventories/example": "b2ct/_data/inventories/example",
@@ -24,12 +24,12 @@ CARRIED = {
 
 
 class CarryData(BuildHookInterface):  # type: ignore[type-arg]  # its parameters differ between releases
-    """hatchling's hook for wheels."""
+    """The hatchling build hook that adds b2ct's data files to a wheel."""
 
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:
         """Add the data to a real wheel; ``version`` is ``standard`` or ``editable``."""
         if version == "standard":
-            build_data["force_include"].update(CARRIED)
+            build_data["force_include"].update(WHEEL_PATHS)
             tools = Path(self.root, "tools")
             build = Path(self.root, "build")
             for program, folder in (("collection_files", "collection"), ("man_pages", "man")):

@@ -1,7 +1,8 @@
-"""Copy the collection as it is published: the documentation of each role has its defaults.
+"""Copy the collection for publishing, with each role's defaults added to its documentation.
 
-In the source they are in the role's defaults/main.yml only. ansible-doc and antsibull-docs look
-for them in meta/argument_specs.yml.
+In the source, the defaults are only in the role's defaults/main.yml. ansible-doc and antsibull-docs
+look for them in meta/argument_specs.yml.
+
 Usage: python tools/collection_files.py FOLDER
 """
 

@@ -1,4 +1,4 @@
-"""The help of b2ct's commands for the manual pages: as text that is not reStructuredText."""
+"""A Sphinx extension that renders the commands' help as plain text, not as reStructuredText."""
 
 from __future__ import annotations
 
@@ -11,49 +11,49 @@ from typing import Any
 import click
 from sphinx.application import Sphinx
 
-#: What sphinx-click writes before the help of an option, escaped and as it was.
-_REQUIRED = (r"\*\*Required\*\*", "**Required**")
+#: The marker that sphinx-click puts before a required option's help: escaped, and original.
+_REQUIRED_MARKER = (r"\*\*Required\*\*", "**Required**")
 
 
-def escaped(text: str) -> str:
-    """Return text in which reStructuredText finds no markup."""
+def escape_rst(text: str) -> str:
+    """Escape the characters that reStructuredText would read as markup."""
     return re.sub(r"([\\*`|_])", r"\\\1", text)
 
 
-def paragraphs(text: str) -> Iterator[str]:
+def help_to_rst_lines(text: str) -> Iterator[str]:
     """Iterate over a help text; what click leaves as it is (``\\b``) becomes a block of code."""
     for paragraph in inspect.cleandoc(text.partition("\f")[0]).split("\n\n"):
         if not paragraph.startswith("\b"):
-            yield from (*escaped(paragraph).splitlines(), "")
+            yield from (*escape_rst(paragraph).splitlines(), "")
             continue
         lines = paragraph.removeprefix("\b").strip("\n").splitlines()
         if lines[0].endswith(":"):
-            yield from (escaped(lines.pop(0)), "")
+            yield from (escape_rst(lines.pop(0)), "")
         code = textwrap.dedent("\n".join(lines))
         yield from (".. code-block:: text", "", *textwrap.indent(code, "   ").splitlines(), "")
 
 
-def describe(_app: Sphinx, ctx: click.Context, lines: list[str]) -> None:
-    """Replace sphinx-click's reading of the help text."""
-    lines[:] = paragraphs(ctx.command.help or "")
+def replace_description(_app: Sphinx, ctx: click.Context, lines: list[str]) -> None:
+    """Replace sphinx-click's description of a command by its escaped help text."""
+    lines[:] = help_to_rst_lines(ctx.command.help or "")
 
 
 def escape_options(_app: Sphinx, _ctx: click.Context, lines: list[str]) -> None:
     """Keep the help of the options from being read as markup."""
     lines[:] = [
-        line if line.startswith(".. option::") else escaped(line).replace(*_REQUIRED)
+        line if line.startswith(".. option::") else escape_rst(line).replace(*_REQUIRED_MARKER)
         for line in lines
     ]
 
 
-def leave_out(_app: Sphinx, _ctx: click.Context, lines: list[str]) -> None:
-    """Drop the arguments: the line of usage has them, and the text says what they are."""
+def drop_arguments(_app: Sphinx, _ctx: click.Context, lines: list[str]) -> None:
+    """Drop the arguments section: the usage line has them, and the help explains them."""
     lines.clear()
 
 
 def setup(app: Sphinx) -> dict[str, Any]:
-    """Connect to sphinx-click."""
-    app.connect("sphinx-click-process-description", describe)
+    """Register the handlers for sphinx-click's events."""
+    app.connect("sphinx-click-process-description", replace_description)
     app.connect("sphinx-click-process-options", escape_options)
-    app.connect("sphinx-click-process-arguments", leave_out)
+    app.connect("sphinx-click-process-arguments", drop_arguments)
     return {"version": "1", "parallel_read_safe": True}

@@ -12,7 +12,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[1]
 
 
-def write(folder: Path) -> list[Path]:
+def write_man_pages(folder: Path) -> list[Path]:
     """Write ``b2ct.1`` and one page for each command, such as ``b2ct-usb.1``."""
     sys.path[:0] = [str(ROOT), str(ROOT / "tools")]
     import click
@@ -56,4 +56,4 @@ def write(folder: Path) -> list[Path]:
 
 
 if __name__ == "__main__":
-    write(Path(sys.argv[1]))
+    write_man_pages(Path(sys.argv[1]))

@@ -95,9 +95,9 @@ def _host_edits(
 
     site = nodes.site
     etc_hosts = nodes.states[frontend].etc_hosts
-    hosts = {text_of(host, "NAME"): host for host in pools.every("host").values()}
+    hosts = {text_of(host, "NAME"): host for host in pools.all_of("host").values()}
     addresses = {name: site.resolved[name].address for name in site.with_role(Role.HYPERVISOR)}
-    renamed = host_changes.renamed(hosts.values(), etc_hosts, addresses)
+    renamed = host_changes.renamed_hosts(hosts.values(), etc_hosts, addresses)
     for old, new in renamed.items():
         yield Edit(("nodes", new), old, new, f"OpenNebula's host {old}")
     hosts_entries = (*variables.get("base_hosts", ()), *variables.get("base_hosts_extra", ()))
@@ -176,7 +176,7 @@ def _network_edits(pools: Pools, variables: Variables, new_vlans: set[str]) -> I
 
 def _lease_holders(pools: Pools) -> dict[Element, set[int]]:
     """Return the IDs of the VMs on each network, with those on its reservations."""
-    networks = pools.every("network")
+    networks = pools.all_of("network")
     holders: dict[Element, set[int]] = {}
     for network in networks.values():
         parent = networks.get(number_of(network, "PARENT_NETWORK_ID"), network)
@@ -218,12 +218,12 @@ def _address_range_edits(pools: Pools, variables: Variables) -> Iterator[Edit]:
 
     networks = variables.get("opennebula_objects_networks", ())
     requested = {network["name"]: record.requested_ranges(network) for network in networks}
-    for old_range in lost.address_ranges(
-        record.Comparison(pools, {"networks": networks}), named=True
+    for old_range in lost.orphaned_ranges(
+        record.SiteComparison(pools, {"networks": networks}), in_site=True
     ):
         if old_range.users:
             name = old_range.name.rpartition("/")[0]
-            new_ranges = ", ".join(map(ranges.shown, requested[name])) or "none"
+            new_ranges = ", ".join(map(ranges.describe_range, requested[name])) or "none"
             setting = ("opennebula", "virtual_networks", name, "ranges")
             yield Edit(
                 setting, old_range.detail, new_ranges, short_list(old_range.users, MAX_LISTED)
@@ -248,7 +248,7 @@ def _datastore_edits(site: Site, oned: Oned, variables: Variables) -> Iterator[E
         if not datastore_changes.guarded_changes(datastore, requested):
             continue
         vms = [Vm(vm) for vm in oned.pool("one.vmpool.info")]
-        for change in datastore_changes.strandings(datastore, requested, vms):
+        for change in datastore_changes.breaking_changes(datastore, requested, vms):
             setting = _datastore_setting(site, desired["name"], change.key)
             yield Edit(setting, change.old, change.new, change.users)
 

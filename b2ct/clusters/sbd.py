@@ -90,7 +90,10 @@ def _parse_status(name: str, result: CommandResult) -> SbdStatus:
         return SbdStatus(name, error=result.reason)
     # Imported late: if the collection is imported before Ansible's loader, Ansible does not find
     # it.
-    from ansible_collections.b2ct.cloud.plugins.module_utils.watchdog import SOFTWARE, kernel_name
+    from ansible_collections.b2ct.cloud.plugins.module_utils.watchdog import (
+        SOFTDOG_IDENTITY,
+        kernel_name,
+    )
 
     outputs = parse_sections(result.text)
     open_watchdog = re.search(r"/(watchdog\d*)\s*$", outputs.get("held", ""))
@@ -110,7 +113,7 @@ def _parse_status(name: str, result: CommandResult) -> SbdStatus:
             if section.startswith("disk ")
         ),
         watchdog=identity or device,
-        software=identity == SOFTWARE,
+        software=identity == SOFTDOG_IDENTITY,
         armed=state == "active",
         timeout=int(timeout) if timeout.isdigit() else 0,
     )
@@ -144,11 +147,11 @@ def _check_disks(site: Site, member: SbdStatus) -> Iterator[str]:
     """Yield problems with SBD's disks: not in use, unreadable, or with other timeouts."""
     # Imported late: if the collection is imported before Ansible's loader, Ansible does not find
     # it.
-    from ansible_collections.b2ct.cloud.plugins.module_utils.san import Lun, candidates
+    from ansible_collections.b2ct.cloud.plugins.module_utils.san import Lun, udev_links
 
     devices = {disk.device.rpartition("/")[2] for disk in member.disks}
     for name, lun in _sbd_section(site).disks.items():
-        device_links = {path.name for path in candidates(Lun(name, lun.wwid, lun.paths))}
+        device_links = {path.name for path in udev_links(Lun(name, lun.wwid, lun.paths))}
         if not member.error and devices.isdisjoint({name, *device_links}):
             yield f"SBD on {member.node} does not use the disk {name}"
     timeouts = site.sbd_times

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from b2ct.model.opennebula.cloud import CloudDatastore, DatastoreType
-from b2ct.node.storage_drivers import LVM
+from b2ct.node.storage_drivers import LVM_DRIVERS
 
 
 @dataclass(frozen=True)
@@ -50,7 +50,9 @@ class Datastore:
     @property
     def has_volumes(self) -> bool:
         """Whether the datastore holds logical volumes. ``fs_lvm`` images are files instead."""
-        return self.tm_mad == "lvm" or (self.tm_mad in LVM and self.type is DatastoreType.SYSTEM)
+        return self.tm_mad == "lvm" or (
+            self.tm_mad in LVM_DRIVERS and self.type is DatastoreType.SYSTEM
+        )
 
     @property
     def volume_group(self) -> str:

@@ -15,7 +15,7 @@ from b2ct.model.clusters.ceph import ACCESS_ATTRIBUTES, CONFIGURATION
 from b2ct.model.opennebula.cloud import CloudDatastore, DatastoreType
 from b2ct.model.site import Site
 from b2ct.model.types import Role
-from b2ct.node.storage_drivers import BLOCK_ONLY, SHARED_FOLDER
+from b2ct.node.storage_drivers import BLOCK_ONLY_DRIVERS, SHARED_FS_DRIVERS
 
 #: The datastores that oned creates at its first start (see its DatastorePool).
 BUILT_IN_DATASTORES: Final = {
@@ -69,7 +69,7 @@ def _with_nfs_driver(site: Site, store: Datastore, stores: Iterable[Datastore]) 
     if not store.has_image_files or not store.keeps_tm_mad or store.follows_san:
         return store
     system_tm_mads = _cluster_system_drivers(store, stores)
-    shared_tm_mads = system_tm_mads.intersection(SHARED_FOLDER)
+    shared_tm_mads = system_tm_mads.intersection(SHARED_FS_DRIVERS)
     if not shared_tm_mads or store.tm_mad in system_tm_mads:
         return store
     nodes = (*store.hosts, *site.with_role(Role.CONTROL))
@@ -101,7 +101,9 @@ def excluded_system_drivers(site: Site, name: str) -> list[str]:
     store = stores[name]
     if not store.has_image_files or "COMPATIBLE_SYS_DS" in store.section.attributes:
         return []
-    block_only_drivers = _cluster_system_drivers(store, stores.values()).intersection(BLOCK_ONLY)
+    block_only_drivers = _cluster_system_drivers(store, stores.values()).intersection(
+        BLOCK_ONLY_DRIVERS
+    )
     return sorted(
         block_only_drivers.difference(
             compatible_system_drivers(site, store), _forced_drivers(site, name)
@@ -141,7 +143,7 @@ def required_system_drivers(site: Site, template: Mapping[str, Any]) -> list[str
     images = map(site.opennebula.images.get, _image_names(template))
     datastore_names = {image.datastore for image in images if image and image.has_known_datastore}
     image_stores = [store for name, store in stores.items() if name in datastore_names]
-    if not any(store.tm_mad in BLOCK_ONLY for store in image_stores):
+    if not any(store.tm_mad in BLOCK_ONLY_DRIVERS for store in image_stores):
         return []
     available = _cluster_system_drivers(image_stores[0], stores.values())
     compatible = available.intersection(

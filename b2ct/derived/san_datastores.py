@@ -11,7 +11,7 @@ from b2ct.derived.datastore_folders import datastore_location, is_inside, nfs_mo
 from b2ct.model import Role, Site
 from b2ct.model.clusters.san import SanDriver
 from b2ct.model.opennebula.cloud import DatastoreType
-from b2ct.node.storage_drivers import LVM, SHARED_FOLDER
+from b2ct.node.storage_drivers import LVM_DRIVERS, SHARED_FS_DRIVERS
 
 #: This driver's volumes are thick, so VMs can live-migrate, and it needs no shared file system.
 SAFE_LVM_DRIVER: Final = "fs_lvm_ssh"
@@ -37,7 +37,7 @@ def san_hosts(site: Site, store: Datastore) -> tuple[str, ...]:
         return ()
     members = tuple(host for host in store.hosts if host in site.cluster_nodes)
     if site.san.driver is SanDriver.LVM:
-        return members if store.tm_mad in LVM else ()
+        return members if store.tm_mad in LVM_DRIVERS else ()
     if store.mounts_nfs or not is_inside(store.folder, site.san.filesystem.mount):
         return ()
     return tuple(host for host in members if not has_nfs(site, host, store))
@@ -58,7 +58,7 @@ def _san_driver(site: Site, store: Datastore, stores: Mapping[str, Datastore]) -
     if site.san.driver is SanDriver.GFS2:
         if san_hosts(site, store) != store.hosts:
             return None
-        shared_drivers = (other.tm_mad for other in neighbours if other.tm_mad in SHARED_FOLDER)
+        shared_drivers = (other.tm_mad for other in neighbours if other.tm_mad in SHARED_FS_DRIVERS)
         return next(shared_drivers, "qcow2")
     if store.type is DatastoreType.SYSTEM:
         return SAFE_LVM_DRIVER if site.san.volume_group == store.volume_group else None
@@ -87,12 +87,12 @@ def _san_attributes(site: Site, store: Datastore) -> dict[str, str]:
     bridge_list = {"BRIDGE_LIST": " ".join(members[:_MAX_BRIDGE_HOSTS])}
     if store.has_volumes:
         return bridge_list | {"DISK_TYPE": "BLOCK"}
-    if store.tm_mad in LVM:
+    if store.tm_mad in LVM_DRIVERS:
         # Each image copies DISK_TYPE. oned derives it only for a new datastore, not for a built-in
         # one.
         return {"DISK_TYPE": "BLOCK"}
     front_end_is_member = set(site.with_role(Role.CONTROL)) <= set(site.cluster_nodes)
-    if store.tm_mad not in SHARED_FOLDER or front_end_is_member:
+    if store.tm_mad not in SHARED_FS_DRIVERS or front_end_is_member:
         return {}
     if store.type is DatastoreType.IMAGE and is_inside(
         datastore_location(site), site.san.filesystem.mount

@@ -12,7 +12,7 @@ from b2ct.derived.once import cache_per_site
 from b2ct.derived.san_datastores import has_nfs
 from b2ct.model import Role, Site
 from b2ct.model.opennebula.cloud import DatastoreType
-from b2ct.node.storage_drivers import SHARED_FOLDER
+from b2ct.node.storage_drivers import SHARED_FS_DRIVERS
 
 
 @dataclass(frozen=True)
@@ -63,5 +63,5 @@ def placement_of(site: Site, store: Datastore) -> DatastorePlacement:
 def _writes_to_front_end(store: Datastore) -> bool:
     """Return whether OpenNebula writes a datastore's files to its directory on the front-end."""
     if store.type is DatastoreType.SYSTEM:
-        return bool(store.hosts) and store.tm_mad not in SHARED_FOLDER
+        return bool(store.hosts) and store.tm_mad not in SHARED_FS_DRIVERS
     return store.ds_mad == "fs" and not store.bridges

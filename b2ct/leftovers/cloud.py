@@ -19,7 +19,7 @@ from b2ct.remote.fleet import Fleet, Target
 from b2ct.remote.hosts import RemoteHosts
 
 if TYPE_CHECKING:
-    from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.lost import Lost
+    from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.lost import Orphan
 
 _STANDBY: Final = "standby"
 _REMOVE_SCRIPT: Final = packing.script("oned_remove")
@@ -90,7 +90,7 @@ def _last_line(text: str) -> str:
 
 def _query_frontend(
     hosts: RemoteHosts, target: Target, *, at_once: bool
-) -> list[tuple[Leftover, Lost]] | None:
+) -> list[tuple[Leftover, Orphan]] | None:
     """Return a front-end's leftovers with their orphans; None on an HA pair's standby.
 
     :param at_once: count a leftover as in use even if only other leftovers use it.
@@ -108,21 +108,21 @@ def _query_frontend(
         return None if result.text else []
     comparison = compare(parse_pools(result.text), target.variables)
     other_orphans = (
-        *lost.address_ranges(comparison, named=True),
-        *lost.address_ranges(comparison, named=False),
-        *lost.limits(comparison),
-        *lost.objects(comparison, at_once=at_once),
+        *lost.orphaned_ranges(comparison, in_site=True),
+        *lost.orphaned_ranges(comparison, in_site=False),
+        *lost.orphaned_quotas(comparison),
+        *lost.orphaned_objects(comparison, at_once=at_once),
     )
     return [
         *(
             (_to_leftover(target, orphan, access=True), orphan)
-            for orphan in lost.access(comparison)
+            for orphan in lost.orphaned_access(comparison)
         ),
         *((_to_leftover(target, orphan, access=False), orphan) for orphan in other_orphans),
     ]
 
 
-def _to_leftover(target: Target, orphan: Lost, *, access: bool) -> Leftover:
+def _to_leftover(target: Target, orphan: Orphan, *, access: bool) -> Leftover:
     """Return the ``Leftover`` for an orphan; ``access`` says that it still grants access."""
     blocked = f"it is used by {', '.join(orphan.users)}" if orphan.users else ""
     if access and orphan.kind == "user":  # a deployment also records whom to re-enable

@@ -493,7 +493,8 @@ def _program_problems(running: RunningSite, nodes: Iterable[str], program: str) 
     output = next((result.text for result in results if result.code == 0), "0")
     now, _, state = output.partition("\n")
     return [
-        f"b2ct-{program}: {problem}" for problem in rounds.problems_of(program, state, float(now))
+        f"b2ct-{program}: {problem}"
+        for problem in rounds.problems_from_state(program, state, float(now))
     ]
 
 

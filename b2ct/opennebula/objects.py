@@ -12,7 +12,7 @@ from b2ct.node.packing import script
 from b2ct.node.user_text import read_xml
 
 if TYPE_CHECKING:
-    from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.record import Comparison
+    from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.record import SiteComparison
 
 
 def pools_script() -> str:
@@ -25,7 +25,7 @@ def parse_pools(text: str) -> Element:
     return read_xml(json.loads(text))
 
 
-def compare(pools: Element, variables: Mapping[str, Any]) -> Comparison:
+def compare(pools: Element, variables: Mapping[str, Any]) -> SiteComparison:
     """Compare oned's pools with the variables of a control node.
 
     :raises B2ctError: a list is unknown because the vault is locked, or the record is damaged.
@@ -33,18 +33,18 @@ def compare(pools: Element, variables: Mapping[str, Any]) -> Comparison:
     from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import OneError
     from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.pools import Pools
     from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.record import (
-        LISTS,
-        Comparison,
+        OBJECT_LISTS,
+        SiteComparison,
     )
 
-    missing_kinds = [kind for kind in LISTS if f"opennebula_objects_{kind}" not in variables]
+    missing_kinds = [kind for kind in OBJECT_LISTS if f"opennebula_objects_{kind}" not in variables]
     if missing_kinds:
         raise B2ctError(
             f"the site's {missing_kinds[0]} have attributes from the vault: give its password,"
             " and check the vault with b2ct check"
         )
-    desired_objects = {kind: variables[f"opennebula_objects_{kind}"] for kind in LISTS}
+    desired_objects = {kind: variables[f"opennebula_objects_{kind}"] for kind in OBJECT_LISTS}
     try:
-        return Comparison(Pools(pools), desired_objects)
+        return SiteComparison(Pools(pools), desired_objects)
     except OneError as error:
         raise B2ctError(error.message, error.hint) from None

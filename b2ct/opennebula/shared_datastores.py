@@ -9,7 +9,7 @@ from typing import Any, Final
 from uuid import uuid4
 
 from b2ct.node import packing
-from b2ct.node.storage_drivers import NEED_SHARED_FOLDER
+from b2ct.node.storage_drivers import NEED_SHARED_FS_DRIVERS
 from b2ct.remote.hosts import RemoteHosts
 
 #: Prints oned's enabled datastores, each with the hosts of its clusters that run real VMs and are
@@ -51,7 +51,7 @@ def select_shared(
 ) -> Iterator[SharedDatastore]:
     """Yield the datastores in the output of :data:`DATASTORES_SCRIPT` that need shared storage."""
     for datastore in datastores:
-        if datastore["driver"] in NEED_SHARED_FOLDER and datastore["hosts"]:
+        if datastore["driver"] in NEED_SHARED_FS_DRIVERS and datastore["hosts"]:
             # The front-end imports images, unless the datastore has a bridge list.
             importers = [] if datastore["system"] else datastore["bridges"] or [frontend]
             nodes = tuple(dict.fromkeys([*importers, *sorted(datastore["hosts"])]))

@@ -11,7 +11,7 @@ from typing import Any, Final
 from xml.etree.ElementTree import Element
 
 from b2ct.errors import B2ctError
-from b2ct.node.storage_drivers import LVM, SHARED_FOLDER
+from b2ct.node.storage_drivers import LVM_DRIVERS, SHARED_FS_DRIVERS
 from b2ct.node.user_text import number_of, text_of
 from b2ct.opennebula.oned import Oned
 from b2ct.opennebula.shared_datastores import volume_groups
@@ -63,11 +63,11 @@ def shared_storages(datastores: Sequence[Mapping[str, Any]]) -> Iterator[SharedS
     """Yield the shared storage of each datastore in the output of ``DATASTORES_SCRIPT``."""
     for datastore in datastores:
         datastore_id = int(datastore["id"])
-        if datastore["driver"] in LVM:
+        if datastore["driver"] in LVM_DRIVERS:
             for volume_group, hosts in volume_groups([datastore]).items():
                 yield SharedStorage(datastore_id, datastore["name"], volume_group, tuple(hosts))
         elif (
-            datastore["driver"] in SHARED_FOLDER
+            datastore["driver"] in SHARED_FS_DRIVERS
             and datastore["hosts"]
             and not datastore["on_demand"]
         ):

@@ -25,7 +25,7 @@ def assert_runs_with_oned(host: Host, variables: Mapping[str, Any], name: str) -
     if not variables["opennebula_frontend_address"]:
         pytest.skip("this is not a front-end")
     unit = host.service(f"b2ct-{name}.service")
-    settings = host.file(rounds.SETTINGS.format(name))
+    settings = host.file(rounds.SETTINGS_PATH.format(name))
     assert unit.is_enabled, f"b2ct-{name} will not start with oned"
     assert (settings.user, settings.mode) == ("root", 0o600), f"others can read {settings.path}"
     if is_active(host.check_output, variables):
@@ -50,5 +50,5 @@ def assert_frontend_round_ok(host: Host, variables: Mapping[str, Any], name: str
 def last_round_is_good(host: Host, name: str) -> None:
     """Assert that a helper service's last round on this node reported no problems."""
     now, _, state = host.run(f"date +%s; cat {rounds.STATE.format(name)}").stdout.partition("\n")
-    problems = rounds.problems_of(name, state, float(now))
+    problems = rounds.problems_from_state(name, state, float(now))
     assert_none(Problem(f"b2ct-{name}: {problem}", problem.cause) for problem in problems)

@@ -12,7 +12,7 @@ from b2ct.opennebula.objects import compare
 
 if TYPE_CHECKING:
     from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.pools import Pools
-    from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.record import Comparison
+    from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.record import SiteComparison
 
 #: The XML tag of the objects in each ``opennebula_objects_*`` list.
 XML_TAGS = {
@@ -51,7 +51,7 @@ class CloudObjects:
         return Pools(self.pools)
 
     @cached_property
-    def compared(self) -> Comparison:
+    def compared(self) -> SiteComparison:
         """The comparison of oned's objects, site.yml and the record of what b2ct created."""
         try:
             return compare(self.pools, self.variables)

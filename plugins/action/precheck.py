@@ -13,9 +13,9 @@ from ansible.plugins.action import ActionBase
 from ansible.release import __version__
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.ssh_errors import diagnose
 from ansible_collections.b2ct.cloud.plugins.module_utils.precheck import (
+    ansible_version_problems,
     find_problems,
     problem,
-    too_new,
 )
 
 #: With more nodes, each connection is closed at once, as after a deploy wave: each takes 2 MB.
@@ -55,7 +55,7 @@ class ActionModule(ActionBase):
         """
         self._low_level_execute_command("true", sudoable=False)  # opens the connection
         result["clock"] = self._measure_clock_offset()
-        yield from too_new(__version__, self._options)
+        yield from ansible_version_problems(__version__, self._options)
         python = task_vars.get("ansible_python_interpreter")
         interpreters = [python] if python and not str(python).startswith("auto") else _PYTHONS
         lookup_command = " || ".join(f"command -v {name}" for name in interpreters)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from ansible.plugins.action import ActionBase
-from ansible_collections.b2ct.cloud.plugins.module_utils.precheck import clocks
+from ansible_collections.b2ct.cloud.plugins.module_utils.precheck import clock_problems
 
 #: Shown instead of a node's name for problems of secrets.
 _VAULT = "vault.yml"
@@ -38,7 +38,7 @@ class ActionModule(ActionBase):
             for host, host_result in results_by_host.items()
             if "clock" in host_result
         }
-        wrong_clocks = clocks(clock_offsets, clock_limit_s)
+        wrong_clocks = clock_problems(clock_offsets, clock_limit_s)
         problems = [
             {"host": host, **problem}
             for host, host_result in results_by_host.items()

@@ -24,9 +24,9 @@ _BARE = re.compile(r"[^\s#\[\]=,\"]+")
 _NUMBER = re.compile(r"-?\d+(?:\.\d+)?")
 _SECRET = re.compile(r'(\bPASSWD\s*=\s*)("(?:\\"|[^"])*"|[^\s,\]#]+)', re.IGNORECASE)
 #: The attributes of which oned reads every line, even if the package's file has only one.
-_LIST = re.compile(r".*_ATTR|QUOTA_VM_ATTRIBUTE")
-#: A value's address, its former text and the one that b2ct wrote. As a comment, the note is
-#: written together with the value, and goes when a new package replaces the file.
+_LIST_ATTRIBUTE = re.compile(r".*_ATTR|QUOTA_VM_ATTRIBUTE")
+#: A note records a value's path, its former text and the text that b2ct wrote. It is a comment, so
+#: it is written together with the value, and disappears when a new package replaces the file.
 SECRET_NOTE = "# Changed by b2ct (secret)"  # noqa: S105 - it marks one
 _NOTE = re.compile(r"^# Changed by b2ct(?: \(secret\))?: (.*)\n", re.MULTILINE)
 
@@ -40,7 +40,7 @@ class ConfError(Exception):
 
 
 @dataclass(frozen=True)
-class Piece:
+class ValueSpan:
     """A value and its position in the text."""
 
     value: str
@@ -58,64 +58,70 @@ class Entry:
     name: str
     start: int
     end: int
-    single: Piece | None = None
-    keys: dict[str, Piece] | None = None
+    single: ValueSpan | None = None
+    keys: dict[str, ValueSpan] | None = None
 
 
-class _Reader:
+class _ConfParser:
+    """A parser of oned.conf's syntax, which advances through the text."""
+
     def __init__(self, text: str) -> None:
         self.text = text
-        self.at = 0
+        self.position = 0
 
-    def fail(self, what: str) -> ConfError:
-        return ConfError(f"line {self.text.count(chr(10), 0, self.at) + 1}: {what}")
+    def error(self, message: str) -> ConfError:
+        """Return a ConfError with the current line number."""
+        return ConfError(f"line {self.text.count(chr(10), 0, self.position) + 1}: {message}")
 
-    def blank(self) -> None:
-        if match := _BLANK.match(self.text, self.at):
-            self.at = match.end()
+    def skip_blanks(self) -> None:
+        """Skip whitespace and comments."""
+        if match := _BLANK.match(self.text, self.position):
+            self.position = match.end()
 
-    def take(self, literal: str) -> bool:
-        self.blank()
-        if self.text.startswith(literal, self.at):
-            self.at += len(literal)
+    def accept(self, literal: str) -> bool:
+        """Consume a literal if it comes next, and return whether it did."""
+        self.skip_blanks()
+        if self.text.startswith(literal, self.position):
+            self.position += len(literal)
             return True
         return False
 
-    def name(self) -> str:
-        self.blank()
-        match = _NAME.match(self.text, self.at)
+    def read_name(self) -> str:
+        self.skip_blanks()
+        match = _NAME.match(self.text, self.position)
         if not match:
-            raise self.fail("a name is expected here")
-        self.at = match.end()
+            raise self.error("a name is expected here")
+        self.position = match.end()
         return match[0].upper()
 
-    def value(self) -> Piece:
-        self.blank()
-        start = self.at
+    def read_value(self) -> ValueSpan:
+        self.skip_blanks()
+        start = self.position
         if match := _QUOTED.match(self.text, start):
-            self.at = match.end()
-            return Piece(match[1].replace('\\"', '"'), start, self.at)
+            self.position = match.end()
+            return ValueSpan(match[1].replace('\\"', '"'), start, self.position)
         if match := _BARE.match(self.text, start):
-            self.at = match.end()
-            return Piece(match[0], start, self.at)
-        raise self.fail("a value is expected here")
+            self.position = match.end()
+            return ValueSpan(match[0], start, self.position)
+        raise self.error("a value is expected here")
 
-    def entry(self) -> Entry:
-        start = self.at
-        name = self.name()
-        if not self.take("="):
-            raise self.fail(f"an = is expected after {name}")
-        if not self.take("["):
-            piece = self.value()
-            return Entry(name, start, piece.end, single=piece)
-        keys: dict[str, Piece] = {}
-        while not self.take("]"):
-            key = self.name()
-            if not self.take("="):
-                raise self.fail(f"an = is expected after {key}")
-            keys[key] = self.value()
-            self.take(",")
-        return Entry(name, start, self.at, keys=keys)
+    def read_entry(self) -> Entry:
+        """Parse one attribute: ``NAME = value`` or ``NAME = [ KEY = value, … ]``."""
+        start = self.position
+        name = self.read_name()
+        if not self.accept("="):
+            raise self.error(f"an = is expected after {name}")
+        if not self.accept("["):
+            span = self.read_value()
+            return Entry(name, start, span.end, single=span)
+        keys: dict[str, ValueSpan] = {}
+        while not self.accept("]"):
+            key = self.read_name()
+            if not self.accept("="):
+                raise self.error(f"an = is expected after {key}")
+            keys[key] = self.read_value()
+            self.accept(",")
+        return Entry(name, start, self.position, keys=keys)
 
 
 def parse(text: str) -> list[Entry]:
@@ -123,16 +129,16 @@ def parse(text: str) -> list[Entry]:
 
     :raises ConfError: the text does not have this syntax.
     """
-    reader = _Reader(text)
+    reader = _ConfParser(text)
     entries = []
-    reader.blank()
-    while reader.at < len(text):
-        entries.append(reader.entry())
-        reader.blank()
+    reader.skip_blanks()
+    while reader.position < len(text):
+        entries.append(reader.read_entry())
+        reader.skip_blanks()
     return entries
 
 
-def written(value: Scalar) -> str:
+def format_value(value: Scalar) -> str:
     """Return a value in oned's syntax: numbers bare, all others quoted.
 
     :raises ConfError: the value ends in a backslash, which would escape the closing quote.
@@ -147,26 +153,35 @@ def written(value: Scalar) -> str:
     return '"' + text.replace('"', '\\"') + '"'
 
 
-def _same(piece: Piece, value: Scalar) -> bool:
-    plain = ("yes" if value else "no") if isinstance(value, bool) else str(value)
-    return piece.value == plain
+def _has_value(span: ValueSpan, value: Scalar) -> bool:
+    expected = ("yes" if value else "no") if isinstance(value, bool) else str(value)
+    return span.value == expected
 
 
-def _vector(name: str, keys: Mapping[str, Scalar]) -> str:
-    lines = ",\n".join(f"    {key} = {written(value)}" for key, value in keys.items())
+def _format_vector(name: str, keys: Mapping[str, Scalar]) -> str:
+    lines = ",\n".join(f"    {key} = {format_value(value)}" for key, value in keys.items())
     return f"{name} = [\n{lines} ]"
 
 
-def _chosen(entries: list[Entry], name: str, value: Scalar | Mapping[str, Scalar]) -> Entry | None:
-    """Return the entry to change; None if it does not exist yet."""
+def _find_entry(
+    entries: list[Entry], name: str, value: Scalar | Mapping[str, Scalar]
+) -> Entry | None:
+    """Return the entry that a setting refers to, or None if it does not exist yet.
+
+    A vector is identified by its ``NAME`` key, and a line of a list attribute by its value.
+    """
     matching = [entry for entry in entries if entry.name == name]
     if isinstance(value, Mapping) and "NAME" in value:
-        label = str(value["NAME"])
+        vector_name = str(value["NAME"])
         matching = [
-            e for e in matching if e.keys and "NAME" in e.keys and e.keys["NAME"].value == label
+            entry
+            for entry in matching
+            if entry.keys and "NAME" in entry.keys and entry.keys["NAME"].value == vector_name
         ]
-    elif _LIST.fullmatch(name) and not isinstance(value, Mapping):
-        matching = [e for e in matching if e.single and _same(e.single, value)][:1]
+    elif _LIST_ATTRIBUTE.fullmatch(name) and not isinstance(value, Mapping):
+        matching = [
+            entry for entry in matching if entry.single and _has_value(entry.single, value)
+        ][:1]
     if len(matching) > 1:
         raise ConfError(f"{name} occurs {len(matching)} times; identify one of them by its NAME")
     if matching and (matching[0].keys is not None) != isinstance(value, Mapping):
@@ -175,39 +190,42 @@ def _chosen(entries: list[Entry], name: str, value: Scalar | Mapping[str, Scalar
     return matching[0] if matching else None
 
 
-def _changes(
+def _text_edits(
     entry: Entry, value: Scalar | Mapping[str, Scalar], replace: bool
 ) -> list[tuple[int, int, str]]:
-    """Return the replacements as (start, end, text)."""
+    """Return the edits, as (start, end, new text), that give an entry the desired value.
+
+    With ``replace``, a vector also loses the keys that the value does not have.
+    """
     if not isinstance(value, Mapping):
         assert entry.single is not None
-        piece = entry.single
-        return [] if _same(piece, value) else [(piece.start, piece.end, written(value))]
+        span = entry.single
+        return [] if _has_value(span, value) else [(span.start, span.end, format_value(value))]
     assert entry.keys is not None
-    stray = set(entry.keys) - set(value)
-    if replace and stray:
-        return [(entry.start, entry.end, _vector(entry.name, value))]
-    changes = []
-    more = ""
-    for key, one in value.items():
+    extra_keys = set(entry.keys) - set(value)
+    if replace and extra_keys:
+        return [(entry.start, entry.end, _format_vector(entry.name, value))]
+    edits = []
+    added_text = ""
+    for key, key_value in value.items():
         if key not in entry.keys:
-            more += f",\n    {key} = {written(one)}"
-        elif not _same(entry.keys[key], one):
-            changes.append((entry.keys[key].start, entry.keys[key].end, written(one)))
-    if more:
-        last = max((piece.end for piece in entry.keys.values()), default=entry.end - 1)
-        changes.append((last, last, more if entry.keys else more.lstrip(",")))
-    return changes
+            added_text += f",\n    {key} = {format_value(key_value)}"
+        elif not _has_value(entry.keys[key], key_value):
+            edits.append((entry.keys[key].start, entry.keys[key].end, format_value(key_value)))
+    if added_text:
+        insert_at = max((span.end for span in entry.keys.values()), default=entry.end - 1)
+        edits.append((insert_at, insert_at, added_text if entry.keys else added_text.lstrip(",")))
+    return edits
 
 
-def _each(settings: Mapping[str, Value | list[Value]]) -> Iterator[tuple[str, Value]]:
-    """Iterate over the names and values; a list has one value for each occurrence."""
+def _iter_settings(settings: Mapping[str, Value | list[Value]]) -> Iterator[tuple[str, Value]]:
+    """Yield (name, value) for each setting; a list yields one pair per item."""
     for name, value in settings.items():
-        for one in value if isinstance(value, list) else [value]:
-            yield name, one
+        for item in value if isinstance(value, list) else [value]:
+            yield name, item
 
 
-def merged(
+def merge_settings(
     text: str,
     settings: Mapping[str, Value | list[Value]],
     replace: frozenset[str] = frozenset(),
@@ -217,70 +235,89 @@ def merged(
     :param replace: names of vector attributes that keep only the keys in the settings.
     :raises ConfError: the text does not have this syntax, or the entry to change is ambiguous.
     """
-    for name, value in _each(settings):
-        entry = _chosen(parse(text), name, value)
+    for name, value in _iter_settings(settings):
+        entry = _find_entry(parse(text), name, value)
         if entry is None:
             line = (
-                _vector(name, value) if isinstance(value, Mapping) else f"{name} = {written(value)}"
+                _format_vector(name, value)
+                if isinstance(value, Mapping)
+                else f"{name} = {format_value(value)}"
             )
             text = text + ("" if not text or text.endswith("\n") else "\n") + line + "\n"
             continue
-        for start, end, new in sorted(_changes(entry, value, name in replace), reverse=True):
-            text = text[:start] + new + text[end:]
+        for start, end, new_text in sorted(
+            _text_edits(entry, value, name in replace), reverse=True
+        ):
+            text = text[:start] + new_text + text[end:]
     entries = parse(text)
-    for name, value in _each(settings):
-        entry = _chosen(entries, name, value)
-        if entry is None or _changes(entry, value, replace=False):
+    for name, value in _iter_settings(settings):
+        entry = _find_entry(entries, name, value)
+        if entry is None or _text_edits(entry, value, replace=False):
             raise ConfError(f"{name} cannot be written in this file")
     return text
 
 
-def only(text: str, settings: Mapping[str, Value | list[Value]], *, secret: bool = False) -> str:
-    """Return the text with these settings, and without those of earlier calls."""
-    original = _put_back(text)
-    changed = merged(original, settings)
-    before = _values(original)
-    after = _values(changed)
-    if after == _values(text):
+def replace_settings(
+    text: str, settings: Mapping[str, Value | list[Value]], *, secret: bool = False
+) -> str:
+    """Return the text with these settings, after undoing those of earlier calls.
+
+    Each changed value is recorded in a comment, so that the next call can restore it.
+    """
+    original = _undo_noted_changes(text)
+    changed = merge_settings(original, settings)
+    before = _raw_values_by_path(original)
+    after = _raw_values_by_path(changed)
+    if after == _raw_values_by_path(text):
         return text
     notes = ([key, before.get(key), new] for key, new in after.items() if before.get(key) != new)
-    head = SECRET_NOTE if secret else "# Changed by b2ct"
-    return "\n".join([changed.removesuffix("\n"), *(f"{head}: {json.dumps(n)}" for n in notes), ""])
+    note_prefix = SECRET_NOTE if secret else "# Changed by b2ct"
+    return "\n".join(
+        [changed.removesuffix("\n"), *(f"{note_prefix}: {json.dumps(note)}" for note in notes), ""]
+    )
 
 
-def _pieces(entry: Entry) -> dict[str, Piece]:
-    """Return the values of an attribute by addresses such as ``VM_MAD/kvm/TYPE``."""
+def _spans_by_path(entry: Entry) -> dict[str, ValueSpan]:
+    """Return an attribute's values by path, such as ``VM_MAD/kvm/TYPE``."""
     if entry.single:
-        label = f"/{entry.single.value}" if _LIST.fullmatch(entry.name) else ""
+        label = f"/{entry.single.value}" if _LIST_ATTRIBUTE.fullmatch(entry.name) else ""
         return {entry.name + label: entry.single}
     keys = entry.keys or {}
     label = f"/{keys['NAME'].value}" if "NAME" in keys else ""
-    return {f"{entry.name}{label}/{key}": piece for key, piece in keys.items()}
+    return {f"{entry.name}{label}/{key}": span for key, span in keys.items()}
 
 
-def _values(text: str) -> dict[str, str]:
-    return {key: text[p.start : p.end] for one in parse(text) for key, p in _pieces(one).items()}
+def _raw_values_by_path(text: str) -> dict[str, str]:
+    """Return the source text of every value in a file, by path."""
+    return {
+        path: text[span.start : span.end]
+        for entry in parse(text)
+        for path, span in _spans_by_path(entry).items()
+    }
 
 
-def _put_back(text: str) -> str:
-    """Undo the noted changes, but for values that somebody has changed since."""
+def _undo_noted_changes(text: str) -> str:
+    """Undo the changes that b2ct's notes record, except for values edited by hand since."""
     try:
-        notes = {(key, new): old for key, old, new in map(json.loads, _NOTE.findall(text))}
+        notes = {(path, new): old for path, old, new in map(json.loads, _NOTE.findall(text))}
     except (ValueError, TypeError):
         raise ConfError("a comment «Changed by b2ct» is damaged; remove it") from None
     text = _NOTE.sub("", text)
     for entry in reversed(parse(text)):
-        pieces = _pieces(entry)
-        now = [text[piece.start : piece.end] for piece in pieces.values()]
-        former = [notes.pop(pair, pair[1]) for pair in zip(pieces, now)]
-        if former and not any(former):
+        spans_by_path = _spans_by_path(entry)
+        current_texts = [text[span.start : span.end] for span in spans_by_path.values()]
+        former_texts = [
+            notes.pop(path_and_text, path_and_text[1])
+            for path_and_text in zip(spans_by_path, current_texts)
+        ]
+        if former_texts and not any(former_texts):
             text = text[: entry.start] + text[entry.end :].removeprefix("\n")
             continue
-        places = list(pieces.values())
-        for at, old in reversed(list(enumerate(former))):
-            if old or at:  # an added key reaches back to the value before it
-                start = places[at].start if old else places[at - 1].end
-                text = text[:start] + (old or "") + text[places[at].end :]
+        spans = list(spans_by_path.values())
+        for index, old in reversed(list(enumerate(former_texts))):
+            if old or index:  # remove an added key from the end of the value before it
+                start = spans[index].start if old else spans[index - 1].end
+                text = text[:start] + (old or "") + text[spans[index].end :]
     return text
 
 

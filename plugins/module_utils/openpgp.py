@@ -17,6 +17,7 @@ class KeyFileError(Exception):
 
 
 def _gpg(home: Path, *arguments: str, data: bytes = b"") -> subprocess.CompletedProcess[bytes]:
+    """Run gpg in batch mode on the keyring in ``home``, with ``data`` as its input."""
     # Without these options, gpg's version and gpg.conf would change the exported file.
     options = ["--batch", "--no-options", "--no-autostart", "--no-emit-version", "--no-comments"]
     return subprocess.run(
@@ -30,14 +31,14 @@ def _gpg(home: Path, *arguments: str, data: bytes = b"") -> subprocess.Completed
 
 def _primary_keys(home: Path) -> list[str]:
     """Return the fingerprints of a keyring's primary keys."""
-    found = []
-    expected = False
+    fingerprints = []
+    awaits_fingerprint = False
     for line in _gpg(home, "--list-keys").stdout.decode("utf-8", "replace").splitlines():
         fields = line.split(":")
-        if fields[0] == "fpr" and expected:
-            found.append(fields[9])
-        expected = fields[0] == "pub" or (expected and fields[0] != "fpr")
-    return found
+        if fields[0] == "fpr" and awaits_fingerprint:
+            fingerprints.append(fields[9])
+        awaits_fingerprint = fields[0] == "pub" or (awaits_fingerprint and fields[0] != "fpr")
+    return fingerprints
 
 
 def extract(data: bytes, fingerprint: str) -> bytes:
@@ -46,23 +47,23 @@ def extract(data: bytes, fingerprint: str) -> bytes:
     :raises KeyFileError: the file does not contain it as a primary key.
     """
     with tempfile.TemporaryDirectory(prefix="b2ct-gpg-") as folder:
-        source = Path(folder, "source")
-        result = Path(folder, "result")
-        for home in (source, result):
+        source_home = Path(folder, "source")
+        check_home = Path(folder, "result")
+        for home in (source_home, check_home):
             home.mkdir(mode=0o700)
-        _gpg(source, "--import", data=data)
-        found = _primary_keys(source)
-        if not found:
+        _gpg(source_home, "--import", data=data)
+        fingerprints = _primary_keys(source_home)
+        if not fingerprints:
             raise KeyFileError("it contains no OpenPGP public key that gpg can read")
-        if fingerprint not in found:
+        if fingerprint not in fingerprints:
             raise KeyFileError(
-                f"it contains the key {', '.join(found)}, but {fingerprint} is expected: either the"
-                " owner has a new key (compare it with their announcement, then correct the"
-                " fingerprint), or another server answers"
+                f"it contains the key {', '.join(fingerprints)}, but {fingerprint} is expected:"
+                " either the owner has a new key (compare it with their announcement, then"
+                " correct the fingerprint), or another server answers"
             )
-        key = _gpg(source, "--armor", "--export", fingerprint).stdout
-        # gpg also exports a key that has this one as its subkey.
-        _gpg(result, "--import", data=key)
-        if _primary_keys(result) != [fingerprint]:
+        key = _gpg(source_home, "--armor", "--export", fingerprint).stdout
+        # Check the export: gpg also exports any other key that has this key as a subkey.
+        _gpg(check_home, "--import", data=key)
+        if _primary_keys(check_home) != [fingerprint]:
             raise KeyFileError(f"it contains the key {fingerprint} also as a subkey of another key")
     return key

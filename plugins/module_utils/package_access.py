@@ -1,7 +1,7 @@
-"""Sets up how a node reaches its packages: proxy, certificate authorities, and the mirror of EL.
+"""Configure how a node reaches its packages: proxy, trusted CAs, and the EL mirror.
 
-The module of this name, the installers and ``b2ct verify`` all run this text, so it imports only
-from Python's own library. ``settings`` have the keys of that module's options.
+The Ansible module of this name, the installers and ``b2ct verify`` all run this file, so it imports
+only the standard library. ``settings`` have the keys of that module's options.
 """
 
 from __future__ import annotations
@@ -21,24 +21,26 @@ from typing import Any, Optional
 from urllib.parse import urlsplit
 
 Settings = Mapping[str, Any]
-#: The text of files; None for one that must not exist.
-Texts = dict[Path, Optional[str]]
+#: File contents by path; None for a file that must not exist.
+FileContents = dict[Path, Optional[str]]
 
-#: Tells other modules the proxy.
-_PROXY = "etc/b2ct/proxy.json"
-#: Exists from a change of the authorities until the system's bundle has it.
-_PENDING = "etc/b2ct/trust.pending"
-_APT = "etc/apt/apt.conf.d/90b2ct-proxy"
-#: The folder of further authorities, and the command that reads it: for dnf, and for apt.
+#: Other modules read the node's proxy from this file.
+_PROXY_FILE = "etc/b2ct/proxy.json"
+#: A marker that exists from a change of the trusted CAs until the system's CA bundle is rebuilt.
+_TRUST_PENDING_FILE = "etc/b2ct/trust.pending"
+_APT_PROXY_FILE = "etc/apt/apt.conf.d/90b2ct-proxy"
+#: The folder for extra CA certificates, and the command that rebuilds the bundle, by package
+#: manager.
 _DNF_TRUST = ("etc/pki/ca-trust/source/anchors", "usr/bin/update-ca-trust", "extract")
 _APT_TRUST = ("usr/local/share/ca-certificates", "usr/sbin/update-ca-certificates", "--fresh")
-#: In dnf's files, the lines between these marks are b2ct's, and it has switched off those with
-#: _OFF. rpm keeps a changed file when it updates the vendor's package (noreplace).
+#: In dnf's files, b2ct's lines are between these markers, and the lines that it has disabled start
+#: with _DISABLED_PREFIX. rpm keeps a changed file when it updates the distribution's package
+#: (noreplace).
 _BEGIN = "# b2ct: from site.yml"
 _END = "# b2ct: end"
-_OFF = "#b2ct-off "
-#: The folders of the vendors' repositories below a release's address, by the repositories' names.
-_FOLDERS = {
+_DISABLED_PREFIX = "#b2ct-off "
+#: The path of each distribution repository below the mirror's release URL, by repository ID.
+_MIRROR_PATHS = {
     name: f"{folder}/x86_64/os/"
     for name, folder in (
         *((folder.lower(), folder) for folder in ("BaseOS", "AppStream", "CRB", "PowerTools")),
@@ -50,24 +52,26 @@ _FOLDERS = {
 
 
 def is_direct(url: str, settings: Settings) -> bool:
-    """Return whether an address is reached without the proxy. Nothing is looked up."""
+    """Return whether a URL bypasses the proxy. No DNS lookup is made."""
     host = (urlsplit(url).hostname or "").rstrip(".")
-    direct = settings.get("direct") or ()
+    exceptions = settings.get("direct") or ()
     try:
         address = ip_address(host)
     except ValueError:
-        return "." not in host or any(f".{host}".endswith(f".{one.lstrip('.')}") for one in direct)
-    subnets = (one for one in direct if re.fullmatch(r"[\d./]+|.*:.*", one))
-    return any(address in ip_network(one) for one in subnets)
+        return "." not in host or any(
+            f".{host}".endswith(f".{domain.lstrip('.')}") for domain in exceptions
+        )
+    subnets = (entry for entry in exceptions if re.fullmatch(r"[\d./]+|.*:.*", entry))
+    return any(address in ip_network(subnet) for subnet in subnets)
 
 
 def node_settings(root: Path = Path("/")) -> Settings:
-    """Return the proxy that a node has been given, if any."""
-    found: Settings = json.loads(_read(root / _PROXY) or "{}")
-    return found
+    """Return the proxy settings that are stored on this node; empty if there is no proxy."""
+    settings: Settings = json.loads(_read_if_exists(root / _PROXY_FILE) or "{}")
+    return settings
 
 
-class _Proxy(urllib.request.ProxyHandler):
+class _SelectiveProxyHandler(urllib.request.ProxyHandler):
     """Decides for each request, also after a redirection, whether it goes through the proxy."""
 
     def __init__(self, settings: Settings) -> None:
@@ -81,21 +85,23 @@ class _Proxy(urllib.request.ProxyHandler):
 
 
 def handlers(settings: Settings) -> list[urllib.request.BaseHandler]:
-    """Return what makes urllib use the proxy, and trust the authorities besides the system's."""
-    found: list[urllib.request.BaseHandler] = [_Proxy(settings)] if settings.get("proxy") else []
+    """Return the urllib handlers for the proxy and for the extra trusted CAs."""
+    url_handlers: list[urllib.request.BaseHandler] = (
+        [_SelectiveProxyHandler(settings)] if settings.get("proxy") else []
+    )
     if settings.get("trust"):
         context = ssl.create_default_context()
         context.load_verify_locations(cadata="\n".join(settings["trust"]))
-        found.append(urllib.request.HTTPSHandler(context=context))
-    return found
+        url_handlers.append(urllib.request.HTTPSHandler(context=context))
+    return url_handlers
 
 
-def _read(path: Path) -> str | None:
+def _read_if_exists(path: Path) -> str | None:
     return path.read_text("utf-8", "surrogateescape") if path.is_file() else None
 
 
 def _mirror_lacks(url: str, settings: Settings) -> bool:
-    """Return whether the mirror says that it has no repository at an address."""
+    """Return whether the mirror answers 403 or 404 for a repository; False if it is down."""
     try:
         urllib.request.build_opener(*handlers(settings)).open(
             f"{url}repodata/repomd.xml", timeout=20
@@ -107,69 +113,82 @@ def _mirror_lacks(url: str, settings: Settings) -> bool:
     return False
 
 
-def _options(name: str, section: str, settings: Settings) -> dict[str, str | None]:
-    """Return the options that a section of dnf's files gets; None switches one off."""
+def _dnf_section_options(
+    section_name: str, section_text: str, settings: Settings
+) -> dict[str, str | None]:
+    """Return the options to set in a section of a dnf file; None disables an option."""
     proxy = settings.get("proxy")
     mirror = settings.get("mirror")
-    if name == "main":
+    if section_name == "main":
         return {"proxy": proxy, "proxy_username": None, "proxy_password": None} if proxy else {}
     options: dict[str, str | None] = {}
-    if mirror and (name in _FOLDERS or name == "extras-common"):
-        # CentOS Stream has the one with epel-release beside the folder of the release.
+    if mirror and (section_name in _MIRROR_PATHS or section_name == "extras-common"):
+        # CentOS Stream keeps extras-common, which has epel-release, outside the release's folder.
         parent, _, stream = mirror.rpartition("/")
-        beside = f"{parent}/SIGs/{stream}/extras/x86_64/extras-common/"
-        url = f"{mirror}/{_FOLDERS[name]}" if name in _FOLDERS else beside
-        needed = name in ("baseos", "appstream")
-        if needed or not (settings.get("ask_mirror") and _mirror_lacks(url, settings)):
+        extras_common_url = f"{parent}/SIGs/{stream}/extras/x86_64/extras-common/"
+        url = (
+            f"{mirror}/{_MIRROR_PATHS[section_name]}"
+            if section_name in _MIRROR_PATHS
+            else extras_common_url
+        )
+        is_required = section_name in ("baseos", "appstream")
+        if is_required or not (settings.get("ask_mirror") and _mirror_lacks(url, settings)):
             options = {"baseurl": url, "mirrorlist": None, "metalink": None}
-        # These are enabled from the start, and one that fails would stop every use of dnf.
-        if name.startswith("extras"):
+        # The extras repositories are enabled by default, and a failing one would break every dnf
+        # run.
+        if section_name.startswith("extras"):
             options["skip_if_unavailable"] = "1"
-    own = re.findall(r"^(?:baseurl|mirrorlist|metalink) *=\s*([^\s,]+)", section, re.M)
-    addresses = [options["baseurl"] or ""] if "baseurl" in options else own
-    web = [url for url in addresses if url.startswith(("http://", "https://"))]
-    if proxy and web and all(is_direct(url, settings) for url in web):
+    configured_urls = re.findall(
+        r"^(?:baseurl|mirrorlist|metalink) *=\s*([^\s,]+)", section_text, re.M
+    )
+    urls = [options["baseurl"] or ""] if "baseurl" in options else configured_urls
+    http_urls = [url for url in urls if url.startswith(("http://", "https://"))]
+    if proxy and http_urls and all(is_direct(url, settings) for url in http_urls):
         options["proxy"] = "_none_"
     return options
 
 
 def without_settings(text: str) -> str:
-    """Return a file of dnf as it was before :func:`with_settings`."""
+    """Return a dnf file's text as it was before :func:`with_settings`."""
 
-    def foreign(block: re.Match[str]) -> str:
-        # A tool that enables repositories may have added an option here.
+    def keep_foreign_lines(block: re.Match[str]) -> str:
+        # Keep other lines: a tool that enables repositories may have added an option to b2ct's
+        # block.
         return re.sub(r"(?m)^(?:baseurl|proxy|skip_if_unavailable) *=.*\n", "", block[1])
 
-    text = re.sub(rf"(?ms)^{_BEGIN}\n(.*?)^{_END}\n", foreign, text)
-    return re.sub(rf"(?m)^{_OFF}", "", text)
+    text = re.sub(rf"(?ms)^{_BEGIN}\n(.*?)^{_END}\n", keep_foreign_lines, text)
+    return re.sub(rf"(?m)^{_DISABLED_PREFIX}", "", text)
 
 
 def with_settings(text: str, settings: Settings) -> str:
-    """Return dnf.conf or a file of repositories with these settings instead of former ones."""
-    if text.startswith("# Ansible managed"):  # the site's own, also under a name of the vendor's
+    """Return dnf.conf or a .repo file with these settings in place of b2ct's former ones."""
+    # a site's own repository, even with a distribution's ID
+    if text.startswith("# Ansible managed"):
         settings = {**settings, "mirror": ""}
     sections = []
     for section in re.split(r"(?m)^(?=\[)", without_settings(text)):
-        name = re.match(r"\[(.*)\]", section)
-        options = _options(name[1].lower(), section, settings) if name else {}
+        header = re.match(r"\[(.*)\]", section)
+        options = _dnf_section_options(header[1].lower(), section, settings) if header else {}
         if not options:
             sections.append(section)
             continue
         # Indented lines continue a value.
-        kept = re.sub(
+        disabled_section = re.sub(
             rf"(?m)^(?:{'|'.join(options)}) *=.*(?:\n[ \t]+\S.*)*",
-            lambda option: _OFF + option[0].replace("\n", f"\n{_OFF}"),
+            lambda option: _DISABLED_PREFIX + option[0].replace("\n", f"\n{_DISABLED_PREFIX}"),
             section,
         )
-        body = kept.rstrip("\n")
+        body = disabled_section.rstrip("\n")
         lines = [f"{key}={value}" for key, value in options.items() if value]
-        sections.append("\n".join([body, _BEGIN, *lines, _END]) + (kept[len(body) :] or "\n"))
+        sections.append(
+            "\n".join([body, _BEGIN, *lines, _END]) + (disabled_section[len(body) :] or "\n")
+        )
     return "".join(sections)
 
 
-def _apt_proxy(settings: Settings) -> str:
-    """Return apt's settings. It knows exceptions only for single hosts."""
-    hosts = [one for one in settings.get("direct") or () if not re.search(r"^\.|/|::", one)]
+def _apt_proxy_config(settings: Settings) -> str:
+    """Return apt's proxy configuration. apt supports exceptions only for single hosts."""
+    hosts = [entry for entry in settings.get("direct") or () if not re.search(r"^\.|/|::", entry)]
     lines = ["// Written by b2ct from site.yml."]
     for scheme in ("http", "https"):
         lines.append(f'Acquire::{scheme}::Proxy "{settings["proxy"]}";')
@@ -177,33 +196,40 @@ def _apt_proxy(settings: Settings) -> str:
     return "\n".join(lines) + "\n"
 
 
-def _texts(root: Path, settings: Settings, anchors: Path, *, dnf: bool) -> Texts:
-    texts: Texts = dict.fromkeys(sorted(anchors.glob("b2ct-trust-*.crt")))
-    # Debian takes one certificate from a file.
-    for one in re.findall(r"(?s)-----BEGIN .*?-----END [ A-Z]*-----", "".join(settings["trust"])):
-        name = hashlib.sha256(one.encode()).hexdigest()[:16]
-        texts[anchors / f"b2ct-trust-{name}.crt"] = f"{one}\n"
+def _desired_files(root: Path, settings: Settings, anchors_dir: Path, *, dnf: bool) -> FileContents:
+    """Return the desired content of every file that the settings affect, by path."""
+    contents: FileContents = dict.fromkeys(sorted(anchors_dir.glob("b2ct-trust-*.crt")))
+    # One file per certificate, because Debian reads only one from each file.
+    for certificate in re.findall(
+        r"(?s)-----BEGIN .*?-----END [ A-Z]*-----", "".join(settings["trust"])
+    ):
+        name = hashlib.sha256(certificate.encode()).hexdigest()[:16]
+        contents[anchors_dir / f"b2ct-trust-{name}.crt"] = f"{certificate}\n"
     proxy = {"proxy": settings["proxy"], "direct": settings["direct"]}
-    texts[root / _PROXY] = f"{json.dumps(proxy)}\n" if settings["proxy"] else None
+    contents[root / _PROXY_FILE] = f"{json.dumps(proxy)}\n" if settings["proxy"] else None
     if dnf:
         for path in (root / "etc/dnf/dnf.conf", *sorted(root.glob("etc/yum.repos.d/*.repo"))):
-            if (text := _read(path)) is not None:
-                texts[path] = with_settings(text, settings)
+            if (text := _read_if_exists(path)) is not None:
+                contents[path] = with_settings(text, settings)
     else:
-        texts[root / _APT] = _apt_proxy(settings) if settings["proxy"] else None
-    # b2ct prune names those that site.yml no longer has.
+        contents[root / _APT_PROXY_FILE] = (
+            _apt_proxy_config(settings) if settings["proxy"] else None
+        )
+    # Record each requested package, so that b2ct prune can list those that site.yml has dropped.
     for name in settings.get("packages") or ():
-        texts[root / "etc/b2ct/packages" / name] = "site.yml has asked for this package.\n"
-    return texts
+        contents[root / "etc/b2ct/packages" / name] = "site.yml has asked for this package.\n"
+    return contents
 
 
-def _write(path: Path, text: str | None) -> None:
+def _write_or_delete(path: Path, text: str | None) -> None:
+    """Replace a file atomically and keep its mode, or delete it if ``text`` is None."""
     if text is None:
         path.unlink()
         return
     path = path.resolve()
     path.parent.mkdir(mode=0o755, parents=True, exist_ok=True)
-    # A repository's file may have a login. apt and dnf ignore this name.
+    # Start with mode 0600: a .repo file may hold credentials. apt and dnf ignore this temporary
+    # name.
     temporary = path.with_name(f".{path.name}~")
     temporary.touch(mode=0o600)
     temporary.write_text(text, "utf-8", "surrogateescape")
@@ -212,26 +238,29 @@ def _write(path: Path, text: str | None) -> None:
 
 
 def apply(settings: Settings, root: Path = Path("/"), *, check: bool = False) -> list[str]:
-    """Make a node's files agree with the settings, and return those that did not.
+    """Bring a node's files in line with the settings, and return the paths that differed.
 
     :param check: change nothing.
-    :raises subprocess.CalledProcessError: the bundle of authorities could not be made.
+
+    :raises subprocess.CalledProcessError: the CA bundle could not be rebuilt.
     """
-    dnf = (root / "etc/dnf/dnf.conf").exists() and (root / "etc/yum.repos.d").is_dir()
-    folder, program, argument = _DNF_TRUST if dnf else _APT_TRUST
-    texts = _texts(root, settings, root / folder, dnf=dnf)
-    differing = {path: text for path, text in texts.items() if _read(path) != text}
-    pending = root / _PENDING
-    found = [str(path) for path in differing] + [str(pending)] * pending.exists()
+    uses_dnf = (root / "etc/dnf/dnf.conf").exists() and (root / "etc/yum.repos.d").is_dir()
+    anchors_dir, program, argument = _DNF_TRUST if uses_dnf else _APT_TRUST
+    contents = _desired_files(root, settings, root / anchors_dir, dnf=uses_dnf)
+    differing = {path: text for path, text in contents.items() if _read_if_exists(path) != text}
+    pending_marker = root / _TRUST_PENDING_FILE
+    changed_paths = [str(path) for path in differing] + [
+        str(pending_marker)
+    ] * pending_marker.exists()
     if check:
-        return found
-    if any(path.parent == root / folder for path in differing):
-        _write(pending, "")
+        return changed_paths
+    if any(path.parent == root / anchors_dir for path in differing):
+        _write_or_delete(pending_marker, "")
     for path, text in differing.items():
-        _write(path, text)
-    if pending.exists():
-        # Where the package ca-certificates is missing, its installation will read the folder.
+        _write_or_delete(path, text)
+    if pending_marker.exists():
+        # If the package ca-certificates is missing, it will read the folder when it is installed.
         if (root / program).exists():
             subprocess.run([root / program, argument], check=True, capture_output=True, text=True)
-        pending.unlink()
-    return found
+        pending_marker.unlink()
+    return changed_paths

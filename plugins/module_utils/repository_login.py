@@ -1,4 +1,4 @@
-"""Requests to package repositories that may need a login."""
+"""HTTP requests to package repositories that may need credentials."""
 
 from __future__ import annotations
 
@@ -14,67 +14,66 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.package_access import (
     node_settings,
 )
 
-_KEY_BYTES = 1 << 20
+_MAX_KEY_BYTES = 1 << 20
 
 
 def split_login(url: str) -> tuple[str, str]:
-    """Return an address without its ``user:password@``, and that login."""
+    """Split a URL into the URL without its ``user:password@``, and those credentials."""
     parts = urlsplit(url)
-    login, _, host = parts.netloc.rpartition("@")
-    return urlunsplit(parts._replace(netloc=host)), unquote(login)
+    credentials, _, host = parts.netloc.rpartition("@")
+    return urlunsplit(parts._replace(netloc=host)), unquote(credentials)
 
 
 def key_login(key_url: str, url: str, login: str) -> str:
-    """Return the login for a repository's key: the repository's, but only on the same server."""
-    address, own = split_login(url)
-    same = urlsplit(split_login(key_url)[0])[:2] == urlsplit(address)[:2]
-    return (login or own) if same else ""
+    """Return the repository's credentials if its signing key is on the same server, or ""."""
+    repository_url, url_login = split_login(url)
+    is_same_server = urlsplit(split_login(key_url)[0])[:2] == urlsplit(repository_url)[:2]
+    return (login or url_login) if is_same_server else ""
 
 
 def hide_logins(module: AnsibleModule, *urls: str) -> None:
-    """Keep the logins in some addresses out of a module's result."""
-    no_log.hide(module, filter(None, (urlsplit(u).netloc.rpartition("@")[0] for u in urls)))
+    """Mask the credentials of these URLs in a module's output."""
+    no_log.hide(module, filter(None, (urlsplit(url).netloc.rpartition("@")[0] for url in urls)))
 
 
-class _Login(urllib.request.HTTPBasicAuthHandler):
-    """Sends the login with the first request, and does not repeat one that was refused."""
+class _PreemptiveAuthHandler(urllib.request.HTTPBasicAuthHandler):
+    """Sends the credentials with the first request, and does not retry after a 401."""
 
     def http_error_401(self, *_: object) -> None:
         return None
 
 
-def open_address(
-    url: str, login: str, timeout: float, access: Settings | None = None
-) -> HTTPResponse:
-    """Request an address. Only its own server gets the login, also after a redirection.
+def open_url(url: str, login: str, timeout: float, access: Settings | None = None) -> HTTPResponse:
+    """Open a URL. Only its own server gets the credentials, even after a redirect.
 
-    :param access: the proxy and further authorities, if not those that the node has.
-    :raises OSError: there is no answer, or it is an error (``HTTPError``).
+    :param access: the proxy and extra CAs; by default, those configured on the node.
+
+    :raises OSError: there is no response, or it is an error (``HTTPError``).
     """
-    address, own = split_login(url)
+    bare_url, url_login = split_login(url)
     passwords = urllib.request.HTTPPasswordMgrWithPriorAuth()
-    if own or login:
-        user, _, password = (own or login.strip()).partition(":")
-        server = urlunsplit((*urlsplit(address)[:2], "/", "", ""))
+    if url_login or login:
+        user, _, password = (url_login or login.strip()).partition(":")
+        server = urlunsplit((*urlsplit(bare_url)[:2], "/", "", ""))
         passwords.add_password(None, server, user, password, is_authenticated=True)
-    way = handlers(node_settings() if access is None else access)
-    opener = urllib.request.build_opener(_Login(passwords), *way)
-    # As Ansible's modules: some content delivery networks refuse urllib's own name.
+    access_handlers = handlers(node_settings() if access is None else access)
+    opener = urllib.request.build_opener(_PreemptiveAuthHandler(passwords), *access_handlers)
+    # Use the user agent of Ansible's modules: some content delivery networks reject urllib's.
     opener.addheaders = [("User-Agent", "ansible-httpget")]
-    response: HTTPResponse = opener.open(address, timeout=timeout)
+    response: HTTPResponse = opener.open(bare_url, timeout=timeout)
     return response
 
 
 def fetch_key(module: AnsibleModule, url: str, login: str) -> bytes:
-    """Return the file of a signing key, or let the module fail."""
-    address = split_login(url)[0]
+    """Download a signing key over HTTPS and return it, or fail the module."""
+    bare_url = split_login(url)[0]
     if not url.startswith("https://"):
-        module.fail_json(msg=f"{address} is not encrypted; give an https:// address")
+        module.fail_json(msg=f"{bare_url} is not encrypted; give an https:// address")
     try:
-        with open_address(url, login, 30) as response:
+        with open_url(url, login, 30) as response:
             if not response.url.startswith("https://"):
                 raise OSError("it leads to an address that is not encrypted")
-            return response.read(_KEY_BYTES)
+            return response.read(_MAX_KEY_BYTES)
     except (OSError, HTTPException) as error:
-        module.fail_json(msg=f"the key cannot be fetched from {address}: {error}")
+        module.fail_json(msg=f"the key cannot be fetched from {bare_url}: {error}")
         raise

@@ -1,4 +1,4 @@
-"""Reads the disks of SBD, and decides whether a header may be written."""
+"""Read the disks of SBD fencing, and decide whether an SBD header may be written."""
 
 from __future__ import annotations
 
@@ -7,32 +7,32 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from ansible_collections.b2ct.cloud.plugins.module_utils.san import (
+    CommandRunner,
     Lun,
-    Run,
     SanError,
-    find,
+    blockdev_value,
+    find_device,
     first_bytes,
-    number,
 )
 from ansible_collections.b2ct.cloud.plugins.module_utils.san_contents import (
     SBD_MAGIC,
-    Contents,
-    contents,
-    mark,
-    objections,
-    user,
+    DiskContents,
+    content_fingerprint,
+    disk_user,
+    erase_refusals,
+    read_contents,
 )
 from ansible_collections.b2ct.cloud.plugins.module_utils.steps import Step
 
 #: Sectors that ``sbd create`` writes: the header and the slots of 255 members.
-SECTORS = 511
-_TIME = re.compile(r"^Timeout \((\w+)\)\s*:\s*(\d+)\s*$", re.MULTILINE)
-_UUID = re.compile(r"^UUID\s*:\s*(\S+)\s*$", re.MULTILINE)
-_SLOT = re.compile(r"^\d+\t(\S+)\t(\S+)", re.MULTILINE)
+SBD_SECTORS = 511
+_TIMEOUT_LINE = re.compile(r"^Timeout \((\w+)\)\s*:\s*(\d+)\s*$", re.MULTILINE)
+_UUID_LINE = re.compile(r"^UUID\s*:\s*(\S+)\s*$", re.MULTILINE)
+_SLOT_LINE = re.compile(r"^\d+\t(\S+)\t(\S+)", re.MULTILINE)
 
 
 @dataclass(frozen=True)
-class Header:
+class SbdHeader:
     """The timeouts in the header of a disk, in seconds."""
 
     watchdog: int
@@ -43,97 +43,120 @@ class Header:
 
 
 @dataclass(frozen=True)
-class Disk:
-    """A disk on a member, with its header or other contents."""
+class SbdDisk:
+    """An SBD disk as a cluster node sees it, with its SBD header or other contents."""
 
     device: str
     size: int
-    header: Header | None
-    contents: Contents
+    header: SbdHeader | None
+    contents: DiskContents
 
 
-def read_header(listing: str) -> Header | None:
-    """Return the header in ``sbd -d DISK dump``; None if it has no timeouts."""
-    times = {name: int(seconds) for name, seconds in _TIME.findall(listing)}
-    if "watchdog" not in times or "msgwait" not in times:
+def read_header(dump_output: str) -> SbdHeader | None:
+    """Parse the output of ``sbd -d DISK dump``; return None if it has no timeouts."""
+    timeouts = {name: int(seconds) for name, seconds in _TIMEOUT_LINE.findall(dump_output)}
+    if "watchdog" not in timeouts or "msgwait" not in timeouts:
         return None
-    return Header(times["watchdog"], times["msgwait"])
+    return SbdHeader(timeouts["watchdog"], timeouts["msgwait"])
 
 
-def read_slots(listing: str) -> dict[str, str]:
+def read_slots(list_output: str) -> dict[str, str]:
     """Return the message in each member's slot, from ``sbd -d DISK list``."""
-    return dict(_SLOT.findall(listing))
+    return dict(_SLOT_LINE.findall(list_output))
 
 
-def look(run: Run, lun: Lun) -> Disk:
-    """Return a disk with its contents.
+def inspect_sbd_disk(run: CommandRunner, lun: Lun) -> SbdDisk:
+    """Find a LUN's device, and read its SBD header or its other contents.
 
     :raises SanError: the disk is missing, has too few paths, or cannot be read.
     """
-    device, _ = find(run, lun)
-    size = number(run, lun.name, device, "--getsize64")
-    # Another member may have written to the disk since this one read it.
+    device, _ = find_device(run, lun)
+    size = blockdev_value(run, lun.name, device, "--getsize64")
+    # Drop cached blocks: another cluster node may have written to the disk.
     run("blockdev", "--flushbufs", device)
-    beginning = first_bytes(lun.name, device, SECTORS * number(run, lun.name, device, "--getss"))
-    if beginning.startswith(SBD_MAGIC):
+    head = first_bytes(
+        lun.name, device, SBD_SECTORS * blockdev_value(run, lun.name, device, "--getss")
+    )
+    if head.startswith(SBD_MAGIC):
         rc, out, err = run("sbd", "-d", device, "dump")
         header = read_header(out) if rc == 0 else None
         if header is None:
             raise SanError(
                 f"{lun.name} ({device}) has a header that SBD cannot read: {err.strip() or out}"
             )
-        uuid = _UUID.search(out)
-        named = mark([("SBD", uuid[1] if uuid else "")], beginning)
-        return Disk(device, size, header, Contents((f"a header of SBD with {header}",), mark=named))
-    held = contents(run, lun.name, device)
-    if not held.words and beginning.strip(b"\0"):
-        words = ("unknown data",)
-        held = replace(
-            held, words=words, mark=mark([("data", "")], beginning), used_by=user(device)
+        uuid = _UUID_LINE.search(out)
+        fingerprint = content_fingerprint([("SBD", uuid[1] if uuid else "")], head)
+        return SbdDisk(
+            device,
+            size,
+            header,
+            DiskContents((f"a header of SBD with {header}",), mark=fingerprint),
         )
-    return Disk(device, size, None, held)
+    disk_contents = read_contents(run, lun.name, device)
+    if not disk_contents.signatures and head.strip(b"\0"):
+        signatures = ("unknown data",)
+        disk_contents = replace(
+            disk_contents,
+            signatures=signatures,
+            mark=content_fingerprint([("data", "")], head),
+            used_by=disk_user(device),
+        )
+    return SbdDisk(device, size, None, disk_contents)
 
 
-def foreign(disks: Mapping[str, Disk], expected: Header) -> dict[str, tuple[str, Contents]]:
-    """Return the disks with other contents than the expected header."""
+def foreign_disks(
+    disks: Mapping[str, SbdDisk], expected: SbdHeader
+) -> dict[str, tuple[str, DiskContents]]:
+    """Return device and contents of each disk that holds anything but the expected header."""
     return {
         name: (disk.device, disk.contents)
         for name, disk in disks.items()
-        if disk.contents.words and disk.header != expected
+        if disk.contents.signatures and disk.header != expected
     }
 
 
-def refusals(
-    disks: Mapping[str, Disk], expected: Header, erase: Mapping[str, str], running: Sequence[str]
+def header_refusals(
+    disks: Mapping[str, SbdDisk],
+    expected: SbdHeader,
+    erase: Mapping[str, str],
+    running_on: Sequence[str],
 ) -> list[str]:
-    """Return why headers must not be written on these disks."""
-    stop = "stop the cluster on all members first: systemctl stop pacemaker corosync"
-    others = foreign(disks, expected)
-    headers = [name for name in others if disks[name].header is not None]
-    found = []
-    for name in headers if running else ():
-        device, _ = others.pop(name)
-        found.append(
+    """Return why SBD headers must not be written on these disks.
+
+    :param running_on: the nodes on which SBD runs. While it runs, no header is replaced.
+    """
+    stop_hint = "stop the cluster on all members first: systemctl stop pacemaker corosync"
+    to_overwrite = foreign_disks(disks, expected)
+    with_other_header = [name for name in to_overwrite if disks[name].header is not None]
+    in_use_errors = []
+    for name in with_other_header if running_on else ():
+        device, _ = to_overwrite.pop(name)
+        in_use_errors.append(
             f"{name} ({device}) has {disks[name].header}, expected is {expected}, and SBD runs on"
-            f" {', '.join(running)}; {stop}"
+            f" {', '.join(running_on)}; {stop_hint}"
         )
-    missing = objections(others, erase, "cluster, sbd")
-    if missing and any(name in others for name in headers):
-        missing[-1] += f". Expected is {expected}; if no other cluster uses that header, {stop}"
-    return found + missing
+    consent_errors = erase_refusals(to_overwrite, erase, "cluster, sbd")
+    if consent_errors and any(name in to_overwrite for name in with_other_header):
+        consent_errors[-1] += (
+            f". Expected is {expected}; if no other cluster uses that header, {stop_hint}"
+        )
+    return in_use_errors + consent_errors
 
 
-def header_steps(name: str, disk: Disk, expected: Header) -> list[Step]:
+def header_steps(name: str, disk: SbdDisk, expected: SbdHeader) -> list[Step]:
     """Return the steps that initialize a disk; none if it has the expected header."""
     if disk.header == expected:
         return []
-    where = f"{name} ({disk.device})"
-    # wipefs refuses a disk that is in use on this machine.
-    erased = [
-        Step(f"erase the contents of {where}, with consent", ("wipefs", "--all", disk.device))
+    label = f"{name} ({disk.device})"
+    # wipefs refuses a disk that is in use on this node.
+    erase_steps = [
+        Step(f"erase the contents of {label}, with consent", ("wipefs", "--all", disk.device))
     ]
-    times = ("-1", str(expected.watchdog), "-4", str(expected.msgwait))
+    timeout_options = ("-1", str(expected.watchdog), "-4", str(expected.msgwait))
     return [
-        *(erased if disk.contents.words and disk.header is None else []),
-        Step(f"initialize {where} with {expected}", ("sbd", "-d", disk.device, *times, "create")),
+        *(erase_steps if disk.contents.signatures and disk.header is None else []),
+        Step(
+            f"initialize {label} with {expected}",
+            ("sbd", "-d", disk.device, *timeout_options, "create"),
+        ),
     ]

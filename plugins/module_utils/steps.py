@@ -7,43 +7,45 @@ from dataclasses import dataclass
 from typing import Any
 
 from ansible.module_utils.basic import AnsibleModule
-from ansible_collections.b2ct.cloud.plugins.module_utils.san import Run
+from ansible_collections.b2ct.cloud.plugins.module_utils.san import CommandRunner
 
 
 @dataclass(frozen=True)
 class Step:
     """One command, and a description of what it does."""
 
-    words: str
+    description: str
     argv: tuple[str, ...]
 
 
-class Steps:
-    """Runs steps for a module, and records them."""
+class StepRunner:
+    """Runs a module's steps, and records their descriptions for its result."""
 
-    def __init__(self, module: AnsibleModule, run: Run) -> None:
+    def __init__(self, module: AnsibleModule, run: CommandRunner) -> None:
         self.module = module
         self.run = run
-        self.done: list[str] = []
+        self.completed: list[str] = []
 
-    def take(self, steps: Iterable[Step]) -> None:
-        """Run steps in their order; fail with the program's error message."""
+    def run_steps(self, steps: Iterable[Step]) -> None:
+        """Run steps in order, or only record them in check mode. A failure fails the module."""
         for step in steps:
-            self.done.append(step.words)
+            self.completed.append(step.description)
             if self.module.check_mode:
                 continue
             rc, out, err = self.run(*step.argv)
             if rc != 0:
                 self.module.fail_json(
-                    msg=f"cannot {step.words}: {(err or out).strip()} ({' '.join(step.argv)})",
-                    steps=self.done,
+                    msg=(
+                        f"cannot {step.description}: {(err or out).strip()} ({' '.join(step.argv)})"
+                    ),
+                    steps=self.completed,
                 )
 
     def result(self) -> dict[str, Any]:
         """Return the module's result."""
-        text = "".join(f"{words}\n" for words in self.done)
+        text = "".join(f"{description}\n" for description in self.completed)
         return {
-            "changed": bool(self.done),
-            "steps": self.done,
+            "changed": bool(self.completed),
+            "steps": self.completed,
             "diff": {"before": "", "after": text},
         }

@@ -1,4 +1,4 @@
-"""The watchdogs of a machine, from sysfs."""
+"""Read a node's watchdog devices from sysfs."""
 
 from __future__ import annotations
 
@@ -7,10 +7,10 @@ import re
 from dataclasses import dataclass
 from pathlib import Path
 
-CLASS = Path("/sys/class/watchdog")
+SYSFS_WATCHDOGS = Path("/sys/class/watchdog")
 #: Identity of softdog, a timer that hangs together with the kernel.
-SOFTWARE = "Software Watchdog"
-SOFT_MODULE = "softdog"
+SOFTDOG_IDENTITY = "Software Watchdog"
+SOFTDOG_MODULE = "softdog"
 
 
 @dataclass(frozen=True)
@@ -25,24 +25,24 @@ class Watchdog:
     @property
     def is_software(self) -> bool:
         """Whether it is a software watchdog."""
-        return self.identity == SOFTWARE
+        return self.identity == SOFTDOG_IDENTITY
 
 
-def watchdogs(folder: Path = CLASS) -> dict[str, Watchdog]:
-    """Return the machine's watchdogs by name (``watchdog0``)."""
+def watchdogs(folder: Path = SYSFS_WATCHDOGS) -> dict[str, Watchdog]:
+    """Return the node's watchdogs by name (``watchdog0``)."""
     devices = {}
-    for place in sorted(folder.iterdir()) if folder.is_dir() else ():
-        timeout = _text(place / "timeout")
-        devices[place.name] = Watchdog(
-            place.name,
-            _text(place / "identity") or "a watchdog without a name",
-            _text(place / "state") == "active",
+    for device_dir in sorted(folder.iterdir()) if folder.is_dir() else ():
+        timeout = _read_attribute(device_dir / "timeout")
+        devices[device_dir.name] = Watchdog(
+            device_dir.name,
+            _read_attribute(device_dir / "identity") or "a watchdog without a name",
+            _read_attribute(device_dir / "state") == "active",
             int(timeout) if timeout.isdigit() else 0,
         )
     return devices
 
 
-def _text(file: Path) -> str:
+def _read_attribute(file: Path) -> str:
     try:
         return file.read_text(encoding="utf-8", errors="replace").strip()
     except OSError:
@@ -55,18 +55,21 @@ def kernel_name(device: str) -> str:
     return "watchdog0" if name == "watchdog" else name
 
 
-def behind(device: str, devices: dict[str, Watchdog]) -> Watchdog | None:
-    """Return the watchdog of a device; None if there is none."""
+def watchdog_for_device(device: str, devices: dict[str, Watchdog]) -> Watchdog | None:
+    """Return the watchdog that a device path such as ``/dev/watchdog`` refers to, or None."""
     return devices.get(kernel_name(os.path.realpath(device)))
 
 
 def module_for(configured: str, devices: dict[str, Watchdog]) -> str:
-    """Return the kernel module to load at boot; empty for none."""
+    """Return the kernel module to load at boot; empty for none.
+
+    Without a configured module, that is softdog, unless the node has a hardware watchdog.
+    """
     if configured:
         return configured
-    return "" if any(not one.is_software for one in devices.values()) else SOFT_MODULE
+    return "" if any(not watchdog.is_software for watchdog in devices.values()) else SOFTDOG_MODULE
 
 
-def loaded(module: str, folder: Path = Path("/sys/module")) -> bool:
+def is_module_loaded(module: str, folder: Path = Path("/sys/module")) -> bool:
     """Return whether a kernel module is loaded, or built into the kernel."""
     return (folder / re.sub("-", "_", module)).is_dir()

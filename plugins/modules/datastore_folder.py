@@ -48,53 +48,54 @@ from pathlib import Path
 from ansible.module_utils.basic import AnsibleModule
 
 #: The transfer drivers mark a datastore with this file, which stays when its last disk is gone.
-MARK = ".monitor"
+MONITOR_FILE = ".monitor"
 
 
-def entries(folder: Path) -> Iterator[Path]:
-    """Iterate over a folder and all in it, parents first; links are not followed."""
+def walk_tree(folder: Path) -> Iterator[Path]:
+    """Yield a folder and everything in it, parents first, without following symlinks."""
     yield folder
     if folder.is_dir() and not folder.is_symlink():
         for entry in sorted(folder.iterdir()):
-            yield from entries(entry)
+            yield from walk_tree(entry)
 
 
-def is_used(path: Path, volume: Path) -> bool:
-    """Return whether the folder, or that of one datastore, leads to the volume."""
+def links_to_volume(path: Path, volume: Path) -> bool:
+    """Return whether the datastore folder, or an entry in it, is a symlink to the volume."""
     folders = [path, *path.iterdir()] if path.is_dir() else []
     return any(
-        one.is_symlink() and one.resolve().is_relative_to(volume.resolve()) for one in folders
+        folder.is_symlink() and folder.resolve().is_relative_to(volume.resolve())
+        for folder in folders
     )
 
 
-def obstacle(path: Path, volume: Path) -> str:
-    """Return why the folder must stay as it is; nothing if it can become a link."""
+def why_not_linkable(path: Path, volume: Path) -> str:
+    """Return why the folder cannot be replaced by a symlink to the volume; "" if it can."""
     if not os.path.ismount(volume):
         return "nothing is mounted there"
-    for entry in entries(path) if os.path.lexists(path) else ():
+    for entry in walk_tree(path) if os.path.lexists(path) else ():
         if os.path.ismount(entry):
             return f"{entry} is a mount point"
-        if entry.is_symlink() or not (entry.is_dir() or entry.name == MARK):
+        if entry.is_symlink() or not (entry.is_dir() or entry.name == MONITOR_FILE):
             return f"a link would hide {entry}"
     return ""
 
 
-def link(path: Path, target: Path) -> None:
-    """Make the same empty folders on the volume, and replace ``path`` by a link to them."""
-    found = list(entries(path)) if path.exists() else []
-    for old in found:
+def replace_with_symlink(path: Path, target: Path) -> None:
+    """Recreate the empty folders at ``target``, and replace ``path`` by a symlink to it."""
+    old_entries = list(walk_tree(path)) if path.exists() else []
+    for old in old_entries:
         new = target / old.relative_to(path)
-        was = old.stat()
+        old_stat = old.stat()
         if not os.path.lexists(new):
             if old.is_dir():
                 new.mkdir()
             else:
                 new.write_bytes(old.read_bytes())
-            os.chown(new, was.st_uid, was.st_gid)
-            new.chmod(was.st_mode & 0o7777)
+            os.chown(new, old_stat.st_uid, old_stat.st_gid)
+            new.chmod(old_stat.st_mode & 0o7777)
     target.mkdir(exist_ok=True)
-    for old in reversed(found):
-        # rmdir fails if a driver has just put a disk there.
+    for old in reversed(old_entries):
+        # Use rmdir, which fails if a driver has just put a disk there.
         if old.is_dir():
             old.rmdir()
         else:
@@ -111,15 +112,15 @@ def main() -> None:
     volume = Path(module.params["volume"])
     target = volume / "datastores"
     try:
-        if is_used(path, volume):
+        if links_to_volume(path, volume):
             module.exit_json(changed=False, target=str(target))
-        if reason := obstacle(path, volume):
+        if reason := why_not_linkable(path, volume):
             module.warn(
                 f"OpenNebula does not use the volume at {volume}: {reason}"
                 " (see docs/reference/opennebula.md, A volume that is mounted elsewhere)"
             )
         elif not module.check_mode:
-            link(path, target)
+            replace_with_symlink(path, target)
     except OSError as error:
         module.fail_json(msg=f"{path} cannot become a link to {target}: {error}")
     module.exit_json(changed=not reason, target=str(target))

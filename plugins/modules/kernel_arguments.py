@@ -50,40 +50,40 @@ from pathlib import Path
 from ansible.module_utils.basic import AnsibleModule
 
 DROP_IN = "etc/default/grub.d/zz-b2ct.cfg"
-RECORD = "etc/b2ct/kernel-arguments"
-#: The arguments that were taken away since the machine started.
-WITHDRAWN = "run/b2ct-withdrawn-arguments"
+RECORD_FILE = "etc/b2ct/kernel-arguments"
+#: Lists the arguments that were removed since the node booted.
+WITHDRAWN_FILE = "run/b2ct-withdrawn-arguments"
 _ARGUMENT = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]*(?:=[A-Za-z0-9_.,:=/@+-]*)?")
 
 
-class LoaderError(Exception):
+class BootLoaderError(Exception):
     """The boot loader cannot be given the arguments."""
 
 
-def name(word: str) -> str:
-    """Return what stands before the equals sign."""
-    return word.partition("=")[0]
+def argument_name(argument: str) -> str:
+    """Return the name of a kernel argument: the part before the equals sign."""
+    return argument.partition("=")[0]
 
 
-def named(words: Iterable[str], like: Iterable[str]) -> list[str]:
-    """Return the words that have the name of one of some others."""
-    names = set(map(name, like))
-    return [word for word in words if name(word) in names]
+def with_same_names(arguments: Iterable[str], like: Iterable[str]) -> list[str]:
+    """Return the arguments that have the same name as one in ``like``."""
+    names = set(map(argument_name, like))
+    return [argument for argument in arguments if argument_name(argument) in names]
 
 
-def in_force(wanted: list[str], line: list[str]) -> bool:
-    """Whether a command line has the arguments.
+def are_in_effect(desired: list[str], cmdline: list[str]) -> bool:
+    """Return whether the desired arguments take effect on a kernel command line.
 
     The kernel takes the last of two values, but the first of two serial consoles.
     """
-    consoles = named(wanted, ["console"])
-    if consoles and named(line, consoles) != consoles:
+    consoles = with_same_names(desired, ["console"])
+    if consoles and with_same_names(cmdline, consoles) != consoles:
         return False
-    return not wanted or named(line, wanted)[-len(wanted) :] == wanted
+    return not desired or with_same_names(cmdline, desired)[-len(desired) :] == desired
 
 
-class Machine:
-    """The files below ``root``, and ``run``, which returns the output of a command."""
+class NodeSystem:
+    """Access to a node: its files below ``root``, and ``run`` for a command's output."""
 
     def __init__(self, root: Path, run: Callable[..., str]) -> None:
         self.root = root
@@ -94,109 +94,128 @@ class Machine:
         file = self.root / path
         return file.read_text(encoding="utf-8", errors="replace") if file.exists() else ""
 
-    def words(self, path: str, pattern: str) -> list[str]:
-        """Return the words in the group of the first line that matches."""
-        found = re.search(pattern, self.read(path), re.MULTILINE)
-        return found[1].split() if found else []
+    def read_arguments(self, path: str, pattern: str) -> list[str]:
+        """Return the arguments in a pattern's first group, from its first match in a file."""
+        match = re.search(pattern, self.read(path), re.MULTILINE)
+        return match[1].split() if match else []
 
     def write(self, path: str, text: str) -> None:
-        """Replace a file at once; GRUB does not read the temporary name."""
+        """Replace a file atomically, via a temporary name that GRUB ignores."""
         file = self.root / path
         file.parent.mkdir(parents=True, exist_ok=True)
-        part = file.with_name(f".{file.name}.part")
-        part.write_text(text, encoding="utf-8")
-        part.chmod(0o644)
-        part.replace(file)
+        temp_file = file.with_name(f".{file.name}.part")
+        temp_file.write_text(text, encoding="utf-8")
+        temp_file.chmod(0o644)
+        temp_file.replace(file)
 
 
-class Debian:
-    """GRUB, whose menu is written from /etc/default."""
+class DebianGrub:
+    """Sets kernel arguments on Debian, with a drop-in in /etc/default/grub.d."""
 
     file = DROP_IN
 
-    def __init__(self, machine: Machine, template: str) -> None:
-        self.machine = machine
+    def __init__(self, node: NodeSystem, template: str) -> None:
+        self.node = node
         self.template = template.rstrip("\n") + "\n"
-        self.own = machine.words(DROP_IN, r'^b2ct_arguments="(.*)"$')
+        self.managed_arguments = node.read_arguments(DROP_IN, r'^b2ct_arguments="(.*)"$')
 
-    def lines(self) -> list[list[str]]:
-        """Return the command line of the first entry."""
-        return [self.machine.words("boot/grub/grub.cfg", r"^\s*linux\s+\S+(.*)$")]
+    def command_lines(self) -> list[list[str]]:
+        """Return the kernel command line of the first boot entry, as a list of one item."""
+        return [self.node.read_arguments("boot/grub/grub.cfg", r"^\s*linux\s+\S+(.*)$")]
 
-    def set(self, wanted: list[str]) -> None:
-        """Give the arguments to all entries."""
-        self.machine.write(DROP_IN, self.template.replace("@ARGUMENTS@", " ".join(wanted)))
-        self.machine.run("update-grub")
+    def set_arguments(self, desired: list[str]) -> None:
+        """Write the arguments to the drop-in, and regenerate all boot entries."""
+        self.node.write(DROP_IN, self.template.replace("@ARGUMENTS@", " ".join(desired)))
+        self.node.run("update-grub")
 
 
-class EnterpriseLinux:
-    """grubby, which edits the entries and what new kernels get."""
+class Grubby:
+    """Sets kernel arguments with grubby, for existing boot entries and future kernels."""
 
-    file = RECORD
+    file = RECORD_FILE
 
-    def __init__(self, machine: Machine) -> None:
-        self.machine = machine
-        self.own = machine.words(RECORD, r"^set:(.*)$")
+    def __init__(self, node: NodeSystem) -> None:
+        self.node = node
+        self.managed_arguments = node.read_arguments(RECORD_FILE, r"^set:(.*)$")
 
-    def lines(self, which: str = "ALL") -> list[list[str]]:
-        """Return the command lines of the entries."""
-        info = self.machine.run("grubby", f"--info={which}")
+    def command_lines(self, selector: str = "ALL") -> list[list[str]]:
+        """Return the kernel command line of each boot entry that grubby selects."""
+        info = self.node.run("grubby", f"--info={selector}")
         return [line.split() for line in re.findall(r'^args="(.*)"$', info, re.MULTILINE)] or [[]]
 
-    def set(self, wanted: list[str]) -> None:
-        """Give the arguments to all entries."""
-        others = [word for word in self.lines("DEFAULT")[0] if word not in self.own]
-        replaced = self.machine.words(RECORD, r"^replaced:(.*)$")
-        replaced += [word for word in named(others, wanted + self.own) if word not in replaced]
-        kept = named(replaced, wanted)
-        back = [word for word in replaced if word not in kept]
-        # If the run ends here, the next one must know both the old and the new arguments.
-        self._record(self.own + wanted, replaced)
-        names = " ".join(dict.fromkeys(map(name, self.own + wanted)))
+    def set_arguments(self, desired: list[str]) -> None:
+        """Set the arguments in all boot entries.
+
+        Foreign arguments of the same name are recorded, and restored when b2ct's are removed.
+        """
+        foreign = [
+            argument
+            for argument in self.command_lines("DEFAULT")[0]
+            if argument not in self.managed_arguments
+        ]
+        replaced = self.node.read_arguments(RECORD_FILE, r"^replaced:(.*)$")
+        replaced += [
+            argument
+            for argument in with_same_names(foreign, desired + self.managed_arguments)
+            if argument not in replaced
+        ]
+        still_replaced = with_same_names(replaced, desired)
+        restored = [argument for argument in replaced if argument not in still_replaced]
+        # Record first: if the run ends here, the next one must know the old and the new arguments.
+        self._write_record(self.managed_arguments + desired, replaced)
+        names = " ".join(dict.fromkeys(map(argument_name, self.managed_arguments + desired)))
         if names:
-            added = [f"--args={' '.join(back + wanted)}"] if back or wanted else []
-            self.machine.run("grubby", "--update-kernel=ALL", f"--remove-args={names}", *added)
-        self._record(wanted, kept)
+            add_option = [f"--args={' '.join(restored + desired)}"] if restored or desired else []
+            self.node.run("grubby", "--update-kernel=ALL", f"--remove-args={names}", *add_option)
+        self._write_record(desired, still_replaced)
 
-    def _record(self, own: list[str], replaced: list[str]) -> None:
-        lines = (["set:", *own], ["replaced:", *replaced])
-        self.machine.write(RECORD, "".join(" ".join(line) + "\n" for line in lines))
+    def _write_record(self, managed: list[str], replaced: list[str]) -> None:
+        """Record the arguments that b2ct has set, and the foreign ones that they replaced."""
+        lines = (["set:", *managed], ["replaced:", *replaced])
+        self.node.write(RECORD_FILE, "".join(" ".join(line) + "\n" for line in lines))
 
 
-def keep(machine: Machine, wanted: list[str], drop_in: str, *, check: bool) -> dict[str, object]:
-    """Set the arguments, and return the module's result."""
-    for word in wanted:
-        if not _ARGUMENT.fullmatch(word):
-            raise LoaderError(f"{word!r} is not one kernel argument")
-    loader = Debian(machine, drop_in) if drop_in else EnterpriseLinux(machine)
-    old = loader.own
-    withdrawn = machine.read(WITHDRAWN).split()
+def ensure_arguments(
+    node: NodeSystem, desired: list[str], drop_in: str, *, check: bool
+) -> dict[str, object]:
+    """Set the kernel arguments in the boot loader, and return the module's result.
+
+    The result's ``restart`` says why the node needs a reboot; it is empty if it needs none.
+    """
+    for argument in desired:
+        if not _ARGUMENT.fullmatch(argument):
+            raise BootLoaderError(f"{argument!r} is not one kernel argument")
+    loader = DebianGrub(node, drop_in) if drop_in else Grubby(node)
+    previous = loader.managed_arguments
+    withdrawn = node.read(WITHDRAWN_FILE).split()
 
     def is_set() -> bool:
-        return all(in_force(wanted, line) for line in loader.lines())
+        return all(are_in_effect(desired, line) for line in loader.command_lines())
 
-    changed = (old != wanted or not is_set()) if wanted else bool(machine.read(loader.file))
+    changed = (previous != desired or not is_set()) if desired else bool(node.read(loader.file))
     if changed and not check:
-        loader.set(wanted)
+        loader.set_arguments(desired)
         if not is_set():
-            raise LoaderError(
+            raise BootLoaderError(
                 "the boot menu does not have the arguments although they are set: look for"
                 " a file in /etc/default/grub.d or /etc/grub.d that overrides them"
             )
-        line = loader.lines()[0]
-        withdrawn = [word for word in dict.fromkeys(withdrawn + old) if word not in line]
-        machine.write(WITHDRAWN, " ".join(withdrawn))
-        if not wanted:
-            (machine.root / loader.file).unlink()
-    running = machine.read("proc/cmdline").split()
-    reasons = []
-    if not in_force(wanted, running):
-        lacking = [word for word in wanted if word not in running] or wanted
-        reasons.append(f"the kernel is to run with {' '.join(lacking)}")
-    if still := [word for word in withdrawn if word in running]:
-        reasons.append(f"the kernel still runs with {' '.join(still)}")
-    diff = {"before": " ".join(old) + "\n", "after": " ".join(wanted) + "\n"}
-    return {"changed": changed, "restart": "; ".join(reasons), "diff": diff}
+        line = loader.command_lines()[0]
+        withdrawn = [
+            argument for argument in dict.fromkeys(withdrawn + previous) if argument not in line
+        ]
+        node.write(WITHDRAWN_FILE, " ".join(withdrawn))
+        if not desired:
+            (node.root / loader.file).unlink()
+    running_cmdline = node.read("proc/cmdline").split()
+    reboot_reasons = []
+    if not are_in_effect(desired, running_cmdline):
+        missing = [argument for argument in desired if argument not in running_cmdline] or desired
+        reboot_reasons.append(f"the kernel is to run with {' '.join(missing)}")
+    if still_active := [argument for argument in withdrawn if argument in running_cmdline]:
+        reboot_reasons.append(f"the kernel still runs with {' '.join(still_active)}")
+    diff = {"before": " ".join(previous) + "\n", "after": " ".join(desired) + "\n"}
+    return {"changed": changed, "restart": "; ".join(reboot_reasons), "diff": diff}
 
 
 def main() -> None:
@@ -212,19 +231,23 @@ def main() -> None:
     def run(program: str, *arguments: str) -> str:
         path = module.get_bin_path(program)
         if not path and module.check_mode:
-            return ""  # a real run installs it first
+            return ""  # a real run installs the program first
         if not path:
-            raise LoaderError(f"{program} is missing: kernel arguments need GRUB as boot loader")
+            raise BootLoaderError(
+                f"{program} is missing: kernel arguments need GRUB as boot loader"
+            )
         code, output, errors = module.run_command([path, *arguments])
         if code:
-            raise LoaderError(f"{program} has failed: {(errors or output).strip()}")
+            raise BootLoaderError(f"{program} has failed: {(errors or output).strip()}")
         return str(output)
 
-    given = module.params
+    params = module.params
     try:
-        machine = Machine(Path("/"), run)
-        result = keep(machine, given["arguments"], given["drop_in"], check=module.check_mode)
-    except (LoaderError, OSError) as error:
+        node = NodeSystem(Path("/"), run)
+        result = ensure_arguments(
+            node, params["arguments"], params["drop_in"], check=module.check_mode
+        )
+    except (BootLoaderError, OSError) as error:
         module.fail_json(msg=str(error))
     module.exit_json(**result)
 

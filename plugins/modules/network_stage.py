@@ -132,33 +132,34 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.network_outage import (
     with_upper_devices,
 )
 
-ROOT = Path("/var/lib/b2ct/network")
-PENDING = ROOT / "pending"
+STATE_DIR = Path("/var/lib/b2ct/network")
+PENDING_DIR = STATE_DIR / "pending"
 RESOLV_CONF = "/etc/resolv.conf"
 _NETWORKD_FOLDERS = ("/etc/systemd/network", "/run/systemd/network", "/usr/lib/systemd/network")
 _MAC = re.compile(r"(?:permaddr|link/ether) ([0-9a-f:]{17})")
 _UNITS = {NETWORKD: "systemd-networkd.service", "NetworkManager": "NetworkManager.service"}
-#: Debian 13's networkd leaves bond ports up when it starts. Debian 12's takes them all down.
-_KEEPS_BOND_PORTS = 257
+#: A systemd version. Debian 13's networkd leaves bond ports up when it starts; Debian 12's takes
+#: them all down.
+_KEEPS_BOND_PORTS_SINCE = 257
 
 
-class Host:
-    """Reads the host's network cards and services."""
+class HostInspector:
+    """Queries the host's NICs and systemd units."""
 
     def __init__(self, module: AnsibleModule) -> None:
         self.module = module
 
-    def run(self, *words: str) -> str:
+    def run(self, *argv: str) -> str:
         """Return the output of a command; empty if it fails or does not exist."""
-        path = self.module.get_bin_path(words[0])
+        path = self.module.get_bin_path(argv[0])
         if not path:
             return ""
-        code, out, _error = self.module.run_command([path, *words[1:]])
+        code, out, _error = self.module.run_command([path, *argv[1:]])
         return out if code == 0 else ""
 
-    def cards(self) -> dict[str, str]:
-        """Return the kernel's name of each network card by its permanent MAC address."""
-        found: dict[str, str] = {}
+    def nics_by_mac(self) -> dict[str, str]:
+        """Return the kernel's name of each NIC, by its permanent MAC address."""
+        names_by_mac: dict[str, str] = {}
         for line in self.run("ip", "-d", "-o", "link", "show").splitlines():
             name = line.split(":")[1].strip().partition("@")[0]
             if not Path(f"/sys/class/net/{name}/device").exists() and " veth " not in line:
@@ -166,8 +167,8 @@ class Host:
             macs = _MAC.findall(line)
             if macs:
                 # The permanent address is printed last, and only if another one is in use.
-                found[macs[-1]] = name
-        return found
+                names_by_mac[macs[-1]] = name
+        return names_by_mac
 
     def active(self, unit: str) -> bool:
         """Return whether a unit runs and is enabled at boot."""
@@ -176,13 +177,13 @@ class Host:
         )
 
 
-def found(pattern: str) -> list[str]:
+def glob_paths(pattern: str) -> list[str]:
     """Return the files that match a pattern such as ``/etc/x/30-*``, sorted."""
     folder, _, name = pattern.rpartition("/")
     return sorted(str(path) for path in Path(folder or "/").glob(name))
 
 
-def read(path: str) -> str | None:
+def read_regular_file(path: str) -> str | None:
     """Return a file's text; None if it does not exist or is a link."""
     if Path(path).is_symlink():
         return None
@@ -198,63 +199,73 @@ def mode_of(path: str) -> str:
     return f"{stat.S_IMODE(info.st_mode):04o} {info.st_uid} {info.st_gid}"
 
 
-class Change:
-    """The difference between the host's files and the requested ones."""
+class NetworkFileChange:
+    """The difference between the host's network files and the requested ones."""
 
     def __init__(self, module: AnsibleModule) -> None:
         parameters = module.params
         self.backend: str = parameters["backend"]
-        self.host = Host(module)
+        self.host = HostInspector(module)
         self.module = module
         self.requested = {file["path"]: file["content"] for file in parameters["files"]}
         self.modes = {file["path"]: file["mode"] for file in parameters["files"]}
-        owned = {path for pattern in parameters["owned"] for path in found(pattern)}
+        owned = {path for pattern in parameters["owned"] for path in glob_paths(pattern)}
         self.stale = sorted(owned - set(self.requested))
-        self.former = {path: read(path) for path in [*self.requested, *self.stale]}
-        self.cards = self.host.cards()
-        self.after = parse_devices(self.backend, self.requested, self.cards)
-        texts = {path: text for path, text in self.former.items() if text is not None}
-        self.before = parse_devices(self.backend, texts, self.cards)
-        self.foreign = self._ifupdown() if self.backend == NETWORKD else {}
-        self.enable = not self.host.active(_UNITS[self.backend])
+        self.current_texts = {
+            path: read_regular_file(path) for path in [*self.requested, *self.stale]
+        }
+        self.nics_by_mac = self.host.nics_by_mac()
+        self.after = parse_devices(self.backend, self.requested, self.nics_by_mac)
+        texts = {path: text for path, text in self.current_texts.items() if text is not None}
+        self.before = parse_devices(self.backend, texts, self.nics_by_mac)
+        self.ifupdown_edits = self._ifupdown_edits() if self.backend == NETWORKD else {}
+        self.must_start_service = not self.host.active(_UNITS[self.backend])
         # If the service does not run, no device was set up by its files.
-        self.running = {} if self.enable else self.before
+        self.running_devices = {} if self.must_start_service else self.before
         self.links = json.loads(self.host.run("ip", "-json", "link", "show") or "[]")
-        self.present = {link["ifname"] for link in self.links if "ifname" in link}
-        self.ifdown = [name for _before, _after, names in self.foreign.values() for name in names]
-        self.restarts = self.backend == NETWORKD and (
-            needs_networkd_restart(self.running, self.after, self.present)
-            or needs_networkd_restart(self.after, self.running, set())
+        self.present_names = {link["ifname"] for link in self.links if "ifname" in link}
+        self.ifdown_devices = [
+            name for _before, _after, names in self.ifupdown_edits.values() for name in names
+        ]
+        self.restarts_service = self.backend == NETWORKD and (
+            needs_networkd_restart(self.running_devices, self.after, self.present_names)
+            or needs_networkd_restart(self.after, self.running_devices, set())
         )
-        self.cut, self.spare = self._cluster_links()
+        self.cut_links, self.spare_links = self._cluster_links()
 
     def _cluster_links(self) -> tuple[list[Link], list[Link]]:
-        """Return the links that the change interrupts, and the others to the same peers."""
-        if self.running == self.after and not self.ifdown:
+        """Return the cluster links that the change cuts, and other links to the same peers."""
+        if self.running_devices == self.after and not self.ifdown_devices:
             return [], []
-        names = interrupted_devices(self.running, self.after) | set(self.ifdown)
-        if self.restarts:
+        interrupted = interrupted_devices(self.running_devices, self.after) | set(
+            self.ifdown_devices
+        )
+        if self.restarts_service:
             version = re.search(r"\d+", self.host.run("networkctl", "--version"))
-            if not version or int(version[0]) < _KEEPS_BOND_PORTS:
-                names.update(name for name, device in self.after.items() if device.kind == "bond")
-        down = with_upper_devices(names & self.present, self.links)
+            if not version or int(version[0]) < _KEEPS_BOND_PORTS_SINCE:
+                interrupted.update(
+                    name for name, device in self.after.items() if device.kind == "bond"
+                )
+        down_devices = with_upper_devices(interrupted & self.present_names, self.links)
         links = cluster_links(self.host.run)
-        cut = [link for link in links if is_cut(link, down, self.running, self.after)]
+        cut = [
+            link for link in links if is_cut(link, down_devices, self.running_devices, self.after)
+        ]
         peers = {(link.service, link.peer) for link in cut}
         spare = [link for link in links if link not in cut and (link.service, link.peer) in peers]
         return cut, spare
 
-    def _ifupdown(self) -> dict[str, tuple[str, str, tuple[str, ...]]]:
-        """Return (before, after, devices) of each file from which ifupdown loses devices."""
-        leaving = {}
-        for path in ("/etc/network/interfaces", *found("/etc/network/interfaces.d/*")):
-            text = read(path)
+    def _ifupdown_edits(self) -> dict[str, tuple[str, str, tuple[str, ...]]]:
+        """Return (old text, new text, devices) by ifupdown file from which b2ct takes devices."""
+        edits = {}
+        for path in ("/etc/network/interfaces", *glob_paths("/etc/network/interfaces.d/*")):
+            text = read_regular_file(path)
             if text is None:
                 continue
             taken = comment_out_devices(text, set(self.after))
             if taken.devices:
-                leaving[path] = (text, taken.text, taken.devices)
-        return leaving
+                edits[path] = (text, taken.text, taken.devices)
+        return edits
 
     @property
     def differing(self) -> list[str]:
@@ -262,62 +273,71 @@ class Change:
         return [path for path, text in self.requested.items() if self._differs(path, text)]
 
     def _differs(self, path: str, text: str) -> bool:
-        former = self.former[path]
-        if former is None or strip_comments(former) != strip_comments(text):
+        current = self.current_texts[path]
+        if current is None or strip_comments(current) != strip_comments(text):
             return True
         # In a container resolv.conf may be on a file system without owners.
         return path != RESOLV_CONF and mode_of(path) != f"{self.modes[path]} 0 0"
 
-    def words(self) -> list[str]:
+    def descriptions(self) -> list[str]:
         """Return a description of each change."""
         changes = [
             f"{'change' if os.path.lexists(path) else 'add'} {path}" for path in self.differing
         ]
         changes += [f"remove {path}" for path in self.stale]
-        for path, (_before, _after, names) in self.foreign.items():
+        for path, (_before, _after, names) in self.ifupdown_edits.items():
             changes.append(f"take {', '.join(names)} out of {path}")
-        if self.enable:
+        if self.must_start_service:
             changes.append(f"start {_UNITS[self.backend]} now and at boot")
         return changes
 
     def diffs(self) -> list[dict[str, str]]:
         """Return Ansible's diff with one entry for each file."""
-        pairs = [(path, self._shown(path), self.requested[path]) for path in self.differing]
-        pairs += [(path, self._shown(path), "") for path in self.stale]
-        pairs += [(path, before, after) for path, (before, after, _) in self.foreign.items()]
+        pairs = [
+            (path, self._current_for_diff(path), self.requested[path]) for path in self.differing
+        ]
+        pairs += [(path, self._current_for_diff(path), "") for path in self.stale]
+        pairs += [(path, before, after) for path, (before, after, _) in self.ifupdown_edits.items()]
         return [
             {"before_header": path, "after_header": path, "before": before, "after": after}
             for path, before, after in pairs
         ]
 
-    def _shown(self, path: str) -> str:
+    def _current_for_diff(self, path: str) -> str:
+        """Return a file's current text for the diff, or a description if it is a symlink."""
         if Path(path).is_symlink():
             return f"a link to {Path(path).readlink()}\n"
-        return self.former[path] or ""
+        return self.current_texts[path] or ""
 
-    def refuse(self) -> None:
-        """Fail if the change would not work."""
-        if (PENDING / "state").exists():
+    def validate(self) -> None:
+        """Fail the module if the change is unsafe or would not work.
+
+        That covers another pending change, missing NICs, lost VM uplinks or cluster links, and
+        conflicts with NetworkManager or with other networkd files.
+        """
+        if (PENDING_DIR / "state").exists():
             self.module.fail_json(
                 msg="another change of this host's network waits for its confirmation. It is undone"
                 " when its time is over (see /var/log/b2ct/network.log): run again then"
             )
-        present = {path.name for path in Path("/sys/class/net").iterdir()}
-        # In check mode the role has not loaded the driver that makes such cards appear.
-        unseen = self.module.check_mode and not Path("/sys/module/ib_ipoib").exists()
+        interface_names = {path.name for path in Path("/sys/class/net").iterdir()}
+        # In check mode, the role has not loaded the driver that makes InfiniBand NICs appear.
+        ipoib_not_loaded = self.module.check_mode and not Path("/sys/module/ib_ipoib").exists()
         missing = [
             device.name
             for device in self.after.values()
             if device.kind == "card"
-            and device.name not in present
-            and not (unseen and device.is_infiniband)
+            and device.name not in interface_names
+            and not (ipoib_not_loaded and device.is_infiniband)
         ]
         if missing:
-            cards = [f"{name} ({mac})" for mac, name in sorted(self.cards.items())]
-            known = ", ".join([*cards, *sorted(name for name in present if name.startswith("ib"))])
+            nics = [f"{name} ({mac})" for mac, name in sorted(self.nics_by_mac.items())]
+            available = ", ".join(
+                [*nics, *sorted(name for name in interface_names if name.startswith("ib"))]
+            )
             self.module.fail_json(
                 msg=f"this host has no NIC {' and no '.join(sorted(missing))}; it has"
-                f" {known or 'none'}: correct macs:, nics: or attach: of the node in site.yml"
+                f" {available or 'none'}: correct macs:, nics: or attach: of the node in site.yml"
             )
         self._refuse_lost_uplinks()
         self._refuse_lost_peers()
@@ -328,18 +348,21 @@ class Change:
                 msg="NetworkManager runs on this Debian host, and b2ct sets up its network with"
                 " systemd-networkd: remove the package network-manager, at the console"
             )
-        taken = list(shadowing_files(self.requested, self._others(), self.cards))
-        if taken:
-            conflicts = "; ".join(f"{path} takes {name}" for path, name in taken)
+        shadowed = list(
+            shadowing_files(self.requested, self._other_networkd_files(), self.nics_by_mac)
+        )
+        if shadowed:
+            conflicts = "; ".join(f"{path} takes {name}" for path, name in shadowed)
             self.module.fail_json(
                 msg=f"another file comes before b2ct's: {conflicts}. Remove it (files in"
                 " /run/systemd/network are made by netplan: remove its files in /etc/netplan)"
             )
 
     def _refuse_lost_uplinks(self) -> None:
-        if self.running == self.after:
+        """Fail the module if the change would disconnect running VMs from their uplink."""
+        if self.running_devices == self.after:
             return
-        lost = "; ".join(lost_uplinks(self.running, self.after, self.links))
+        lost = "; ".join(lost_uplinks(self.running_devices, self.after, self.links))
         if lost:
             self.module.fail_json(
                 msg=f"the change would disconnect running VMs from {lost}. Undo it, or first move"
@@ -348,10 +371,11 @@ class Change:
             )
 
     def _refuse_lost_peers(self) -> None:
-        reachable = {(link.service, link.peer) for link in self.spare}
+        """Fail the module if the change would cut a cluster service's last link to a peer."""
+        reachable = {(link.service, link.peer) for link in self.spare_links}
         lost = {
             f"{link.service} ({link.device or 'on an unknown device'})"
-            for link in self.cut
+            for link in self.cut_links
             if (link.service, link.peer) not in reachable
         }
         if lost:
@@ -364,96 +388,112 @@ class Change:
                 interrupts_cluster=True,
             )
 
-    def _others(self) -> dict[str, str]:
-        paths = [path for folder in _NETWORKD_FOLDERS for path in found(f"{folder}/*.network")]
-        mine = {*self.requested, *self.stale}
-        texts = {path: read(path) for path in paths if path not in mine}
+    def _other_networkd_files(self) -> dict[str, str]:
+        """Return the text of each ``.network`` file that b2ct does not manage, by path."""
+        paths = [path for folder in _NETWORKD_FOLDERS for path in glob_paths(f"{folder}/*.network")]
+        managed_paths = {*self.requested, *self.stale}
+        texts = {path: read_regular_file(path) for path in paths if path not in managed_paths}
         return {path: text for path, text in texts.items() if text}
 
     def stage(self) -> str:
-        """Write all files that the transaction needs, and return its ID."""
-        ident = datetime.datetime.now(tz=datetime.timezone.utc).strftime("%Y%m%dT%H%M%S%fZ")
-        shutil.rmtree(PENDING, ignore_errors=True)
-        ROOT.mkdir(mode=0o700, parents=True, exist_ok=True)
-        ROOT.chmod(0o700)
-        PENDING.mkdir(mode=0o700)
-        paths = [*self.differing, *self.stale, *self.foreign]
+        """Write the files that apply and undo the change to the pending folder; return its ID."""
+        change_id = datetime.datetime.now(tz=datetime.timezone.utc).strftime("%Y%m%dT%H%M%S%fZ")
+        shutil.rmtree(PENDING_DIR, ignore_errors=True)
+        STATE_DIR.mkdir(mode=0o700, parents=True, exist_ok=True)
+        STATE_DIR.chmod(0o700)
+        PENDING_DIR.mkdir(mode=0o700)
+        paths = [*self.differing, *self.stale, *self.ifupdown_edits]
         for path in paths:
-            _keep(path, PENDING / "old")
+            _back_up(path, PENDING_DIR / "old")
         for path in self.differing:
-            _write(PENDING / "new", path, self.requested[path], int(self.modes[path], 8))
-        for path, (_before, after, _names) in self.foreign.items():
-            _write(PENDING / "new", path, after, stat.S_IMODE(Path(path).stat().st_mode))
-        does = plan_activation(self.running, self.after)
-        undoes = plan_activation(self.after, self.running)
+            _write_into_tree(
+                PENDING_DIR / "new", path, self.requested[path], int(self.modes[path], 8)
+            )
+        for path, (_before, after, _names) in self.ifupdown_edits.items():
+            _write_into_tree(
+                PENDING_DIR / "new", path, after, stat.S_IMODE(Path(path).stat().st_mode)
+            )
+        apply_actions = plan_activation(self.running_devices, self.after)
+        undo_actions = plan_activation(self.after, self.running_devices)
         # VMs may be on a bridge that existed before b2ct took it over.
-        adopted = {name for name in self.present if Path(f"/sys/class/net/{name}/bridge").exists()}
-        undoes = replace(
-            undoes, delete=tuple(sorted({*undoes.delete} - (adopted - {*does.delete})))
+        adopted = {
+            name for name in self.present_names if Path(f"/sys/class/net/{name}/bridge").exists()
+        }
+        undo_actions = replace(
+            undo_actions,
+            delete=tuple(sorted({*undo_actions.delete} - (adopted - {*apply_actions.delete}))),
         )
-        _settings("apply", self.running, self.after)
-        _settings("undo", self.after, self.running)
-        _lines("addresses.own", sorted(_addresses(self.running) | _addresses(self.after)))
-        _lists("apply", does)
-        _lists("undo", undoes)
-        _lines("apply.ifdown", self.ifdown)
-        _lines("undo.ifup", self.ifdown)
-        _lines("method", ["restart" if self.restarts else "reload"])
-        _lines("touched", sorted({*does.touched, *undoes.touched, *self.ifdown}))
-        _lines("paths", paths)
-        _lines("backend", [self.backend])
-        _lines("id", [ident])
-        return ident
+        _stage_addressing("apply", self.running_devices, self.after)
+        _stage_addressing("undo", self.after, self.running_devices)
+        _stage_lines(
+            "addresses.own",
+            sorted(_address_lines(self.running_devices) | _address_lines(self.after)),
+        )
+        _stage_activation("apply", apply_actions)
+        _stage_activation("undo", undo_actions)
+        _stage_lines("apply.ifdown", self.ifdown_devices)
+        _stage_lines("undo.ifup", self.ifdown_devices)
+        _stage_lines("method", ["restart" if self.restarts_service else "reload"])
+        _stage_lines(
+            "touched", sorted({*apply_actions.touched, *undo_actions.touched, *self.ifdown_devices})
+        )
+        _stage_lines("paths", paths)
+        _stage_lines("backend", [self.backend])
+        _stage_lines("id", [change_id])
+        return change_id
 
 
-def _lists(what: str, found: Activation) -> None:
-    _lines(f"{what}.delete", list(found.delete))
-    _lines(f"{what}.links", [f"{name} {uuid}".strip() for name, uuid in found.links])
-    _lines(f"{what}.released", list(found.released))
+def _stage_activation(step: str, actions: Activation) -> None:
+    """Stage the devices that the ``apply`` or ``undo`` step deletes, activates or releases."""
+    _stage_lines(f"{step}.delete", list(actions.delete))
+    _stage_lines(f"{step}.links", [f"{name} {uuid}".strip() for name, uuid in actions.links])
+    _stage_lines(f"{step}.released", list(actions.released))
 
 
-def _settings(step: str, before: Mapping[str, Device], after: Mapping[str, Device]) -> None:
-    _lines(f"{step}.addresses", sorted(_addresses(after)))
-    _lines(f"{step}.former-routes", sorted(_routes(before) - _routes(after)))
+def _stage_addressing(step: str, before: Mapping[str, Device], after: Mapping[str, Device]) -> None:
+    """Stage the addresses after the ``apply`` or ``undo`` step, and the routes it drops."""
+    _stage_lines(f"{step}.addresses", sorted(_address_lines(after)))
+    _stage_lines(f"{step}.former-routes", sorted(_route_lines(before) - _route_lines(after)))
 
 
-def _addresses(by_name: Mapping[str, Device]) -> set[str]:
+def _address_lines(by_name: Mapping[str, Device]) -> set[str]:
     return {f"{name} {address}" for name, device in by_name.items() for address in device.addresses}
 
 
-def _routes(by_name: Mapping[str, Device]) -> set[str]:
+def _route_lines(by_name: Mapping[str, Device]) -> set[str]:
     return {" ".join((name, *route)) for name, device in by_name.items() for route in device.routes}
 
 
-def _lines(name: str, lines: list[str]) -> None:
-    (PENDING / name).write_text("".join(f"{line}\n" for line in lines))
+def _stage_lines(name: str, lines: list[str]) -> None:
+    """Write lines to a file in the pending folder."""
+    (PENDING_DIR / name).write_text("".join(f"{line}\n" for line in lines))
 
 
-def _keep(path: str, tree: Path) -> None:
-    """Copy a file or link; do nothing if it does not exist."""
-    place = tree / path.lstrip("/")
-    place.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+def _back_up(path: str, tree: Path) -> None:
+    """Copy a file or symlink to the same path below ``tree``, if it exists."""
+    destination = tree / path.lstrip("/")
+    destination.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     with contextlib.suppress(FileNotFoundError):
-        shutil.copy2(path, place, follow_symlinks=False)
+        shutil.copy2(path, destination, follow_symlinks=False)
 
 
-def _write(tree: Path, path: str, text: str, mode: int) -> None:
-    place = tree / path.lstrip("/")
-    place.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-    place.write_text(text, encoding="utf-8", errors="surrogateescape")
-    place.chmod(mode)
+def _write_into_tree(tree: Path, path: str, text: str, mode: int) -> None:
+    destination = tree / path.lstrip("/")
+    destination.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+    destination.write_text(text, encoding="utf-8", errors="surrogateescape")
+    destination.chmod(mode)
 
 
-def result(change: Change, ident: str | None) -> Mapping[str, Any]:
+def module_result(change: NetworkFileChange, change_id: str | None) -> Mapping[str, Any]:
     """Return the module's result."""
-    words = change.words()
+    descriptions = change.descriptions()
     return {
-        "changed": bool(words),
-        "changes": words,
-        "cut_addresses": sorted({link.local for link in change.cut}),
-        "needed_addresses": sorted({link.remote for link in change.spare}),
+        "changed": bool(descriptions),
+        "changes": descriptions,
+        "cut_addresses": sorted({link.local for link in change.cut_links}),
+        "needed_addresses": sorted({link.remote for link in change.spare_links}),
         "diff": change.diffs(),
-        **({"id": ident} if ident else {}),
+        **({"id": change_id} if change_id else {}),
     }
 
 
@@ -480,10 +520,10 @@ def main() -> None:
         },
         supports_check_mode=True,
     )
-    change = Change(module)
-    change.refuse()
-    ident = change.stage() if change.words() and not module.check_mode else None
-    module.exit_json(**result(change, ident))
+    change = NetworkFileChange(module)
+    change.validate()
+    change_id = change.stage() if change.descriptions() and not module.check_mode else None
+    module.exit_json(**module_result(change, change_id))
 
 
 if __name__ == "__main__":

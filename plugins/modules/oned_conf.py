@@ -67,8 +67,8 @@ from ansible.module_utils.basic import AnsibleModule
 from ansible_collections.b2ct.cloud.plugins.module_utils.oned_conf import (
     SECRET_NOTE,
     ConfError,
-    merged,
-    only,
+    merge_settings,
+    replace_settings,
     without_secrets,
 )
 
@@ -89,9 +89,11 @@ def main() -> None:
     try:
         before = path.read_text(encoding="utf-8")
         if module.params["exclusive"]:
-            after = only(before, module.params["settings"], secret=module.no_log)
+            after = replace_settings(before, module.params["settings"], secret=module.no_log)
         else:
-            after = merged(before, module.params["settings"], frozenset(module.params["replace"]))
+            after = merge_settings(
+                before, module.params["settings"], frozenset(module.params["replace"])
+            )
     except FileNotFoundError:
         module.fail_json(msg=f"{path} does not exist; install OpenNebula's packages first")
     except (OSError, UnicodeDecodeError) as error:
@@ -112,7 +114,7 @@ def main() -> None:
         "before": without_secrets(before),
         "after": without_secrets(after),
     }
-    # The task that takes the last secret out has no no_log.
+    # Omit the diff if the file had a secret: the task that removes the last one has no no_log.
     module.exit_json(changed=changed, path=str(path), diff={} if SECRET_NOTE in before else diff)
 
 

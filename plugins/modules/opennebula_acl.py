@@ -84,9 +84,9 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import OneE
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import number_of, text_of
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import rules
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import (
-    OWNERS,
+    OWNERS_OPTION,
+    ChangePlan,
     Kind,
-    Plan,
     Step,
 )
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.entries import run_with_entries
@@ -100,62 +100,71 @@ class Acl(Kind):
 
     @property
     def label(self) -> str:
-        what = "+".join(self._resources)
-        return f"rule {self.params['users']} {what}/{self.params['which']}"
+        resources = "+".join(self._resources)
+        return f"rule {self.params['users']} {resources}/{self.params['which']}"
 
     @property
     def _resources(self) -> list[str]:
         return [name for name in rules.RESOURCES if name in self.params["resources"]]
 
     def find(self) -> Element | None:
-        return self.directory.rules()
+        """Return all ACL rules; :meth:`plan` picks those of the task's scope."""
+        return self.lookup.rules()
 
-    def before(self, step: Step) -> None:
-        self.directory.forget_rules()
+    def before_step(self, step: Step) -> None:
+        """Drop the cached rules, because the step is about to change them."""
+        self.lookup.clear_rule_cache()
 
-    def find_again(self, element: Element | None, answer: Any) -> Element | None:  # noqa: ANN401
+    def find_again(self, element: Element | None, response: Any) -> Element | None:  # noqa: ANN401
         return self.find()  # no name has changed, so the cached pools stay valid
 
-    def plan(self, element: Element | None) -> Plan:
-        wanted = rules.scope(self.params, self.directory.number)
-        who, what, zone = wanted
-        like = [
+    def plan(self, element: Element | None) -> ChangePlan:
+        """Return the plan that adds the rule, and removes same-scope rules with other rights."""
+        scope = rules.encode_scope(self.params, self.lookup.id_of)
+        user_mask, resource_mask, zone_mask = scope
+        same_scope = [
             rule
             for rule in ([] if element is None else element.findall("ACL"))
-            if rules.scope_of(rule) == wanted
+            if rules.scope_of(rule) == scope
         ]
-        gone = self.params["state"] == "absent"
-        if not gone and not self.params["rights"]:
+        is_absent = self.params["state"] == "absent"
+        if not is_absent and not self.params["rights"]:
             raise OneError(f"{self.label} grants no rights", "list at least one in rights")
-        rights = 0 if gone else rules.rights(self.params)
-        if rules.is_complete(wanted):
-            self._refuse_second(wanted, rights)
-        plan = Plan([])
-        if rights and not any(rules.rights_of(rule) == rights for rule in like):
-            text = f"{self.label} {_words(rights)} {self.params['zone']}"
-            arguments = tuple(f"{number:x}" for number in (who, what, rights, zone))
+        rights = 0 if is_absent else rules.encode_rights(self.params)
+        if rules.is_complete(scope):
+            self._refuse_duplicate_scope(scope, rights)
+        plan = ChangePlan([])
+        if rights and not any(rules.rights_of(rule) == rights for rule in same_scope):
+            text = f"{self.label} {_rights_text(rights)} {self.params['zone']}"
+            arguments = tuple(f"{mask:x}" for mask in (user_mask, resource_mask, rights, zone_mask))
             plan.steps.append(Step(f"add {text}", "one.acl.addrule", arguments))
             plan.after["added"] = text
-        for rule in like:
+        for rule in same_scope:
             if rules.rights_of(rule) != rights:
                 text = text_of(rule, "STRING")
-                number = number_of(rule, "ID")
-                words = f"remove rule {number}: {text}"
-                plan.steps.append(Step(words, "one.acl.delrule", (number,)))
-                plan.before[f"rule {number}"] = text
+                rule_id = number_of(rule, "ID")
+                description = f"remove rule {rule_id}: {text}"
+                plan.steps.append(Step(description, "one.acl.delrule", (rule_id,)))
+                plan.before[f"rule {rule_id}"] = text
         return plan
 
-    def _refuse_second(self, scope: tuple[int, ...], rights: int) -> None:
-        """Two entries of one scope would replace each other in each run."""
-        first, its_rights = self.directory.requested_rules.setdefault(scope, (self.label, rights))
-        if its_rights != rights:
+    def _refuse_duplicate_scope(self, scope: tuple[int, ...], rights: int) -> None:
+        """Raise OneError if an earlier entry has the same scope but other rights.
+
+        The two entries would replace each other's rule in every run.
+        """
+        earlier_label, earlier_rights = self.lookup.requested_rules.setdefault(
+            scope, (self.label, rights)
+        )
+        if earlier_rights != rights:
             raise OneError(
-                f"{self.label} has the same users and resources as {first}",
+                f"{self.label} has the same users and resources as {earlier_label}",
                 "write one entry with all rights",
             )
 
 
-def _words(rights: int) -> str:
+def _rights_text(rights: int) -> str:
+    """Return a rights bit mask as text, such as ``USE+MANAGE``."""
     return "+".join(name for name, bit in rules.RIGHTS.items() if rights & bit)
 
 
@@ -164,7 +173,7 @@ def main() -> None:
     run_with_entries(
         Acl,
         {
-            **OWNERS,
+            **OWNERS_OPTION,
             "users": {"type": "str", "required": True},
             "resources": {
                 "type": "list",

@@ -50,9 +50,9 @@ class Cluster(Kind):
     """A cluster."""
 
     noun = "cluster"
-    any_case = frozenset({"ONE_DRS"})
+    any_case_keys = frozenset({"ONE_DRS"})
 
-    def allocation(self) -> tuple[Any, ...]:
+    def allocate_arguments(self) -> tuple[Any, ...]:
         return (self.params["name"],)
 
 

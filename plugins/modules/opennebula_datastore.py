@@ -105,7 +105,7 @@ from xml.etree.ElementTree import Element
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import OneError
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.storage_drivers import (
     IMAGES_AS_FILES,
-    LVM,
+    LVM_DRIVERS,
 )
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.upload_folder import is_upload_folder
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import number_of, text_of
@@ -113,43 +113,45 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.node.vms import read_vm
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import template as texts
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.clustered import Clustered
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.datastore_changes import (
-    TYPES,
+    DATASTORE_TYPES,
+    breaking_changes,
     can_use_images,
     guarded_changes,
     has_disk_from,
-    strandings,
     type_of,
 )
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import run
 
 _DISK_TYPES = {0: "FILE", 1: "CD_ROM", 2: "BLOCK", 3: "RBD"}
-#: A copy of the ``COMPATIBLE_SYS_DS`` that this module has set, to tell it from an admin's.
-_DERIVED_SYSTEMS = "B2CT_COMPATIBLE_SYS_DS"
-#: What oned derives once for each driver of TM_MAD_SYSTEM.
-_BY_MODE = ("LN_TARGET", "CLONE_TARGET", "DISK_TYPE")
+#: Holds a copy of the ``COMPATIBLE_SYS_DS`` that this module has set, to tell it from an admin's.
+_DERIVED_SYS_DS_KEY = "B2CT_COMPATIBLE_SYS_DS"
+#: The attributes that oned derives once for each driver in TM_MAD_SYSTEM.
+_PER_MODE_KEYS = ("LN_TARGET", "CLONE_TARGET", "DISK_TYPE")
 
 
 class Datastore(Clustered):
     """A datastore."""
 
     noun = "datastore"
-    member = "datastore"
-    any_case = frozenset(
+    cluster_method_suffix = "datastore"
+    any_case_keys = frozenset(
         {"SHARED", "ALLOW_ORPHANS", "PERSISTENT_SNAPSHOTS", "LN_TARGET", "CLONE_TARGET", "DRIVER"}
         | {"DS_MIGRATE", "DS_LIVE_MIGRATE", "DS_MIGRATE_SNAP"}
-        | {f"{key}_{mode}" for key in _BY_MODE for mode in ("SSH", "SHARED")}
+        | {f"{key}_{mode}" for key in _PER_MODE_KEYS for mode in ("SSH", "SHARED")}
     )
-    top_level = ("DS_MAD", "TM_MAD")
+    top_level_keys = ("DS_MAD", "TM_MAD")
 
     def template(self, element: Element) -> dict[str, Any]:
+        """Return the template's attributes, with ``TYPE`` and ``DISK_TYPE`` as names."""
         attributes = super().template(element)
         attributes["TYPE"] = type_of(element)
-        disk = number_of(element, "DISK_TYPE", 0)
-        attributes["DISK_TYPE"] = _DISK_TYPES.get(disk, attributes.get("DISK_TYPE", ""))
+        disk_type = number_of(element, "DISK_TYPE", 0)
+        attributes["DISK_TYPE"] = _DISK_TYPES.get(disk_type, attributes.get("DISK_TYPE", ""))
         return attributes
 
     def requested_template(self) -> dict[str, Any]:
-        requested = {**self._of_driver(), **super().requested_template()}
+        """Return the attributes from ``driver_template``, ``template`` and the other options."""
+        requested = {**self._driver_attributes(), **super().requested_template()}
         attributes = {
             key.upper(): self.params[key] for key in ("ds_mad", "tm_mad") if self.params[key]
         }
@@ -164,93 +166,116 @@ class Datastore(Clustered):
         if requested.get("TYPE") == "SYSTEM_DS" and "DS_MAD" in requested:
             raise OneError(f"{self.label} is a system datastore, which has no ds_mad", "remove it")
         if self.params["only_registered_bridges"] and "BRIDGE_LIST" in requested:
-            hosts = {text_of(host, "NAME") for host in self.directory.every("host")}
-            registered = [name for name in requested["BRIDGE_LIST"].split() if name in hosts]
+            host_names = {text_of(host, "NAME") for host in self.lookup.all_of("host")}
+            registered = [name for name in requested["BRIDGE_LIST"].split() if name in host_names]
             requested["BRIDGE_LIST"] = " ".join(registered) or requested["BRIDGE_LIST"]
         return requested
 
     def requested_changes(self, element: Element) -> dict[str, Any]:
+        """Return the requested attributes, adjusted to what an existing datastore can take."""
         requested = self.requested_template()
-        # A backup datastore has no transfer driver, whatever it is told.
+        # A backup datastore has no transfer driver, whatever the task requests.
         if type_of(element) == "BACKUP_DS" or self._keeps_driver(element):
-            for key in ("TM_MAD", *self._of_driver()):
+            for key in ("TM_MAD", *self._driver_attributes()):
                 requested.pop(key, None)
-        # oned keeps the disk type of the old driver, and QEMU opens no volume as a file.
-        was_lvm = text_of(element, "TM_MAD") in LVM
+        # Set DISK_TYPE too: oned keeps the old driver's, and QEMU cannot open a volume as a file.
+        was_lvm = text_of(element, "TM_MAD") in LVM_DRIVERS
         driver = requested.get("TM_MAD")
-        if driver in (*IMAGES_AS_FILES, *LVM) and (driver in LVM) != was_lvm:
+        if driver in (*IMAGES_AS_FILES, *LVM_DRIVERS) and (driver in LVM_DRIVERS) != was_lvm:
             requested.setdefault("DISK_TYPE", "FILE" if was_lvm else "BLOCK")
-        # The default replaces nothing, and oned refuses it for a datastore with images.
-        settled = element.find("IMAGES/ID") is not None or "NFS_AUTO_OPTS" in self.template(element)
-        if settled and "NFS_AUTO_OPTS" not in super().requested_template():
+        # The default NFS options must not replace existing ones, and oned refuses them once there
+        # are images.
+        keeps_nfs_options = element.find(
+            "IMAGES/ID"
+        ) is not None or "NFS_AUTO_OPTS" in self.template(element)
+        if keeps_nfs_options and "NFS_AUTO_OPTS" not in super().requested_template():
             requested.pop("NFS_AUTO_OPTS", None)
         if "SAFE_DIRS" in requested:
             declared = requested["SAFE_DIRS"].split()
-            uploads = filter(is_upload_folder, text_of(element, "TEMPLATE/SAFE_DIRS").split())
-            added = [folder for folder in uploads if folder not in declared]
+            upload_folders = filter(
+                is_upload_folder, text_of(element, "TEMPLATE/SAFE_DIRS").split()
+            )
+            added = [folder for folder in upload_folders if folder not in declared]
             if added:
                 requested["SAFE_DIRS"] = " ".join([*declared, *added])
-        return {**self._compatible_systems(element), **requested}
+        return {**self._compatible_sys_ds(element), **requested}
 
-    def _compatible_systems(self, element: Element) -> dict[str, str]:
+    def _compatible_sys_ds(self, element: Element) -> dict[str, str]:
+        """Return a ``COMPATIBLE_SYS_DS`` without the system datastores of excluded drivers.
+
+        System datastores that VMs with disks from here already use stay in the list. A value that
+        an admin has set is left alone.
+        """
         excluded = self.params["excluded_system_drivers"]
-        present = text_of(element, "TEMPLATE/COMPATIBLE_SYS_DS")
-        if not excluded or present not in ("", text_of(element, f"TEMPLATE/{_DERIVED_SYSTEMS}")):
+        current = text_of(element, "TEMPLATE/COMPATIBLE_SYS_DS")
+        if not excluded or current not in ("", text_of(element, f"TEMPLATE/{_DERIVED_SYS_DS_KEY}")):
             return {}
-        vms = read_vms(self.client, lambda _, why: self.directory.warn(why), extended=False)
+        vms = read_vms(self.client, lambda _, reason: self.lookup.warn(reason), extended=False)
         in_use = {number_of(vm.last, "DS_ID") for vm in vms if has_disk_from(vm, element)}
-        numbers = sorted(
-            number_of(store, "ID")
-            for store in self.directory.every("datastore")
-            if type_of(store) == "SYSTEM_DS"
-            and (text_of(store, "TM_MAD") not in excluded or number_of(store, "ID") in in_use)
+        system_ids = sorted(
+            number_of(datastore, "ID")
+            for datastore in self.lookup.all_of("datastore")
+            if type_of(datastore) == "SYSTEM_DS"
+            and (
+                text_of(datastore, "TM_MAD") not in excluded or number_of(datastore, "ID") in in_use
+            )
         )
-        return dict.fromkeys(("COMPATIBLE_SYS_DS", _DERIVED_SYSTEMS), ",".join(map(str, numbers)))
+        return dict.fromkeys(
+            ("COMPATIBLE_SYS_DS", _DERIVED_SYS_DS_KEY), ",".join(map(str, system_ids))
+        )
 
-    def _of_driver(self) -> dict[str, Any]:
+    def _driver_attributes(self) -> dict[str, Any]:
         return texts.normalised(self.params["driver_template"])
 
     def _keeps_driver(self, element: Element) -> bool:
-        wanted = self.params["tm_mad"]
-        present = text_of(element, "TM_MAD")
-        if present == wanted or self.params["update_tm_mad"] == "always":
+        """Return whether ``update_tm_mad`` keeps the datastore on its current transfer driver.
+
+        Warn if the reason is that the datastore is in use.
+        """
+        desired = self.params["tm_mad"]
+        current = text_of(element, "TM_MAD")
+        if current == desired or self.params["update_tm_mad"] == "always":
             return False
         if self.params["update_tm_mad"] == "on_create":
             return True
-        if self._used:
-            remedy = f"To consent, set tm_mad: {wanted} for it"
-            if element.find("IMAGES/ID") is not None and not can_use_images(wanted, element):
-                remedy = f"Its images cannot follow: set tm_mad: {present} for it, and add another"
-            self.directory.warn(
-                f"{self.label} keeps the driver {present} instead of {wanted}, because there are"
-                f" images or VMs in {', '.join(self._used)}. {remedy}; first see"
+        if self._datastores_in_use:
+            remedy = f"To consent, set tm_mad: {desired} for it"
+            if element.find("IMAGES/ID") is not None and not can_use_images(desired, element):
+                remedy = f"Its images cannot follow: set tm_mad: {current} for it, and add another"
+            self.lookup.warn(
+                f"{self.label} keeps the driver {current} instead of {desired}, because there are"
+                f" images or VMs in {', '.join(self._datastores_in_use)}. {remedy}; first see"
                 " docs/reference/storage-guard.md, Change a datastore that is in use"
             )
-        return bool(self._used)
+        return bool(self._datastores_in_use)
 
     @cached_property
-    def _used(self) -> list[str]:
-        """The datastores that have images or VMs, among those whose driver would change."""
+    def _datastores_in_use(self) -> list[str]:
+        """The names of the datastores that would change driver, but have images or VMs."""
         names = {self.params["name"], *self.params["change_with"]}
         changing = [
-            store
-            for store in self.client.info("one.datastorepool.info")
-            if text_of(store, "NAME") in names and text_of(store, "TM_MAD") != self.params["tm_mad"]
+            datastore
+            for datastore in self.client.info("one.datastorepool.info")
+            if text_of(datastore, "NAME") in names
+            and text_of(datastore, "TM_MAD") != self.params["tm_mad"]
         ]
         unreadable: list[int] = []
-        vms = read_vms(self.client, lambda vm, _: unreadable.append(vm), extended=False)
-        with_vms = {text_of(vm.last, "DS_ID") for vm in vms}
+        vms = read_vms(self.client, lambda vm_id, _: unreadable.append(vm_id), extended=False)
+        ids_with_vms = {text_of(vm.last, "DS_ID") for vm in vms}
         return [
-            repr(text_of(store, "NAME"))
-            for store in changing
-            if unreadable or store.find("IMAGES/ID") is not None or text_of(store, "ID") in with_vms
+            repr(text_of(datastore, "NAME"))
+            for datastore in changing
+            if unreadable
+            or datastore.find("IMAGES/ID") is not None
+            or text_of(datastore, "ID") in ids_with_vms
         ]
 
-    def refuse(self, element: Element) -> None:
+    def validate_change(self, element: Element) -> None:
+        """Refuse a change of type, restic password or location that would lose access to data."""
         images = element.findall("IMAGES/ID")
         requested = self.requested_template()
-        fixed = number_of(element, "ID") == 0 or type_of(element) == "BACKUP_DS"
-        if fixed and requested.get("TYPE", type_of(element)) != type_of(element):
+        has_fixed_type = number_of(element, "ID") == 0 or type_of(element) == "BACKUP_DS"
+        if has_fixed_type and requested.get("TYPE", type_of(element)) != type_of(element):
             raise OneError(
                 f"{self.label} is a {type_of(element)}, and oned never changes its type",
                 "correct type, or create another datastore",
@@ -266,26 +291,28 @@ class Datastore(Clustered):
                 f"{self.label} has backups that only its present RESTIC_PASSWORD opens",
                 "undo the edit, or see docs/guides/change-settings.md, Datastores",
             )
-        self._refuse_stranding(element)
+        self._refuse_breaking_change(element)
 
-    def _refuse_stranding(self, element: Element) -> None:
-        def fail(_: int, reason: str) -> None:
+    def _refuse_breaking_change(self, element: Element) -> None:
+        """Raise OneError if a changed attribute would cut off VMs or images from their data."""
+
+        def on_unreadable_vm(_: int, reason: str) -> None:
             raise OneError(f"{self.label} may be in use: {reason}", "repair or terminate that VM")
 
         requested = self.requested_template()
         if self.params["update_tm_mad"] != "always":
             requested.pop("TM_MAD", None)
-        if self.params["only_registered_bridges"] or "BRIDGE_LIST" in self._of_driver():
+        if self.params["only_registered_bridges"] or "BRIDGE_LIST" in self._driver_attributes():
             requested.pop("BRIDGE_LIST", None)
         if not guarded_changes(element, requested):
             return
-        vms = list(read_vms(self.client, fail, extended=False))
-        refused = strandings(element, requested, vms)
+        vms = list(read_vms(self.client, on_unreadable_vm, extended=False))
+        refused = breaking_changes(element, requested, vms)
         if refused:
             raise OneError(f"{self.label}: {'; '.join(map(str, refused))}", refused[0].procedure)
 
-    def allocation(self) -> tuple[Any, ...]:
-        return (*super().allocation(), self.first_cluster())
+    def allocate_arguments(self) -> tuple[Any, ...]:
+        return (*super().allocate_arguments(), self.initial_cluster_id())
 
 
 def main() -> None:
@@ -293,7 +320,7 @@ def main() -> None:
     run(
         Datastore,
         {
-            "type": {"type": "str", "choices": list(TYPES)},
+            "type": {"type": "str", "choices": list(DATASTORE_TYPES)},
             "ds_mad": {"type": "str"},
             "tm_mad": {"type": "str"},
             "update_tm_mad": {

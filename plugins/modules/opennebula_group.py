@@ -64,59 +64,65 @@ from xml.etree.ElementTree import Element
 
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import number_of
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import (
-    Numerous,
+    BulkKind,
     Step,
 )
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.entries import run_with_entries
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import ids_of
 
-_VIEWS = "GROUP_ADMIN_VIEWS"
-_FOR_ADMINS = {_VIEWS: "groupadmin", "GROUP_ADMIN_DEFAULT_VIEW": "groupadmin"}
+_ADMIN_VIEWS_KEY = "GROUP_ADMIN_VIEWS"
+_DEFAULT_ADMIN_VIEWS = {_ADMIN_VIEWS_KEY: "groupadmin", "GROUP_ADMIN_DEFAULT_VIEW": "groupadmin"}
 
 
-class Group(Numerous):
+class Group(BulkKind):
     """A group."""
 
     noun = "group"
 
     def settings(self, element: Element) -> dict[str, Any]:
-        names = [self.directory.name("user", number) for number in ids_of(element, "ADMINS/ID")]
+        names = [self.lookup.name("user", user_id) for user_id in ids_of(element, "ADMINS/ID")]
         return {"admins": sorted(names)}
 
-    def requested(self) -> dict[str, Any]:
+    def requested_settings(self) -> dict[str, Any]:
         if self.params["admins"] is None:
             return {}
         return {"admins": sorted(set(self.params["admins"]))}
 
     def requested_changes(self, element: Element) -> dict[str, Any]:
-        """Add the views that the vendor's ``onegroup create`` gives to administrators."""
+        """Return the requested attributes, plus the admin views that ``onegroup create`` adds."""
         requested = self.requested_template()
-        present = self.template(element)
-        # FireEdge shows these views instead of the others, so oneadmin's would lose the view admin.
+        current = self.template(element)
+        # Skip group 0: FireEdge shows these views instead of the others, so oneadmin would lose the
+        # admin view.
         if not self.params["admins"] or number_of(element, "ID") == 0:
             return requested
         for interface in ("FIREEDGE", "SUNSTONE") if self.is_before_7 else ("FIREEDGE",):
-            old = present.get(interface, {})
-            new = requested.get(interface, {})
-            if isinstance(old, dict) and isinstance(new, dict) and _VIEWS not in {**old, **new}:
-                requested[interface] = {**_FOR_ADMINS, **old, **new}
+            current_views = current.get(interface, {})
+            requested_views = requested.get(interface, {})
+            if (
+                isinstance(current_views, dict)
+                and isinstance(requested_views, dict)
+                and _ADMIN_VIEWS_KEY not in {**current_views, **requested_views}
+            ):
+                requested[interface] = {**_DEFAULT_ADMIN_VIEWS, **current_views, **requested_views}
         return requested
 
-    def allocation(self) -> tuple[Any, ...]:
+    def allocate_arguments(self) -> tuple[Any, ...]:
         return (self.params["name"],)
 
-    def change(self, key: str, before: Any, after: Any, number: int) -> list[Step]:  # noqa: ANN401
+    def steps_for_setting(self, key: str, before: Any, after: Any, object_id: int) -> list[Step]:  # noqa: ANN401
+        """Return the steps that add and remove the group's administrators."""
         steps = []
         for name in after:
             if name not in before:
-                user = self.directory.number("user", name)
-                words = f"make user {name!r} an administrator of {self.label}"
-                steps.append(Step(words, "one.group.addadmin", (number, user)))
+                user_id = self.lookup.id_of("user", name)
+                description = f"make user {name!r} an administrator of {self.label}"
+                steps.append(Step(description, "one.group.addadmin", (object_id, user_id)))
         for name in before:
             if name not in after:
-                user = self.directory.number("user", name)
-                words = f"remove user {name!r} from the administrators of {self.label}"
-                steps.append(Step(words, "one.group.deladmin", (number, user)))
+                user_id = self.lookup.id_of("user", name)
+                description = f"remove user {name!r} from the administrators of {self.label}"
+                steps.append(Step(description, "one.group.deladmin", (object_id, user_id)))
         return steps
 
 

@@ -99,8 +99,8 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import n
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import template as texts
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import Kind, manage, run
 
-#: oned does not store ON, only the states that it stands for.
-_ON = {
+#: oned does not store a hook's ON event, only the STATE and LCM_STATE that it stands for.
+_STATES_BY_EVENT = {
     "PROLOG": ("ACTIVE", "PROLOG"),
     "RUNNING": ("ACTIVE", "RUNNING"),
     "SHUTDOWN": ("ACTIVE", "EPILOG"),
@@ -108,7 +108,7 @@ _ON = {
     "DONE": ("DONE", "LCM_INIT"),
     "UNKNOWN": ("ACTIVE", "UNKNOWN"),
 }
-_KEYS = {
+_ATTRIBUTE_BY_OPTION = {
     "resource": "RESOURCE",
     "resource_state": "STATE",
     "lcm_state": "LCM_STATE",
@@ -124,53 +124,60 @@ class Hook(Kind):
     """A hook."""
 
     noun = "hook"
-    any_case = frozenset({"REMOTE", "RESOURCE", "STATE", "LCM_STATE"})
+    any_case_keys = frozenset({"REMOTE", "RESOURCE", "STATE", "LCM_STATE"})
 
     def requested_template(self) -> dict[str, Any]:
         attributes = {
-            key: self.params[name] for name, key in _KEYS.items() if self.params[name] is not None
+            key: self.params[name]
+            for name, key in _ATTRIBUTE_BY_OPTION.items()
+            if self.params[name] is not None
         }
         requested = {**super().requested_template(), **texts.normalised(attributes)}
-        if self.params["event"] in _ON:
-            requested["STATE"], requested["LCM_STATE"] = _ON[self.params["event"]]
+        if self.params["event"] in _STATES_BY_EVENT:
+            requested["STATE"], requested["LCM_STATE"] = _STATES_BY_EVENT[self.params["event"]]
         return requested
 
-    def refuse(self, element: Element) -> None:
-        kind = text_of(element, "TYPE")
+    def validate_change(self, element: Element) -> None:
+        """Refuse a change of the hook's type or resource, which cannot be changed."""
+        hook_type = text_of(element, "TYPE")
         resource = text_of(element, "TEMPLATE/RESOURCE")
-        for name, present in (("type", kind), ("resource", resource)):
-            if self.params[name] and self.params[name] != present:
+        for option, current in (("type", hook_type), ("resource", resource)):
+            if self.params[option] and self.params[option] != current:
                 raise OneError(
-                    f"{self.label} has {name} {present!r}, which cannot be changed",
+                    f"{self.label} has {option} {current!r}, which cannot be changed",
                     "remove it first with state: absent",
                 )
 
-    def allocation(self) -> tuple[Any, ...]:
+    def allocate_arguments(self) -> tuple[Any, ...]:
         if not self.params["type"]:
             raise OneError(f"{self.label} is new and has no type", "write type: state or api")
-        text = {"NAME": self.params["name"], "TYPE": self.params["type"]}
+        attributes = {"NAME": self.params["name"], "TYPE": self.params["type"]}
         if self.params["resource"] == "VM":
-            text["ON"] = self.params["event"] or "CUSTOM"
-        return (texts.compose({**self.requested_template(), **text}),)
+            attributes["ON"] = self.params["event"] or "CUSTOM"
+        return (texts.compose({**self.requested_template(), **attributes}),)
 
 
-def _with_consent(module: AnsibleModule, hook: Kind, done: list[str]) -> dict[str, Any]:
-    """Manage the hook, unless it would change an existing cloud without the admin's consent."""
+def _manage_with_consent(module: AnsibleModule, hook: Kind, changes: list[str]) -> dict[str, Any]:
+    """Manage the hook, unless it would change an existing cloud without the admin's consent.
+
+    With ``consent_hint``, the hook is created only in a cloud without hosts. If a hook already has
+    the same trigger, nothing changes.
+    """
     params = hook.params
     if not params["consent_hint"] or params["state"] == "absent":
-        return manage(module, hook, done)
+        return manage(module, hook, changes)
     existing = hook.find()
     trigger = [params["resource"], params["resource_state"]]
-    is_handled = any(
-        [text_of(other, "TEMPLATE/RESOURCE"), text_of(other, "TEMPLATE/STATE")] == trigger
-        for other in hook.directory.every("hook")
+    trigger_has_hook = any(
+        [text_of(other_hook, "TEMPLATE/RESOURCE"), text_of(other_hook, "TEMPLATE/STATE")] == trigger
+        for other_hook in hook.lookup.all_of("hook")
     )
-    if not is_handled:
-        if existing is None and not hook.directory.every("host"):
-            return manage(module, hook, done)
+    if not trigger_has_hook:
+        if existing is None and not hook.lookup.all_of("host"):
+            return manage(module, hook, changes)
         module.warn(f"{hook.label} is left out of this existing cloud: {params['consent_hint']}")
-    number = None if existing is None else number_of(existing, "ID")
-    return {"changed": False, "changes": [], "id": number}
+    hook_id = None if existing is None else number_of(existing, "ID")
+    return {"changed": False, "changes": [], "id": hook_id}
 
 
 def main() -> None:
@@ -180,7 +187,7 @@ def main() -> None:
         {
             "type": {"type": "str", "choices": ["state", "api"]},
             "resource": {"type": "str", "choices": ["VM", "HOST", "IMAGE", "NET"]},
-            "event": {"type": "str", "choices": [*_ON, "CUSTOM"]},
+            "event": {"type": "str", "choices": [*_STATES_BY_EVENT, "CUSTOM"]},
             "resource_state": {"type": "str"},
             "lcm_state": {"type": "str"},
             "call": {"type": "str"},
@@ -190,7 +197,7 @@ def main() -> None:
             "remote": {"type": "bool"},
             "consent_hint": {"type": "str"},
         },
-        _with_consent,
+        _manage_with_consent,
     )
 
 

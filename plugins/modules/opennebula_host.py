@@ -144,29 +144,30 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.node.programs.deployed 
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import number_of, text_of
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import template as texts
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import (
-    WAITING,
+    WAIT_OPTIONS,
+    BulkKind,
     Kind,
-    Numerous,
     Step,
     manage,
     run,
 )
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.host_changes import renamed
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.host_changes import (
+    renamed_hosts,
+)
 
-_STATUS = {"enabled": 0, "disabled": 1, "offline": 2}
-#: States of a host: monitored, in error, disabled, offline; in any other state it waits for
-#: monitoring.
-_ON = 2
+_STATUS_CODES = {"enabled": 0, "disabled": 1, "offline": 2}
+#: Values of a host's STATE. In any other state, the host is waiting to be monitored.
+_MONITORED = 2
 _ERROR = 3
 _DISABLED = 4
 _OFFLINE = 8
 
 
-class Host(Numerous):
+class Host(BulkKind):
     """A hypervisor."""
 
     noun = "host"
-    top_level = ("IM_MAD", "VM_MAD")
+    top_level_keys = ("IM_MAD", "VM_MAD")
     recovers = True
     failure_hint = (
         "check on the front-end whether oneadmin can log in (ssh HOST true), and read"
@@ -174,15 +175,16 @@ class Host(Numerous):
     )
 
     def settings(self, element: Element) -> dict[str, Any]:
+        """Return the host's cluster and status. A drained host reports its former status."""
         state = number_of(element, "STATE")
         status = {_DISABLED: "disabled", _OFFLINE: "offline"}.get(state, "enabled")
         # b2ct node drain notes the former status, and b2ct node resume restores it.
-        before = text_of(element, "TEMPLATE/B2CT_DRAINED").partition(" ")[0]
-        if state == _DISABLED and before == self.params["status"]:
-            status = before
+        status_before_drain = text_of(element, "TEMPLATE/B2CT_DRAINED").partition(" ")[0]
+        if state == _DISABLED and status_before_drain == self.params["status"]:
+            status = status_before_drain
         return {"cluster": text_of(element, "CLUSTER"), "status": status}
 
-    def requested(self) -> dict[str, Any]:
+    def requested_settings(self) -> dict[str, Any]:
         return {key: self.params[key] for key in ("cluster", "status") if self.params[key]}
 
     def requested_template(self) -> dict[str, Any]:
@@ -191,43 +193,50 @@ class Host(Numerous):
         }
         return {**super().requested_template(), **texts.normalised(attributes)}
 
-    def allocation(self) -> tuple[Any, ...]:
+    def allocate_arguments(self) -> tuple[Any, ...]:
         cluster = self.params["cluster"]
-        number = self.directory.number("cluster", cluster) if cluster else -1
+        cluster_id = self.lookup.id_of("cluster", cluster) if cluster else -1
         drivers = (self.params["im_mad"] or "kvm", self.params["vm_mad"] or "kvm")
-        return (self.params["name"], *drivers, number)
+        return (self.params["name"], *drivers, cluster_id)
 
-    def change(self, key: str, before: Any, after: Any, number: int) -> list[Step]:  # noqa: ANN401
+    def steps_for_setting(self, key: str, before: Any, after: Any, object_id: int) -> list[Step]:  # noqa: ANN401
         if key == "status":
-            words = f"make {self.label} {after}"
-            return [Step(words, "one.host.status", (number, _STATUS[after]))]
-        words = f"move {self.label} from cluster {before!r} to {after!r}"
-        cluster = self.directory.number("cluster", after)
-        return [Step(words, "one.cluster.addhost", (cluster, number))]
+            description = f"make {self.label} {after}"
+            return [Step(description, "one.host.status", (object_id, _STATUS_CODES[after]))]
+        description = f"move {self.label} from cluster {before!r} to {after!r}"
+        cluster_id = self.lookup.id_of("cluster", after)
+        return [Step(description, "one.cluster.addhost", (cluster_id, object_id))]
 
-    def pending(self, element: Element) -> str | None:
-        if number_of(element, "STATE") in (_ON, _ERROR, _DISABLED, _OFFLINE):
+    def pending_reason(self, element: Element) -> str | None:
+        if number_of(element, "STATE") in (_MONITORED, _ERROR, _DISABLED, _OFFLINE):
             return None
         return "oned has not monitored it yet"
 
     def failed(self, element: Element) -> str | None:
+        """Return why the host is in ERROR, or None. With ``fail_on_error``, raise instead."""
         if number_of(element, "STATE") != _ERROR:
             return None
-        why = text_of(element, "TEMPLATE/ERROR") or "oned cannot monitor it, and gives no reason"
+        reason = text_of(element, "TEMPLATE/ERROR") or "oned cannot monitor it, and gives no reason"
         if self.params["fail_on_error"]:
-            raise OneError(f"{self.label} has failed: {why}", self.failure_hint)
-        return why
+            raise OneError(f"{self.label} has failed: {reason}", self.failure_hint)
+        return reason
 
 
-def _one_of_several(every: Kind, entry: dict[str, Any]) -> Host:
-    own = {"template": entry["attributes"], "im_mad": entry["drivers"], "vm_mad": entry["drivers"]}
-    params = {**every.params, **entry, **own, "wait": False, "fail_on_error": True}
-    return Host(every.client, params, every.directory)
+def _host_for_entry(task: Kind, entry: dict[str, Any]) -> Host:
+    """Return the ``Host`` for an entry of ``hosts``, with the task's options as defaults."""
+    host_options = {
+        "template": entry["attributes"],
+        "im_mad": entry["drivers"],
+        "vm_mad": entry["drivers"],
+    }
+    params = {**task.params, **entry, **host_options, "wait": False, "fail_on_error": True}
+    return Host(task.client, params, task.lookup)
 
 
-def _refuse_renamed(subject: Kind) -> None:
-    registered = subject.directory.every("host")
-    new_names = renamed(registered, state.etc_hosts(), subject.params["addresses"])
+def _refuse_renamed(task: Kind) -> None:
+    """Raise OneError if a new hypervisor has the address of a registered host."""
+    registered = task.lookup.all_of("host")
+    new_names = renamed_hosts(registered, state.etc_hosts(), task.params["addresses"])
     if new_names:
         raise OneError(
             "; ".join(f"{new} has the address of the host {old}" for old, new in new_names.items()),
@@ -235,74 +244,90 @@ def _refuse_renamed(subject: Kind) -> None:
         )
 
 
-def _manage(module: AnsibleModule, subject: Kind, done: list[str]) -> dict[str, Any]:
-    """Manage one host, or several with one list of oned's hosts and one wait."""
-    params = subject.params
+def _manage_hosts(module: AnsibleModule, task: Kind, applied_changes: list[str]) -> dict[str, Any]:
+    """Manage one host, or all entries of ``hosts``.
+
+    For several hosts, oned's host pool is read once, and the wait comes after all changes.
+    """
+    params = task.params
     if params["hosts"] is None:
-        return manage(module, subject, done)
-    _refuse_renamed(subject)
+        return manage(module, task, applied_changes)
+    _refuse_renamed(task)
     problems = {}
     diffs = []
-    awaited = {}
+    hosts_to_await = {}
     changes = []
-    names = []
+    changed_hosts = []
     for entry in params["hosts"]:
         name = entry["name"]
-        host = _one_of_several(subject, entry)
+        host = _host_for_entry(task, entry)
         if name in params["not_ready"] and host.find() is None:
             problems[name] = "it becomes a host of OpenNebula when it has been deployed"
             continue
-        result = manage(module, host, done)
+        result = manage(module, host, applied_changes)
         if result["changed"]:
             diffs.append({key: f"{host.label}\n{text}" for key, text in result["diff"].items()})
-            names.append(name)
+            changed_hosts.append(name)
             changes += result["changes"]
         if result["changed"] or name in params["wait_for"]:
-            awaited[result["id"]] = host
-    since = time.monotonic()
-    waits = params["wait"] and params["state"] == "present" and not module.check_mode
-    for number, host in awaited.items():
-        if waits and host.params["name"] not in params["not_ready"]:
-            element = host.read(number)
+            hosts_to_await[result["id"]] = host
+    wait_started_at = time.monotonic()
+    should_wait = params["wait"] and params["state"] == "present" and not module.check_mode
+    for host_id, host in hosts_to_await.items():
+        if should_wait and host.params["name"] not in params["not_ready"]:
+            element = host.read(host_id)
             try:
-                host.settled(element, since, fresh=True)
-                since = time.monotonic() if host.pending(element) else since
+                host.wait_until_ready(element, wait_started_at, just_changed=True)
+                wait_started_at = (
+                    time.monotonic() if host.pending_reason(element) else wait_started_at
+                )
             except OneError as error:
                 problems[host.params["name"]] = " ".join(str(error).split())
-    said = {"changes": changes, "changed_hosts": names, "diff": diffs, "problems": problems}
-    return {"changed": bool(diffs), **said}
+    details = {
+        "changes": changes,
+        "changed_hosts": changed_hosts,
+        "diff": diffs,
+        "problems": problems,
+    }
+    return {"changed": bool(diffs), **details}
 
 
 def main() -> None:
     """Run the module."""
-    shared = {
+    shared_options = {
         "cluster": {"type": "str"},
-        "status": {"type": "str", "choices": list(_STATUS)},
+        "status": {"type": "str", "choices": list(_STATUS_CODES)},
     }
-    entry = {
-        **shared,
+    entry_options = {
+        **shared_options,
         "name": Host.options["name"],
         "drivers": {"type": "str", "default": "kvm"},
         "attributes": Host.options["template"],
         "secret_attributes": Host.options["secret_attributes"],
     }
-    own = {
-        **shared,
+    single_host_options = {
+        **shared_options,
         "name": {"type": "str"},
         "im_mad": {"type": "str"},
         "vm_mad": {"type": "str"},
     }
     options = {
-        **WAITING,
-        **own,
+        **WAIT_OPTIONS,
+        **single_host_options,
         "fail_on_error": {"type": "bool", "default": False},
-        "hosts": {"type": "list", "elements": "dict", "options": entry},
+        "hosts": {"type": "list", "elements": "dict", "options": entry_options},
         "addresses": {"type": "dict", "default": {}},
         "not_ready": {"type": "list", "elements": "str", "default": []},
         "wait_for": {"type": "list", "elements": "str", "default": []},
     }
-    exclusive = [("hosts", key) for key in (*own, "template")]
-    run(Host, options, _manage, required_one_of=[("name", "hosts")], mutually_exclusive=exclusive)
+    exclusive = [("hosts", key) for key in (*single_host_options, "template")]
+    run(
+        Host,
+        options,
+        _manage_hosts,
+        required_one_of=[("name", "hosts")],
+        mutually_exclusive=exclusive,
+    )
 
 
 if __name__ == "__main__":

@@ -77,36 +77,41 @@ from xml.etree.ElementTree import Element
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import OneError
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import number_of, text_of
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import template as texts
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import WAITING, Step, run
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import (
+    WAIT_OPTIONS,
+    Step,
+    run,
+)
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.owned import Owned
 
-_TYPES = ("os", "cdrom", "datablock", "kernel", "ramdisk", "context", "backup", "filesystem")
-_LOCKED = (4, 9, 10)
-_ERROR = 5
+_IMAGE_TYPES = ("os", "cdrom", "datablock", "kernel", "ramdisk", "context", "backup", "filesystem")
+_LOCKED_STATES = (4, 9, 10)
+_ERROR_STATE = 5
 
 
 class Image(Owned):
     """An image."""
 
     noun = "image"
-    error_state = _ERROR
+    error_state = _ERROR_STATE
     failure_hint = "correct the cause, remove the image with state: absent, and run this again"
 
     def settings(self, element: Element) -> dict[str, Any]:
         return {
             **super().settings(element),
-            "type": _TYPES[number_of(element, "TYPE", 0)],
+            "type": _IMAGE_TYPES[number_of(element, "TYPE", 0)],
             "persistent": number_of(element, "PERSISTENT") == 1,
         }
 
-    def requested(self) -> dict[str, Any]:
-        requested = super().requested()
+    def requested_settings(self) -> dict[str, Any]:
+        requested = super().requested_settings()
         for key in ("type", "persistent"):
             if self.params[key] is not None:
                 requested[key] = self.params[key]
         return requested
 
-    def refuse(self, element: Element) -> None:
+    def validate_change(self, element: Element) -> None:
+        """Refuse another datastore, path or format, or a wrong owner with ``existing``."""
         owner = text_of(element, "UNAME")
         if self.params["existing"] and self.params["owner"] not in (None, owner):
             raise OneError(
@@ -114,27 +119,28 @@ class Image(Owned):
                 "correct its owner",
             )
         for key, tag in (("datastore", "DATASTORE"), ("path", "PATH")):
-            present = text_of(element, tag)
-            if self.params[key] and self.params[key] != present:
+            current = text_of(element, tag)
+            if self.params[key] and self.params[key] != current:
                 raise OneError(
-                    f"{self.label} has {key} {present!r}, which cannot be changed to"
+                    f"{self.label} has {key} {current!r}, which cannot be changed to"
                     f" {self.params[key]!r}",
                     "give the new one another name, or remove the old one first with state: absent",
                 )
-        if text_of(element, "PATH"):  # its file decides format and size
+        if text_of(element, "PATH"):  # the source file determines format and size
             return
-        stored = text_of(element, "FORMAT")
-        size = number_of(element, "SIZE")
-        if self.params["format"] and stored.lower() != self.params["format"].lower():
+        stored_format = text_of(element, "FORMAT")
+        size_mb = number_of(element, "SIZE")
+        if self.params["format"] and stored_format.lower() != self.params["format"].lower():
             raise OneError(
-                f"{self.label} has format {stored!r}, not {self.params['format']!r}: the driver of"
-                " its datastore can decide that, and it never changes",
+                f"{self.label} has format {stored_format!r}, not {self.params['format']!r}: the"
+                " driver of its datastore can decide that, and it never changes",
                 "remove format, or give a new image another name or datastore",
             )
-        if size < (self.params["size"] or 0):  # a machine may have enlarged a persistent one
-            self.directory.warn(f"{self.label} keeps its {size} MB: size is only for a new image")
+        # larger is fine: a VM may have resized a persistent image
+        if size_mb < (self.params["size"] or 0):
+            self.lookup.warn(f"{self.label} keeps its {size_mb} MB: size is only for a new image")
 
-    def allocation(self) -> tuple[Any, ...]:
+    def allocate_arguments(self) -> tuple[Any, ...]:
         if self.params["existing"]:
             raise OneError(
                 f"{self.label} has existing: true, but OpenNebula does not have it",
@@ -152,38 +158,38 @@ class Image(Owned):
         }
         if "TYPE" in attributes:
             attributes["TYPE"] = attributes["TYPE"].upper()
-        text = texts.compose({**self.requested_template(), **texts.normalised(attributes)})
-        number = self.directory.number("datastore", self.params["datastore"])
-        return (text, number)
+        template_text = texts.compose({**self.requested_template(), **texts.normalised(attributes)})
+        datastore_id = self.lookup.id_of("datastore", self.params["datastore"])
+        return (template_text, datastore_id)
 
-    def before(self, step: Step) -> None:
-        """Wait until oned has measured a new datastore: it refuses images before that."""
+    def before_step(self, step: Step) -> None:
+        """Before a creation, wait until oned has monitored the datastore, or it would refuse."""
         if step.method != "one.image.allocate":
             return
-        # oned measures each datastore every five minutes.
+        # oned monitors each datastore every five minutes.
         deadline = time.monotonic() + min(self.params["wait_timeout"], 330)
         while time.monotonic() < deadline:
-            store = self.client.info("one.datastore.info", step.arguments[1])
-            if number_of(store, "TOTAL_MB", 0) > 0:
+            datastore = self.client.info("one.datastore.info", step.arguments[1])
+            if number_of(datastore, "TOTAL_MB", 0) > 0:
                 return
             time.sleep(1)
 
-    def change(self, key: str, before: Any, after: Any, number: int) -> list[Step]:  # noqa: ANN401
+    def steps_for_setting(self, key: str, before: Any, after: Any, object_id: int) -> list[Step]:  # noqa: ANN401
         if key == "type":
-            words = f"change the type of {self.label} from {before} to {after}"
-            return [Step(words, "one.image.chtype", (number, after.upper()))]
+            description = f"change the type of {self.label} from {before} to {after}"
+            return [Step(description, "one.image.chtype", (object_id, after.upper()))]
         if key == "persistent":
-            words = f"make {self.label} {'' if after else 'not '}persistent"
-            return [Step(words, "one.image.persistent", (number, after))]
-        return super().change(key, before, after, number)
+            description = f"make {self.label} {'' if after else 'not '}persistent"
+            return [Step(description, "one.image.persistent", (object_id, after))]
+        return super().steps_for_setting(key, before, after, object_id)
 
-    def pending(self, element: Element) -> str | None:
-        if number_of(element, "STATE") in _LOCKED:
+    def pending_reason(self, element: Element) -> str | None:
+        if number_of(element, "STATE") in _LOCKED_STATES:
             return "its data are still being copied into the datastore"
         return None
 
-    def still_there(self, element: Element) -> None:
-        if number_of(element, "STATE") == _ERROR:
+    def check_deletion(self, element: Element) -> None:
+        if number_of(element, "STATE") == _ERROR_STATE:
             raise OneError(
                 f"{self.label} cannot be removed: {self.failed(element)}",
                 "correct the cause and run this again",
@@ -195,9 +201,9 @@ def main() -> None:
     run(
         Image,
         {
-            **WAITING,
+            **WAIT_OPTIONS,
             "datastore": {"type": "str"},
-            "type": {"type": "str", "choices": list(_TYPES[:6])},
+            "type": {"type": "str", "choices": list(_IMAGE_TYPES[:6])},
             "path": {"type": "str"},
             "size": {"type": "int"},
             "format": {"type": "str"},

@@ -66,24 +66,24 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import n
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import connect
 
 
-def _write(path: Path, text: str) -> None:
-    """Replace the file of a login atomically, with its final owner and mode."""
+def _write_auth_file(path: Path, text: str) -> None:
+    """Replace an auth file atomically, with mode 0600 and the owner of its folder."""
     temporary = path.with_name(f".{path.name}.part")
     descriptor = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
     with os.fdopen(descriptor, "w", encoding="utf-8") as stream:
-        folder = path.parent.stat()
-        os.fchown(descriptor, folder.st_uid, folder.st_gid)
+        folder_stat = path.parent.stat()
+        os.fchown(descriptor, folder_stat.st_uid, folder_stat.st_gid)
         stream.write(text)
         stream.flush()
         os.fsync(descriptor)
     temporary.replace(path)
 
 
-def _number(endpoint: str, auth_file: Path) -> int | None:
-    """Return the ID of the user whose login is in a file; None if oned refuses the login."""
+def _authenticated_user_id(endpoint: str, auth_file: Path) -> int | None:
+    """Return the user ID for an auth file's credentials; None if oned rejects them."""
     try:
         client = connect(endpoint, str(auth_file))
-    except OneError:  # it contains no login
+    except OneError:  # the file contains no credentials
         return None
     try:
         return number_of(client.info("one.user.info", -1), "ID")
@@ -93,37 +93,37 @@ def _number(endpoint: str, auth_file: Path) -> int | None:
         raise
 
 
-def _set(endpoint: str, auth_file: Path, login: str) -> None:
-    """Set the password in oned, then in the file.
+def _change_password(endpoint: str, auth_file: Path, credentials: str) -> None:
+    """Set the password in oned, then in the auth file.
 
-    At any moment the login that oned accepts is in this file or in the one for the following
-    login beside it, so that a run can continue after an interrupted one.
+    At any moment, the credentials that oned accepts are in the auth file or in
+    ``<auth_file>.next``, so that a run can resume after an interrupted one.
     """
-    following = auth_file.with_name(f"{auth_file.name}.next")
-    for left in auth_file.parent.glob(f".{auth_file.name}*.part"):
-        left.unlink()
-    number = None
-    for path in (auth_file, following):
+    next_file = auth_file.with_name(f"{auth_file.name}.next")
+    for stale_temp_file in auth_file.parent.glob(f".{auth_file.name}*.part"):
+        stale_temp_file.unlink()
+    user_id = None
+    for path in (auth_file, next_file):
         if path.exists():
-            number = _number(endpoint, path)
-        if number is not None:
+            user_id = _authenticated_user_id(endpoint, path)
+        if user_id is not None:
             path.replace(auth_file)
             break
-    if number is not None and auth_file.read_text(encoding="utf-8").strip() == login:
-        following.unlink(missing_ok=True)
+    if user_id is not None and auth_file.read_text(encoding="utf-8").strip() == credentials:
+        next_file.unlink(missing_ok=True)
         return
-    _write(following, login + "\n")
-    if number is not None:
+    _write_auth_file(next_file, credentials + "\n")
+    if user_id is not None:
         client = connect(endpoint, str(auth_file))
-        client.call("one.user.passwd", number, login.partition(":")[2])
-    elif _number(endpoint, following) is None:
-        following.unlink()
+        client.call("one.user.passwd", user_id, credentials.partition(":")[2])
+    elif _authenticated_user_id(endpoint, next_file) is None:
+        next_file.unlink()
         raise OneError(
             f"oned accepts neither the login in {auth_file} nor the password of the vault",
             f"it was changed outside of b2ct: write the login that works, user:password, into"
             f" {auth_file}, and run this again",
         )
-    following.replace(auth_file)
+    next_file.replace(auth_file)
 
 
 def main() -> None:
@@ -139,21 +139,21 @@ def main() -> None:
         supports_check_mode=True,
     )
     auth_file = Path(module.params["auth_file"])
-    login = f"{module.params['name']}:{module.params['password']}"
+    credentials = f"{module.params['name']}:{module.params['password']}"
     try:
         before = auth_file.read_text(encoding="utf-8") if auth_file.exists() else ""
-        changed = before.strip() != login
+        changed = before.strip() != credentials
         if auth_file.exists():
-            folder = auth_file.parent.stat()
+            folder_stat = auth_file.parent.stat()
             changed = module.set_mode_if_different(str(auth_file), 0o600, changed)
-            changed = module.set_owner_if_different(str(auth_file), folder.st_uid, changed)
-            changed = module.set_group_if_different(str(auth_file), folder.st_gid, changed)
+            changed = module.set_owner_if_different(str(auth_file), folder_stat.st_uid, changed)
+            changed = module.set_group_if_different(str(auth_file), folder_stat.st_gid, changed)
         if module.check_mode:
             pass
         elif not module.params["first_start"]:
-            _set(module.params["endpoint"], auth_file, login)
+            _change_password(module.params["endpoint"], auth_file, credentials)
         elif changed:
-            _write(auth_file, login + "\n")
+            _write_auth_file(auth_file, credentials + "\n")
     except (OneError, OSError) as error:
         module.fail_json(msg=str(error))
     module.exit_json(changed=changed)

@@ -112,39 +112,42 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import n
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import template as texts
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.clustered import Clustered
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import (
-    OWNERS,
-    WAITING,
-    Plan,
+    OWNERS_OPTION,
+    WAIT_OPTIONS,
+    ChangePlan,
     run,
 )
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.network_changes import (
-    Change,
-    unchanged,
+    NetworkChange,
+    unchanged_networks,
 )
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.ranges import Ranges
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.ranges import AddressRanges
 
-_LOCK_CREATE = 2
-_ERROR = 5
+_LOCK_CREATE_STATE = 2
+_ERROR_STATE = 5
 
 
 class Network(Clustered):
     """A virtual network."""
 
     noun = "network"
-    member = "vnet"
-    any_case = frozenset({"AUTOMATIC_VLAN_ID", "AUTOMATIC_OUTER_VLAN_ID"})
-    error_state = _ERROR
+    cluster_method_suffix = "vnet"
+    any_case_keys = frozenset({"AUTOMATIC_VLAN_ID", "AUTOMATIC_OUTER_VLAN_ID"})
+    error_state = _ERROR_STATE
     failure_hint = "correct the cause, remove the network with state: absent, and run this again"
-    #: Kept between the plans of one run: only the second sees the ID of a new network.
+    #: Remembered between the plans of one run: only the second plan sees a new network's VLAN ID.
     _is_rewired = False
 
     def template(self, element: Element) -> dict[str, Any]:
-        found = super().template(element)
+        """Return the attributes, with automatic VLAN flags and sorted security group IDs."""
+        attributes = super().template(element)
         for key in ("VLAN_ID", "OUTER_VLAN_ID"):
             is_automatic = number_of(element, f"{key}_AUTOMATIC") == 1
-            found[f"AUTOMATIC_{key}"] = "YES" if is_automatic else "NO"
-        found["SECURITY_GROUPS"] = _in_order(str(found.get("SECURITY_GROUPS", "")).split(","))
-        return found
+            attributes[f"AUTOMATIC_{key}"] = "YES" if is_automatic else "NO"
+        attributes["SECURITY_GROUPS"] = _sorted_id_list(
+            str(attributes.get("SECURITY_GROUPS", "")).split(",")
+        )
+        return attributes
 
     def requested_template(self) -> dict[str, Any]:
         requested = super().requested_template()
@@ -156,74 +159,91 @@ class Network(Clustered):
             requested["AUTOMATIC_VLAN_ID"] = "YES"
         groups = self.params["security_groups"]
         if groups is not None:
-            numbers = [self.directory.number("security group", name) for name in groups]
-            requested["SECURITY_GROUPS"] = _in_order(numbers)
+            group_ids = [self.lookup.id_of("security group", name) for name in groups]
+            requested["SECURITY_GROUPS"] = _sorted_id_list(group_ids)
         elif "SECURITY_GROUPS" in requested:
-            requested["SECURITY_GROUPS"] = _in_order(requested["SECURITY_GROUPS"].split(","))
+            requested["SECURITY_GROUPS"] = _sorted_id_list(requested["SECURITY_GROUPS"].split(","))
         if "AR" in requested:
             raise OneError("template contains AR", "write its ranges into address_ranges")
         return requested
 
     def requested_changes(self, element: Element) -> dict[str, Any]:
-        return {**self._change(element).resets(), **self.requested_template()}
+        return {**self._network_change(element).attributes_to_reset(), **self.requested_template()}
 
-    def plan(self, element: Element | None) -> Plan:
+    def plan(self, element: Element | None) -> ChangePlan:
+        """Return the plan, or raise OneError if the change would disconnect or join networks.
+
+        A conflict that this run does not cause is only a warning.
+        """
         plan = super().plan(element)
-        change = self._change(element)
-        ranges = Ranges(self.label, self.params).requested
+        change = self._network_change(element)
+        ranges = AddressRanges(self.label, self.params).requested
         refused = change.refusals(ranges)
-        faults = list(change.unusable_id(self.params["reserved_ids"]))
+        conflicts = list(change.refuse_unusable_vlan_id(self.params["reserved_ids"]))
         # Networks that share a bridge are changed one by one; opennebula_record compares them all.
-        if change.is_new or change.is_automatic or change.before.bridge != change.after.bridge:
-            others = unchanged(self.directory.every(self.noun))
-            faults += change.collisions(other for other in others if other.before != change.before)
+        if (
+            change.is_new
+            or change.has_automatic_vlan
+            or change.before.bridge != change.after.bridge
+        ):
+            others = unchanged_networks(self.lookup.all_of(self.noun))
+            conflicts += change.collisions(
+                other for other in others if other.before != change.before
+            )
         self._is_rewired |= change.is_rewired
         if self._is_rewired:
-            refused += faults
-        elif faults:
-            self.directory.warn(f"{faults[0].message}: {faults[0].hint}")
+            refused += conflicts
+        elif conflicts:
+            self.lookup.warn(f"{conflicts[0].message}: {conflicts[0].hint}")
         if refused:
             raise OneError(refused[0].message, refused[0].hint)
         return plan
 
-    def _change(self, element: Element | None) -> Change:
-        names = self.params["clusters"] or ()
-        known = self.directory.every("cluster") if names else ()
-        ids = {text_of(cluster, "NAME"): number_of(cluster, "ID") for cluster in known}
-        clusters = [ids.get(name, -1) for name in names]
-        return Change(self.params["name"], element, self.requested_template(), clusters)
+    def _network_change(self, element: Element | None) -> NetworkChange:
+        """Return the change from the network's current XML to the task's settings."""
+        cluster_names = self.params["clusters"] or ()
+        all_clusters = self.lookup.all_of("cluster") if cluster_names else ()
+        ids_by_name = {
+            text_of(cluster, "NAME"): number_of(cluster, "ID") for cluster in all_clusters
+        }
+        cluster_ids = [ids_by_name.get(name, -1) for name in cluster_names]
+        return NetworkChange(self.params["name"], element, self.requested_template(), cluster_ids)
 
-    def refuse(self, element: Element) -> None:
+    def validate_change(self, element: Element) -> None:
+        """Refuse to change a network that is in the error state."""
         failure = self.failed(element)
         if failure is not None:
             raise OneError(f"{self.label} has failed: {failure}", self.failure_hint)
 
-    def allocation(self) -> tuple[Any, ...]:
-        text: dict[str, Any] = {**self.requested_template(), "NAME": self.params["name"]}
-        ranges = Ranges(self.label, self.params).requested
+    def allocate_arguments(self) -> tuple[Any, ...]:
+        attributes: dict[str, Any] = {**self.requested_template(), "NAME": self.params["name"]}
+        ranges = AddressRanges(self.label, self.params).requested
         if ranges:
-            text["AR"] = ranges
-        return (texts.compose(text), self.first_cluster())
+            attributes["AR"] = ranges
+        return (texts.compose(attributes), self.initial_cluster_id())
 
-    def more(self, element: Element) -> Plan:
-        return Ranges(self.label, self.params).plan(element)
+    def plan_extras(self, element: Element) -> ChangePlan:
+        return AddressRanges(self.label, self.params).plan(element)
 
     def requested_extras(self) -> dict[str, Any]:
-        return Ranges(self.label, self.params).shown_requested()
+        return AddressRanges(self.label, self.params).requested_for_diff()
 
-    def pending(self, element: Element) -> str | None:
-        if number_of(element, "STATE") == _LOCK_CREATE:
+    def pending_reason(self, element: Element) -> str | None:
+        if number_of(element, "STATE") == _LOCK_CREATE_STATE:
             return "oned is still creating it"
         return None
 
-    def still_there(self, element: Element) -> None:
-        if number_of(element, "STATE") == _ERROR and not self.params["wait"]:
+    def check_deletion(self, element: Element) -> None:
+        if number_of(element, "STATE") == _ERROR_STATE and not self.params["wait"]:
             raise OneError(f"{self.label} cannot be removed: {self.failed(element)}")
 
 
-def _in_order(numbers: list[Any]) -> str:
-    kept = {int(number) for number in numbers if re.fullmatch("-?[0-9]{1,10}", str(number).strip())}
-    return ",".join(str(number) for number in sorted(kept))
+def _sorted_id_list(values: list[Any]) -> str:
+    """Return the valid IDs of a list, sorted and comma-separated, without duplicates."""
+    valid_ids = {
+        int(value) for value in values if re.fullmatch("-?[0-9]{1,10}", str(value).strip())
+    }
+    return ",".join(str(value) for value in sorted(valid_ids))
 
 
 def main() -> None:
@@ -231,8 +251,8 @@ def main() -> None:
     run(
         Network,
         {
-            **OWNERS,
-            **WAITING,
+            **OWNERS_OPTION,
+            **WAIT_OPTIONS,
             "vn_mad": {"type": "str"},
             "bridge": {"type": "str"},
             "phydev": {"type": "str"},

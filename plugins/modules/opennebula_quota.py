@@ -101,16 +101,16 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import OneE
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import number_of
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import quotas
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import (
-    OWNERS,
+    OWNERS_OPTION,
+    ChangePlan,
     Kind,
-    Plan,
     Step,
 )
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.entries import run_with_entries
 
 
 class Quota(Kind):
-    """The limits of a user or a group."""
+    """The quota limits of a user, a group, or all users."""
 
     options: ClassVar[dict[str, Any]] = {}  # neither a name nor a template
     absent_is_change = True
@@ -120,118 +120,142 @@ class Quota(Kind):
     )
 
     @property
-    def whose(self) -> str:
+    def owner_kind(self) -> str:
         return "user" if self.params["user"] else "group"
 
     @property
     def label(self) -> str:
         if self.params["all_users"]:
             return "all users"
-        return f"{self.whose} {self.params[self.whose]!r}"
+        return f"{self.owner_kind} {self.params[self.owner_kind]!r}"
 
     def find(self) -> Element | None:
-        # An older oned would take the limits of a cluster for those of the whole cloud.
+        """Return the XML with the current limits; None in check mode if the owner is missing."""
+        # An older oned would apply a cluster's limits to the whole cloud.
         if self.params["clusters"] and self.is_before_7:
             raise OneError("quotas for a cluster need OpenNebula 7", "remove clusters")
         if self.params["all_users"]:
             return self.client.info("one.userquota.info")
-        number = self.directory.number(self.whose, self.params[self.whose])
-        if number < 0:
+        owner_id = self.lookup.id_of(self.owner_kind, self.params[self.owner_kind])
+        if owner_id < 0:
             return None
-        listed = self.directory.quotas(self.whose, number)
-        if listed is not None and not self.plan(listed).steps:
-            return listed
-        # A change sends the other limits, too, so it needs their latest values.
-        return self.client.info(f"one.{self.whose}.info", number)
+        pool_entry = self.lookup.quotas(self.owner_kind, owner_id)
+        if pool_entry is not None and not self.plan(pool_entry).steps:
+            return pool_entry
+        # A change resends the other limits too, so read their latest values.
+        return self.client.info(f"one.{self.owner_kind}.info", owner_id)
 
-    def find_again(self, element: Element | None, answer: Any) -> Element | None:  # noqa: ANN401
+    def find_again(self, element: Element | None, response: Any) -> Element | None:  # noqa: ANN401
         return self.find()  # no name has changed, so the cached pools stay valid
 
-    def plan(self, element: Element | None) -> Plan:
+    def plan(self, element: Element | None) -> ChangePlan:
         if element is None:  # in check mode, before its user or group exists
-            return Plan([Step(f"limit {self.label}", "")], {}, {})
-        plan = Plan([])
-        for option, (word, kind) in quotas.SECTIONS.items():
-            present = quotas.present(element, word)
-            for ident, limits in self._requested(option, kind, present).items():
-                plan.steps += self._compare(
-                    element, plan, (word, ident), limits, present.get(ident, {})
+            return ChangePlan([Step(f"limit {self.label}", "")], {}, {})
+        plan = ChangePlan([])
+        for option, (section, kind) in quotas.SECTIONS.items():
+            current = quotas.current_limits(element, section)
+            for object_id, limits in self._requested_limits(option, kind, current).items():
+                plan.steps += self._update_steps(
+                    element, plan, (section, object_id), limits, current.get(object_id, {})
                 )
         return plan
 
-    def _requested(
-        self, option: str, kind: str | None, present: dict[str, dict[str, str]]
+    def _requested_limits(
+        self, option: str, kind: str | None, current: dict[str, dict[str, str]]
     ) -> dict[str, dict[str, str]]:
-        """Return the requested limits by object ID, which is empty for virtual machines."""
+        """Return a quota option's requested limits by object ID, which is "" for VM limits."""
         limits_by_name = self.params[option]
-        gone = self.params["state"] == "absent"
+        is_absent = self.params["state"] == "absent"
         if limits_by_name is None:
-            nothing_named = all(self.params[name] is None for name in quotas.SECTIONS)
-            if not (gone and nothing_named) or kind == "cluster":
+            no_option_given = all(self.params[name] is None for name in quotas.SECTIONS)
+            if not (is_absent and no_option_given) or kind == "cluster":
                 return {}
-            return {ident: dict.fromkeys(limits, "-1") for ident, limits in present.items()}
-        sections = {"": limits_by_name} if kind is None else limits_by_name
+            return {object_id: dict.fromkeys(limits, "-1") for object_id, limits in current.items()}
+        limits_by_object = {"": limits_by_name} if kind is None else limits_by_name
         requested = {}
-        for name, limits in sections.items():
-            ident = "" if kind is None else str(self.directory.number(kind, str(name)))
+        for name, limits in limits_by_object.items():
+            object_id = "" if kind is None else str(self.lookup.id_of(kind, str(name)))
             if not isinstance(limits, dict):
                 raise OneError(f"{option} of {self.label} must map names to limits")
-            if chooser := {"ID", "CLUSTER_IDS"} & {str(key).upper() for key in limits}:
+            if selector_keys := {"ID", "CLUSTER_IDS"} & {str(key).upper() for key in limits}:
                 raise OneError(
-                    f"{option}: {min(chooser)} of {self.label} is not a limit",
+                    f"{option}: {min(selector_keys)} of {self.label} is not a limit",
                     "write the limits below the name of their cluster, datastore, network or image",
                 )
             if kind == "cluster":
-                self._refuse_shared(str(name), ident, present)
-            requested[ident] = {
-                str(key).upper(): "-1" if gone else quotas.limit(value, f"{option}: {key}")
+                self._refuse_shared_quota(str(name), object_id, current)
+            requested[object_id] = {
+                str(key).upper(): "-1"
+                if is_absent
+                else quotas.parse_limit(value, f"{option}: {key}")
                 for key, value in limits.items()
             }
         return requested
 
-    def _refuse_shared(self, name: str, ident: str, present: Iterable[str]) -> None:
-        for ids in present:
-            if ids != ident and ident in ids.split(","):
+    def _refuse_shared_quota(
+        self, cluster_name: str, cluster_id: str, existing_id_lists: Iterable[str]
+    ) -> None:
+        """Raise OneError if a cluster already shares one quota with other clusters."""
+        for id_list in existing_id_lists:
+            if id_list != cluster_id and cluster_id in id_list.split(","):
                 raise OneError(
-                    f"{self.label} has one quota for the clusters {ids} together, and oned allows"
-                    f" no second one for {name!r}",
-                    f"remove that quota with one{self.whose} quota, or leave this cluster out",
+                    f"{self.label} has one quota for the clusters {id_list} together, and oned"
+                    f" allows no second one for {cluster_name!r}",
+                    f"remove that quota with one{self.owner_kind} quota, or leave this cluster out",
                 )
 
-    def _compare(
+    def _update_steps(
         self,
         element: Element,
-        plan: Plan,
-        what: tuple[str, str],
+        plan: ChangePlan,
+        section_and_id: tuple[str, str],
         requested: dict[str, str],
-        present: dict[str, str],
+        current: dict[str, str],
     ) -> list[Step]:
-        word, ident = what
-        unset = quotas.unset("default" if self.params["all_users"] else self.whose, word)
-        requested = {k: unset if v == "-1" else v for k, v in requested.items()}
+        """Return the step for a quota entry that differs, and add it to the plan's diff."""
+        section, object_id = section_and_id
+        unset = quotas.unset_value(
+            "default" if self.params["all_users"] else self.owner_kind, section
+        )
+        requested = {
+            metric: unset if limit == "-1" else limit for metric, limit in requested.items()
+        }
         differing = {
-            k: v for k, v in requested.items() if not quotas.equal(v, present.get(k, unset))
+            metric: limit
+            for metric, limit in requested.items()
+            if not quotas.limits_equal(limit, current.get(metric, unset))
         }
         if not differing:
             return []
-        shown = ", ".join(f"{k} to {quotas.NAMES.get(v, v)}" for k, v in sorted(differing.items()))
-        where = f" ({word.lower()} {ident})" if ident else ""
+        summary = ", ".join(
+            f"{metric} to {quotas.SPECIAL_NAMES.get(limit, limit)}"
+            for metric, limit in sorted(differing.items())
+        )
+        object_label = f" ({section.lower()} {object_id})" if object_id else ""
         for key, value in differing.items():
-            name = f"{word.lower()}{where}.{key}"
-            plan.before[name] = quotas.NAMES.get(present.get(key, unset), present.get(key))
-            plan.after[name] = quotas.NAMES.get(value, value)
-        words = f"limit {shown} for {self.label}{where}"
-        text = quotas.entry(word, ident, {**present, **requested})
+            diff_key = f"{section.lower()}{object_label}.{key}"
+            plan.before[diff_key] = quotas.SPECIAL_NAMES.get(
+                current.get(key, unset), current.get(key)
+            )
+            plan.after[diff_key] = quotas.SPECIAL_NAMES.get(value, value)
+        description = f"limit {summary} for {self.label}{object_label}"
+        template_text = quotas.quota_template(section, object_id, {**current, **requested})
         if self.params["all_users"]:
-            return [Step(words, "one.userquota.update", (text,))]
-        return [Step(words, f"one.{self.whose}.quota", (number_of(element, "ID"), text))]
+            return [Step(description, "one.userquota.update", (template_text,))]
+        return [
+            Step(
+                description,
+                f"one.{self.owner_kind}.quota",
+                (number_of(element, "ID"), template_text),
+            )
+        ]
 
 
 def main() -> None:
     """Run the module."""
     run_with_entries(
         Quota,
-        OWNERS
+        OWNERS_OPTION
         | {"user": {"type": "str"}, "group": {"type": "str"}}
         | {"all_users": {"type": "bool", "choices": [True]}}
         | {option: {"type": "dict"} for option in quotas.SECTIONS},

@@ -79,7 +79,7 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import (
     network_changes,
 )
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import (
-    CONNECTION,
+    CONNECTION_OPTIONS,
     Step,
     connect,
 )
@@ -89,74 +89,88 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.pools import
     Pools,
     read_pools,
 )
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.record import LISTS, Comparison
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.record import (
+    OBJECT_LISTS,
+    SiteComparison,
+)
 
 
-def _before(compared: Comparison, warn: Callable[[str], None]) -> Iterator[Step]:
-    """Yield the steps; access goes first, so that no refusal keeps it open."""
-    withdrawn = [step for one in lost.access(compared) for step in one.steps]
-    locked = {step.arguments[0] for step in withdrawn if step.method == "one.user.enable"}
-    yield from _store(compared, compared.record.locked | locked)
-    yield from withdrawn
-    for words in compared.pools.left_out.values():
-        warn(words)
-    refusals = network_changes.refusals(compared.pools, compared.objects("network"))
+def _steps_before_deploy(comparison: SiteComparison, warn: Callable[[str], None]) -> Iterator[Step]:
+    """Yield the steps to run before the objects are deployed; raise OneError on a conflict.
+
+    Access is revoked first, so that no refusal leaves it open.
+    """
+    revoke_steps = [step for orphan in lost.orphaned_access(comparison) for step in orphan.steps]
+    disabled_user_ids = {
+        step.arguments[0] for step in revoke_steps if step.method == "one.user.enable"
+    }
+    yield from _save_record_steps(comparison, comparison.record.locked | disabled_user_ids)
+    yield from revoke_steps
+    for message in comparison.pools.left_out.values():
+        warn(message)
+    refusals = network_changes.refusals(comparison.pools, comparison.desired_objects("network"))
     problems = [
-        *conflicts.used_ranges(compared),
-        *conflicts.overlaps(compared, new=True),
-        *conflicts.other_origins(compared),
-        *conflicts.foreign_rules(compared),
+        *conflicts.removed_ranges_in_use(comparison),
+        *conflicts.overlapping_ranges(comparison, new=True),
+        *conflicts.changed_image_sources(comparison),
+        *conflicts.foreign_rules(comparison),
         *(f"{refusal.message}: {refusal.hint}" for refusal in refusals),
     ]
     if problems:
         raise OneError("\n".join(problems))
-    for words in conflicts.other_builds(compared):
-        warn(words)
-    yield from (step for one in lost.address_ranges(compared, named=True) for step in one.steps)
+    for message in conflicts.changed_image_files(comparison):
+        warn(message)
+    yield from (
+        step for orphan in lost.orphaned_ranges(comparison, in_site=True) for step in orphan.steps
+    )
 
 
-def _renew_bans(client: Client, pools: Pools, done: list[str], *, checking: bool) -> list[str]:
-    """Ban the accounts again that somebody has enabled or made anew; return what has failed."""
+def _renew_bans(client: Client, pools: Pools, changes: list[str], *, check_mode: bool) -> list[str]:
+    """Ban accounts again that somebody has enabled or recreated; return the failures."""
     bans = Bans.of_pools(pools.root)
-    keeper = BanManager(client, OneError, str)
+    ban_manager = BanManager(client, OneError, str)
     problems = []
-    for user in filter(bans.documents, bans.undone(pools.every("user").values())):
-        number = number_of(user, "ID")
-        label = f"the banned user {pools.name('user', number)!r}"
-        done.append(f"disable {label}")
-        if checking:
+    for user in filter(bans.documents, bans.undone(pools.all_of("user").values())):
+        user_id = number_of(user, "ID")
+        label = f"the banned user {pools.name('user', user_id)!r}"
+        changes.append(f"disable {label}")
+        if check_mode:
             continue
         try:
-            failures = keeper.close(client.info("one.user.info", number), bans.note(user))
+            failures = ban_manager.close(client.info("one.user.info", user_id), bans.note(user))
         except OneError as error:
             failures = [str(error)]
         problems += [f"{label}: {failure}" for failure in failures]
     return problems
 
 
-def _after(compared: Comparison) -> Iterator[Step]:
-    """Yield the steps; a user who is back has the site's password and groups by now."""
-    locked = set(compared.record.locked)
-    bans = Bans.of_pools(compared.pools.root)
-    for one in compared.objects("user"):
-        there = compared.pools.find("user", one["name"])
-        if there is None or number_of(there, "ID") not in locked:
+def _steps_after_deploy(comparison: SiteComparison) -> Iterator[Step]:
+    """Yield the steps that re-enable users who are back in site.yml, and save the record.
+
+    By now, such users have the password and groups of site.yml.
+    """
+    disabled_user_ids = set(comparison.record.locked)
+    bans = Bans.of_pools(comparison.pools.root)
+    for desired in comparison.desired_objects("user"):
+        account = comparison.pools.find("user", desired["name"])
+        if account is None or number_of(account, "ID") not in disabled_user_ids:
             continue
-        locked.remove(number_of(there, "ID"))
-        is_welcome = one.get("enabled") is not False and not bans.note(there)
-        if is_welcome and number_of(there, "ENABLED") == 0:
-            arguments = (number_of(there, "ID"), True)
-            yield Step(f"enable user {one['name']!r}", "one.user.enable", arguments)
-    yield from _store(compared, locked)
+        disabled_user_ids.remove(number_of(account, "ID"))
+        may_log_in = desired.get("enabled") is not False and not bans.note(account)
+        if may_log_in and number_of(account, "ENABLED") == 0:
+            arguments = (number_of(account, "ID"), True)
+            yield Step(f"enable user {desired['name']!r}", "one.user.enable", arguments)
+    yield from _save_record_steps(comparison, disabled_user_ids)
 
 
-def _store(compared: Comparison, locked: set[int]) -> Iterator[Step]:
-    record = replace(compared.record, locked=locked)
-    if record != compared.stored or record.number is None:
+def _save_record_steps(comparison: SiteComparison, disabled_user_ids: set[int]) -> Iterator[Step]:
+    """Yield the steps that save the record if it has changed, and make it private."""
+    record = replace(comparison.record, locked=disabled_user_ids)
+    if record != comparison.stored or record.number is None:
         yield record.write()
-    for one in compared.pools.root.findall("DOCUMENT"):
-        if permissions(one) != "600":  # by the umask of the user who logs in
-            arguments = (number_of(one, "ID"), 1, 1, *[0] * 7)
+    for document in comparison.pools.root.findall("DOCUMENT"):
+        if permissions(document) != "600":  # from the umask of the deploying user
+            arguments = (number_of(document, "ID"), 1, 1, *[0] * 7)
             yield Step("close the record to other users", "one.document.chmod", arguments)
 
 
@@ -167,37 +181,43 @@ def main() -> None:
         "vlan_ids": {"type": "list", "elements": "str", "default": []},
         "network_attributes": {"type": "list", "elements": "dict", "default": []},
         "moment": {"type": "str", "choices": ["before", "after"], "required": True},
-        **{key: option for key, option in CONNECTION.items() if key != "state"},
+        **{key: option for key, option in CONNECTION_OPTIONS.items() if key != "state"},
     }
     module = AnsibleModule(options, supports_check_mode=True)
     params = module.params
     lists = module.params["objects"]
-    done: list[str] = []
+    changes: list[str] = []
     try:
-        unknown = sorted(set(lists) - set(LISTS))
-        if unknown:
-            raise OneError(f"objects has the key {unknown[0]!r}", f"known are {', '.join(LISTS)}")
+        unknown_keys = sorted(set(lists) - set(OBJECT_LISTS))
+        if unknown_keys:
+            raise OneError(
+                f"objects has the key {unknown_keys[0]!r}", f"known are {', '.join(OBJECT_LISTS)}"
+            )
         vlans = [{"VLAN_ID": vlan} if vlan else {} for vlan in params["vlan_ids"]]
-        given = params["network_attributes"] or vlans
-        for network, attributes in zip(lists.get("networks", ()), given):
+        attributes_by_network = params["network_attributes"] or vlans
+        for network, attributes in zip(lists.get("networks", ()), attributes_by_network):
             network.setdefault("attributes", {}).update(attributes)
         client = connect(
             params["endpoint"], params["auth_file"], params["ca_file"], params["timeout"]
         )
-        compared = Comparison(Pools(read_pools(client.info, client.user, RECORD_TYPE)), lists)
+        comparison = SiteComparison(Pools(read_pools(client.info, client.user, RECORD_TYPE)), lists)
         is_before = params["moment"] == "before"
-        problems = _renew_bans(client, compared.pools, done, checking=module.check_mode)
-        for step in _before(compared, module.warn) if is_before else _after(compared):
+        problems = _renew_bans(client, comparison.pools, changes, check_mode=module.check_mode)
+        for step in (
+            _steps_before_deploy(comparison, module.warn)
+            if is_before
+            else _steps_after_deploy(comparison)
+        ):
             if not module.check_mode:
                 client.call(step.method, *step.arguments)
-            done.append(step.words)
-        if problems and not is_before:  # or one account could keep all others from being deployed
+            changes.append(step.words)
+        if problems and not is_before:  # fail late, or one account could block the whole deployment
             raise OneError("\n".join(problems))
     except OneError as error:
-        module.fail_json(msg=str(error), changed=bool(done), changes=done)
+        module.fail_json(msg=str(error), changed=bool(changes), changes=changes)
     else:
-        diff = {"prepared": "".join(f"{words}\n" for words in done)}
-        module.exit_json(changed=bool(done), changes=done, diff=diff)
+        diff = {"prepared": "".join(f"{description}\n" for description in changes)}
+        module.exit_json(changed=bool(changes), changes=changes, diff=diff)
 
 
 if __name__ == "__main__":

@@ -61,7 +61,7 @@ id:
 from typing import Any
 
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import template as texts
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import OWNERS, run
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import OWNERS_OPTION, run
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.owned import Owned
 
 
@@ -69,7 +69,7 @@ class SecurityGroup(Owned):
     """A security group."""
 
     noun = "security group"
-    unordered = frozenset({"RULE"})
+    unordered_keys = frozenset({"RULE"})
 
     def requested_template(self) -> dict[str, Any]:
         requested = super().requested_template()
@@ -77,19 +77,21 @@ class SecurityGroup(Owned):
             requested.update(texts.normalised({"DESCRIPTION": self.params["description"]}))
         if self.params["rules"] is not None:
             requested["RULE"] = [
-                self._rule(rule, at) for at, rule in enumerate(self.params["rules"])
+                self._normalised_rule(rule, index)
+                for index, rule in enumerate(self.params["rules"])
             ]
         return requested
 
-    def _rule(self, entry: dict[str, Any], at: int) -> dict[str, str]:
-        rule: dict[str, str] = texts.normalised({"RULE": entry}, f"rules[{at}]")["RULE"]
+    def _normalised_rule(self, entry: dict[str, Any], index: int) -> dict[str, str]:
+        """Return an entry of ``rules`` as a ``RULE`` vector, with the network name as an ID."""
+        rule: dict[str, str] = texts.normalised({"RULE": entry}, f"rules[{index}]")["RULE"]
         rule = {key.upper(): value for key, value in rule.items()}
         for key in ("PROTOCOL", "RULE_TYPE"):
             if key in rule:
                 rule[key] = rule[key].upper()
         network = rule.pop("NETWORK", None)
         if network is not None:
-            rule["NETWORK_ID"] = str(self.directory.number("network", network))
+            rule["NETWORK_ID"] = str(self.lookup.id_of("network", network))
         return rule
 
 
@@ -98,7 +100,7 @@ def main() -> None:
     run(
         SecurityGroup,
         {
-            **OWNERS,
+            **OWNERS_OPTION,
             "description": {"type": "str"},
             "rules": {"type": "list", "elements": "dict"},
         },

@@ -60,10 +60,10 @@ def main() -> None:
     )
     try:
         oned = ModuleClient(module.params["endpoint"], module.params["auth_file"])
-        changed = bool(serveradmin.differences(oned))
+        changed = bool(serveradmin.guard_mismatches(oned))
         if changed and not module.check_mode:
             serveradmin.put_behind_guard(oned)
-        module.exit_json(changed=changed, servers=serveradmin.other_servers(oned))
+        module.exit_json(changed=changed, servers=serveradmin.other_server_accounts(oned))
     except (OneError, OSError) as error:
         module.fail_json(msg=str(error))
 

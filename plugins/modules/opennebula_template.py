@@ -80,34 +80,38 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.node.storage_drivers im
     system_requirement,
 )
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import text_of
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import Numerous
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import BulkKind
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.entries import run_with_entries
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.owned import Owned
 
-_REQUIREMENT = "SCHED_DS_REQUIREMENTS"
+_REQUIREMENT_KEY = "SCHED_DS_REQUIREMENTS"
 #: A copy of the requirement that this module has set, to tell it from an admin's.
-_DERIVED = "B2CT_DS_REQUIREMENTS"
+_DERIVED_KEY = "B2CT_DS_REQUIREMENTS"
 
 
-class Template(Numerous, Owned):
-    """A template of virtual machines."""
+class Template(BulkKind, Owned):
+    """A VM template."""
 
     noun = "template"
-    decrypt = (False, True)  # the first would add the images' attributes
+    decrypt_arguments = (False, True)  # a true first argument would add the images' attributes
 
     def requested_template(self) -> dict[str, Any]:
         return self.requested_changes(Element("VMTEMPLATE"))
 
     def requested_changes(self, element: Element) -> dict[str, Any]:
+        """Return the requested attributes, plus a requirement derived from ``system_drivers``.
+
+        A ``SCHED_DS_REQUIREMENTS`` that an admin has set is left alone.
+        """
         requested = super().requested_template()
         drivers = self.params["system_drivers"]
-        present = text_of(element, f"TEMPLATE/{_REQUIREMENT}")
-        is_ours = present in ("", text_of(element, f"TEMPLATE/{_DERIVED}"))
-        if drivers is None or not is_ours or not (drivers or present):
+        current = text_of(element, f"TEMPLATE/{_REQUIREMENT_KEY}")
+        is_managed = current in ("", text_of(element, f"TEMPLATE/{_DERIVED_KEY}"))
+        if drivers is None or not is_managed or not (drivers or current):
             return requested
         # The scheduler cannot parse an empty requirement.
         requirement = system_requirement(drivers or ["*"])
-        return {**dict.fromkeys((_REQUIREMENT, _DERIVED), requirement), **requested}
+        return {**dict.fromkeys((_REQUIREMENT_KEY, _DERIVED_KEY), requirement), **requested}
 
 
 def main() -> None:

@@ -96,19 +96,19 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.node.bans import Bans, 
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import OneError
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import number_of, text_of
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import (
-    Numerous,
-    Plan,
+    BulkKind,
+    ChangePlan,
     Step,
 )
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.entries import run_with_entries
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.template import escaped_subject
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import ids_of
 
-_GIVEN = "as given"
-_OTHER = "another"
+_PASSWORD_MATCHES = "as given"
+_PASSWORD_DIFFERS = "another"
 
 
-class User(Numerous):
+class User(BulkKind):
     """A user."""
 
     noun = "user"
@@ -119,48 +119,55 @@ class User(Numerous):
             return listed
         return super().read_listed(listed)
 
-    def _password(self, driver: str) -> str | None:
-        """Return the password as oned takes it."""
+    def _password_for_oned(self, driver: str) -> str | None:
+        """Return the task's password in the form that oned expects for the auth driver."""
         password: str | None = self.params["password"]
         if (self.params["auth_driver"] or driver) == "b2ct_x509":
-            return "unused"  # oned demands one, and would store a former one in clear
+            return "unused"  # oned requires a password, and would store a former one in clear text
         if password is None or (self.params["auth_driver"] or driver) != "x509":
             return password
         return escaped_subject(password)
 
-    def _manages_groups(self, driver: str) -> bool:
-        """Return whether oned.conf leaves the groups of a driver's users to the driver."""
+    def _driver_manages_groups(self, driver: str) -> bool:
+        """Return whether oned.conf lets an auth driver manage its users' groups."""
         return driver != "core" and any(
-            text_of(one, "NAME").lower() == driver.lower()
-            and text_of(one, "DRIVER_MANAGED_GROUPS").upper() == "YES"
-            for one in self.client.info("one.system.config").findall("AUTH_MAD_CONF")
+            text_of(driver_conf, "NAME").lower() == driver.lower()
+            and text_of(driver_conf, "DRIVER_MANAGED_GROUPS").upper() == "YES"
+            for driver_conf in self.client.info("one.system.config").findall("AUTH_MAD_CONF")
         )
 
-    def plan(self, element: Element | None) -> Plan:
+    def plan(self, element: Element | None) -> ChangePlan:
+        """Return the plan; a banned user stays disabled, and driver-managed groups are kept."""
         if self.params["enabled"] is not False and self._must_be_disabled(element):
             self.params = {**self.params, "enabled": False}
-            self.directory.warn(f"{self.label} is banned, and stays so until b2ct user unban")
+            self.lookup.warn(f"{self.label} is banned, and stays so until b2ct user unban")
         if element is not None and self.params["groups"]:
             driver = self.params["auth_driver"] or text_of(element, "AUTH_DRIVER")
-            present = self.settings(element)["groups"]
-            if present != self.requested()["groups"] and self._manages_groups(driver):
+            current_groups = self.settings(element)["groups"]
+            if current_groups != self.requested_settings()[
+                "groups"
+            ] and self._driver_manages_groups(driver):
                 self.params = {**self.params, "groups": None}
-                self.directory.warn(
+                self.lookup.warn(
                     f"the driver {driver} sets the groups of {self.label}, which stay"
-                    f" {', '.join(present)}; remove groups, and map them in the driver's settings"
+                    f" {', '.join(current_groups)}; remove groups, and map them in the"
+                    " driver's settings"
                 )
-        if element is None and self.params["name"] in self.directory.banned:
+        if element is None and self.params["name"] in self.lookup.banned:
             return self._plan_banned()
         return super().plan(element)
 
     def _must_be_disabled(self, element: Element | None) -> bool:
         """Return whether the account would be enabled after this task in spite of a ban."""
         if element is None or is_enabled(element):
-            return self.params["name"] in self.directory.banned
+            return self.params["name"] in self.lookup.banned
         return bool(self.params["enabled"] and Bans.read(self.client.info).note(element))
 
-    def _plan_banned(self) -> Plan:
-        """Oned enables each new account. So it gets its credentials only once it is disabled."""
+    def _plan_banned(self) -> ChangePlan:
+        """Return the plan that creates a banned user with a random password.
+
+        oned enables each new account, so the real credentials are set only after it is disabled.
+        """
         driver = self.params["auth_driver"] or "core"
         self.params = {**self.params, "auth_driver": driver, "update_password": "always"}
         plan = super().plan(None)
@@ -169,28 +176,36 @@ class User(Numerous):
         return plan
 
     def settings(self, element: Element) -> dict[str, Any]:
-        primary = number_of(element, "GID")
-        names = {n: self.directory.name("group", n) for n in ids_of(element, "GROUPS/ID")}
-        rest = sorted(name for number, name in names.items() if number != primary)
+        """Return auth driver, whether the password matches, groups (primary first), enabled."""
+        primary_group_id = number_of(element, "GID")
+        names_by_id = {
+            group_id: self.lookup.name("group", group_id)
+            for group_id in ids_of(element, "GROUPS/ID")
+        }
+        secondary_groups = sorted(
+            name for group_id, name in names_by_id.items() if group_id != primary_group_id
+        )
         driver = text_of(element, "AUTH_DRIVER")
-        password = self._password(driver)
+        password = self._password_for_oned(driver)
         if password is not None and driver == "core":
             password = hashlib.sha256(password.encode("utf-8")).hexdigest()
         return {
             "auth_driver": driver,
-            "password": _GIVEN if password == text_of(element, "PASSWORD") else _OTHER,
-            "groups": [names.get(primary, str(primary)), *rest],
+            "password": _PASSWORD_MATCHES
+            if password == text_of(element, "PASSWORD")
+            else _PASSWORD_DIFFERS,
+            "groups": [names_by_id.get(primary_group_id, str(primary_group_id)), *secondary_groups],
             "enabled": number_of(element, "ENABLED") == 1,
         }
 
-    def requested(self) -> dict[str, Any]:
-        # The steps have this order: disable first, and enable last.
+    def requested_settings(self) -> dict[str, Any]:
+        # The steps follow the order of these keys: disable first, and enable last.
         requested: dict[str, Any] = {"enabled": False} if self.params["enabled"] is False else {}
         if self.params["auth_driver"]:
             requested["auth_driver"] = self.params["auth_driver"]
         update = self.params["update_password"]
         if self.params["password"] is not None and update == "always":
-            requested["password"] = _GIVEN
+            requested["password"] = _PASSWORD_MATCHES
         groups = self.params["groups"]
         if groups:
             requested["groups"] = [groups[0], *sorted(set(groups[1:]) - {groups[0]})]
@@ -200,22 +215,27 @@ class User(Numerous):
             requested["enabled"] = self.params["enabled"]
         return requested
 
-    def allocation(self) -> tuple[Any, ...]:
+    def allocate_arguments(self) -> tuple[Any, ...]:
         driver = self.params["auth_driver"] or "core"
-        password = self._password(driver)
+        password = self._password_for_oned(driver)
         if not password and driver in ("core", "x509"):
-            what = "one" if driver == "core" else "the subject of the certificate as the password,"
+            needed = (
+                "one" if driver == "core" else "the subject of the certificate as the password,"
+            )
             raise OneError(
-                f"{self.label} is new and has no password", f"give {what} from the vault"
+                f"{self.label} is new and has no password", f"give {needed} from the vault"
             )
         arguments: tuple[Any, ...] = (self.params["name"], password or "", driver)
         if self.params["groups"]:
-            numbers = [self.directory.number("group", name) for name in self.requested()["groups"]]
-            arguments = (*arguments, numbers)
+            group_ids = [
+                self.lookup.id_of("group", name) for name in self.requested_settings()["groups"]
+            ]
+            arguments = (*arguments, group_ids)
         return arguments
 
-    def refuse(self, element: Element) -> None:
-        requested = self.requested()
+    def validate_change(self, element: Element) -> None:
+        """Refuse to change the password or auth driver of the module's own login user."""
+        requested = self.requested_settings()
         if self.params["name"] != self.client.user:
             return
         for key in ("password", "auth_driver"):
@@ -230,40 +250,43 @@ class User(Numerous):
             raise OneError(f"this module logs in as {self.label}, and cannot remove it")
         return super().delete(element)
 
-    def change(self, key: str, before: Any, after: Any, number: int) -> list[Step]:  # noqa: ANN401
+    def steps_for_setting(self, key: str, before: Any, after: Any, object_id: int) -> list[Step]:  # noqa: ANN401
         if key == "auth_driver":
-            words = f"change the authentication of {self.label} from {before} to {after}"
-            arguments = (number, after, self._password(after) or "")
-            return [Step(words, "one.user.chauth", arguments)]
+            description = f"change the authentication of {self.label} from {before} to {after}"
+            arguments = (object_id, after, self._password_for_oned(after) or "")
+            return [Step(description, "one.user.chauth", arguments)]
         if key == "password":
-            driver = text_of(self.read(number), "AUTH_DRIVER")
+            driver = text_of(self.read(object_id), "AUTH_DRIVER")
             if self.params["auth_driver"] not in (None, driver):
-                return []  # it is set together with the driver
-            words = f"set the password of {self.label}"
-            return [Step(words, "one.user.passwd", (number, self._password(driver)))]
+                return []  # the password is set together with the driver
+            description = f"set the password of {self.label}"
+            return [
+                Step(description, "one.user.passwd", (object_id, self._password_for_oned(driver)))
+            ]
         if key == "enabled":
-            words = f"{'enable' if after else 'disable'} {self.label}"
-            return [Step(words, "one.user.enable", (number, after))]
-        return self._regroup(before, after, number)
+            description = f"{'enable' if after else 'disable'} {self.label}"
+            return [Step(description, "one.user.enable", (object_id, after))]
+        return self._group_change_steps(before, after, object_id)
 
-    def _regroup(self, before: list[str], after: list[str], number: int) -> list[Step]:
+    def _group_change_steps(self, before: list[str], after: list[str], user_id: int) -> list[Step]:
+        """Return the steps that change a user's groups. The first of each list is the primary."""
         # First join all groups: the new primary group must be one of the user's, and oned would
         # otherwise remove the user from the former one.
         steps = []
         for name in after:
             if name not in before:
-                group = self.directory.number("group", name)
-                words = f"put {self.label} into group {name!r}"
-                steps.append(Step(words, "one.user.addgroup", (number, group)))
+                group_id = self.lookup.id_of("group", name)
+                description = f"put {self.label} into group {name!r}"
+                steps.append(Step(description, "one.user.addgroup", (user_id, group_id)))
         if before[0] != after[0]:
-            group = self.directory.number("group", after[0])
-            words = f"make {after[0]!r} the primary group of {self.label}"
-            steps.append(Step(words, "one.user.chgrp", (number, group)))
+            group_id = self.lookup.id_of("group", after[0])
+            description = f"make {after[0]!r} the primary group of {self.label}"
+            steps.append(Step(description, "one.user.chgrp", (user_id, group_id)))
         for name in before:
             if name not in after:
-                group = self.directory.number("group", name)
-                words = f"take {self.label} out of group {name!r}"
-                steps.append(Step(words, "one.user.delgroup", (number, group)))
+                group_id = self.lookup.id_of("group", name)
+                description = f"take {self.label} out of group {name!r}"
+                steps.append(Step(description, "one.user.delgroup", (user_id, group_id)))
         return steps
 
 

@@ -72,13 +72,11 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.repository_login import
     key_login,
 )
 
-#: Maximum size of a file of keys in bytes.
 
-
-def _key(module: AnsibleModule, held: bytes, fingerprint: str) -> bytes:
-    """Return the key from the installed file, or else from the fetched one."""
+def _installed_or_fetched_key(module: AnsibleModule, installed: bytes, fingerprint: str) -> bytes:
+    """Return the key from the installed file, or else download it from ``url``."""
     try:
-        return extract(held, fingerprint)
+        return extract(installed, fingerprint)
     except KeyFileError:
         url = module.params["url"]
         login = key_login(url, module.params["repository"], module.params["login"])
@@ -90,13 +88,13 @@ def _key(module: AnsibleModule, held: bytes, fingerprint: str) -> bytes:
 
 
 def _import_into_rpm(module: AnsibleModule, dest: Path, fingerprint: str) -> bool:
-    """Return whether rpm lacked the key.
+    """Import the key into rpm's database unless it is there; return whether it was missing.
 
     Before ansible-core 2.20.4 the module rpm_key passes all keys of rpm to gpg, which cannot read
-    those of version 6 that EL 10 has (issue 86246 of Ansible).
+    the version 6 keys of EL 10 (Ansible issue 86246).
     """
     rpm = module.get_bin_path("rpm", required=True)
-    # The version is the end of the fingerprint, or all of it.
+    # The version of a gpg-pubkey package is the end of the key's fingerprint, or all of it.
     _, versions, _ = module.run_command([rpm, "-q", "--qf", "%{VERSION}\\n", "gpg-pubkey"])
     if any(fingerprint.endswith(version.upper()) for version in versions.split()):
         return False
@@ -128,9 +126,9 @@ def main() -> None:
         module.fail_json(
             msg="gpg is not installed; install the package gpg (Debian) or gnupg2 (RedHat family)"
         )
-    held = dest.read_bytes() if dest.exists() else b""
-    key = _key(module, held, fingerprint)
-    changed = key != held
+    installed = dest.read_bytes() if dest.exists() else b""
+    key = _installed_or_fetched_key(module, installed, fingerprint)
+    changed = key != installed
     if changed and not module.check_mode:
         temporary = Path(module.tmpdir) / "key"
         temporary.write_bytes(key)

@@ -130,26 +130,26 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.cluster_state import (
     parse_crm_mon,
 )
 
-_EMPTY = "<cib><configuration/></cib>"
+_EMPTY_CIB = "<cib><configuration/></cib>"
 _PAUSE_S = 5
-_ANSWERS_S = 60
-#: cibadmin's exit code when no member answers for the cluster.
-_TIMED_OUT = 124
+_MIN_RESPONSE_WAIT_S = 60
+#: cibadmin's exit code when no node answers for the cluster.
+_TIMED_OUT_EXIT_CODE = 124
 
 
-class Cluster:
-    """The cluster, read and changed through Pacemaker's programs."""
+class PacemakerCluster:
+    """Reads and changes the cluster's configuration and state with Pacemaker's tools."""
 
     def __init__(self, module: AnsibleModule) -> None:
         self.module = module
         self.is_written = False
 
-    def configuration(self) -> str | None:
+    def read_cib(self) -> str | None:
         """Return the CIB; None when no cluster runs.
 
         systemd reports Pacemaker as started before its daemons answer, so this waits for them.
         """
-        end = time.monotonic() + max(self.module.params["wait"], _ANSWERS_S)
+        deadline = time.monotonic() + max(self.module.params["wait"], _MIN_RESPONSE_WAIT_S)
         while True:
             try:
                 rc, out, err = self.run("cibadmin", "--query")
@@ -157,30 +157,30 @@ class Cluster:
                 return None
             if rc == 0 or self.module.check_mode:
                 return out if rc == 0 else None
-            if time.monotonic() >= end:
+            if time.monotonic() >= deadline:
                 self.module.fail_json(msg=f"Pacemaker does not answer: {err.strip()}")
             time.sleep(_PAUSE_S)
 
-    def replace(self, configuration: str, described: dict[str, Any]) -> None:
+    def replace(self, configuration: str, desired: dict[str, Any]) -> None:
         """Replace the configuration, which is passed on standard input because of its secrets.
 
-        Members that have just started elect a controller. Until then no member accepts changes,
-        although each one answers queries from its own copy. Another member's copy may win, so
-        each further attempt merges ``described`` anew.
+        Nodes that have just started elect a designated controller. Until then no node accepts
+        changes, although each answers queries from its own copy. Another node's copy may win, so
+        each retry merges ``desired`` into the CIB again.
         """
-        end = time.monotonic() + max(self.module.params["wait"], _ANSWERS_S)
+        deadline = time.monotonic() + max(self.module.params["wait"], _MIN_RESPONSE_WAIT_S)
         argv = ("cibadmin", "--replace", "--scope", "configuration", "--xml-pipe")
         while True:
             rc, _, err = self.run(*argv, stdin=configuration)
             if rc == 0:
                 self.is_written = True
                 return
-            if rc != _TIMED_OUT or time.monotonic() >= end:
+            if rc != _TIMED_OUT_EXIT_CODE or time.monotonic() >= deadline:
                 self.module.fail_json(msg=f"Pacemaker refuses the configuration: {err.strip()}")
             time.sleep(_PAUSE_S)
-            configuration = merged(self.configuration() or _EMPTY, described)
+            configuration = merged(self.read_cib() or _EMPTY_CIB, desired)
 
-    def state(self) -> ClusterState | None:
+    def read_state(self) -> ClusterState | None:
         """Return the state of the cluster; None while it does not answer."""
         rc, out, _ = self.run("crm_mon", "--one-shot", "--inactive", "--output-as=xml")
         try:
@@ -189,33 +189,43 @@ class Cluster:
             return None
 
     def run(self, *argv: str, stdin: str | None = None) -> tuple[int, str, str]:
-        """Run a program; Ansible's own function would log the input with its secrets."""
-        done = subprocess.run(argv, input=stdin, capture_output=True, text=True, check=False)
-        return done.returncode, done.stdout, done.stderr
+        """Run a program, and return (exit code, stdout, stderr).
+
+        Ansible's own ``run_command`` would log the input with its secrets.
+        """
+        result = subprocess.run(argv, input=stdin, capture_output=True, text=True, check=False)
+        return result.returncode, result.stdout, result.stderr
 
 
 def with_secrets(requested: dict[str, Any], secrets: dict[str, dict[str, Any]]) -> dict[str, Any]:
     """Return the options with the secret parameters merged into their resources."""
 
-    def filled(one: dict[str, Any]) -> dict[str, Any]:
-        resource = dict(one)
-        if one.get("members"):
-            resource["members"] = [filled(member) for member in one["members"]]
-        if one.get("name") in secrets:
-            resource["parameters"] = {**(one.get("parameters") or {}), **secrets[one["name"]]}
-        return resource
+    def add_secrets(resource: dict[str, Any]) -> dict[str, Any]:
+        merged_resource = dict(resource)
+        if resource.get("members"):
+            merged_resource["members"] = [add_secrets(member) for member in resource["members"]]
+        if resource.get("name") in secrets:
+            merged_resource["parameters"] = {
+                **(resource.get("parameters") or {}),
+                **secrets[resource["name"]],
+            }
+        return merged_resource
 
-    return {**requested, "resources": [filled(one) for one in requested["resources"]]}
+    return {
+        **requested,
+        "resources": [add_secrets(resource) for resource in requested["resources"]],
+    }
 
 
-def retry_what_failed(
-    module: AnsibleModule, cluster: Cluster, requested: dict[str, bool]
+def retry_failed_starts(
+    module: AnsibleModule, cluster: PacemakerCluster, requested: dict[str, bool]
 ) -> list[str]:
     """Clear failed starts of resources that do not run, so that Pacemaker starts them again.
 
     Pacemaker never does so itself. An admin who runs the module again has corrected the cause.
+    Return ``RESOURCE on NODE`` for each cleared failure.
     """
-    state = cluster.state()
+    state = cluster.read_state()
     if state is None:
         return []
     for resource, node in (failed := state.stuck(requested)):
@@ -227,37 +237,39 @@ def retry_what_failed(
     return [f"{resource} on {node}" for resource, node in failed]
 
 
-def wait_until_it_runs(
-    module: AnsibleModule, cluster: Cluster, described: dict[str, Any]
+def wait_for_resources(
+    module: AnsibleModule, cluster: PacemakerCluster, desired: dict[str, Any]
 ) -> list[str]:
-    """Wait until all resources run; fail with those that do not, and the reasons.
+    """Wait until all resources run, and return their recorded failures. Fail on timeout.
 
-    Members that start apart have a configuration each. When they meet, that with the higher
-    version replaces the other one. If it has no resources, the described one is written again;
-    resources that other members run stay as they are.
+    Nodes that start separately each have their own configuration. When they meet, the one with the
+    higher version replaces the other. If that one has no resources, the desired configuration is
+    written again; resources that other nodes run stay as they are.
     """
-    end = time.monotonic() + module.params["wait"]
-    requested = primitive_names(described)
-    for name in stopped_primitives(described):
+    deadline = time.monotonic() + module.params["wait"]
+    requested = primitive_names(desired)
+    for name in stopped_primitives(desired):
         del requested[name]
     online = None
     missing = ["the cluster does not answer"]
     failures: list[str] = []
     while True:
-        state = cluster.state()
+        state = cluster.read_state()
         if state is not None and state.online != online:
             online = state.online
-            found = cluster.configuration() or _EMPTY
-            if "<primitive" not in found and not is_equal(found, after := merged(found, described)):
-                cluster.replace(after, described)
+            current_cib = cluster.read_cib() or _EMPTY_CIB
+            if "<primitive" not in current_cib and not is_equal(
+                current_cib, merged_cib := merged(current_cib, desired)
+            ):
+                cluster.replace(merged_cib, desired)
                 state = None
         if state is not None:
             members = module.params["members"] or state.online
             missing = state.missing(requested, members)
-            failures = [str(one) for one in state.failures if one.resource in requested]
+            failures = [str(failure) for failure in state.failures if failure.resource in requested]
             if not missing and not state.pending:
                 return failures
-        if time.monotonic() >= end:
+        if time.monotonic() >= deadline:
             module.fail_json(
                 msg=f"after {module.params['wait']} s: {'; '.join([*missing, *failures])}",
                 failures=failures,
@@ -267,12 +279,12 @@ def wait_until_it_runs(
 
 def main() -> None:
     """Run the module."""
-    lists = ("resources", "orders", "colocations", "locations", "levels")
+    list_options = ("resources", "orders", "colocations", "locations", "levels")
     module = AnsibleModule(
         argument_spec={
             "properties": {"type": "dict", "default": {}},
             "resource_defaults": {"type": "dict", "default": {}},
-            **{name: {"type": "list", "elements": "dict", "default": []} for name in lists},
+            **{name: {"type": "list", "elements": "dict", "default": []} for name in list_options},
             "secrets": {"type": "dict", "default": {}, "no_log": True},
             "absent": {"type": "list", "elements": "str", "default": []},
             "members": {"type": "list", "elements": "str", "default": []},
@@ -280,13 +292,13 @@ def main() -> None:
         },
         supports_check_mode=True,
     )
-    cluster = Cluster(module)
-    described = ("properties", "resource_defaults", "absent", *lists)
+    cluster = PacemakerCluster(module)
+    cib_options = ("properties", "resource_defaults", "absent", *list_options)
     requested = with_secrets(
-        {name: module.params[name] for name in described}, module.params["secrets"]
+        {name: module.params[name] for name in cib_options}, module.params["secrets"]
     )
-    known = cluster.configuration()
-    before = known or _EMPTY
+    current_cib = cluster.read_cib()
+    before = current_cib or _EMPTY_CIB
     try:
         after = merged(before, requested)
     except (CibError, KeyError) as error:
@@ -298,8 +310,8 @@ def main() -> None:
         if changed:
             cluster.replace(after, requested)
         if module.params["wait"]:
-            retried = retry_what_failed(module, cluster, primitive_names(requested))
-            failures = wait_until_it_runs(module, cluster, requested)
+            retried = retry_failed_starts(module, cluster, primitive_names(requested))
+            failures = wait_for_resources(module, cluster, requested)
     diff = {"before": diff_text(before), "after": diff_text(after)}
     changed = changed or cluster.is_written or bool(retried)
     module.exit_json(changed=changed, failures=failures, retried=retried, diff=diff)

@@ -85,8 +85,8 @@ def main() -> None:
         files = apply({**module.params, "ask_mirror": True}, check=module.check_mode)
     except subprocess.CalledProcessError as error:
         module.fail_json(msg=f"{error.cmd[0]} has failed: {error.stderr.strip()}")
-    sources = any(not file.startswith("/etc/b2ct/packages/") for file in files)
-    module.exit_json(changed=bool(files), files=files, sources_changed=sources)
+    sources_changed = any(not file.startswith("/etc/b2ct/packages/") for file in files)
+    module.exit_json(changed=bool(files), files=files, sources_changed=sources_changed)
 
 
 if __name__ == "__main__":

@@ -88,25 +88,29 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.repository_login import
     split_login,
 )
 
-_HEAD = "# Ansible managed"
+_MANAGED_HEADER = "# Ansible managed"
 #: Content and mode by file; None for a file that must not exist.
-Files = dict[Path, Optional[tuple[bytes, int]]]
+DesiredFiles = dict[Path, Optional[tuple[bytes, int]]]
 
 
-def _read(path: Path) -> str:
+def _read_if_exists(path: Path) -> str:
     return path.read_text("utf-8", "replace") if path.exists() else ""
 
 
-def _text(*lines: str, private: bool = False) -> tuple[bytes, int]:
-    return "".join(f"{line}\n" for line in (_HEAD, *lines)).encode(), 0o600 if private else 0o644
+def _managed_file(*lines: str, private: bool = False) -> tuple[bytes, int]:
+    """Return (content, mode) of a file with the "Ansible managed" header and these lines."""
+    return "".join(
+        f"{line}\n" for line in (_MANAGED_HEADER, *lines)
+    ).encode(), 0o600 if private else 0o644
 
 
 def _login_file(dest: Path) -> Path:
+    """Return the file in apt's auth.conf.d for the repository file ``dest``."""
     return dest.parents[1] / "auth.conf.d" / f"b2ct-{dest.stem}.conf"
 
 
 def _login_lines(dest: Path, url: str, login: str) -> list[str]:
-    """Return a login as apt_auth.conf(5) or dnf.conf(5) has it."""
+    """Return the lines for ``user:password`` in apt_auth.conf(5) or dnf.conf(5) syntax."""
     if not login:
         return []
     user, _, password = login.partition(":")
@@ -116,19 +120,22 @@ def _login_lines(dest: Path, url: str, login: str) -> list[str]:
     return [*lines, f"password {password}"] if password else lines
 
 
-def _is_right(dest: Path, url: str, login: str) -> bool:
-    """Return whether this module has written the repository, with this address and this login.
+def _is_up_to_date(dest: Path, url: str, login: str) -> bool:
+    """Return whether this module wrote the repository file, with this URL and credentials.
 
-    The file of an installer trusts every key that was at the key's address.
+    A file that an installer wrote does not count: it trusts every key found at the key's URL.
     """
-    text = _read(dest) + ("" if dest.suffix == ".repo" else _read(_login_file(dest)))
-    addresses = re.findall(r"^(?:URIs:|baseurl *=) *(\S+?)/*$", text, re.M)
-    logins = re.findall(r"^(?:machine|login|username|password)\b.*", text, re.M)
-    own = text.startswith(_HEAD)
-    return own and addresses == [url] and logins == _login_lines(dest, url, login)
+    text = _read_if_exists(dest) + (
+        "" if dest.suffix == ".repo" else _read_if_exists(_login_file(dest))
+    )
+    urls = re.findall(r"^(?:URIs:|baseurl *=) *(\S+?)/*$", text, re.M)
+    login_lines = re.findall(r"^(?:machine|login|username|password)\b.*", text, re.M)
+    is_managed = text.startswith(_MANAGED_HEADER)
+    return is_managed and urls == [url] and login_lines == _login_lines(dest, url, login)
 
 
-def _dnf_files(params: dict[str, Any], dest: Path, url: str, login: str) -> Files:
+def _dnf_files(params: dict[str, Any], dest: Path, url: str, login: str) -> DesiredFiles:
+    """Return the content and mode of the .repo file for dnf."""
     key = params["gpg_key"]
     lines = (
         f"[{dest.stem}]",
@@ -141,37 +148,40 @@ def _dnf_files(params: dict[str, Any], dest: Path, url: str, login: str) -> File
         "sslverify=1",
         f"gpgkey={'file://' if key.startswith('/') else ''}{key}",
     )
-    text, mode = _text(*lines, private=bool(login or split_login(key)[1]))
-    # As package_access would change it: a server inside the site is reached without the proxy.
+    text, mode = _managed_file(*lines, private=bool(login or split_login(key)[1]))
+    # Apply package_access's edits now: a server inside the site is reached without the proxy.
     access = node_settings(dest.parents[2]) if len(dest.parents) > 2 else {}
     return {dest: (with_settings(text.decode(), access).encode(), mode)}
 
 
-def _apt_key(module: AnsibleModule, dest: Path, url: str, login: str) -> tuple[Path, Files]:
-    """Return the path of the key, and the key itself if it had to be fetched."""
-    given = module.params["gpg_key"]
-    if given.startswith("/"):
-        return Path(given), {}
+def _apt_key(module: AnsibleModule, dest: Path, url: str, login: str) -> tuple[Path, DesiredFiles]:
+    """Return the path of apt's signing key, and the key files to write if it was fetched."""
+    key_source = module.params["gpg_key"]
+    if key_source.startswith("/"):
+        return Path(key_source), {}
     # apt chooses the format by the suffix.
-    armoured, binary = (dest.parents[1] / "keyrings" / f"{dest.stem}.{s}" for s in ("asc", "gpg"))
-    before = re.findall(r"^# Key: (\S+)", _read(dest), re.M)
-    held = [path for path in (armoured, binary) if path.exists()]
-    if held and before in ([], [split_login(given)[0]]):
-        return held[0], {}
+    armoured, binary = (
+        dest.parents[1] / "keyrings" / f"{dest.stem}.{suffix}" for suffix in ("asc", "gpg")
+    )
+    recorded_sources = re.findall(r"^# Key: (\S+)", _read_if_exists(dest), re.M)
+    installed = [path for path in (armoured, binary) if path.exists()]
+    if installed and recorded_sources in ([], [split_login(key_source)[0]]):
+        return installed[0], {}
     if module.check_mode:
         return armoured, {armoured: (b"", 0o644)}
-    key = fetch_key(module, given, key_login(given, url, login))
+    key = fetch_key(module, key_source, key_login(key_source, url, login))
     path = armoured if b"BEGIN PGP PUBLIC KEY" in key else binary
     return path, {armoured: None, binary: None} | {path: (key, 0o644)}
 
 
-def _apt_files(module: AnsibleModule, dest: Path, url: str, login: str) -> Files:
+def _apt_files(module: AnsibleModule, dest: Path, url: str, login: str) -> DesiredFiles:
+    """Return the .sources file, the credentials file and any key files for apt."""
     params = module.params
-    key, files = _apt_key(module, dest, url, login)
+    key_path, files = _apt_key(module, dest, url, login)
     files[_login_file(dest)] = (
-        _text(*_login_lines(dest, url, login), private=True) if login else None
+        _managed_file(*_login_lines(dest, url, login), private=True) if login else None
     )
-    files[dest] = _text(
+    files[dest] = _managed_file(
         f"# Key: {split_login(params['gpg_key'])[0]}",
         "Enabled: yes",
         "Types: deb",
@@ -179,34 +189,34 @@ def _apt_files(module: AnsibleModule, dest: Path, url: str, login: str) -> Files
         f"Suites: {params['suite']}",
         f"Components: {' '.join(params['components'])}",
         "Architectures: amd64",
-        f"Signed-By: {key}",
+        f"Signed-By: {key_path}",
     )
     return files
 
 
-def _apply(module: AnsibleModule, files: Files) -> bool:
-    """Write and remove files; return whether one was different."""
+def _apply(module: AnsibleModule, files: DesiredFiles) -> bool:
+    """Write and remove files, except in check mode; return whether any was different."""
     changed = False
-    for path, wanted in files.items():
-        held = (path.read_bytes(), stat.S_IMODE(path.stat().st_mode)) if path.exists() else None
-        changed |= held != wanted
-        if held == wanted or module.check_mode:
+    for path, desired in files.items():
+        current = (path.read_bytes(), stat.S_IMODE(path.stat().st_mode)) if path.exists() else None
+        changed |= current != desired
+        if current == desired or module.check_mode:
             continue
-        if wanted is None:
+        if desired is None:
             path.unlink()
             continue
         path.parent.mkdir(mode=0o755, exist_ok=True)
-        # The new file has its mode before it has a login. apt and dnf ignore its name.
+        # Set mode 0600 before writing credentials. apt and dnf ignore the temporary name.
         temporary = path.with_name(f".{path.name}~")
         temporary.unlink(missing_ok=True)
         temporary.touch(mode=0o600)
-        temporary.write_bytes(wanted[0])
-        temporary.chmod(wanted[1])
+        temporary.write_bytes(desired[0])
+        temporary.chmod(desired[1])
         temporary.replace(path)
     return changed
 
 
-def _without_logins(text: str) -> str:
+def _mask_credentials(text: str) -> str:
     text = re.sub(r"://[^/\s]*@", "://********@", text)
     return re.sub(r"^((?:username|password) *=).*", r"\1********", text, flags=re.M)
 
@@ -238,12 +248,12 @@ def main() -> None:
     dest = Path(params["dest"] or params["remove_outdated"])
     url, login = split_login(params["url"].rstrip("/"))
     login = params["login"].strip() or login
-    files: Files
+    files: DesiredFiles
     if dest.suffix not in (".repo", ".sources"):
         module.fail_json(msg=f"{dest} is not a repository file; give NAME.sources or NAME.repo")
     if params["remove_outdated"]:
-        wrong = dest.exists() and not _is_right(dest, url, login)
-        files = dict.fromkeys((dest, _login_file(dest)) if wrong else ())
+        is_outdated = dest.exists() and not _is_up_to_date(dest, url, login)
+        files = dict.fromkeys((dest, _login_file(dest)) if is_outdated else ())
     else:
         if not url.startswith("https://") or not params["gpg_key"].startswith(("https://", "/")):
             module.fail_json(msg=f"{url} and its gpg_key must be https:// addresses")
@@ -255,10 +265,10 @@ def main() -> None:
             files = _dnf_files(params, dest, url, login)
         else:
             files = _apt_files(module, dest, url, login)
-    before = _read(dest)
+    before = _read_if_exists(dest)
     after = (files[dest] or (b"", 0))[0].decode() if dest in files else before
-    diff = {"before_header": str(dest), "before": _without_logins(before)}
-    diff |= {"after_header": str(dest), "after": _without_logins(after)}
+    diff = {"before_header": str(dest), "before": _mask_credentials(before)}
+    diff |= {"after_header": str(dest), "after": _mask_credentials(after)}
     module.exit_json(changed=_apply(module, files), diff=diff)
 
 

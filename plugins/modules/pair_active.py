@@ -42,12 +42,12 @@ from ansible.module_utils.basic import AnsibleModule
 
 
 def main() -> None:
-    """Run the module."""
+    """Report whether this node has the HA pair's VIP; fail if that is not as expected."""
     options = {"address": {"type": "str", "required": True}, "expected": {"type": "bool"}}
     module = AnsibleModule(options, supports_check_mode=True)
     query = ["ip", "-oneline", "address", "show", "to", module.params["address"]]
-    _, shown, _ = module.run_command(query, check_rc=True)
-    active = bool(shown.strip())
+    _, output, _ = module.run_command(query, check_rc=True)
+    active = bool(output.strip())
     if module.params["expected"] not in (None, active):
         module.fail_json(
             msg="the services of the HA pair have moved during this run. Wait until one node has"

@@ -182,15 +182,15 @@ from pathlib import Path
 
 from ansible.module_utils.basic import AnsibleModule
 from ansible_collections.b2ct.cloud.plugins.module_utils.package_access import Settings
-from ansible_collections.b2ct.cloud.plugins.module_utils.repository_login import open_address
+from ansible_collections.b2ct.cloud.plugins.module_utils.repository_login import open_url
 
 #: State of a listening socket in /proc/net; for UDP it is that of an unconnected one.
-_LISTENS = {"tcp": "0A", "udp": "07"}
+_LISTEN_STATES = {"tcp": "0A", "udp": "07"}
 _ESTABLISHED = "01"
 _SSH_PORT = 22
 
 
-def release() -> dict[str, str]:
+def read_os_release() -> dict[str, str]:
     """Return ID, ID_LIKE, VERSION_ID and PRETTY_NAME of the node's os-release."""
     for path in (Path("/etc/os-release"), Path("/usr/lib/os-release")):
         if path.exists():
@@ -204,25 +204,25 @@ def release() -> dict[str, str]:
     return {}
 
 
-def in_parallel(
-    things: Iterable[str], look: Callable[[str], str], timeout: float
+def check_in_parallel(
+    items: Iterable[str], check: Callable[[str], str], timeout: float
 ) -> dict[str, str]:
-    """Check all things in parallel, and return those that fail, each with the reason."""
+    """Run ``check`` on all items in parallel, and return the reason for each that fails."""
     # Not used as a context manager, which would wait for a resolver that hangs.
     pool = concurrent.futures.ThreadPoolExecutor(max_workers=16)
-    waiting = {thing: pool.submit(look, thing) for thing in things}
-    concurrent.futures.wait(waiting.values(), timeout=timeout)
+    futures = {item: pool.submit(check, item) for item in items}
+    concurrent.futures.wait(futures.values(), timeout=timeout)
     failures = {}
-    for thing, future in waiting.items():
-        late = f"no answer within {timeout:.0f} s"
-        reason = future.result() if future.done() else late
+    for item, future in futures.items():
+        timeout_reason = f"no answer within {timeout:.0f} s"
+        reason = future.result() if future.done() else timeout_reason
         if reason:
-            failures[thing] = reason
+            failures[item] = reason
     pool.shutdown(wait=False)
     return failures
 
 
-def resolve(name: str) -> str:
+def resolve_error(name: str) -> str:
     """Return why a name does not resolve; empty if it does."""
     try:
         socket.getaddrinfo(name, None)
@@ -231,48 +231,55 @@ def resolve(name: str) -> str:
     return ""
 
 
-def fetch(url: str, timeout: float, login: str = "", access: Settings | None = None) -> str:
+def repository_error(
+    url: str, timeout: float, login: str = "", access: Settings | None = None
+) -> str:
     """Return why the index of a repository cannot be read; empty if it can."""
     try:
-        with open_address(url, login, timeout, access) as response:
+        with open_url(url, login, timeout, access) as response:
             status = response.status
     except urllib.error.HTTPError as error:
         status = error.code
     except (OSError, ValueError, HTTPException) as error:
         return str(getattr(error, "reason", None) or error)
-    if status != 200 and url.endswith("/Release"):  # apt needs only one of the two
-        return fetch(url.removesuffix("Release") + "InRelease", timeout, login, access)
+    if status != 200 and url.endswith("/Release"):  # apt needs only one of Release and InRelease
+        return repository_error(url.removesuffix("Release") + "InRelease", timeout, login, access)
     # A role's variable may still name a folder, which many servers refuse to list.
-    unlisted = status in (403, 405) and not re.search(
+    listing_refused = status in (403, 405) and not re.search(
         r"(Release|repomd\.xml)$|\?|metalink|mirrorlist", url
     )
-    return "" if status == 200 or unlisted else f"it answers with HTTP {status}"
+    return "" if status == 200 or listing_refused else f"it answers with HTTP {status}"
 
 
-def taken(ports: Iterable[str], root: Path = Path("/proc")) -> dict[str, list[str]]:
+def programs_by_port(ports: Iterable[str], root: Path = Path("/proc")) -> dict[str, list[str]]:
     """Return the programs that listen on some ports, such as ``{"tcp/80": ["nginx"]}``.
 
-    A program whose sockets cannot be read, as in a container, is ``?``; see :func:`hidden`.
+    A program whose sockets cannot be read, as in a container, is ``?``; see
+    :func:`unreadable_programs`.
     """
-    sockets: dict[str, str] = {}
-    for protocol, state in _LISTENS.items():
+    port_by_inode: dict[str, str] = {}
+    for protocol, state in _LISTEN_STATES.items():
         for table in (protocol, protocol + "6"):
-            for port, inode in _listening(root / "net" / table, state):
+            for port, inode in _ports_and_inodes(root / "net" / table, state):
                 if f"{protocol}/{port}" in ports:
-                    sockets[inode] = f"{protocol}/{port}"
-    programs = {**dict.fromkeys(sockets, "?"), **dict(_owners(root, set(sockets)))}
+                    port_by_inode[inode] = f"{protocol}/{port}"
+    program_by_inode = {
+        **dict.fromkeys(port_by_inode, "?"),
+        **dict(_socket_owners(root, set(port_by_inode))),
+    }
     listeners: dict[str, set[str]] = {}
-    for inode, key in sockets.items():
-        listeners.setdefault(key, set()).add(programs[inode])
-    return {key: sorted(names) for key, names in listeners.items()}
+    for inode, port_key in port_by_inode.items():
+        listeners.setdefault(port_key, set()).add(program_by_inode[inode])
+    return {port_key: sorted(names) for port_key, names in listeners.items()}
 
 
-def _listening(table: Path, state: str) -> Iterator[tuple[int, str]]:
+def _ports_and_inodes(table: Path, state: str) -> Iterator[tuple[int, str]]:
+    """Yield (local port, inode) of each socket in a state, from a table in /proc/net."""
     return ((port, fields[9]) for port, fields in _sockets(table, state))
 
 
 def _sockets(table: Path, state: str) -> Iterator[tuple[int, list[str]]]:
-    """Iterate over the local port and the columns of the sockets in a state."""
+    """Yield (local port, columns) of each socket in a state, from a table in /proc/net."""
     try:
         rows = table.read_text(encoding="ascii", errors="replace").splitlines()[1:]
     except OSError:
@@ -299,19 +306,19 @@ def ssh_clients_in(subnets: Iterable[str], root: Path = Path("/proc")) -> dict[s
     }
 
 
-def _owners(root: Path, inodes: set[str]) -> Iterator[tuple[str, str]]:
-    """Yield (inode, program) of the processes that have some sockets open."""
+def _socket_owners(root: Path, inodes: set[str]) -> Iterator[tuple[str, str]]:
+    """Yield (inode, program name) for each process that has one of these sockets open."""
     if not inodes:
         return
-    for folder in root.iterdir():
-        if not folder.name.isdigit():
+    for proc_dir in root.iterdir():
+        if not proc_dir.name.isdigit():
             continue
         try:
-            held = list((folder / "fd").iterdir())
-            program = (folder / "comm").read_text(encoding="utf-8", errors="replace").strip()
-        except OSError:  # it has ended
+            descriptors = list((proc_dir / "fd").iterdir())
+            program = (proc_dir / "comm").read_text(encoding="utf-8", errors="replace").strip()
+        except OSError:  # the process has ended
             continue
-        for descriptor in held:
+        for descriptor in descriptors:
             try:
                 link = os.readlink(descriptor)  # noqa: PTH115 - it is not a path
             except OSError:
@@ -320,19 +327,19 @@ def _owners(root: Path, inodes: set[str]) -> Iterator[tuple[str, str]]:
                 yield link[8:-1], program
 
 
-def hidden(root: Path = Path("/proc")) -> list[str]:
+def unreadable_programs(root: Path = Path("/proc")) -> list[str]:
     """Return the programs whose sockets even root cannot read."""
     names = set()
-    for folder in root.iterdir():
-        if folder.name.isdigit():
-            name = f"process {folder.name}"
+    for proc_dir in root.iterdir():
+        if proc_dir.name.isdigit():
+            name = f"process {proc_dir.name}"
             try:
-                name = (folder / "comm").read_text(encoding="utf-8", errors="replace").strip()
-                for descriptor in (folder / "fd").iterdir():
+                name = (proc_dir / "comm").read_text(encoding="utf-8", errors="replace").strip()
+                for descriptor in (proc_dir / "fd").iterdir():
                     os.readlink(descriptor)  # noqa: PTH115 - it is not a path
             except PermissionError:
                 names.add(name)
-            except OSError:  # it has ended
+            except OSError:  # the process has ended
                 continue
     return sorted(names)
 
@@ -344,7 +351,7 @@ def memory_mb() -> int:
     return int(match.group(1)) // 1024 if match else 0
 
 
-def virtualization(cpuinfo: Path = Path("/proc/cpuinfo")) -> bool:
+def has_virtualization(cpuinfo: Path = Path("/proc/cpuinfo")) -> bool:
     """Return whether the CPU supports VT-x or AMD-V."""
     text = cpuinfo.read_text(encoding="utf-8", errors="replace")
     return bool(re.search(r"^flags\s*:.*\b(vmx|svm)\b", text, re.MULTILINE))
@@ -407,7 +414,7 @@ ARGUMENTS = {
 
 
 def main() -> None:
-    """Return the node's properties; the controller checks them (module_utils/precheck.py)."""
+    """Return the node's facts; the controller checks them (module_utils/precheck.py)."""
     module = AnsibleModule(argument_spec=ARGUMENTS, supports_check_mode=True)
     params = module.params
     timeout = params["timeout"]
@@ -415,19 +422,21 @@ def main() -> None:
     module.exit_json(
         changed=False,
         seen={
-            "release": release(),
-            "unresolved": in_parallel(params["names"], resolve, timeout),
-            "silent": in_parallel(
+            "release": read_os_release(),
+            "unresolved": check_in_parallel(params["names"], resolve_error, timeout),
+            "silent": check_in_parallel(
                 params["repositories"],
-                lambda url: fetch(url, timeout, logins.get(url) or "", params["access"]),
+                lambda url: repository_error(url, timeout, logins.get(url) or "", params["access"]),
                 timeout + 2,
             ),
             "not_mounted": [path for path in params["mounts"] if not os.path.ismount(path)],
             "no_device": [path for path in params["devices"] if not is_block_device(path)],
-            "taken": taken({f"{row['protocol']}/{row['port']}" for row in params["ports"]}),
-            "hidden": hidden(),
+            "taken": programs_by_port(
+                {f"{row['protocol']}/{row['port']}" for row in params["ports"]}
+            ),
+            "hidden": unreadable_programs(),
             "cut_off": ssh_clients_in(params["vpn_subnets"]),
-            "virtualization": virtualization(),
+            "virtualization": has_virtualization(),
             "memory_mb": memory_mb(),
             "free_mb": {path: free_mb(path) for path in params["free_mb"]},
         },

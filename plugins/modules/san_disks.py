@@ -67,40 +67,42 @@ from pathlib import Path
 from ansible.module_utils.basic import AnsibleModule
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.upload_folder import UPLOAD_FOLDER
 from ansible_collections.b2ct.cloud.plugins.module_utils.san import (
-    ERASE,
-    GROUP,
-    each,
+    ERASE_OPTION,
+    GROUP_OPTIONS,
+    inspect_each_lun,
     run,
 )
 from ansible_collections.b2ct.cloud.plugins.module_utils.san_contents import (
-    foreign,
+    foreign_disks,
+    inspect_lun,
     lock_owner,
-    look,
-    refusals,
+    volume_group_refusals,
 )
 
 
 def main() -> None:
-    """Run the module."""
+    """Inspect the SAN's LUNs without changing them, and fail if they must not be used."""
     module = AnsibleModule(
         argument_spec={
             "luns": {"type": "dict", "required": True},
-            **ERASE,
-            **GROUP,
+            **ERASE_OPTION,
+            **GROUP_OPTIONS,
             "mount": {"type": "path", "default": ""},
         },
         supports_check_mode=True,
     )
-    seen, problems = each(module.params["luns"], lambda lun: look(run, lun))
+    luns, problems = inspect_each_lun(module.params["luns"], lambda lun: inspect_lun(run, lun))
     group = module.params["volume_group"]
-    owner = (
-        lock_owner(run, group) if any(one.contents.group == group for one in seen.values()) else ""
+    lock_cluster = (
+        lock_owner(run, group) if any(lun.contents.group == group for lun in luns.values()) else ""
     )
-    problems += refusals(seen, group, module.params["erase"], module.params["cluster"], owner)
+    problems += volume_group_refusals(
+        luns, group, module.params["erase"], module.params["cluster"], lock_cluster
+    )
     mount = Path(module.params["mount"] or "/nonexistent")
-    hidden = mount.iterdir() if mount.is_dir() and not mount.is_mount() else ()
-    # A front-end creates the folder of uploads again.
-    if any(entry.name != UPLOAD_FOLDER for entry in hidden):
+    covered_entries = mount.iterdir() if mount.is_dir() and not mount.is_mount() else ()
+    # The upload folder may be hidden by the mount: a front-end creates it again.
+    if any(entry.name != UPLOAD_FOLDER for entry in covered_entries):
         problems.append(
             f"{mount} is not empty, and the mounted file system would hide its files; move them"
             " away first"
@@ -109,11 +111,11 @@ def main() -> None:
         module.fail_json(msg="; ".join(problems), problems=problems)
     module.exit_json(
         changed=False,
-        devices={name: one.device for name, one in seen.items()},
-        sizes={name: one.size for name, one in seen.items()},
-        paths={name: one.paths for name, one in seen.items()},
-        holds={name: list(one.contents.words) for name, one in seen.items()},
-        erases=list(foreign(seen, group)),
+        devices={name: lun.device for name, lun in luns.items()},
+        sizes={name: lun.size for name, lun in luns.items()},
+        paths={name: lun.paths for name, lun in luns.items()},
+        holds={name: list(lun.contents.signatures) for name, lun in luns.items()},
+        erases=list(foreign_disks(luns, group)),
     )
 
 

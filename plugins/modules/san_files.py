@@ -58,19 +58,19 @@ steps:
 import os
 
 from ansible.module_utils.basic import AnsibleModule
-from ansible_collections.b2ct.cloud.plugins.module_utils.san import VOLUME, run
+from ansible_collections.b2ct.cloud.plugins.module_utils.san import VOLUME_OPTIONS, run
 from ansible_collections.b2ct.cloud.plugins.module_utils.san_volume import (
     SharedVolume,
-    mounted_steps,
+    grow_file_system_steps,
 )
-from ansible_collections.b2ct.cloud.plugins.module_utils.steps import Steps
+from ansible_collections.b2ct.cloud.plugins.module_utils.steps import StepRunner
 
 
 def main() -> None:
-    """Run the module."""
+    """Grow the mounted GFS2 file system to its volume's size, and add missing journals."""
     module = AnsibleModule(
         argument_spec={
-            **VOLUME,
+            **VOLUME_OPTIONS,
             "mount": {"type": "path", "required": True},
             "journals": {"type": "int", "required": True},
             "journal_size": {"type": "int", "required": True},
@@ -85,12 +85,14 @@ def main() -> None:
         cluster="",
         **{key: params[key] for key in ("name", "mount", "journals", "journal_size")},
     )
-    steps = Steps(module, run)
-    rc, size, _ = run("blockdev", "--getsize64", volume.device)
+    steps = StepRunner(module, run)
+    rc, volume_bytes, _ = run("blockdev", "--getsize64", volume.device)
     if rc == 0 and os.path.ismount(volume.mount):
         usage = os.statvfs(volume.mount)
-        room = usage.f_blocks * usage.f_frsize
-        steps.take(mounted_steps(run, volume, room, int(size), params["grown"]))
+        fs_bytes = usage.f_blocks * usage.f_frsize
+        steps.run_steps(
+            grow_file_system_steps(run, volume, fs_bytes, int(volume_bytes), params["grown"])
+        )
     module.exit_json(**steps.result())
 
 

@@ -49,14 +49,18 @@ from dataclasses import asdict
 
 from ansible.module_utils.basic import AnsibleModule
 from ansible_collections.b2ct.cloud.plugins.module_utils.san import SanError, run
-from ansible_collections.b2ct.cloud.plugins.module_utils.san_iscsi import discovery, missing_logins
+from ansible_collections.b2ct.cloud.plugins.module_utils.san_iscsi import (
+    discovery_command,
+    missing_logins,
+)
 
 
 def main() -> None:
-    """Run the module."""
-    names = {"type": "list", "elements": "str", "required": True}
+    """Log in to each iSCSI target that a portal offers and that has no session yet."""
+    string_list_option = {"type": "list", "elements": "str", "required": True}
     module = AnsibleModule(
-        argument_spec={"portals": names, "targets": names}, supports_check_mode=True
+        argument_spec={"portals": string_list_option, "targets": string_list_option},
+        supports_check_mode=True,
     )
     try:
         logins = missing_logins(run, module.params["portals"], module.params["targets"])
@@ -67,10 +71,17 @@ def main() -> None:
         module.fail_json(msg=str(error))
     if not module.check_mode:
         for portal in dict.fromkeys(login.portal for login in logins):
-            module.run_command(discovery(portal), check_rc=True)
+            module.run_command(discovery_command(portal), check_rc=True)
         for login in logins:
-            record = ["--mode", "node", "--targetname", login.target, "--portal", login.portal]
-            module.run_command(["iscsiadm", *record, "--login"], check_rc=True)
+            node_options = [
+                "--mode",
+                "node",
+                "--targetname",
+                login.target,
+                "--portal",
+                login.portal,
+            ]
+            module.run_command(["iscsiadm", *node_options, "--login"], check_rc=True)
     module.exit_json(changed=bool(logins), logins=[asdict(login) for login in logins])
 
 

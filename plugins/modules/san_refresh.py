@@ -36,16 +36,16 @@ steps:
 """
 
 from ansible.module_utils.basic import AnsibleModule
-from ansible_collections.b2ct.cloud.plugins.module_utils.san import VOLUME, run
+from ansible_collections.b2ct.cloud.plugins.module_utils.san import VOLUME_OPTIONS, run
 from ansible_collections.b2ct.cloud.plugins.module_utils.san_volume import refresh_steps
-from ansible_collections.b2ct.cloud.plugins.module_utils.steps import Steps
+from ansible_collections.b2ct.cloud.plugins.module_utils.steps import StepRunner
 
 
 def main() -> None:
-    """Run the module."""
-    module = AnsibleModule(argument_spec=VOLUME, supports_check_mode=True)
-    steps = Steps(module, run)
-    steps.take(refresh_steps(run, module.params["volume_group"], module.params["name"]))
+    """Reload a shared logical volume that another node has grown."""
+    module = AnsibleModule(argument_spec=VOLUME_OPTIONS, supports_check_mode=True)
+    steps = StepRunner(module, run)
+    steps.run_steps(refresh_steps(run, module.params["volume_group"], module.params["name"]))
     module.exit_json(**steps.result())
 
 

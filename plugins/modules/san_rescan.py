@@ -39,26 +39,30 @@ steps:
 """
 
 from ansible.module_utils.basic import AnsibleModule
-from ansible_collections.b2ct.cloud.plugins.module_utils.san import each, run
-from ansible_collections.b2ct.cloud.plugins.module_utils.san_rescan import is_there, rescan, scan
-from ansible_collections.b2ct.cloud.plugins.module_utils.steps import Steps
+from ansible_collections.b2ct.cloud.plugins.module_utils.san import inspect_each_lun, run
+from ansible_collections.b2ct.cloud.plugins.module_utils.san_rescan import (
+    has_device,
+    rescan_size,
+    scan_scsi_hosts,
+)
+from ansible_collections.b2ct.cloud.plugins.module_utils.steps import StepRunner
 
 
 def main() -> None:
-    """Run the module."""
+    """Scan for missing LUNs, and resize the multipath devices of LUNs that have grown."""
     module = AnsibleModule(
         argument_spec={"luns": {"type": "dict", "required": True}}, supports_check_mode=True
     )
     luns = module.params["luns"]
-    known, _ = each(luns, is_there)
-    if not all(known.values()):
-        scan(run, [name for name, lun in luns.items() if int(lun["paths"]) > 1])
-    found, problems = each(luns, rescan)
+    is_visible, _ = inspect_each_lun(luns, has_device)
+    if not all(is_visible.values()):
+        scan_scsi_hosts(run, [name for name, lun in luns.items() if int(lun["paths"]) > 1])
+    steps_by_lun, problems = inspect_each_lun(luns, rescan_size)
     if problems:
         module.fail_json(msg="; ".join(problems), problems=problems)
-    steps = Steps(module, run)
-    for one in found.values():
-        steps.take(one)
+    steps = StepRunner(module, run)
+    for lun_steps in steps_by_lun.values():
+        steps.run_steps(lun_steps)
     module.exit_json(**steps.result())
 
 

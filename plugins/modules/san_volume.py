@@ -69,22 +69,27 @@ steps:
 """
 
 from ansible.module_utils.basic import AnsibleModule
-from ansible_collections.b2ct.cloud.plugins.module_utils.san import ERASE, GROUP, SanError, run
+from ansible_collections.b2ct.cloud.plugins.module_utils.san import (
+    ERASE_OPTION,
+    GROUP_OPTIONS,
+    SanError,
+    run,
+)
 from ansible_collections.b2ct.cloud.plugins.module_utils.san_volume import (
     SharedVolume,
     group_steps,
     volume_steps,
 )
-from ansible_collections.b2ct.cloud.plugins.module_utils.steps import Steps
+from ansible_collections.b2ct.cloud.plugins.module_utils.steps import StepRunner
 
 
 def main() -> None:
-    """Run the module."""
+    """Create or extend the volume group and, if one is named, its GFS2 volume."""
     module = AnsibleModule(
         argument_spec={
             "disks": {"type": "dict", "required": True},
-            **ERASE,
-            **GROUP,
+            **ERASE_OPTION,
+            **GROUP_OPTIONS,
             "name": {"type": "str", "default": ""},
             "size": {"type": "int", "default": 0},
             "journals": {"type": "int", "default": 0},
@@ -98,17 +103,19 @@ def main() -> None:
         disks=params["disks"],
         **{key: params[key] for key in ("cluster", "name", "size", "journals", "journal_size")},
     )
-    steps = Steps(module, run)
+    steps = StepRunner(module, run)
     try:
-        locks = bool(volume.cluster) and not module.check_mode
-        if locks:  # harmless when the group does not exist yet, or its locks are already running
+        uses_dlm_locks = bool(volume.cluster) and not module.check_mode
+        if (
+            uses_dlm_locks
+        ):  # harmless when the group does not exist yet, or its locks are already running
             run("vgchange", "--lockstart", volume.group)
         existed = run("vgs", volume.group)[0] == 0
-        steps.take(group_steps(run, volume, params["erase"]))
+        steps.run_steps(group_steps(run, volume, params["erase"]))
         if volume.name:
-            if locks:
+            if uses_dlm_locks:
                 run("lvchange", "--activate", "sy", f"{volume.group}/{volume.name}")
-            steps.take(volume_steps(run, volume))
+            steps.run_steps(volume_steps(run, volume))
     except SanError as error:
         module.fail_json(msg=str(error))
     module.exit_json(existed=existed, **steps.result())

@@ -77,46 +77,51 @@ steps:
 """
 
 from ansible.module_utils.basic import AnsibleModule
-from ansible_collections.b2ct.cloud.plugins.module_utils.san import ERASE, each, run
-from ansible_collections.b2ct.cloud.plugins.module_utils.sbd import (
-    Header,
-    foreign,
-    header_steps,
-    look,
-    refusals,
+from ansible_collections.b2ct.cloud.plugins.module_utils.san import (
+    ERASE_OPTION,
+    inspect_each_lun,
+    run,
 )
-from ansible_collections.b2ct.cloud.plugins.module_utils.steps import Steps
+from ansible_collections.b2ct.cloud.plugins.module_utils.sbd import (
+    SbdHeader,
+    foreign_disks,
+    header_refusals,
+    header_steps,
+    inspect_sbd_disk,
+)
+from ansible_collections.b2ct.cloud.plugins.module_utils.steps import StepRunner
 
 
 def main() -> None:
-    """Run the module."""
+    """Inspect the SBD disks; with ``make``, write the SBD header where it is needed."""
     module = AnsibleModule(
         argument_spec={
             "disks": {"type": "dict", "required": True},
             "watchdog_timeout": {"type": "int", "required": True},
             "msgwait": {"type": "int", "required": True},
-            **ERASE,
+            **ERASE_OPTION,
             "make": {"type": "bool", "default": False},
             "running": {"type": "list", "elements": "str", "default": []},
         },
         supports_check_mode=True,
     )
     params = module.params
-    expected = Header(params["watchdog_timeout"], params["msgwait"])
-    seen, problems = each(params["disks"], lambda lun: look(run, lun))
-    runs = run("systemctl", "is-active", "--quiet", "sbd")[0] == 0
-    # The option running is set only with make: one member alone does not know the others.
-    problems += refusals(seen, expected, params["erase"], params["running"])
+    expected = SbdHeader(params["watchdog_timeout"], params["msgwait"])
+    disks, problems = inspect_each_lun(params["disks"], lambda lun: inspect_sbd_disk(run, lun))
+    sbd_is_active = run("systemctl", "is-active", "--quiet", "sbd")[0] == 0
+    # The option ``running`` is set only with ``make``: one node alone does not know about the
+    # others.
+    problems += header_refusals(disks, expected, params["erase"], params["running"])
     if problems:
         module.fail_json(msg="; ".join(problems), problems=problems)
-    steps = Steps(module, run)
-    for name, disk in seen.items() if params["make"] else ():
-        steps.take(header_steps(name, disk, expected))
+    steps = StepRunner(module, run)
+    for name, disk in disks.items() if params["make"] else ():
+        steps.run_steps(header_steps(name, disk, expected))
     module.exit_json(
-        devices={name: one.device for name, one in seen.items()},
-        sizes={name: one.size for name, one in seen.items()},
-        running=runs,
-        erases=list(foreign(seen, expected)),
+        devices={name: disk.device for name, disk in disks.items()},
+        sizes={name: disk.size for name, disk in disks.items()},
+        running=sbd_is_active,
+        erases=list(foreign_disks(disks, expected)),
         **steps.result(),
     )
 

@@ -55,16 +55,16 @@ from pathlib import Path
 from ansible.module_utils.basic import AnsibleModule
 from ansible_collections.b2ct.cloud.plugins.module_utils.san import run
 from ansible_collections.b2ct.cloud.plugins.module_utils.watchdog import (
-    SOFT_MODULE,
-    behind,
-    loaded,
+    SOFTDOG_MODULE,
+    is_module_loaded,
     module_for,
+    watchdog_for_device,
     watchdogs,
 )
 
 
 def main() -> None:
-    """Run the module."""
+    """Load the watchdog's kernel module if needed, and report the watchdog of ``device``."""
     module = AnsibleModule(
         argument_spec={
             "device": {"type": "path", "default": "/dev/watchdog"},
@@ -73,24 +73,32 @@ def main() -> None:
         supports_check_mode=True,
     )
     device = module.params["device"]
-    needed = module_for(module.params["module"], watchdogs())
-    changed = bool(needed) and not loaded(needed)
+    kernel_module = module_for(module.params["module"], watchdogs())
+    changed = bool(kernel_module) and not is_module_loaded(kernel_module)
     if changed and module.check_mode:
-        module.exit_json(changed=True, identity="", software=needed == SOFT_MODULE, module=needed)
+        module.exit_json(
+            changed=True,
+            identity="",
+            software=kernel_module == SOFTDOG_MODULE,
+            module=kernel_module,
+        )
     if changed:
-        rc, _, err = run("modprobe", needed)
+        rc, _, err = run("modprobe", kernel_module)
         if rc != 0:
-            module.fail_json(msg=f"the kernel cannot load {needed}: {err.strip()}")
+            module.fail_json(msg=f"the kernel cannot load {kernel_module}: {err.strip()}")
     devices = watchdogs()
-    here = behind(device, devices)
-    if here is None or not Path(device).exists():
-        others = ", ".join(f"/dev/{one.name} ({one.identity})" for one in devices.values())
+    watchdog = watchdog_for_device(device, devices)
+    if watchdog is None or not Path(device).exists():
+        available = ", ".join(f"/dev/{other.name} ({other.identity})" for other in devices.values())
         module.fail_json(
-            msg=f"the watchdog {device} does not exist; this host has {others or 'none'}"
+            msg=f"the watchdog {device} does not exist; this host has {available or 'none'}"
         )
     else:
         module.exit_json(
-            changed=changed, identity=here.identity, software=here.is_software, module=needed
+            changed=changed,
+            identity=watchdog.identity,
+            software=watchdog.is_software,
+            module=kernel_module,
         )
 
 

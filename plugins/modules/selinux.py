@@ -66,36 +66,38 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 
 from ansible.module_utils.basic import AnsibleModule
-from ansible_collections.b2ct.cloud.plugins.module_utils.san import Run, run
-from ansible_collections.b2ct.cloud.plugins.module_utils.steps import Step, Steps
+from ansible_collections.b2ct.cloud.plugins.module_utils.san import CommandRunner, run
+from ansible_collections.b2ct.cloud.plugins.module_utils.steps import Step, StepRunner
 
 
-def boolean_steps(run: Run, names: list[str]) -> Iterator[Step]:
+def boolean_steps(run: CommandRunner, names: list[str]) -> Iterator[Step]:
     """Yield the steps that switch missing booleans on."""
     for name in names:
         if not run("getsebool", name)[1].rstrip().endswith(" on"):
             yield Step(f"switch the boolean {name} on", ("setsebool", "-P", name, "on"))
 
 
-def port_steps(run: Run, ports: Mapping[str, str]) -> Iterator[Step]:
+def port_steps(run: CommandRunner, ports: Mapping[str, str]) -> Iterator[Step]:
     """Yield the steps that label ports: modify those in the policy, add all others."""
     if not ports:
         return
-    labels = [line.split(None, 2) for line in run("semanage", "port", "-l", "-n")[1].splitlines()]
+    port_rules = [
+        line.split(None, 2) for line in run("semanage", "port", "-l", "-n")[1].splitlines()
+    ]
     for port, label in ports.items():
-        types = [
-            kind
-            for kind, protocol, listed in labels
-            if protocol == "tcp" and str(port) in listed.split(", ")
+        current_types = [
+            selinux_type
+            for selinux_type, protocol, port_list in port_rules
+            if protocol == "tcp" and str(port) in port_list.split(", ")
         ]
-        if label not in types:
-            action = "-m" if types else "-a"
+        if label not in current_types:
+            action = "-m" if current_types else "-a"
             argv = ("semanage", "port", action, "-t", label, "-p", "tcp", str(port))
             yield Step(f"label port {port} as {label}", argv)
 
 
-def policy_steps(run: Run, policies: Mapping[str, str]) -> Iterator[Step]:
-    """Yield the steps that install changed policy modules; writes files into the current folder."""
+def policy_steps(run: CommandRunner, policies: Mapping[str, str]) -> Iterator[Step]:
+    """Yield the steps that install changed policy modules. Writes to the current folder."""
     for name, text in policies.items():
         file = Path(f"{name}.cil")
         run("semodule", "--cil", f"--extract={name}")
@@ -104,30 +106,39 @@ def policy_steps(run: Run, policies: Mapping[str, str]) -> Iterator[Step]:
             yield Step(f"install the policy module {name}", ("semodule", "-i", str(file)))
 
 
-def folder_steps(run: Run, folders: Mapping[str, str]) -> Iterator[Step]:
-    """Yield the steps that give folders and their contents a type that outlasts a relabelling."""
+def folder_steps(run: CommandRunner, folders: Mapping[str, str]) -> Iterator[Step]:
+    """Yield the steps that give folder trees an SELinux type that survives a relabelling."""
     if not folders:
         return
-    listed = run("semanage", "fcontext", "-l", "-n", "-C")[1]
-    own = {words[0]: words[-1] for words in map(str.split, listed.splitlines()) if words}
-    # Labels belong to the path without links. A link needs one, too: programs must read it.
-    paths = {
+    listing = run("semanage", "fcontext", "-l", "-n", "-C")[1]
+    local_contexts = {
+        fields[0]: fields[-1] for fields in map(str.split, listing.splitlines()) if fields
+    }
+    # Label the resolved path. A symlink needs the label too, because programs must read it.
+    label_by_path = {
         str(path): label
         for folder, label in folders.items()
         for path in (Path(folder).resolve(), Path(folder).parent.resolve() / Path(folder).name)
     }
-    for path, label in paths.items():
+    for path, label in label_by_path.items():
         pattern = re.sub(r"[.+]", r"\\\g<0>", path) + "(/.*)?"
-        if f":{label}:" in own.get(pattern, ""):
+        if f":{label}:" in local_contexts.get(pattern, ""):
             yield from path_steps(run, [path])
             continue
-        argv = ("semanage", "fcontext", "-m" if pattern in own else "-a", "-t", label, pattern)
+        argv = (
+            "semanage",
+            "fcontext",
+            "-m" if pattern in local_contexts else "-a",
+            "-t",
+            label,
+            pattern,
+        )
         yield Step(f"label {path} as {label}", argv)
         if Path(path).exists():
             yield Step(f"restore the labels of {path}", ("restorecon", "-R", path))
 
 
-def path_steps(run: Run, paths: list[str]) -> Iterator[Step]:
+def path_steps(run: CommandRunner, paths: list[str]) -> Iterator[Step]:
     """Yield the steps that restore the labels of folders whose own label is wrong."""
     for path in paths:
         if Path(path).exists() and run("restorecon", "-n", "-v", path)[1].strip():
@@ -146,14 +157,14 @@ def main() -> None:
         },
         supports_check_mode=True,
     )
-    steps = Steps(module, run)
+    steps = StepRunner(module, run)
     if run("selinuxenabled")[0] == 0:
         os.chdir(module.tmpdir)
-        steps.take(boolean_steps(run, module.params["booleans"]))
-        steps.take(port_steps(run, module.params["ports"]))
-        steps.take(policy_steps(run, module.params["policies"]))
-        steps.take(folder_steps(run, module.params["folders"]))
-        steps.take(path_steps(run, module.params["paths"]))
+        steps.run_steps(boolean_steps(run, module.params["booleans"]))
+        steps.run_steps(port_steps(run, module.params["ports"]))
+        steps.run_steps(policy_steps(run, module.params["policies"]))
+        steps.run_steps(folder_steps(run, module.params["folders"]))
+        steps.run_steps(path_steps(run, module.params["paths"]))
     module.exit_json(**steps.result())
 
 

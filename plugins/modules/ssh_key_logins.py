@@ -74,8 +74,8 @@ from typing import Any, Dict, List, Optional
 
 from ansible.module_utils.basic import AnsibleModule
 
-_DAY = 86400
-_NO_LOGIN = ("nologin", "false", "sync", "halt", "shutdown")
+_DAY_S = 86400
+_NO_LOGIN_SHELLS = ("nologin", "false", "sync", "halt", "shutdown")
 
 
 def key_body(line: str) -> Optional[str]:
@@ -92,22 +92,26 @@ def expired(name: str, shadow: str, now: float) -> bool:
     for line in shadow.splitlines():
         fields = line.split(":")
         if fields[0] == name and len(fields) > 7 and fields[7]:
-            return int(fields[7]) * _DAY <= now
+            return int(fields[7]) * _DAY_S <= now
     return False
 
 
-def settings_problem(name: str, groups: List[str], settings: Dict[str, List[str]]) -> Optional[str]:
+def settings_problem(
+    user_name: str, groups: List[str], settings: Dict[str, List[str]]
+) -> Optional[str]:
     """Return the setting of sshd (``sshd -T``) that prevents a login; None if there is none."""
     if settings.get("pubkeyauthentication", ["yes"]) != ["yes"]:
         return "sshd accepts no keys (PubkeyAuthentication)"
-    for who, names in (("users", [name]), ("groups", groups)):
-        allowed = settings.get(f"allow{who}", [])
-        denied = settings.get(f"deny{who}", [])
-        if any(fnmatchcase(one, pattern) for one in names for pattern in denied):
-            return f"sshd denies it (Deny{who.capitalize()})"
+    for list_kind, names in (("users", [user_name]), ("groups", groups)):
+        allowed = settings.get(f"allow{list_kind}", [])
+        denied = settings.get(f"deny{list_kind}", [])
+        if any(fnmatchcase(name, pattern) for name in names for pattern in denied):
+            return f"sshd denies it (Deny{list_kind.capitalize()})"
         patterns = [pattern.split("@")[0] for pattern in allowed]
-        if allowed and not any(fnmatchcase(one, pattern) for one in names for pattern in patterns):
-            return f"sshd does not allow it (Allow{who.capitalize()})"
+        if allowed and not any(
+            fnmatchcase(name, pattern) for name in names for pattern in patterns
+        ):
+            return f"sshd does not allow it (Allow{list_kind.capitalize()})"
     return None
 
 
@@ -120,13 +124,13 @@ def parse_settings(text: str) -> Dict[str, List[str]]:
     return settings
 
 
-def mode_problem(path: Path, user: int) -> Optional[str]:
+def mode_problem(path: Path, uid: int) -> Optional[str]:
     """Return why sshd's StrictModes would refuse a file or folder; None if it would not."""
     try:
         status = path.stat()
     except OSError as error:
         return f"{path}: {error.strerror}"
-    if status.st_uid not in (0, user):
+    if status.st_uid not in (0, uid):
         return f"{path} belongs to another user"
     if status.st_mode & (stat.S_IWGRP | stat.S_IWOTH):
         return f"{path} is writable for others (mode {stat.S_IMODE(status.st_mode):04o})"
@@ -134,24 +138,27 @@ def mode_problem(path: Path, user: int) -> Optional[str]:
 
 
 def files_problem(account: Any, user_keys: List[str], patterns: List[str]) -> Optional[str]:  # noqa: ANN401
-    """Return why sshd would accept none of the keys; None if it would accept one."""
+    """Return why sshd accepts none of a user's keys from authorized_keys; else None."""
     problem = None
     home = Path(account.pw_dir)
     for pattern in patterns:
-        named = pattern.replace("%%", "%").replace("%h", account.pw_dir)
-        path = home / named.replace("%u", account.pw_name)
+        expanded = pattern.replace("%%", "%").replace("%h", account.pw_dir)
+        path = home / expanded.replace("%u", account.pw_name)
         if not path.exists():
             problem = problem or f"{path} is missing"
             continue
-        trusted = [path, path.parent, *([home] if home in path.parents else [])]
+        checked_paths = [path, path.parent, *([home] if home in path.parents else [])]
         wrong_mode = next(
-            filter(None, (mode_problem(one, account.pw_uid) for one in trusted)), None
+            filter(
+                None, (mode_problem(checked_path, account.pw_uid) for checked_path in checked_paths)
+            ),
+            None,
         )
         if wrong_mode:
             return wrong_mode
         lines = path.read_text(encoding="utf-8", errors="replace").splitlines()
-        keys = {key_body(line) for line in lines if not line.lstrip().startswith("#")}
-        if keys & {key_body(line) for line in user_keys} - {None}:
+        authorized_keys = {key_body(line) for line in lines if not line.lstrip().startswith("#")}
+        if authorized_keys & {key_body(line) for line in user_keys} - {None}:
             return None
         problem = f"none of the user's keys is in {path}"
     return problem or "sshd reads no file with keys (AuthorizedKeysFile)"
@@ -163,7 +170,7 @@ def login_problem(user: Dict[str, Any], sshd: str, groups: List[str], shadow: st
         account = pwd.getpwnam(user["name"])
     except KeyError:
         return "the account does not exist"
-    if Path(account.pw_shell).name in _NO_LOGIN or not os.access(account.pw_shell, os.X_OK):
+    if Path(account.pw_shell).name in _NO_LOGIN_SHELLS or not os.access(account.pw_shell, os.X_OK):
         return f"its shell {account.pw_shell} does not allow logins"
     if expired(user["name"], shadow, time.time()):
         return "the account has expired"
@@ -174,15 +181,15 @@ def login_problem(user: Dict[str, Any], sshd: str, groups: List[str], shadow: st
 
 
 def main() -> None:
-    """Run the module."""
-    user = {
+    """Report which users can log in with an SSH key, and why the others cannot."""
+    user_options = {
         "name": {"type": "str", "required": True},
         "comment": {"type": "str", "default": ""},
         "ssh_keys": {"type": "list", "elements": "str", "required": True, "no_log": False},
     }
     module = AnsibleModule(
         argument_spec={
-            "users": {"type": "list", "elements": "dict", "required": True, "options": user}
+            "users": {"type": "list", "elements": "dict", "required": True, "options": user_options}
         },
         supports_check_mode=True,
     )
@@ -190,14 +197,14 @@ def main() -> None:
     shadow = Path("/etc/shadow").read_text(encoding="utf-8", errors="replace")
     usable: List[str] = []
     problems: List[str] = []
-    for one in module.params["users"]:
-        name = one["name"]
-        code, settings, _ = module.run_command(
+    for user in module.params["users"]:
+        name = user["name"]
+        exit_code, settings, _ = module.run_command(
             [sshd, "-T", "-C", f"user={name},host=h,addr=127.0.0.1"]
         )
         _, groups, _ = module.run_command(["id", "-nG", "--", name])
         # Invalid settings of sshd are reported by the task that checks its configuration.
-        reason = login_problem(one, settings if code == 0 else "", groups.split(), shadow)
+        reason = login_problem(user, settings if exit_code == 0 else "", groups.split(), shadow)
         if reason:
             problems.append(f"{name}: {reason}")
         else:

@@ -1,4 +1,4 @@
-"""The module ``b2ct.cloud.wait_for_transfers``. It looks once; its action plugin repeats that."""
+"""The module ``b2ct.cloud.wait_for_transfers``. It polls once; its action plugin repeats it."""
 
 # ruff: noqa: E402 - Ansible expects the documentation before the imports
 

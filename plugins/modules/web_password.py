@@ -52,9 +52,9 @@ from ansible.module_utils.basic import AnsibleModule
 
 
 def bcrypt(password: bytes) -> str:
-    """Return the hash; something else if libcrypt does not know the method.
+    """Return a password's bcrypt hash; not ``$2b$…`` if libcrypt does not support bcrypt.
 
-    Nobody can guess 256 random bits, so the lowest cost and a derived salt are enough.
+    The password has 256 random bits, so the lowest cost and a derived salt are enough.
     """
     crypt = ctypes.CDLL(ctypes.util.find_library("crypt") or "libcrypt.so.1").crypt
     crypt.restype = ctypes.c_char_p
@@ -63,7 +63,7 @@ def bcrypt(password: bytes) -> str:
 
 
 def main() -> None:
-    """Run the module."""
+    """Create a random password file if there is none, and return its bcrypt hash."""
     module = AnsibleModule(
         argument_spec={
             "path": {"type": "path", "required": True},

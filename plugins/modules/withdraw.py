@@ -84,7 +84,7 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.leftovers.search import
 
 
 def main() -> None:
-    """Run the module."""
+    """Revoke the access that site.yml no longer grants on this node, unless it is blocked."""
     module = AnsibleModule(
         argument_spec={
             "admins": {"type": "list", "elements": "dict", "default": []},
@@ -108,25 +108,28 @@ def main() -> None:
         # In check mode the accounts of new admins do not exist yet.
         "foreseen": module.check_mode,
     }
-    # An admin's units are left to the pair's role, which has the final list of them.
-    later = "resource" if module.params["groups"] else ""
-    access = [item for item in find_leftovers(site) if item.access and item.kind != later]
-    due = [item for item in access if not item.blocked]
+    # Leave an admin's units to the HA pair's role, which has the final list of them.
+    deferred_kind = "resource" if module.params["groups"] else ""
+    access_items = [
+        item for item in find_leftovers(site) if item.access and item.kind != deferred_kind
+    ]
+    removable = [item for item in access_items if not item.blocked]
     if not module.check_mode:
         try:
-            for item in due:
+            for item in removable:
                 item.remove()
             record_admins(module.params["admins"])
         except (RefusedError, OSError) as error:
             module.fail_json(msg=str(error))
-    withdrawn = [f"{item.kind} {item.name}" for item in due]
+    withdrawn = [f"{item.kind} {item.name}" for item in removable]
     module.exit_json(
-        changed=bool(due),
+        changed=bool(removable),
         withdrawn=withdrawn,
         standing=[
-            f"{one.name} is not {'stopped' if one.kind == 'service' else 'locked'}: {one.blocked}"
-            for one in access
-            if one.blocked
+            f"{item.name} is not {'stopped' if item.kind == 'service' else 'locked'}:"
+            f" {item.blocked}"
+            for item in access_items
+            if item.blocked
         ],
         diff={"before": "".join(f"{line}\n" for line in withdrawn), "after": ""},
     )

@@ -77,7 +77,7 @@ def test_each_class_but_safe_has_a_procedure():
 
 
 def test_the_attributes_that_the_datastore_module_guards_are_fixed():
-    for key in datastore_changes.LOCATIONS:
+    for key in datastore_changes.LOCATION_DEFAULTS:
         declared = on_change(["opennebula", "datastores", "a.b", "attributes", key])
         assert declared.change_class is ChangeClass.FIXED, key
 

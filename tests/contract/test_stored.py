@@ -14,7 +14,7 @@ import sys
 from types import SimpleNamespace
 
 import pytest
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.record import Record
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.record import DeploymentRecord
 
 from b2ct.deploy import on_host
 from b2ct.image.revocations import revocations
@@ -79,7 +79,9 @@ def test_the_record_of_objects(stored):
     text = (stored / "objects.txt").read_text().partition("RECORD=")[2].strip('"')
     document = f"<DOCUMENT><ID>3</ID><TEMPLATE><RECORD>{text}</RECORD></TEMPLATE></DOCUMENT>"
     pools = SimpleNamespace(root=read_xml(f"<POOLS>{document}</POOLS>"))
-    assert Record.read(pools) == Record({("user", 5)}, [["group", "belle"]], {7}, 3)
+    assert DeploymentRecord.read(pools) == DeploymentRecord(
+        {("user", 5)}, [["group", "belle"]], {7}, 3
+    )
 
 
 @since("0.3.0")
@@ -87,7 +89,7 @@ def test_usage_with_and_without_its_format(stored):
     path = str(stored / "usage.db")
     for _ in range(2):
         with contextlib.closing(usage.open_store(path, create=False)) as store, store:
-            (row,) = usage.sums(store)["rows"]
+            (row,) = usage.monthly_totals(store)["rows"]
             store.execute("DELETE FROM meta WHERE key = 'format'")
         assert row[:5] == ("2025-01", "belle", "dirac", 7200, 14400)
 

@@ -15,7 +15,7 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
-from ansible_collections.b2ct.cloud.plugins.module_utils.oned_conf import merged
+from ansible_collections.b2ct.cloud.plugins.module_utils.oned_conf import merge_settings
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.template import (
     compose,
     normalised,
@@ -104,7 +104,7 @@ class RealCloud(contextlib.ExitStack):
         files = [("oned.conf", _BASE), ("monitord.conf", _MONITOR), *settings.items()]
         for name, values in files:
             file = self.one / "etc" / name
-            file.write_text(merged(file.read_text(), values, frozenset({"DB"})))
+            file.write_text(merge_settings(file.read_text(), values, frozenset({"DB"})))
         self.login = folder / "one_auth"
         self.login.write_text("oneadmin:a-long-password\n")
         self.oned = Client(auth_file=str(self.login), timeout=120)

@@ -19,7 +19,7 @@ from click.testing import CliRunner
 
 from b2ct.cli import main
 from b2ct.node.client import Client
-from b2ct.node.programs.usage import Count, open_store, sums
+from b2ct.node.programs.usage import UsageCollector, monthly_totals, open_store
 from b2ct.node.vms import ALL
 from b2ct.remote.hosts import CommandResult
 from tests.opennebula.alone import RealCloud, isolate
@@ -119,8 +119,8 @@ def counted(tmp_path_factory):
             month = f"{record.findtext('YEAR')}-{record.findtext('MONTH'):0>2}"
             showback[month, record.findtext("GNAME"), record.findtext("UNAME")].append(record)
         with contextlib.closing(open_store(str(folder / "usage.db"))) as store:
-            Count(store, cloud.oned, ended).run(since=begun)
-            return SimpleNamespace(showback=dict(showback), sums=json.dumps(sums(store)))
+            UsageCollector(store, cloud.oned, ended).run(since=begun)
+            return SimpleNamespace(showback=dict(showback), sums=json.dumps(monthly_totals(store)))
 
 
 @pytest.fixture

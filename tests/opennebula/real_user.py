@@ -18,7 +18,7 @@ from b2ct.node.client import DEFAULT_ENDPOINT, Client, RefusedError
 from b2ct.node.programs.guard.devices import INHERITED
 from b2ct.node.programs.guard.relay import REFUSAL_MARKER
 from b2ct.node.programs.guard.tampering import TamperingScan
-from b2ct.node.programs.uploads import LINK
+from b2ct.node.programs.uploads import TMPDIR_LINK
 from plugins.module_utils.oned_conf import parse
 from tests.containers.places import ROOT
 from tests.opennebula.alone import isolate
@@ -234,7 +234,7 @@ def test_the_scan_suspects_nothing_of_this_work(cloud):
 def test_uploads_are_imported_from_the_datastores_volume_and_removed(cloud, deployed_etc):
     settings = (deployed_etc / "fireedge/sunstone/sunstone-server.conf").read_text()
     tmpdir = Path(yaml.safe_load(settings)["tmpdir"])
-    LINK.parent.mkdir()
+    TMPDIR_LINK.parent.mkdir()
     place = at_oned(DEFAULT_ENDPOINT, cloud.login)
     program = installed("uploads", cloud.folder / "b2ct-uploads", place)
     subprocess.run([program, "link", cloud.datastores], check=True)

@@ -61,8 +61,8 @@ class UserCloud(RealCloud):
             settings = with_restrictions(load_site(folder), _QUICK | _BEHIND_GUARD)
         super().__init__(folder, {"oned.conf": settings})
         self.hardened = hardened
-        self.for_services = serveradmin.GUARD if hardened else DEFAULT_ENDPOINT
-        self.for_users = serveradmin.FILTER if hardened else DEFAULT_ENDPOINT
+        self.for_services = serveradmin.GUARD_ENDPOINT if hardened else DEFAULT_ENDPOINT
+        self.for_users = serveradmin.FILTER_ENDPOINT if hardened else DEFAULT_ENDPOINT
         self.service_login = self.one / "var/.one/one_auth"
         #: Whether each action has worked: an empty text, or the error.
         self.errors: dict[str, str] = {}
@@ -99,7 +99,10 @@ class UserCloud(RealCloud):
         driver.chmod(0o755)
         serveradmin.put_behind_guard(Client(auth_file=str(self.service_login)))
         voucher = TokenExchange(DEFAULT_ENDPOINT, Tokens(str(self.service_login)), secret)
-        for endpoint, its_voucher in ((serveradmin.GUARD, voucher), (serveradmin.FILTER, None)):
+        for endpoint, its_voucher in (
+            (serveradmin.GUARD_ENDPOINT, voucher),
+            (serveradmin.FILTER_ENDPOINT, None),
+        ):
             listening = socket.create_server(("127.0.0.1", urlsplit(endpoint).port or 0))
             self.enter_context(listening)
             self.callback(listening.shutdown, socket.SHUT_RDWR)

@@ -17,9 +17,9 @@ from unittest import mock
 
 from ansible_collections.b2ct.cloud.plugins.module_utils.leftovers.node import Item
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.record import (
-    Record as ObjectRecord,
+    DeploymentRecord as ObjectRecord,
 )
-from ansible_collections.b2ct.cloud.plugins.module_utils.san_iscsi import Login
+from ansible_collections.b2ct.cloud.plugins.module_utils.san_iscsi import IscsiLogin
 
 from b2ct.changes.nodes import NodeState
 from b2ct.collection.roles import Declaration
@@ -35,7 +35,7 @@ from b2ct.maintain.backups.saved import BackupMetadata, StoredBackup, marker_tag
 from b2ct.maintain.updates.upgrade_steps import Fact, UpgradePlan
 from b2ct.media.manifest import Manifest as MediaManifest
 from b2ct.node import rounds
-from b2ct.node.capacity import Needs
+from b2ct.node.capacity import VmResources
 from b2ct.node.programs import usage
 from b2ct.node.programs.deployed.rules import Edit
 from b2ct.node.programs.ec2.gateway import ACTIONS
@@ -118,7 +118,7 @@ def stored_files() -> dict[str, list[Any]]:
         "base media record": [fields_of(MediaRecord)],
         "base media proof folder": [fields_of(Documents)],
         "catalogue entry": [fields_of(FileEntry), fields_of(NetbootEntry)],
-        "helper service state": [json.loads(rounds.state_of([], 1))],
+        "helper service state": [json.loads(rounds.encode_state([], 1))],
         "image manifest.json": [fields_of(ImageManifest), {"settings": example(Recipe).settings()}],
         "lab.json": [fields_of(LabDescription)],
         "lab.yml": [fields_of(LabSettings)],
@@ -146,9 +146,9 @@ def exchanged_data() -> dict[str, list[Any]]:
         "deployed, result": [fields_of(NodeState), {"edits": [example(Edit)._asdict()]}],
         "EC2 actions": [dict.fromkeys(ACTIONS)],
         "leftovers of a node": [dict.fromkeys(Item._fields)],
-        "san_iscsi, result": [{"logins": [fields_of(Login)]}],
+        "san_iscsi, result": [{"logins": [fields_of(IscsiLogin)]}],
         "support-bundle, sections": [fields_of(Gathered)],
-        "VM resources": [dict.fromkeys(Needs._fields)],
+        "VM resources": [dict.fromkeys(VmResources._fields)],
         "vm try, requests": [dict.fromkeys(requests)],
     }
 

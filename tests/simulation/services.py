@@ -126,4 +126,4 @@ class Services:
     def _state(self, program):
         texts = [text for name, text in self.troubles if name == program]
         problems = [Problem(text, causes.of_program(program, text)) for text in texts]
-        return "" if program == self.crashed else rounds.state_of(problems, 60)
+        return "" if program == self.crashed else rounds.encode_state(problems, 60)

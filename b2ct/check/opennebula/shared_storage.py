@@ -18,9 +18,9 @@ from b2ct.model.opennebula.cloud import DatastoreType
 from b2ct.model.paths import DATASTORES
 from b2ct.node.storage_drivers import (
     DISK_CLEARS_FOLDER,
-    LVM,
-    NEED_SHARED_FOLDER,
-    SHARED_FOLDER,
+    LVM_DRIVERS,
+    NEED_SHARED_FS_DRIVERS,
+    SHARED_FS_DRIVERS,
     SYSTEM_CLEARS_FOLDER,
 )
 from b2ct.text.suggest import did_you_mean
@@ -28,14 +28,14 @@ from b2ct.text.suggest import did_you_mean
 _OPENNEBULA_SECTION: Final = "opennebula"
 _STORAGE_PATHS: Final = [(_OPENNEBULA_SECTION,), ("nfs",), ("san",), ("cluster",), ("nodes",)]
 #: The transfer drivers that use each kind of SAN.
-TM_MADS_BY_SAN_DRIVER: Final = {SanDriver.GFS2: SHARED_FOLDER, SanDriver.LVM: LVM}
+TM_MADS_BY_SAN_DRIVER: Final = {SanDriver.GFS2: SHARED_FS_DRIVERS, SanDriver.LVM: LVM_DRIVERS}
 
 
 def check_hosts_have_storage(report: Report) -> None:
     """Check that each host of a datastore has the shared storage that its driver needs."""
     site = report.site
     for path, name, store in listed_datastores(site):
-        needs_shared_fs = store.tm_mad in SHARED_FOLDER
+        needs_shared_fs = store.tm_mad in SHARED_FS_DRIVERS
         if hosts := _hosts_without_storage(site, store):
             storage_text = (
                 "one shared file system" if needs_shared_fs else "one shared volume group"
@@ -87,7 +87,7 @@ def check_frontend_mounts(report: Report) -> None:
     site = report.site
     for name, placement in placements(site).items():
         store = placement.store
-        if store.tm_mad not in NEED_SHARED_FOLDER or store.bridges or not placement.on_nfs:
+        if store.tm_mad not in NEED_SHARED_FS_DRIVERS or store.bridges or not placement.on_nfs:
             continue
         lacking_nodes = [
             node for node in site.with_role(Role.CONTROL) if node not in placement.sharing
@@ -145,7 +145,7 @@ def check_mixed_drivers(report: Report) -> None:
     shared_system_stores = {
         name: store
         for name, store in stores.items()
-        if store.type is DatastoreType.SYSTEM and store.tm_mad in SHARED_FOLDER
+        if store.type is DatastoreType.SYSTEM and store.tm_mad in SHARED_FS_DRIVERS
     }
     for name, store in stores.items():
         if store.type is not DatastoreType.IMAGE or store.tm_mad not in DISK_CLEARS_FOLDER:
@@ -177,7 +177,7 @@ def check_bridge_lists(report: Report) -> None:
                 f"{store.tm_mad!r} reads its images on the front-end, and would not find them",
                 "remove it; only the system datastore needs it",
             )
-        elif san_hosts(site, store) and store.tm_mad in (*SHARED_FOLDER, *LVM):
+        elif san_hosts(site, store) and store.tm_mad in (*SHARED_FS_DRIVERS, *LVM_DRIVERS):
             _check_bridge_members(report, bridge_list_path, store)
 
 
@@ -197,7 +197,7 @@ def _check_bridge_members(report: Report, bridge_list_path: YamlPath, store: Dat
                 f"remove BRIDGE_LIST to use all members; {suggestion}",
                 depends_on=_STORAGE_PATHS,
             )
-    needs_member = store.has_volumes or store.tm_mad in SHARED_FOLDER
+    needs_member = store.has_volumes or store.tm_mad in SHARED_FS_DRIVERS
     if (
         needs_member
         and not store.bridges
@@ -235,7 +235,7 @@ def check_lvm_datastores(report: Report) -> None:
     """Check that the datastores on the SAN's volume group suit OpenNebula's LVM drivers."""
     site = report.site
     for path, _, store in listed_datastores(site):
-        if store.tm_mad not in LVM or _hosts_without_storage(site, store):
+        if store.tm_mad not in LVM_DRIVERS or _hosts_without_storage(site, store):
             continue
         if site.san is not None and site.san.driver is SanDriver.LVM:
             _check_lvm_storage(report, path, store, site.san.volume_group)

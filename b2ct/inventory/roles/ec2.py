@@ -10,7 +10,7 @@ from b2ct.inventory.roles.opennebula_objects import USER_PASSWORDS
 from b2ct.model import ResolvedNode, Role, Site
 from b2ct.model.opennebula.cloud import BUILTIN_USERS
 from b2ct.model.service import Secret
-from b2ct.node.serveradmin import FILTER
+from b2ct.node.serveradmin import FILTER_ENDPOINT
 
 EC2_SECRETS_VARIABLE: Final = "vault_ec2_secrets"
 
@@ -30,7 +30,7 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
     }
     return {
         "opennebula_frontend_ec2": True,
-        "ec2_endpoint": FILTER,
+        "ec2_endpoint": FILTER_ENDPOINT,
         "ec2_users": list(users),
         "ec2_secrets": Secret(EC2_SECRETS_VARIABLE, keys=users),
         "ec2_passwords": Secret(USER_PASSWORDS, keys=users),

@@ -10,7 +10,7 @@ from b2ct.inventory.roles.opennebula import CERTIFICATE, frontend_names
 from b2ct.model import ResolvedNode, Role, Site
 from b2ct.model.paths import TLS_FOLDER
 from b2ct.model.service import Ports
-from b2ct.node.serveradmin import FILTER
+from b2ct.node.serveradmin import FILTER_ENDPOINT
 
 
 def _server_names(site: Site, node: ResolvedNode) -> list[str]:
@@ -44,7 +44,7 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
         "rocci_enabled": True,
         "rocci_names": _server_names(site, node),
         "rocci_port": site.rocci.port,
-        "rocci_endpoint": FILTER,
+        "rocci_endpoint": FILTER_ENDPOINT,
         "rocci_clients": list(client_networks(site)),
         "rocci_certificate": f"{TLS_FOLDER}/{CERTIFICATE}",
         "rocci_keystone": site.rocci.keystone or "",

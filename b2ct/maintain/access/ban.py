@@ -126,7 +126,9 @@ def unban(running: RunningSite, names: Collection[str]) -> Work:
     with running.oned() as oned:
         users = read_accounts(oned)
         pools = read_pools(oned.info, BUILTIN_USERS[0], RECORD_TYPE)
-    removed_user_keys = compare(pools, running.targets[frontend.name].variables).lost("user")
+    removed_user_keys = compare(pools, running.targets[frontend.name].variables).orphaned_keys(
+        "user"
+    )
     work = Work(remedy="change opennebula.users in site.yml, deploy, and run the command again")
     for name in names:
         if name not in users:

@@ -13,7 +13,7 @@ from b2ct.derived.storage import placements
 from b2ct.maintain.backups.stores import IMAGES, SAN, VOLUMES
 from b2ct.maintain.site import RunningSite
 from b2ct.model import Role, SanDriver, Site
-from b2ct.node.storage_drivers import LVM, SHARED_FOLDER, system_driver
+from b2ct.node.storage_drivers import LVM_DRIVERS, SHARED_FS_DRIVERS, system_driver
 from b2ct.node.user_text import number_of, text_of
 from b2ct.node.vms import ALL, Vm
 from b2ct.opennebula.vms.state import STORED
@@ -23,7 +23,7 @@ _STABLE_IMAGE_STATES: Final = {"1", "2", "3", "6"}
 _DELETED = "7"
 _USED_PERSISTENT = "8"
 #: With these transfer drivers, a VM's disks are files in its folder.
-_FILE_DRIVERS: Final = {"local", "ssh", *SHARED_FOLDER}
+_FILE_DRIVERS: Final = {"local", "ssh", *SHARED_FS_DRIVERS}
 
 
 @dataclass
@@ -156,7 +156,7 @@ def _add_vm(parts: dict[str, PartListing], site: Site, datastore: Element, vm: V
     folder = f"{text_of(datastore, 'BASE_PATH')}/{vm.vm_id}"
     # A VM keeps its driver when that of its datastore changes.
     driver = system_driver(vm) or text_of(datastore, "TM_MAD")
-    if driver in SHARED_FOLDER:
+    if driver in SHARED_FS_DRIVERS:
         part = (
             SAN if _has_san_bridge(site, datastore) or _ran_on_san(site, datastore, vm) else IMAGES
         )
@@ -165,7 +165,7 @@ def _add_vm(parts: dict[str, PartListing], site: Site, datastore: Element, vm: V
     # Ceph's and LVM's drivers move the folder to the front-end, too (src/tm_mad/*/mv).
     parts[IMAGES].add(folder, f"machine {vm.vm_id}")
     if (
-        driver in LVM
+        driver in LVM_DRIVERS
         and _san_volume_group(site)
         and (driver == "lvm" or _volume_group(datastore) == _san_volume_group(site))
     ):
@@ -184,14 +184,14 @@ def _add_volumes(volumes: PartListing, volume_group: str, vm: Vm) -> None:
         owner = f"disk {disk_id} of machine {vm.vm_id}"
         driver = text_of(disk, "TM_MAD") or system_driver(vm)
         snapshot = vm.element.find(f"SNAPSHOTS[DISK_ID='{disk_id}']/SNAPSHOT")
-        if driver in LVM and snapshot is not None:
+        if driver in LVM_DRIVERS and snapshot is not None:
             volumes.unsaved_notes.append(f"the snapshots of {owner} are not saved")
         if driver == "lvm":
             # Persistent and read-only disks use their image's own volume
             # (datastore_mad/remotes/lvm.rb).
             if all(text_of(disk, key).lower() != "yes" for key in ("PERSISTENT", "READONLY")):
                 volumes.add(f"dev/{volume_group}/vm-one-{vm.vm_id}-{disk_id}", owner, writer=vm)
-        elif driver in LVM:
+        elif driver in LVM_DRIVERS:
             volumes.add(f"dev/{volume_group}/lv-one-{vm.vm_id}-{disk_id}", owner, writer=vm)
         elif driver not in _FILE_DRIVERS:
             volumes.unsaved_notes.append(f"{owner} is not saved: it is elsewhere")

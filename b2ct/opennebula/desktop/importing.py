@@ -15,7 +15,7 @@ from b2ct.image.desktop.ovf import Hardware
 from b2ct.image.desktop.scratch import scratch_files
 from b2ct.image.desktop.vm import read_desktop_vm
 from b2ct.node.ownership import Ownership
-from b2ct.node.storage_drivers import BLOCK_ONLY, system_requirement
+from b2ct.node.storage_drivers import BLOCK_ONLY_DRIVERS, system_requirement
 from b2ct.node.user_text import number_of, printable, text_of
 from b2ct.opennebula.desktop.lookup import find, id_of
 from b2ct.opennebula.desktop.report import CopiedDisk, Imported
@@ -93,7 +93,7 @@ def import_vm(transfer: Transfer, request: ImportRequest) -> Imported:
         version=oned.call("one.system.version"),
         cpu_model=request.cpu_model or _default_cpu_model(oned),
     )
-    if text_of(datastore, "TM_MAD") in BLOCK_ONLY:
+    if text_of(datastore, "TM_MAD") in BLOCK_ONLY_DRIVERS:
         system_drivers = text_of(datastore, "TEMPLATE/TM_MAD_SYSTEM").replace(",", " ").split()
         drivers = [text_of(datastore, "TM_MAD"), *system_drivers]
         attributes["SCHED_DS_REQUIREMENTS"] = system_requirement(drivers)

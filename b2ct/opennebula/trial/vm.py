@@ -20,7 +20,7 @@ from b2ct.model import Role
 from b2ct.model.opennebula.cloud import FILTERING_DRIVERS
 from b2ct.node import packing
 from b2ct.node.programs.trial_frontend import address_of
-from b2ct.node.programs.trial_hypervisor import SCRIPT_S
+from b2ct.node.programs.trial_hypervisor import SCRIPT_TIMEOUT_S
 from b2ct.node.user_text import printable, read_xml
 from b2ct.node.vms import Vm
 from b2ct.opennebula.frontend import Frontend
@@ -384,7 +384,9 @@ class _Trial:
                 self._probe_result = self._wait_for_event(program, "probed", _PROBE_TIMEOUT_S)
             if not reason and script:
                 self._progress("running the check on the VM", 0, 0)
-                script_result = self._wait_for_event(program, "ran", SCRIPT_S + _PROBE_TIMEOUT_S)
+                script_result = self._wait_for_event(
+                    program, "ran", SCRIPT_TIMEOUT_S + _PROBE_TIMEOUT_S
+                )
                 self.output = script_result.get("output", script_result.get("reason", ""))
         if reason:
             raise _StepError(f"{reason} ({self.address}, tried from {self.client})")

@@ -12,8 +12,8 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 
 from b2ct.check.report import short_list
-from b2ct.node.capacity import Room
-from b2ct.node.requirements import requirement
+from b2ct.node.capacity import HostCapacity
+from b2ct.node.requirements import compile_requirement
 from b2ct.node.user_text import printable
 from b2ct.node.vm_groups import Affinities
 from b2ct.opennebula.vms.state import AT_REST, CloudSnapshot, Host, PlacedVm, VmState, is_moving
@@ -126,7 +126,7 @@ def _count_losses(candidate: MigrationPlan) -> int:
     return len(candidate.stuck) + sum(len(move.removed) for move in candidate.moves)
 
 
-class _TargetCapacity(Room):
+class _TargetCapacity(HostCapacity):
     """The free capacity of a host, and its removable workers in order of removal."""
 
     def __init__(self, host: Host, vms: Collection[PlacedVm]) -> None:
@@ -234,7 +234,7 @@ class _Planner:
             return f"it has {cause}, and would be {_move_kind(vm)}; allow that with --interrupt"
         try:
             for expression in vm.requirements:
-                requirement(expression)
+                compile_requirement(expression)
         except ValueError:
             printable_expression = printable(expression, 200)
             return (
@@ -265,7 +265,7 @@ class _Planner:
             yield "another kind of hypervisor on"
         if str(host.cluster) not in (cluster.text for cluster in datastore.findall("CLUSTERS/ID")):
             yield "its system datastore is not in the cluster of"
-        yield from capacity.objections(vm, self.affinities)
+        yield from capacity.rejections(vm, self.affinities)
 
     def _rejection(self, vms: Sequence[PlacedVm], capacity: _TargetCapacity) -> str:
         """Return why a host cannot take these VMs even without its workers; empty if it can."""
@@ -297,7 +297,7 @@ class _Planner:
         if all(vm.is_worker for vm in vms):
             return []
         workers = filter(self.consents.may_remove, capacity.workers)
-        return capacity.displaced(
+        return capacity.workers_to_preempt(
             vms, sorted(workers, key=lambda vm: not self.consents.may_preempt(vm))
         )
 
@@ -311,7 +311,7 @@ class _Planner:
         hosts_by_reason = defaultdict(list)
         for capacity in self._allowed_targets(vms):
             displaced = self._workers_to_displace(vms, capacity)
-            if reason := self._rejection(vms, capacity) or capacity.lack(vms, displaced):
+            if reason := self._rejection(vms, capacity) or capacity.shortage(vms, displaced):
                 hosts_by_reason[reason].append(capacity.host.name)
             else:
                 is_other_cluster = capacity.host.cluster != self.cloud.hosts[vms[0].host].cluster
@@ -332,7 +332,7 @@ class _Planner:
             return
         # The first item of a candidate is its cost.
         _, capacity, displaced = min(candidates, key=lambda candidate: candidate[0])
-        capacity.take(vms, displaced, self._local_disk_size(vms))
+        capacity.reserve(vms, displaced, self._local_disk_size(vms))
         capacity.workers = [worker for worker in capacity.workers if worker not in displaced]
         for vm in vms:
             source = self.cloud.hosts[vm.host]

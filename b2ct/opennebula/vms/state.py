@@ -10,7 +10,7 @@ from typing import Final
 from xml.etree.ElementTree import Element
 
 from b2ct.node import vms as node_vms
-from b2ct.node.capacity import add_measurements, needs_of
+from b2ct.node.capacity import add_measurements, resources_of
 from b2ct.node.storage_drivers import disks_left_behind, live_migration_risk, moves_without_host
 from b2ct.node.user_text import amount_of, number_of, printable, text_of
 from b2ct.opennebula.oned import Oned
@@ -255,7 +255,7 @@ def _build_placed_vm(vm: node_vms.Vm) -> PlacedVm:
     last_history = vm.last
     pin_policy = text_of(element, "TEMPLATE/TOPOLOGY/PIN_POLICY").strip().upper()
     return PlacedVm(
-        **needs_of(vm)._asdict(),
+        **resources_of(vm)._asdict(),
         name=vm.name,
         owner=vm.owner_name,
         state=_vm_state(vm),

@@ -18,7 +18,7 @@ from b2ct.model import Role, ports
 from b2ct.model.opennebula.lines import line_of
 from b2ct.model.paths import ONEADMIN_HOME
 from b2ct.node.client import DEFAULT_ENDPOINT
-from b2ct.node.serveradmin import DRIVER, GUARD
+from b2ct.node.serveradmin import DRIVER, GUARD_ENDPOINT
 from b2ct.node.user_text import printable
 from b2ct.opennebula.frontend import is_active
 from b2ct.verify import clients
@@ -271,7 +271,7 @@ def test_xmlrpc_is_filtered(host: Host, variables: Mapping[str, Any], active: No
 def test_local_routes_are_filtered(host: Host, variables: Mapping[str, Any], active: None) -> None:
     """The web services, EC2, rOCCI and the node's users reach oned only through the filter"""
     # EC2 and rOCCI run neither as root nor as oneadmin, so test their routes as ``nobody``.
-    routes = {"the node's users": DEFAULT_ENDPOINT, "the guard": GUARD}
+    routes = {"the node's users": DEFAULT_ENDPOINT, "the guard": GUARD_ENDPOINT}
     if variables.get("ec2_users"):
         routes["EC2"] = variables["ec2_endpoint"]
     if variables.get("rocci_enabled"):
@@ -283,7 +283,7 @@ def test_local_routes_are_filtered(host: Host, variables: Mapping[str, Any], act
             problems.append(f"{name}: {printable(fault, 200)}")
     for service in line_of(str(variables["opennebula_frontend_version"])).services:
         lines = host.run("grep -E '^:?one_xmlrpc *:' %s", f"/etc/one/{service.file}").stdout
-        if GUARD not in lines.strip().rpartition("\n")[2]:
+        if GUARD_ENDPOINT not in lines.strip().rpartition("\n")[2]:
             problems.append(f"{service.unit}: its one_xmlrpc is not the guard")
     assert not problems, f"{'; '.join(problems)}; run the stage opennebula"
 

@@ -263,27 +263,30 @@ def test_ranges_are_those_of_the_site(cloud: CloudObjects) -> None:
     """The virtual networks have the site's address ranges, no former ones, and share none"""
     problems = []
     for spec, element in cloud.site_objects("networks"):
-        actual_ranges = [ranges.visible(pool_range) for pool_range in element.findall("AR_POOL/AR")]
+        actual_ranges = [
+            ranges.settable_attributes(pool_range) for pool_range in element.findall("AR_POOL/AR")
+        ]
         for requested in requested_ranges(spec):
             exists = any(
-                ranges.is_same(requested, actual) and requested["SIZE"] == actual["SIZE"]
+                ranges.is_same_range(requested, actual) and requested["SIZE"] == actual["SIZE"]
                 for actual in actual_ranges
             )
             if not exists:
                 problems.append(
-                    f"{spec['name']} lacks its range {ranges.shown(requested)}; {REDEPLOY_HINT}"
+                    f"{spec['name']} lacks its range {ranges.describe_range(requested)};"
+                    f" {REDEPLOY_HINT}"
                 )
-    for orphan in lost.address_ranges(cloud.compared, named=True):
+    for orphan in lost.orphaned_ranges(cloud.compared, in_site=True):
         network_name = orphan.name.rpartition("/")[0]
         problems.append(f"{network_name} still has the range {orphan.detail}; {REDEPLOY_HINT}")
-    problems += conflicts.overlaps(cloud.compared, new=False)
+    problems += conflicts.overlapping_ranges(cloud.compared, new=False)
     assert not problems, "; ".join(problems)
 
 
 def test_ranges_spare_the_servers(cloud: CloudObjects, job: Job) -> None:
     """No virtual machine can get the address of a node or another server of the site"""
     bridges = {link.bridge for node in job.site.resolved.values() for link in node.links}
-    b2ct_network_keys = cloud.compared.record.of("network")
+    b2ct_network_keys = cloud.compared.record.keys_of("network")
     problems = []
     for network in cloud.pools.findall("VNET"):
         is_own_untagged = (number_of(network, "ID"),) in b2ct_network_keys and not network.findtext(
@@ -297,7 +300,7 @@ def test_ranges_spare_the_servers(cloud: CloudObjects, job: Job) -> None:
             for address in sorted(map(str, held_addresses(job.site))):
                 one_address_range = {"IP6" if ":" in address else "IP": address}
                 if address not in on_hold and ranges.overlap(
-                    one_address_range, ranges.visible(address_range)
+                    one_address_range, ranges.settable_attributes(address_range)
                 ):
                     problems.append(f"{address} is in the range {label}")
     assert not problems, (
@@ -308,9 +311,9 @@ def test_ranges_spare_the_servers(cloud: CloudObjects, job: Job) -> None:
 
 def test_images_are_from_their_sources(cloud: CloudObjects, warn: Callable[[str], None]) -> None:
     """The site's images were made from the cloud images that it names"""
-    problems = list(conflicts.other_origins(cloud.compared))
+    problems = list(conflicts.changed_image_sources(cloud.compared))
     assert not problems, "; ".join(problems)
-    for warning in conflicts.other_builds(cloud.compared):
+    for warning in conflicts.changed_image_files(cloud.compared):
         warn(warning)
 
 
@@ -491,13 +494,13 @@ def test_quotas_and_rules_are_set(cloud: CloudObjects) -> None:
     """The site's quotas and ACL rules are in force"""
     compared = cloud.compared
     problems = []
-    for desired_limit in compared.limits():
+    for desired_limit in compared.desired_limits():
         _kind, holder_kind, name, _option, limited_object, metric, limit = desired_limit
         if not compared.keys(desired_limit):
             scope = f" in {limited_object}" if limited_object else ""
-            description = f"{metric} {quotas.NAMES.get(limit, limit)}{scope}"
+            description = f"{metric} {quotas.SPECIAL_NAMES.get(limit, limit)}{scope}"
             problems.append(f"{holder_kind} {name or 'quota'} lacks the limit {description}")
-    for rule in compared.objects("acl"):
+    for rule in compared.desired_objects("acl"):
         exact_keys = compared.keys(["rule", rule])
         if not exact_keys or exact_keys != compared.keys(["rule", rule], exact=False):
             description = f"{rule['users']} {'+'.join(rule['resources'])}/{rule.get('which', '*')}"
@@ -512,11 +515,13 @@ def test_access_follows_the_site(cloud: CloudObjects) -> None:
     if not cloud.variables.get("opennebula_objects_whole_site"):
         pytest.skip("the role keeps no record here")
     compared = cloud.compared
-    problems = [f"{orphan.kind} {orphan.name}: {orphan.detail}" for orphan in lost.access(compared)]
+    problems = [
+        f"{orphan.kind} {orphan.name}: {orphan.detail}" for orphan in lost.orphaned_access(compared)
+    ]
     problems += [
         f"user {compared.pools.name('user', user)} is in site.yml again, and still disabled"
         for user in sorted(compared.record.locked)
-        if ("user", user) in compared.named
+        if ("user", user) in compared.desired_keys
     ]
     if compared.stored.number is None:
         problems.append("OpenNebula has no record of what b2ct made")

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from testinfra.host import Host
 
-from b2ct.node.storage_drivers import LVM, SHARED_FOLDER
+from b2ct.node.storage_drivers import LVM_DRIVERS, SHARED_FS_DRIVERS
 from b2ct.node.vms import Vm
 from b2ct.opennebula import storage_contents
 from b2ct.opennebula.oned import Oned
@@ -42,7 +42,9 @@ def storages(oned_datastores: list[dict[str, Any]]) -> list[SharedStorage]:
 def shared_storage(oned_datastores: list[dict[str, Any]], job: Job) -> None:
     """Skip a check on a site that has only local disks."""
     drivers = {store["driver"] for store in oned_datastores}
-    if drivers.isdisjoint((*SHARED_FOLDER, *LVM, "ceph")) and not (job.site.nfs or job.site.san):
+    if drivers.isdisjoint((*SHARED_FS_DRIVERS, *LVM_DRIVERS, "ceph")) and not (
+        job.site.nfs or job.site.san
+    ):
         pytest.skip("no datastore is on shared storage")
 
 

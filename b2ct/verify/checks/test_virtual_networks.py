@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.network_changes import (
-    Connection,
+    NetworkWiring,
 )
 from testinfra.host import Host
 
@@ -128,9 +128,9 @@ def test_networks_are_apart(cloud: Record, wanted: list[Record]) -> None:
     )
 
 
-def _connection(network: Record) -> Connection:
+def _connection(network: Record) -> NetworkWiring:
     """Return the driver, bridge, physical device and VLAN ID of an oned network."""
-    return Connection(*(network[key] or "" for key in ("VN_MAD", "BRIDGE", "PHYDEV", "VLAN_ID")))
+    return NetworkWiring(*(network[key] or "" for key in ("VN_MAD", "BRIDGE", "PHYDEV", "VLAN_ID")))
 
 
 def _leftover_problems(spec: Record, network: Record, nics: list[list[str]]) -> Iterator[str]:
@@ -139,7 +139,7 @@ def _leftover_problems(spec: Record, network: Record, nics: list[list[str]]) -> 
     actual = _connection(network)
     if actual.vlan_id in map(str, spec.get("reserved_ids", ())):
         yield f"{name} has the automatic ID {actual.vlan_id}, which another network needs"
-    if actual.has_long_port:
+    if actual.port_name_too_long:
         yield f"{name} needs the device {actual.port}, whose name is too long for the kernel"
     is_bridged = actual.driver in BRIDGING
     was_tagged = is_bridged and actual.phydev and actual.vlan_id

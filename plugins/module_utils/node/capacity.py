@@ -1,10 +1,10 @@
-"""The room on a host as OpenNebula's scheduler sees it, and which workers give way there."""
+"""A host's free capacity as OpenNebula's scheduler sees it, and which workers to preempt."""
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, Dict, NamedTuple, Tuple, TypeVar
 from xml.etree.ElementTree import Element
 
-from .requirements import requirement
+from .requirements import compile_requirement
 from .user_text import number_of, text_of
 from .vm_groups import Affinities
 from .vms import Vm, size_of
@@ -12,8 +12,8 @@ from .vms import Vm, size_of
 if TYPE_CHECKING:
     from typing import Protocol  # novermin
 
-    class Guest(Protocol):
-        """Has the fields of :class:`Needs`."""
+    class HasVmResources(Protocol):
+        """Any object with the fields of :class:`VmResources`."""
 
         @property
         def number(self) -> int: ...
@@ -30,148 +30,178 @@ if TYPE_CHECKING:
 
 
 Worker = TypeVar("Worker", bound="Guest")
-_MODEL = ("VENDOR", "DEVICE", "CLASS")
+_PCI_MODEL_KEYS = ("VENDOR", "DEVICE", "CLASS")
 
 
-class Needs(NamedTuple):
-    """What a machine needs, in hundredths of a processor, KiB and MiB, as hosts count."""
+class VmResources(NamedTuple):
+    """A VM's ID and resources in a host's units: CPU in 1/100, memory in KiB, disk in MiB."""
 
     number: int
     cpu: int
     memory: int
-    #: The size of its files in the system datastore.
+    #: The size of the VM's files in the system datastore.
     disk: int
-    #: Those that oned has derived, and its owner's.
+    #: AUTOMATIC_REQUIREMENTS, which oned derives, and the owner's SCHED_REQUIREMENTS.
     requirements: Tuple[str, str]
-    #: Its PCI devices.
+    #: The attributes of each PCI device that the VM requests.
     devices: Tuple[Dict[str, str], ...]
 
 
-def needs_of(machine: Vm) -> Needs:
-    """Return what a machine needs. A short description has only its processors and memory."""
-    return Needs(
-        machine.vm_id,
-        int(machine.cpu * 100),
-        machine.memory << 10,
-        sum(size_of(one, "SIZE") for one in machine.files if _is_copied(one)),
+def resources_of(vm: Vm) -> VmResources:
+    """Return the resources that a VM needs. A VM's short XML has only CPU and memory."""
+    return VmResources(
+        vm.vm_id,
+        int(vm.cpu * 100),
+        vm.memory << 10,
+        sum(size_of(disk, "SIZE") for disk in vm.files if _uses_system_datastore(disk)),
         (
-            text_of(machine.element, "TEMPLATE/AUTOMATIC_REQUIREMENTS").strip(),
-            machine.attribute("SCHED_REQUIREMENTS"),
+            text_of(vm.element, "TEMPLATE/AUTOMATIC_REQUIREMENTS").strip(),
+            vm.attribute("SCHED_REQUIREMENTS"),
         ),
-        tuple(map(_parts, machine.element.findall("TEMPLATE/PCI"))),
+        tuple(map(_children_as_dict, vm.element.findall("TEMPLATE/PCI"))),
     )
 
 
-def _is_copied(disk: Element) -> bool:
-    """Whether the scheduler counts a disk for the system datastore (VirtualMachineXML.cc)."""
-    target = "LN_TARGET" if text_of(disk, "CLONE").upper() == "NO" else "CLONE_TARGET"
-    return text_of(disk, target, "SYSTEM").upper() == "SYSTEM"
+def _uses_system_datastore(disk: Element) -> bool:
+    """Return whether the scheduler charges a disk to the system datastore."""
+    target_key = "LN_TARGET" if text_of(disk, "CLONE").upper() == "NO" else "CLONE_TARGET"
+    return text_of(disk, target_key, "SYSTEM").upper() == "SYSTEM"
 
 
-def add_measurements(hosts: "Iterable[Element]", ask: "Callable[..., Element]") -> None:
-    """Add what requirements can name, and the pool lacks: measurements, and the cluster's."""
-    clusters = {number_of(one, "ID"): one for one in ask("one.clusterpool.info")}
-    last = ask("one.hostpool.monitoring", 0)
+def add_measurements(hosts: "Iterable[Element]", query: "Callable[..., Element]") -> None:
+    """Add the latest monitoring data and the cluster's template to each host's XML.
+
+    Requirements can refer to both, but the host pool contains neither.
+    """
+    clusters = {number_of(cluster, "ID"): cluster for cluster in query("one.clusterpool.info")}
+    monitoring = query("one.hostpool.monitoring", 0)
     for host in hosts:
-        of_cluster = Element("CLUSTER_TEMPLATE")
-        of_cluster.extend(clusters[number_of(host, "CLUSTER_ID", 0)].findall("TEMPLATE/*"))
-        host.extend([*last.findall(f"MONITORING[ID='{number_of(host, 'ID')}']"), of_cluster])
+        cluster_template = Element("CLUSTER_TEMPLATE")
+        cluster_template.extend(clusters[number_of(host, "CLUSTER_ID", 0)].findall("TEMPLATE/*"))
+        host.extend(
+            [*monitoring.findall(f"MONITORING[ID='{number_of(host, 'ID')}']"), cluster_template]
+        )
 
 
-class Room:
-    """What is free on a host, with what is planned so far.
+class HostCapacity:
+    """The free capacity of a host, after the placements that are planned so far.
 
-    :param machines: the IDs of its machines.
+    :param vm_ids: the IDs of the VMs on the host.
     """
 
-    def __init__(self, host: Element, machines: "Iterable[int]") -> None:
+    def __init__(self, host: Element, vm_ids: "Iterable[int]") -> None:
         self.element = host
-        self.number = number_of(host, "ID")
-        self.machines = set(machines)
-        self.cpu = self._share("MAX_CPU") - self._share("CPU_USAGE")
-        self.memory = self._share("MAX_MEM") - self._share("MEM_USAGE")
-        self._disk_taken = 0
-        self._devices = [_parts(one) for one in host.findall("HOST_SHARE/PCI_DEVICES/PCI")]
+        self.host_id = number_of(host, "ID")
+        self.vm_ids = set(vm_ids)
+        self.cpu = self._host_share("MAX_CPU") - self._host_share("CPU_USAGE")
+        self.memory = self._host_share("MAX_MEM") - self._host_share("MEM_USAGE")
+        self._reserved_disk_mib = 0
+        self._devices = [
+            _children_as_dict(device) for device in host.findall("HOST_SHARE/PCI_DEVICES/PCI")
+        ]
 
-    def _share(self, path: str) -> int:
+    def _host_share(self, path: str) -> int:
+        """Return a number from the host's ``HOST_SHARE``, or 0 if it is missing."""
         return number_of(self.element, f"HOST_SHARE/{path}", 0)
 
-    def free_disk(self, datastore: int) -> float:
+    def free_disk(self, datastore_id: int) -> float:
         """Return the MiB that are free in a local datastore."""
-        own = self.element.findtext(f"HOST_SHARE/DATASTORES/DS[ID='{datastore}']/FREE_MB")
-        if not own and not self._share("DATASTORES/MAX_DISK"):
-            return float("inf")  # it is not measured
-        return (int(own) if own else self._share("DATASTORES/FREE_DISK")) - self._disk_taken
+        free_mib = self.element.findtext(f"HOST_SHARE/DATASTORES/DS[ID='{datastore_id}']/FREE_MB")
+        if not free_mib and not self._host_share("DATASTORES/MAX_DISK"):
+            return float("inf")  # the host has not reported its disk space
+        return (
+            int(free_mib) if free_mib else self._host_share("DATASTORES/FREE_DISK")
+        ) - self._reserved_disk_mib
 
-    def objections(self, one: "Guest", rules: Affinities) -> "Iterator[str]":
-        """Say why a machine may not be here, whatever room there is.
+    def rejections(self, vm: "HasVmResources", affinities: Affinities) -> "Iterator[str]":
+        """Yield the reasons why a VM may not run on this host, regardless of capacity.
 
-        :raises ValueError: its requirements cannot be read.
+        :raises ValueError: the VM's requirements cannot be parsed.
         """
-        automatic, own = (requirement(text) for text in one.requirements)
-        if not automatic(self.element, self.machines):
+        meets_automatic, meets_owners = (compile_requirement(text) for text in vm.requirements)
+        if not meets_automatic(self.element, self.vm_ids):
             yield "its datastores, networks or processor do not fit"
-        if not own(self.element, self.machines):
+        if not meets_owners(self.element, self.vm_ids):
             yield "its SCHED_REQUIREMENTS exclude"
-        apart = rules.apart.get(one.number, set())
-        if not rules.allows(one.number, self.number) or not apart.isdisjoint(self.machines):
+        anti_affine_ids = affinities.apart.get(vm.number, set())
+        if not affinities.allows(vm.number, self.host_id) or not anti_affine_ids.isdisjoint(
+            self.vm_ids
+        ):
             yield "its VM group excludes"
 
     def devices_after(
-        self, unit: "Sequence[Guest]", without: "Sequence[Guest]" = ()
+        self, vms: "Sequence[HasVmResources]", preempted: "Sequence[HasVmResources]" = ()
     ) -> "list[dict[str, str]] | None":
-        """Return the PCI devices that some machines leave; None if they lack one.
+        """Return the PCI devices that remain after placing ``vms``; None if one is missing.
 
-        They are chosen as in HostSharePCI.cc.
+        The devices of the ``preempted`` VMs count as free. Devices are chosen as in
+        HostSharePCI.cc.
         """
-        gone = {str(one.number) for one in without}
-        left = [dict(it, VMID="-1") if it.get("VMID") in gone else it for it in self._devices]
-        for device in (device for one in unit for device in one.devices):
-            keys = [key for key in _MODEL if device.get(key)] or ["SHORT_ADDRESS"]
-            wanted = [_plain(device.get(key, "")) for key in keys]
-            free = (one for one in left if one.get("VMID") == "-1")
-            fits = [one for one in free if [_plain(one.get(key, "")) for key in keys] == wanted]
-            if not fits:
+        preempted_ids = {str(vm.number) for vm in preempted}
+        remaining = [
+            dict(pci, VMID="-1") if pci.get("VMID") in preempted_ids else pci
+            for pci in self._devices
+        ]
+        for requested in (requested for vm in vms for requested in vm.devices):
+            keys = [key for key in _PCI_MODEL_KEYS if requested.get(key)] or ["SHORT_ADDRESS"]
+            requested_values = [_normalize_hex(requested.get(key, "")) for key in keys]
+            free = (pci for pci in remaining if pci.get("VMID") == "-1")
+            matching = [
+                pci
+                for pci in free
+                if [_normalize_hex(pci.get(key, "")) for key in keys] == requested_values
+            ]
+            if not matching:
                 return None
-            left.remove(fits[0])
-        return left
+            remaining.remove(matching[0])
+        return remaining
 
-    def lack(self, unit: "Sequence[Guest]", without: "Sequence[Guest]" = ()) -> str:
-        """Say what is too small for some machines, if some workers are removed."""
-        if sum(one.memory for one in unit) > self.memory + sum(one.memory for one in without):
+    def shortage(
+        self, vms: "Sequence[HasVmResources]", preempted: "Sequence[HasVmResources]" = ()
+    ) -> str:
+        """Describe the resource that ``vms`` lack once ``preempted`` are gone; "" if none."""
+        if sum(vm.memory for vm in vms) > self.memory + sum(vm.memory for vm in preempted):
             return "too little memory on"
-        if sum(one.cpu for one in unit) > self.cpu + sum(one.cpu for one in without):
+        if sum(vm.cpu for vm in vms) > self.cpu + sum(vm.cpu for vm in preempted):
             return "too few processors on"
-        if self.devices_after(unit, without) is None:
+        if self.devices_after(vms, preempted) is None:
             return "no free PCI device of its kind on"
         return ""
 
-    def displaced(self, unit: "Sequence[Guest]", workers: "Iterable[Worker]") -> "list[Worker]":
-        """Return the first workers that make room, and none that is spare; else all of them."""
-        gone: list[Worker] = []  # novermin
+    def workers_to_preempt(
+        self, vms: "Sequence[HasVmResources]", workers: "Iterable[Worker]"
+    ) -> "list[Worker]":
+        """Return the workers to preempt so that ``vms`` fit, taken in the given order.
+
+        No worker is preempted needlessly. If the VMs cannot fit at all, return all workers.
+        """
+        victims: list[Worker] = []  # novermin
         for worker in workers:
-            if not self.lack(unit, gone):
+            if not self.shortage(vms, victims):
                 break
-            gone.append(worker)
-        # A large one may have made smaller ones before it needless.
-        for worker in gone[::-1]:
-            others = [one for one in gone if one is not worker]
-            gone = gone if self.lack(unit, others) else others
-        return gone
+            victims.append(worker)
+        # A large worker may have made it unnecessary to preempt smaller ones before it.
+        for worker in victims[::-1]:
+            others = [victim for victim in victims if victim is not worker]
+            victims = victims if self.shortage(vms, others) else others
+        return victims
 
-    def take(self, unit: "Sequence[Guest]", without: "Sequence[Guest]", disk: int) -> None:
-        """Plan some machines here, in place of some workers."""
-        self._devices = self.devices_after(unit, without) or []
-        self._disk_taken += disk
-        self.cpu += sum(one.cpu for one in without) - sum(one.cpu for one in unit)
-        self.memory += sum(one.memory for one in without) - sum(one.memory for one in unit)
-        self.machines -= {one.number for one in without}
-        self.machines |= {one.number for one in unit}
-
-
-def _parts(element: Element) -> "dict[str, str]":
-    return {part.tag: part.text or "" for part in element}
+    def reserve(
+        self, vms: "Sequence[HasVmResources]", preempted: "Sequence[HasVmResources]", disk_mib: int
+    ) -> None:
+        """Reserve capacity for ``vms``, and release that of the ``preempted`` workers."""
+        self._devices = self.devices_after(vms, preempted) or []
+        self._reserved_disk_mib += disk_mib
+        self.cpu += sum(vm.cpu for vm in preempted) - sum(vm.cpu for vm in vms)
+        self.memory += sum(vm.memory for vm in preempted) - sum(vm.memory for vm in vms)
+        self.vm_ids -= {vm.number for vm in preempted}
+        self.vm_ids |= {vm.number for vm in vms}
 
 
-def _plain(hexadecimal: str) -> str:
+def _children_as_dict(element: Element) -> "dict[str, str]":
+    return {child.tag: child.text or "" for child in element}
+
+
+def _normalize_hex(hexadecimal: str) -> str:
+    """Return a hexadecimal ID in lower case, without ``0x`` and leading zeros."""
     return hexadecimal.lower().rpartition("0x")[2].lstrip("0")

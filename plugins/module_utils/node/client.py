@@ -14,7 +14,7 @@ from urllib.parse import urlsplit
 from xml.etree.ElementTree import Element
 from xml.parsers import expat
 
-from .user_text import UnreadableError, hardened_parser, mended, printable, read_xml
+from .user_text import UnreadableError, hardened_parser, printable, read_xml, sanitize_xml
 
 DEFAULT_ENDPOINT = "http://127.0.0.1:2633/RPC2"
 DEFAULT_AUTH_FILE = "/var/lib/one/.one/one_auth"
@@ -228,7 +228,7 @@ class Client:
             try:
                 return _unmarshal(reply)
             except expat.ExpatError:
-                return _unmarshal(mended(reply.decode("utf-8", "replace")).encode())
+                return _unmarshal(sanitize_xml(reply.decode("utf-8", "replace")).encode())
         except xmlrpc.client.Fault as fault:
             raise OneError(
                 f"oned does not accept the call {method}: {printable(fault.faultString)}",

@@ -1,4 +1,4 @@
-"""Programs that run beside oned, repeat one piece of work, and publish what is wrong.
+"""The main loop of helper services that run beside oned and publish their problems.
 
 `b2ct verify` and the alerts read the result of the last round.
 """
@@ -15,57 +15,60 @@ from .causes import Cause, Problem, of_program
 from .client import OneError
 from .user_text import printable
 
-#: Those of the active front-end, and those of a node with the settings, whichever is active.
-NAMES = ("ec2", "machine-secrets", "jail", "ban-list", "vpn", "marketplace")
-STATIONARY = ("overflow", "grid-bans")
-SETTINGS = "/etc/b2ct/{}.json"
-#: The unit's RuntimeDirectory: it goes when the program is stopped.
+#: The first run on the active front-end. The stationary ones run on a node that has their settings,
+#: whichever front-end is active.
+FRONTEND_SERVICES = ("ec2", "machine-secrets", "jail", "ban-list", "vpn", "marketplace")
+STATIONARY_SERVICES = ("overflow", "grid-bans")
+SETTINGS_PATH = "/etc/b2ct/{}.json"
+#: In the unit's RuntimeDirectory, so the file disappears when the service stops.
 STATE = "/run/b2ct-{}/state.json"
-#: Seconds that a round may take.
-_LONGEST_S = 600
+#: A round that takes longer is reported as stuck.
+_MAX_ROUND_S = 600
 
 
 def settings_of(name: str) -> Any:  # noqa: ANN401 - JSON
-    """Return the settings of a program."""
-    return json.loads(Path(SETTINGS.format(name)).read_text(encoding="utf-8"))
+    """Return a helper service's settings from its JSON file in /etc/b2ct."""
+    return json.loads(Path(SETTINGS_PATH.format(name)).read_text(encoding="utf-8"))
 
 
-def repeat(name: str, work: "Callable[[], Iterable[str]]", pause_s: float) -> NoReturn:
-    """Do the work, which yields its problems, until the program is stopped.
+def run_forever(name: str, work: "Callable[[], Iterable[str]]", pause_s: float) -> NoReturn:
+    """Call ``work`` in a loop, and publish the problems that it yields in the state file.
 
-    A :class:`Problem` has a cause of its own; a plain sentence has that of the program.
+    A :class:`Problem` carries its own cause; a plain string gets the service's default cause.
     """
-    before: list[Problem] = []  # novermin
+    previous_problems: list[Problem] = []  # novermin
     while True:
         problems = []
-        pause = pause_s
+        next_pause_s = pause_s
         try:
             for problem in work():
                 problems.append(Problem(printable(problem), of_program(name, problem)))
         except OneError as error:
             problems.append(Problem(printable(error.reason)))
-            pause = min(pause_s, 10)
+            next_pause_s = min(pause_s, 10)
         for problem in problems:
-            if problem not in before:
+            if problem not in previous_problems:
                 print(problem, file=sys.stderr)
-        replace_file(Path(STATE.format(name)), state_of(problems, pause), 0o644)
-        before = problems
-        time.sleep(pause)
+        replace_file(Path(STATE.format(name)), encode_state(problems, next_pause_s), 0o644)
+        previous_problems = problems
+        time.sleep(next_pause_s)
 
 
-def state_of(problems: "list[Problem]", pause_s: float) -> str:
-    """Return the text that publishes the result of a round."""
+def encode_state(problems: "list[Problem]", pause_s: float) -> str:
+    """Return the state file's JSON: a round's problems, their causes and the next deadline."""
     causes = [problem.cause.value for problem in problems]
-    due = time.time() + pause_s + _LONGEST_S
+    due = time.time() + pause_s + _MAX_ROUND_S
     return json.dumps({"problems": problems, "causes": causes, "due": due})
 
 
-def problems_of(name: str, state: str, now: float) -> "list[Problem]":
-    """Return what is wrong with a program, from the text of its state."""
-    if not state:
+def problems_from_state(name: str, state_json: str, now: float) -> "list[Problem]":
+    """Return a helper service's problems from its state file, including an overdue round."""
+    if not state_json:
         return [Problem("it does not run, or has not ended its first round")]
-    found = json.loads(state)
+    published = json.loads(state_json)
     # The programs of earlier releases publish no causes.
-    causes = found.get("causes") or [of_program(name, text) for text in found["problems"]]
-    problems = [Problem(text, Cause(causes[at])) for at, text in enumerate(found["problems"])]
-    return problems + [Problem("its last round has not ended")] * (now > found["due"])
+    causes = published.get("causes") or [of_program(name, text) for text in published["problems"]]
+    problems = [
+        Problem(text, Cause(causes[index])) for index, text in enumerate(published["problems"])
+    ]
+    return problems + [Problem("its last round has not ended")] * (now > published["due"])

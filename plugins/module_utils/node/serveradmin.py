@@ -1,7 +1,7 @@
 """The account with which the web interfaces, OneFlow and OneGate act for their users.
 
-Its driver accepts only calls that the guard has vouched for. Its password is the key of the
-services' tokens: they read it in their files, and FireEdge also reads its SHA-256 in oned.
+Its auth driver accepts only calls that the guard has approved. Its password is the key of the
+services' tokens: they read it from their auth files, and FireEdge also reads its SHA-256 from oned.
 """
 
 import fcntl
@@ -20,85 +20,91 @@ NAME = "serveradmin"
 ID = 1
 DRIVER = "server_b2ct"
 #: Only root can listen on this port, so nobody can take the guard's place while it is down.
-GUARD = "http://127.0.0.1:263/RPC2"
-#: The guard's socket for everybody else. It only filters, and accepts no token.
-FILTER = "http://127.0.0.1:262/RPC2"
+GUARD_ENDPOINT = "http://127.0.0.1:263/RPC2"
+#: The guard's endpoint for all other clients. It only filters, and accepts no token.
+FILTER_ENDPOINT = "http://127.0.0.1:262/RPC2"
 _PREFIX = NAME.encode() + b":"
 
 
-def _files(folder: Path) -> "list[Path]":
-    return [one for one in sorted(folder.glob("*_auth")) if one.read_bytes().startswith(_PREFIX)]
+def _auth_files(folder: Path) -> "list[Path]":
+    """Return the ``*_auth`` files in a folder that hold serveradmin's credentials."""
+    return [file for file in sorted(folder.glob("*_auth")) if file.read_bytes().startswith(_PREFIX)]
 
 
 def password_hash(file: Path) -> str:
-    """Return the SHA-256 of the password in a service's file."""
+    """Return the SHA-256 of the password in a service's auth file."""
     return hashlib.sha256(file.read_bytes().strip().partition(b":")[2]).hexdigest()
 
 
-def differences(oned: Client) -> "list[str]":
-    """Return what oned must be told before the services work through the guard."""
+def guard_mismatches(oned: Client) -> "list[str]":
+    """Describe each setting of oned that keeps the services from using the guard."""
     user = oned.info("one.user.info", ID)
-    found = []
-    hashes = {password_hash(file) for file in _files(Path(oned.auth_file).parent)}
+    mismatches = []
+    hashes = {password_hash(file) for file in _auth_files(Path(oned.auth_file).parent)}
     if text_of(user, "AUTH_DRIVER") != DRIVER:
-        found.append(f"{NAME} has the driver {printable(text_of(user, 'AUTH_DRIVER'))}")
+        mismatches.append(f"{NAME} has the driver {printable(text_of(user, 'AUTH_DRIVER'))}")
     elif hashes != {text_of(user, "PASSWORD")}:
-        found.append(f"the services have another password of {NAME} than oned")
+        mismatches.append(f"the services have another password of {NAME} than oned")
     # After the first login, FireEdge calls this address in place of its one_xmlrpc.
-    if text_of(oned.info("one.zonepool.info"), "ZONE[ID='0']/TEMPLATE/ENDPOINT") != GUARD:
-        found.append("the ENDPOINT of zone 0 is not the guard")
-    return found
+    if text_of(oned.info("one.zonepool.info"), "ZONE[ID='0']/TEMPLATE/ENDPOINT") != GUARD_ENDPOINT:
+        mismatches.append("the ENDPOINT of zone 0 is not the guard")
+    return mismatches
 
 
 def put_behind_guard(oned: Client) -> None:
-    """Mend the differences. The password is replaced, because users may have read the old one."""
-    oned.call("one.zone.update", 0, f'ENDPOINT="{GUARD}"', 1)
+    """Point zone 0 to the guard, and give serveradmin the guard's auth driver.
+
+    The password is replaced too, because users may have read the old one.
+    """
+    oned.call("one.zone.update", 0, f'ENDPOINT="{GUARD_ENDPOINT}"', 1)
     replace_password(oned, DRIVER)
 
 
 def replace_password(oned: Client, driver: str = "") -> str:
-    """Set a new password in oned, then in the files, and return it.
+    """Set a new serveradmin password in oned, then in the auth files, and return it.
 
-    Nothing needs the old password, so a second run mends a killed one.
+    The old password is not needed, so a second run repairs an interrupted one.
     """
     password = secrets.token_hex(32)
     folder = Path(oned.auth_file).parent
     hashed = hashlib.sha256(password.encode()).hexdigest()
-    lock = os.open(str(folder), os.O_RDONLY)
+    folder_fd = os.open(str(folder), os.O_RDONLY)
     try:
-        fcntl.flock(lock, fcntl.LOCK_EX)
+        fcntl.flock(folder_fd, fcntl.LOCK_EX)
         if driver:
             oned.call("one.user.chauth", ID, driver, hashed)
         else:
             oned.call("one.user.passwd", ID, hashed)
         write_password(folder, password)
     finally:
-        os.close(lock)
+        os.close(folder_fd)
     return password
 
 
 def write_password(folder: Path, password: str) -> None:
-    """Replace the password in each file that has one of serveradmin."""
-    for file in _files(folder):
-        part = file.with_suffix(".part")
-        old = file.stat()
-        if os.path.lexists(str(part)):
-            part.unlink()
-        with os.fdopen(os.open(str(part), os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "w") as new:
-            print(f"{NAME}:{password}", file=new, flush=True)
-            os.fchown(new.fileno(), old.st_uid, old.st_gid)
-            os.fsync(new.fileno())
-        part.replace(file)
+    """Atomically replace serveradmin's password in each auth file that has it."""
+    for file in _auth_files(folder):
+        temp_file = file.with_suffix(".part")
+        old_stat = file.stat()
+        if os.path.lexists(str(temp_file)):
+            temp_file.unlink()
+        with os.fdopen(
+            os.open(str(temp_file), os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "w"
+        ) as stream:
+            print(f"{NAME}:{password}", file=stream, flush=True)
+            os.fchown(stream.fileno(), old_stat.st_uid, old_stat.st_gid)
+            os.fsync(stream.fileno())
+        temp_file.replace(file)
 
 
 def accounts(oned: Client) -> "Iterator[Element]":
-    """Return all accounts, however much their users have written into them."""
+    """Return all user accounts, even if users have written oversized data into them."""
     pool = read_pool(oned.info, "one.userpool.info", lambda *_: None)
-    return (one for one in pool if one.tag == "USER")
+    return (element for element in pool if element.tag == "USER")
 
 
-def other_servers(oned: Client) -> "dict[str, str]":
-    """Return the driver of each further account that oned would let act for others."""
+def other_server_accounts(oned: Client) -> "dict[str, str]":
+    """Return the auth driver by name of each other enabled account that may act for users."""
     return {
         printable(text_of(user, "NAME")): printable(text_of(user, "AUTH_DRIVER"))
         for user in accounts(oned)

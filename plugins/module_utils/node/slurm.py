@@ -1,4 +1,4 @@
-"""Slurm's nodes, for the programs that give them machines."""
+"""Read and change Slurm's node states, for the programs that start VMs as Slurm nodes."""
 
 import re
 import subprocess
@@ -8,21 +8,22 @@ from typing import Dict, Set
 from .client import OneError
 from .user_text import printable
 
-Nodes = Dict[str, Set[str]]
-#: A machine takes no new jobs when half of its lifetime is over, the longest time of a job.
-MARGIN_S = 600
-#: A cloud in which a machine waits so long for a host is full, and is then left alone so long.
-WAIT_S = 180
-PAUSE_S = 600
-#: In these states, a node has no use for a machine; in the others of ``OFF``, it need not have one.
-UNUSED = frozenset(("POWERING_DOWN", "POWERED_DOWN"))
-OFF = UNUSED | {"POWERING_UP"}
+NodeStates = Dict[str, Set[str]]
+#: A VM takes no new jobs from this long before half of its lifetime, a job's longest run time.
+LIFETIME_MARGIN_S = 600
+#: A cloud counts as full if a VM waits this long for a host. It then gets no requests for the
+#: pause.
+MAX_PENDING_S = 180
+FULL_CLOUD_PAUSE_S = 600
+#: In these states, a node does not need a VM. In POWERING_UP, it may not have one yet.
+UNUSED_STATES = frozenset(("POWERING_DOWN", "POWERED_DOWN"))
+OFF_STATES = UNUSED_STATES | {"POWERING_UP"}
 #: In these states, a node takes no new jobs anyway.
-LEAVING = frozenset(("POWERING_UP", "POWER_DOWN", "DRAIN", "DOWN"))
+LEAVING_STATES = frozenset(("POWERING_UP", "POWER_DOWN", "DRAIN", "DOWN"))
 #: Slurm has refused the node's worker, for example because it has too few processors.
 INVALID = "INVALID_REG"
-#: In these states, Slurm gives a node no job until somebody acts.
-REFUSED = frozenset((INVALID, "DOWN", "DRAIN", "FAIL"))
+#: In these states, Slurm gives a node no job until somebody intervenes.
+BLOCKED_STATES = frozenset((INVALID, "DOWN", "DRAIN", "FAIL"))
 
 
 def log(message: str, priority: int = syslog.LOG_NOTICE) -> None:
@@ -31,18 +32,21 @@ def log(message: str, priority: int = syslog.LOG_NOTICE) -> None:
 
 
 def longest_wait_s(*, others_boot: bool) -> int:
-    """Return how long a machine may wait for a host; in a burst, it may only wait for its turn."""
-    return WAIT_S * (2 if others_boot else 1)
+    """Return how long a VM may wait for a host before the cloud counts as full.
+
+    The time doubles while other VMs boot, because the VM may only be waiting for its turn.
+    """
+    return MAX_PENDING_S * (2 if others_boot else 1)
 
 
 def is_usable(state: "set[str]") -> bool:
     """Return whether a node has a worker that runs jobs, or that Slurm can give jobs to."""
-    if state & OFF or state & {INVALID, "NOT_RESPONDING"}:
+    if state & OFF_STATES or state & {INVALID, "NOT_RESPONDING"}:
         return False
-    return bool(state & {"MIXED", "ALLOCATED"}) or ("IDLE" in state and not state & REFUSED)
+    return bool(state & {"MIXED", "ALLOCATED"}) or ("IDLE" in state and not state & BLOCKED_STATES)
 
 
-def _show(*nodes: str) -> str:
+def _scontrol_show(*nodes: str) -> str:
     return subprocess.run(
         ["scontrol", "--oneliner", "show", "node", *nodes],
         stdout=subprocess.PIPE,
@@ -54,31 +58,31 @@ def _show(*nodes: str) -> str:
 
 
 def reason_of(node: str) -> str:
-    """Return why Slurm does not use a node."""
-    found = re.search(r" Reason=(.*?) \[", _show(node))
-    return found[1][:200] if found else "it gives no reason"
+    """Return the ``Reason`` that Slurm shows for not using a node."""
+    match = re.search(r" Reason=(.*?) \[", _scontrol_show(node))
+    return match[1][:200] if match else "it gives no reason"
 
 
-def slurm_nodes() -> Nodes:
+def slurm_nodes() -> NodeStates:
     """Return the states of Slurm's nodes, such as {"IDLE", "CLOUD", "POWERED_DOWN"}."""
-    shown = _show()
-    found = {
+    output = _scontrol_show()
+    states_by_node = {
         name: set(re.findall(r"[A-Z_]+", state))
-        for name, state in re.findall(r"^NodeName=(\S+) .*? State=(\S+)", shown, re.M)
+        for name, state in re.findall(r"^NodeName=(\S+) .*? State=(\S+)", output, re.M)
     }
-    if not found:
-        # Without an answer no machine may be removed.
-        raise OneError(f"Slurm lists no nodes: {shown.strip()[-300:]}")
-    return found
+    if not states_by_node:
+        # Raise instead of returning no nodes: without an answer from Slurm, no VM may be removed.
+        raise OneError(f"Slurm lists no nodes: {output.strip()[-300:]}")
+    return states_by_node
 
 
-def of_partition(nodes: Nodes, prefix: str) -> Nodes:
-    """Return the nodes whose name is a prefix and a number."""
+def nodes_with_prefix(nodes: NodeStates, prefix: str) -> NodeStates:
+    """Return the nodes whose name is ``<prefix>-<number>``."""
     return {name: state for name, state in nodes.items() if name.rpartition("-")[0] == prefix}
 
 
-def update(node: str, state: str, reason: str) -> None:
-    """Change the state of a node in Slurm, or that of several with commas between them."""
+def set_node_state(node: str, state: str, reason: str) -> None:
+    """Set the Slurm state of a node, or of a comma-separated list of nodes, and log it."""
     log(f"{node}: {state}: {reason}")
     subprocess.run(
         ["scontrol", "update", f"nodename={node}", f"state={state}", f"reason={reason}"],
@@ -86,17 +90,19 @@ def update(node: str, state: str, reason: str) -> None:
     )
 
 
-def offer(nodes: Nodes, unless: str = "") -> None:
-    """Let Slurm use the nodes without a machine; or keep it from that, so that it takes others.
+def set_availability(nodes: NodeStates, drain_reason: str = "") -> None:
+    """Resume the powered-down nodes, or drain them so that Slurm chooses other nodes.
 
-    :param unless: why they cannot get a machine now.
+    :param drain_reason: why the nodes cannot get a VM now; empty to resume them.
     """
-    if unless:
-        names = [name for name, state in nodes.items() if state & UNUSED and "DRAIN" not in state]
+    if drain_reason:
+        names = [
+            name for name, state in nodes.items() if state & UNUSED_STATES and "DRAIN" not in state
+        ]
     else:
-        # They were drained, or their machines did not answer in time.
+        # These nodes were drained, or their VMs did not respond in time.
         failed = (name for name, state in nodes.items() if state & {"DOWN", "DRAIN", "FAIL"})
         names = [name for name in failed if "POWERED_DOWN" in nodes[name]]
-    for first in range(0, len(names), 1000):
-        some = ",".join(names[first : first + 1000])
-        update(some, "drain" if unless else "resume", unless or "usable again")
+    for start in range(0, len(names), 1000):
+        batch = ",".join(names[start : start + 1000])
+        set_node_state(batch, "drain" if drain_reason else "resume", drain_reason or "usable again")

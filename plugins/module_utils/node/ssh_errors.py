@@ -1,18 +1,19 @@
-"""Why ssh has failed, and what helps. The texts are those of OpenSSH's client."""
+"""Diagnose a failure of OpenSSH's client from its messages, and suggest a remedy."""
 
 import re
 import shlex
 from typing import List, Tuple
 
-#: Stands between the reason and its remedy.
+#: Separates the reason from its remedy.
 HINT = "; hint: "
-#: Begins a reason that says nothing about the node.
+#: Prefix of a reason that concerns the jump host, and says nothing about the node.
 AT_JUMP_HOST = "at the jump host: "
 
 #: ssh's last line when its ProxyJump or ProxyCommand has ended.
 _PROXY_ENDED = "Connection closed by UNKNOWN"
 _NAME_THE_KEY = "export ANSIBLE_PRIVATE_KEY_FILE=FILE, or set IdentityFile and IdentitiesOnly"
-#: The lines that give a reason, with their remedies. Vaguer lines, such as "Disconnected", follow.
+#: Patterns of the lines that give a reason, with their remedies. ssh prints vaguer lines, such as
+#: "Disconnected", after them.
 _REASONS = (
     (r"open failed: administratively prohibited", "set AllowTcpForwarding yes on the jump host"),
     (r"open failed: .*(Name or service|name resolution)", "the jump host cannot resolve the name"),
@@ -47,29 +48,31 @@ _JUMP_REMEDY = (
 )
 _CHANGED_KEY = re.compile(r"[Hh]ost key for (\S+) has changed and")
 _OLD_KEY_FILE = re.compile(r"Offending \S+ key in (.*):\d+")
-#: What ssh says of a key that it then does not offer.
+#: Matches ssh's warnings about a private key that it cannot use.
 _UNUSABLE_KEY = re.compile(r'Load key ".*|Identity file .* not accessible.*|no such identity: .*')
 
 
-def diagnose(errors: str, login: str) -> Tuple[str, str]:
-    """Return the reason in ssh's standard error, and a remedy; none for a node that is silent.
+def diagnose(stderr: str, login_command: str) -> Tuple[str, str]:
+    """Return (reason, remedy) from ssh's stderr. An unreachable node gets no remedy.
 
-    :param login: the command with which the admin logs in by hand.
+    :param login_command: the command with which the admin logs in by hand.
     """
-    lines = [line.strip() for line in errors.splitlines() if line.strip()]
+    lines = [line.strip() for line in stderr.splitlines() if line.strip()]
     if not lines:
         return "ssh gave no reason", ""
-    reason, remedy = _reason(lines)
-    remedy = remedy.format(login=login)
-    changed = _CHANGED_KEY.search(errors)
-    old_file = _OLD_KEY_FILE.search(errors)
-    unusable = _UNUSABLE_KEY.search(errors)
-    if changed and old_file:
+    reason, remedy = _match_reason(lines)
+    remedy = remedy.format(login=login_command)
+    changed_key = _CHANGED_KEY.search(stderr)
+    known_hosts_file = _OLD_KEY_FILE.search(stderr)
+    unusable_key = _UNUSABLE_KEY.search(stderr)
+    if changed_key and known_hosts_file:
         reason = f"the host key has changed: {reason}"
-        forget = f"ssh-keygen -f {shlex.quote(old_file[1])} -R {shlex.quote(changed[1])}"
-        remedy = f"if it was reinstalled, remove the old key with {forget}; then {remedy}"
-    elif unusable and "Permission denied" in reason:
-        reason = f"{reason} {unusable[0].strip()}"
+        forget_command = (
+            f"ssh-keygen -f {shlex.quote(known_hosts_file[1])} -R {shlex.quote(changed_key[1])}"
+        )
+        remedy = f"if it was reinstalled, remove the old key with {forget_command}; then {remedy}"
+    elif unusable_key and "Permission denied" in reason:
+        reason = f"{reason} {unusable_key[0].strip()}"
         remedy = "name a private key that exists, and that only you can read (chmod 600)"
     is_about_node = reason == lines[-1] or "open failed: " in reason
     if lines[-1].startswith(_PROXY_ENDED) and not is_about_node:
@@ -77,12 +80,13 @@ def diagnose(errors: str, login: str) -> Tuple[str, str]:
     return reason, remedy
 
 
-def explain(errors: str, login: str) -> str:
+def explain(stderr: str, login_command: str) -> str:
     """Return the reason and the remedy of :func:`diagnose` in one line."""
-    return HINT.join(filter(None, diagnose(errors, login)))
+    return HINT.join(filter(None, diagnose(stderr, login_command)))
 
 
-def _reason(lines: List[str]) -> Tuple[str, str]:
+def _match_reason(lines: List[str]) -> Tuple[str, str]:
+    """Return the last line with a known error, and its remedy; else the last line and ""."""
     for line in reversed(lines):
         for pattern, remedy in _REASONS:
             if re.search(pattern, line):

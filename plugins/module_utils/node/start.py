@@ -1,4 +1,4 @@
-"""What each entry point does before its program runs."""
+"""The start-up code that all entry points of node programs share."""
 
 import io
 import sys
@@ -6,8 +6,8 @@ from collections.abc import Callable
 
 
 def start(main: "Callable[[], int | None]") -> None:
-    """Run a program, and exit with its code."""
-    # Without a locale, as under systemd, Python 3.6 would fail at a name beyond ASCII.
+    """Switch stdout and stderr to UTF-8, run ``main``, and exit with its code."""
+    # Without a locale, as under systemd, Python 3.6 would fail to print non-ASCII names.
     for name in ("stdout", "stderr"):
         stream = getattr(sys, name)
         if stream is not None:

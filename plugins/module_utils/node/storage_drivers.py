@@ -9,26 +9,26 @@ from xml.etree.ElementTree import Element
 from .user_text import text_of
 from .vms import Vm
 
-#: They expect the same folder on all hosts of a datastore, and never move a VM's files.
-SHARED_FOLDER = ("shared", "qcow2")
-#: They link or copy within one file system, where the others use ssh.
-NEED_SHARED_FOLDER = (*SHARED_FOLDER, "fs_lvm")
-#: They keep images outside of any file system, and take none from a datastore of files.
-BLOCK_ONLY = ("ceph", "lvm")
-#: They keep each disk in a logical volume of a shared volume group.
-LVM = ("fs_lvm", "fs_lvm_ssh", "lvm")
-#: They read their images from files in the image datastore's folder.
-IMAGES_AS_FILES = ("local", "ssh", *NEED_SHARED_FOLDER, "fs_lvm_ssh")
+#: Drivers that expect the same folder on all hosts of a datastore, and never move a VM's files.
+SHARED_FS_DRIVERS = ("shared", "qcow2")
+#: Drivers that link or copy within one file system, where the others use ssh.
+NEED_SHARED_FS_DRIVERS = (*SHARED_FS_DRIVERS, "fs_lvm")
+#: Drivers that keep images outside any file system, and take none from a file-based datastore.
+BLOCK_ONLY_DRIVERS = ("ceph", "lvm")
+#: Drivers that keep each disk in a logical volume of a shared volume group.
+LVM_DRIVERS = ("fs_lvm", "fs_lvm_ssh", "lvm")
+#: Drivers that read their images from files in the image datastore's folder.
+IMAGES_AS_FILES = ("local", "ssh", *NEED_SHARED_FS_DRIVERS, "fs_lvm_ssh")
 #: A live migration deletes the VM's folder on one of the two hosts if any disk has such a driver.
 DISK_CLEARS_FOLDER = ("local", "ssh", "fs_lvm_ssh", "lvm")
 #: The same happens if the system datastore has such a driver.
 SYSTEM_CLEARS_FOLDER = (*DISK_CLEARS_FOLDER, "ceph")
-#: Their disks are files or links in the VM's folder, which a move from a dead host does not bring.
-#: Ceph's disks need no link, and the mv of lvm and fs_lvm_ssh creates theirs again.
-_DISK_IN_FOLDER = ("local", "ssh", "dev", *NEED_SHARED_FOLDER)
+#: Drivers whose disks are files or links in the VM's folder, which is lost in a move from a dead
+#: host. Ceph's disks need no link, and the mv scripts of lvm and fs_lvm_ssh recreate theirs.
+_DISK_IN_FOLDER = ("local", "ssh", "dev", *NEED_SHARED_FS_DRIVERS)
 LOCK_FOLDER = Path("/var/lock/one")
-#: How the program storage_step begins its refusal, which oned keeps as the VM's error.
-REFUSED = "live migration is refused"
+#: The start of storage_step's error message, which oned stores as the VM's error.
+LIVE_MIGRATION_REFUSED = "live migration is refused"
 
 
 def lock_files(group: str) -> "list[Path]":
@@ -42,7 +42,7 @@ def stays_compressed(ds_mad: "str | None", path: str) -> bool:
     name = path.partition("?")[0].lower()
     # Ceph's own backups have this form.
     is_backup = ds_mad == "ceph" and name.endswith(".tar.gz")
-    return ds_mad in BLOCK_ONLY and name.endswith((".xz", ".bz2", ".gz")) and not is_backup
+    return ds_mad in BLOCK_ONLY_DRIVERS and name.endswith((".xz", ".bz2", ".gz")) and not is_backup
 
 
 def system_requirement(drivers: "list[str]") -> str:
@@ -82,22 +82,23 @@ def disks_left_behind(vm: Vm, *, is_shared: bool = False) -> "list[str]":
     Ceph or LVM system datastore says nothing about that folder. Boot files from a datastore are
     there, too, and are listed as ``kernel`` and ``initrd``.
 
-    :param is_shared: the hosts are known to share its folder.
+    :param is_shared: the hosts are known to share the VM's folder.
     """
-    system = system_driver(vm)
-    if is_shared or system in NEED_SHARED_FOLDER:
+    system_tm_mad = system_driver(vm)
+    if is_shared or system_tm_mad in NEED_SHARED_FS_DRIVERS:
         return []
     disks = vm.element.findall("TEMPLATE/DISK")
-    numbers = [text_of(disk, "DISK_ID") for disk in disks if _is_in_folder(disk, system)]
+    disk_ids = [text_of(disk, "DISK_ID") for disk in disks if _is_in_folder(disk, system_tm_mad)]
     boot_files = [
         name for name in ("KERNEL", "INITRD") if text_of(vm.element, f"TEMPLATE/OS/{name}_DS")
     ]
-    return numbers + [name.lower() for name in boot_files]
+    return disk_ids + [name.lower() for name in boot_files]
 
 
-def _is_in_folder(disk: Element, system: str) -> bool:
+def _is_in_folder(disk: Element, system_tm_mad: str) -> bool:
+    """Return whether a disk's data, or the link to it, is in the VM's folder."""
     is_volatile = text_of(disk, "TYPE").lower() in ("fs", "swap")
-    driver = system if is_volatile else text_of(disk, "TM_MAD")
+    driver = system_tm_mad if is_volatile else text_of(disk, "TM_MAD")
     is_copied_to_host = driver == "ceph" and text_of(disk, "TM_MAD_SYSTEM").lower() == "ssh"
     return driver in _DISK_IN_FOLDER or is_copied_to_host
 
@@ -105,23 +106,24 @@ def _is_in_folder(disk: Element, system: str) -> bool:
 def moves_without_host(vm: Vm) -> bool:
     """Return whether a powered-off or suspended VM can be migrated while its host is down."""
     drivers = {text_of(disk, "TM_MAD") for disk in vm.element.findall("TEMPLATE/DISK")}
-    return system_driver(vm) in SHARED_FOLDER and drivers.isdisjoint(LVM)
+    return system_driver(vm) in SHARED_FS_DRIVERS and drivers.isdisjoint(LVM_DRIVERS)
 
 
 def ceph_mismatch(vm: Vm) -> str:
-    """Return how a VM mixes Ceph with files so that it cannot be migrated live, if it does."""
+    """Describe a mix of Ceph and file storage that prevents live migration; "" if none."""
     disks = vm.element.findall("TEMPLATE/DISK")
-    # Its folder is copied only once, while it runs.
+    # The VM's folder is copied only once, while the VM runs.
     if system_driver(vm) == "ceph" and any(map(_needs_block_copy, disks)):
         return "a file disk on a Ceph system datastore"
-    # vmm/kvm/migrate takes each of its disks for a file.
+    # vmm/kvm/migrate treats each of the VM's disks as a file.
     if system_driver(vm) == "local" and any(text_of(disk, "TM_MAD") == "ceph" for disk in disks):
         return "a Ceph disk on a local system datastore"
     return ""
 
 
 def _needs_block_copy(disk: Element) -> bool:
-    if text_of(disk, "TM_MAD") in SHARED_FOLDER:
+    """Return whether a live migration must copy a disk's data to the target host."""
+    if text_of(disk, "TM_MAD") in SHARED_FS_DRIVERS:
         return text_of(disk, "CLONE") == "YES" and text_of(disk, "READONLY") != "YES"
     return text_of(disk, "TM_MAD") in DISK_CLEARS_FOLDER
 
@@ -129,7 +131,7 @@ def _needs_block_copy(disk: Element) -> bool:
 def live_migration_risk(vm: Vm, *, is_shared: bool = False) -> str:
     """Return why a live migration would damage a VM's disks, or an empty string.
 
-    :param is_shared: the hosts are known to share its folder.
+    :param is_shared: the hosts are known to share the VM's folder.
     """
     if has_thin_volumes(vm):
         return "thin LVM volumes"
@@ -137,9 +139,10 @@ def live_migration_risk(vm: Vm, *, is_shared: bool = False) -> str:
     if mismatch:
         return mismatch
     clearing = folder_clearing_drivers(vm)
-    if clearing and system_driver(vm) in SHARED_FOLDER:
+    if clearing and system_driver(vm) in SHARED_FS_DRIVERS:
         return f"a disk with the driver {clearing[0]} on a shared file system"
-    # A VM's description does not say whether the hosts share the folder of any other datastore.
-    if clearing and (is_shared or REFUSED in vm.attribute("ERROR")):
+    # For other datastores, the VM's XML does not show whether the hosts share the folder. Rely on
+    # the caller, or on an earlier refusal by storage_step.
+    if clearing and (is_shared or LIVE_MIGRATION_REFUSED in vm.attribute("ERROR")):
         return f"the driver {clearing[0]} on a shared file system"
     return ""

@@ -11,8 +11,8 @@ from .client import Client
 from .user_text import text_of
 
 _PREFIX = "b2ct-verify-"
-_NAME = re.compile(_PREFIX + "[0-9a-f]{16}")
-_USERS_GROUP = 1
+_NAME_PATTERN = re.compile(_PREFIX + "[0-9a-f]{16}")
+_USERS_GROUP_ID = 1
 
 
 @contextmanager
@@ -28,7 +28,7 @@ def temporary_user(oned: Client) -> "Iterator[str]":
         # Concurrent runs would delete each other's user.
         fcntl.flock(lock, fcntl.LOCK_EX)
         _delete_leftovers(oned)
-        user_id = oned.call("one.user.allocate", name, password, "core", [_USERS_GROUP])
+        user_id = oned.call("one.user.allocate", name, password, "core", [_USERS_GROUP_ID])
         try:
             oned.call("one.user.quota", user_id, "VM=[VMS=0]")
             yield f"{name}:{password}"
@@ -37,6 +37,10 @@ def temporary_user(oned: Client) -> "Iterator[str]":
 
 
 def _delete_leftovers(oned: Client) -> None:
+    """Delete the temporary users that killed runs have left behind."""
     for user in oned.info("one.userpool.info").findall("USER"):
-        if _NAME.fullmatch(text_of(user, "NAME")) and text_of(user, "AUTH_DRIVER") == "core":
+        if (
+            _NAME_PATTERN.fullmatch(text_of(user, "NAME"))
+            and text_of(user, "AUTH_DRIVER") == "core"
+        ):
             oned.call("one.user.delete", int(text_of(user, "ID")))

@@ -4,5 +4,5 @@ UPLOAD_FOLDER = ".b2ct-uploads"
 
 
 def is_upload_folder(entry: str) -> bool:
-    """Return whether b2ct-uploads has written an entry of ``SAFE_DIRS``."""
+    """Return whether a ``SAFE_DIRS`` entry is an upload folder that b2ct-uploads added."""
     return entry.endswith(f"/{UPLOAD_FOLDER}/")

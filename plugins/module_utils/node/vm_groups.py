@@ -8,44 +8,53 @@ from .user_text import numbers_in
 
 
 class Affinities:
-    """By machine: those that must share its host, those that must not, and rules about hosts."""
+    """The placement rules of VM groups, by VM ID.
+
+    ``together`` has the VMs that must share a VM's host, and ``apart`` those that must not.
+    """
 
     def __init__(self, groups: "Iterable[Element]") -> None:
         self.together: dict[int, frozenset[int]] = {}  # novermin
         self.apart: dict[int, set[int]] = defaultdict(set)  # novermin
-        self._only: dict[int, frozenset[int]] = {}  # novermin
-        self._never: dict[int, frozenset[int]] = {}  # novermin
+        self._allowed_hosts: dict[int, frozenset[int]] = {}  # novermin
+        self._forbidden_hosts: dict[int, frozenset[int]] = {}  # novermin
         for group in groups:
-            self._add(group)
+            self._add_group(group)
 
-    def allows(self, machine: int, host: int) -> bool:
-        """Whether the role of a machine may be on a host."""
-        only = self._only.get(machine) or {host}
-        return host in only and host not in self._never.get(machine, ())
+    def allows(self, vm_id: int, host_id: int) -> bool:
+        """Return whether the host rules of a VM's role allow it on a host."""
+        allowed_hosts = self._allowed_hosts.get(vm_id) or {host_id}
+        return host_id in allowed_hosts and host_id not in self._forbidden_hosts.get(vm_id, ())
 
-    def _add(self, group: Element) -> None:
-        roles = {}
+    def _add_group(self, group: Element) -> None:
+        """Record a VM group's rules: those within each role, and those between roles."""
+        vms_by_role = {}
         for role in group.findall("ROLES/ROLE"):
-            members = roles[role.findtext("NAME")] = _numbers(role, "VMS")
-            self._only.update(dict.fromkeys(members, _numbers(role, "HOST_AFFINED")))
-            self._never.update(dict.fromkeys(members, _numbers(role, "HOST_ANTI_AFFINED")))
-            self._apply(role.findtext("POLICY", "").upper(), [frozenset({one}) for one in members])
+            members = vms_by_role[role.findtext("NAME")] = _ids_at(role, "VMS")
+            self._allowed_hosts.update(dict.fromkeys(members, _ids_at(role, "HOST_AFFINED")))
+            self._forbidden_hosts.update(dict.fromkeys(members, _ids_at(role, "HOST_ANTI_AFFINED")))
+            self._apply_policy(
+                role.findtext("POLICY", "").upper(), [frozenset({vm_id}) for vm_id in members]
+            )
         for rule in group.findall("TEMPLATE/*"):
-            names = {name.strip() for name in (rule.text or "").split(",")}
-            self._apply(rule.tag, [roles[name] for name in names if roles.get(name)])
+            role_names = {name.strip() for name in (rule.text or "").split(",")}
+            self._apply_policy(
+                rule.tag, [vms_by_role[name] for name in role_names if vms_by_role.get(name)]
+            )
 
-    def _apply(self, policy: str, parts: "Sequence[frozenset[int]]") -> None:
+    def _apply_policy(self, policy: str, vm_sets: "Sequence[frozenset[int]]") -> None:
+        """Record that sets of VMs must share one host (AFFINED) or avoid each other's hosts."""
         if policy == "AFFINED":
-            members = frozenset().union(*parts)
-            members = members.union(*(self.together.get(one, ()) for one in members))
+            members = frozenset().union(*vm_sets)
+            members = members.union(*(self.together.get(vm_id, ()) for vm_id in members))
             self.together.update(dict.fromkeys(members, members))
         elif policy == "ANTI_AFFINED":
-            members = frozenset().union(*parts)
-            for part in parts:
-                others = members - part
-                for one in part:
-                    self.apart[one] |= others
+            members = frozenset().union(*vm_sets)
+            for vm_set in vm_sets:
+                others = members - vm_set
+                for vm_id in vm_set:
+                    self.apart[vm_id] |= others
 
 
-def _numbers(element: Element, path: str) -> "frozenset[int]":
+def _ids_at(element: Element, path: str) -> "frozenset[int]":
     return frozenset(numbers_in(element.findtext(path, "")))

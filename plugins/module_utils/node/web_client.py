@@ -1,7 +1,7 @@
-"""The HTTP client of the programs that use the front-end's services as their real clients do.
+"""An HTTP client for the checks that use the front-end's services as real clients do.
 
-It reads oneadmin's password on the node, so that none is in an argument. It exits with a message
-if a response is not the one that the real client needs.
+It reads oneadmin's password from a file on the node, so that no password is on a command line. It
+exits with a message if a response is not what the real client needs.
 """
 
 import base64
@@ -19,7 +19,7 @@ from urllib.parse import urlsplit
 from .client import Client, OneError, RefusedError
 
 _TIMEOUT_S = 40
-#: nginx limits the logins of an address, so a request that it rejects for that is repeated.
+#: nginx rate-limits logins per address, so retry a request that gets status 429.
 _ATTEMPTS = 15
 _RETRY_S = 3
 
@@ -37,7 +37,7 @@ class Response(NamedTuple):
         return ", ".join(self.headers.get_all(name, ()))
 
     def reject(self) -> NoReturn:
-        """Exit with the status and the start of the text."""
+        """Exit with an error that shows the status and the start of the body."""
         plain_text = " ".join(re.sub("<[^>]*>", " ", self.text).split())
         sys.exit(f"{self.request} answers {self.status}: {plain_text[:100]}")
 
@@ -107,7 +107,7 @@ class WebClient:
         return response
 
     def connection(self) -> http.client.HTTPConnection:
-        """Return a connection that goes to the address, but names and verifies the URL's host."""
+        """Return a connection to the given address, with the URL's host for TLS and ``Host``."""
         host = self.url.hostname or ""
         connection: http.client.HTTPConnection
         if self.url.scheme == "https":
@@ -118,7 +118,7 @@ class WebClient:
         return connection
 
     def host_names(self) -> "list[str]":
-        """Return the sorted names of oned's hosts, asked for through the web server."""
+        """Return the sorted names of oned's hosts, queried through the web server."""
         try:
             pool = ProxiedClient(self, self.login).info("one.hostpool.info")
         except RefusedError as error:
@@ -132,12 +132,13 @@ class WebClient:
         hosts = (host_pool or {}).get("HOST", [])
         if not isinstance(hosts, list):
             hosts = [hosts]
-        shown = sorted(str(host["NAME"]) for host in hosts)
-        known = self.host_names()
-        if shown != known:
-            sys.exit(f"it shows the hosts {shown}, but oned has {known}")
+        web_hosts = sorted(str(host["NAME"]) for host in hosts)
+        oned_hosts = self.host_names()
+        if web_hosts != oned_hosts:
+            sys.exit(f"it shows the hosts {web_hosts}, but oned has {oned_hosts}")
 
     def _connect(self, target: "tuple[str, int]", *_options: object) -> socket.socket:
+        """Connect to the configured address instead of the target's host, on the same port."""
         port = target[1]
         return socket.create_connection((self._address, port), _TIMEOUT_S)
 

@@ -1,4 +1,4 @@
-"""The client of oned under its former name, which programs of a site's own may import."""
+"""Re-exports oned's client under its former module name, for sites' own programs."""
 
 from ..node.client import (
     ACTION,

@@ -12,46 +12,47 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import i
 
 
 class Clustered(Owned):
-    """An object that belongs to all clusters in a list. Without a list they are not changed."""
+    """An object in the clusters that the option ``clusters`` lists; unchanged if omitted."""
 
     options: ClassVar[Mapping[str, Any]] = {
         **Owned.options,
         "clusters": {"type": "list", "elements": "str"},
     }
     #: End of the method names ``one.cluster.add…`` and ``one.cluster.del…``.
-    member: ClassVar[str]
+    cluster_method_suffix: ClassVar[str]
 
     def settings(self, element: Element) -> dict[str, Any]:
         names = [
-            self.directory.name("cluster", number) for number in ids_of(element, "CLUSTERS/ID")
+            self.lookup.name("cluster", cluster_id) for cluster_id in ids_of(element, "CLUSTERS/ID")
         ]
         return {**super().settings(element), "clusters": sorted(names)}
 
-    def requested(self) -> dict[str, Any]:
-        requested = super().requested()
+    def requested_settings(self) -> dict[str, Any]:
+        requested = super().requested_settings()
         if self.params["clusters"] is not None:
             requested["clusters"] = sorted(set(self.params["clusters"]))
         return requested
 
-    def first_cluster(self) -> int:
+    def initial_cluster_id(self) -> int:
         """Return the ID of the cluster for a new object; -1 leaves the choice to oned."""
         requested = self.params["clusters"]
-        return self.directory.number("cluster", sorted(requested)[0]) if requested else -1
+        return self.lookup.id_of("cluster", sorted(requested)[0]) if requested else -1
 
-    def change(self, key: str, before: Any, after: Any, number: int) -> list[Step]:  # noqa: ANN401
+    def steps_for_setting(self, key: str, before: Any, after: Any, object_id: int) -> list[Step]:  # noqa: ANN401
+        """Return the steps that change a setting; for ``clusters``, add and remove the object."""
         if key != "clusters":
-            return super().change(key, before, after, number)
-        # Added first, so that the object is always in a cluster.
+            return super().steps_for_setting(key, before, after, object_id)
+        # Add before removing, so that the object is always in a cluster.
         return [
             Step(
-                f"{words} {self.label} {way} cluster {name!r}",
-                f"one.cluster.{verb}{self.member}",
-                (self.directory.number("cluster", name), number),
+                f"{action} {self.label} {preposition} cluster {name!r}",
+                f"one.cluster.{api_verb}{self.cluster_method_suffix}",
+                (self.lookup.id_of("cluster", name), object_id),
             )
-            for names, others, verb, words, way in (
+            for names, excluded, api_verb, action, preposition in (
                 (after, before, "add", "add", "to"),
                 (before, after, "del", "remove", "from"),
             )
             for name in names
-            if name not in others
+            if name not in excluded
         ]

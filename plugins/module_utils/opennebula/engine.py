@@ -36,33 +36,35 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import (
     text_of,
 )
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import template as texts
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.directory import Directory
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.merge import lacking
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.directory import NameLookup
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.merge import (
+    differing_attributes,
+)
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.pools import KINDS
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import attributes_of
 
-CONNECTION: dict[str, Any] = {
+CONNECTION_OPTIONS: dict[str, Any] = {
     "endpoint": {"type": "str", "default": DEFAULT_ENDPOINT},
     "auth_file": {"type": "path", "default": DEFAULT_AUTH_FILE},
     "ca_file": {"type": "path"},
     "timeout": {"type": "int", "default": 60},
     "state": {"type": "str", "default": "present", "choices": ["present", "absent"]},
 }
-WAITING: dict[str, Any] = {
+WAIT_OPTIONS: dict[str, Any] = {
     "wait": {"type": "bool", "default": True},
     "wait_timeout": {"type": "int", "default": 120},
 }
-#: The option of the modules that name other objects.
-OWNERS: dict[str, Any] = {"owners": {"type": "dict", "default": {}}}
+#: The option of the modules that refer to other objects by name.
+OWNERS_OPTION: dict[str, Any] = {"owners": {"type": "dict", "default": {}}}
 APPEND = 1
-_ROUNDS = 4
-_LONGEST_PAUSE_S = 1.0
-_DELETION_S = 30
+_MAX_ROUNDS = 4
+_MAX_PAUSE_S = 1.0
+_DELETE_TIMEOUT_S = 30
 
 
 @dataclass(frozen=True)
 class Step:
-    """One call that changes something, and a description of the change."""
+    """One XML-RPC call that changes an object, with a description for the user."""
 
     words: str
     method: str
@@ -70,8 +72,8 @@ class Step:
 
 
 @dataclass
-class Plan:
-    """The missing steps, and the values before and after them."""
+class ChangePlan:
+    """The steps that an object still needs, and its values before and after them."""
 
     steps: list[Step]
     before: dict[str, Any] = field(default_factory=dict)
@@ -79,29 +81,29 @@ class Plan:
 
 
 class Kind:
-    """A kind of object. Subclasses define how it is found, created, compared and changed."""
+    """Base class of an object type. Subclasses define how to find, create and change it."""
 
-    #: Options that the modules of all its subclasses have.
+    #: Options that the modules of all subclasses have.
     options: ClassVar[Mapping[str, Any]] = {
         "name": {"type": "str", "required": True},
         "template": {"type": "raw"},
         "secret_attributes": {"type": "list", "elements": "str", "default": [], "no_log": False},
     }
-    #: Its key in ``KINDS``.
+    #: The object type's key in ``KINDS``.
     noun: ClassVar[str]
-    #: Arguments of its method ``info`` with which oned decrypts the encrypted attributes.
-    decrypt: ClassVar[tuple[bool, ...]] = (True,)
-    #: Keys of its template whose lists have no order.
-    unordered: ClassVar[frozenset[str]] = frozenset()
-    #: Keys of its template whose values oned turns into capital or small letters.
-    any_case: ClassVar[frozenset[str]] = frozenset()
-    #: Keys of the template that oned returns as elements beside it.
-    top_level: ClassVar[tuple[str, ...]] = ()
+    #: Extra arguments of the ``info`` call that make oned decrypt encrypted attributes.
+    decrypt_arguments: ClassVar[tuple[bool, ...]] = (True,)
+    #: Template keys whose lists have no order.
+    unordered_keys: ClassVar[frozenset[str]] = frozenset()
+    #: Template keys whose values oned converts to upper or lower case.
+    any_case_keys: ClassVar[frozenset[str]] = frozenset()
+    #: Template keys that oned returns as top-level elements, outside ``TEMPLATE``.
+    top_level_keys: ClassVar[tuple[str, ...]] = ()
     #: Whether oned itself tries again after a failure.
     recovers: ClassVar[bool] = False
     #: Whether ``state: absent`` is an ordinary change, and deletes nothing.
     absent_is_change: ClassVar[bool] = False
-    #: Its ``STATE`` after a failure.
+    #: The object's ``STATE`` after a failure.
     error_state: ClassVar[int | None] = None
     #: What to do about a failed object.
     failure_hint: ClassVar[str] = ""
@@ -110,62 +112,63 @@ class Kind:
         "oned derives or replaces this value; remove it, or write it as oned shows it"
     )
 
-    def __init__(self, client: Client, params: Mapping[str, Any], directory: Directory) -> None:
+    def __init__(self, client: Client, params: Mapping[str, Any], lookup: NameLookup) -> None:
         self.client = client
         self.params = params
-        self.directory = directory
+        self.lookup = lookup
         #: Keys whose values the diff hides: those that the task names or that oned encrypts.
-        self.secret = {key.upper() for key in params.get("secret_attributes") or ()}
+        self.secret_keys = {key.upper() for key in params.get("secret_attributes") or ()}
 
     # -- methods that subclasses may override --------------------------------------------------
 
     def find(self) -> Element | None:
-        """Return the object as its method ``info`` returns it; None if it does not exist."""
-        # That of the user who logs in may be one whose owner an interrupted run has not changed.
-        found = self.directory.find(self.noun, self.params["name"], self.params.get("owner") or "")
-        return None if found is None else self.read_listed(found)
+        """Return the object's XML from its ``info`` call, or None if it does not exist."""
+        # An object of the logged-in user also matches: an interrupted run may not have changed its
+        # owner.
+        listed = self.lookup.find(self.noun, self.params["name"], self.params.get("owner") or "")
+        return None if listed is None else self.read_listed(listed)
 
-    def find_again(self, element: Element | None, answer: Any) -> Element | None:  # noqa: ANN401
-        """Return the object after some steps, the last of which had this answer."""
-        self.directory.forget()
+    def find_again(self, element: Element | None, response: Any) -> Element | None:  # noqa: ANN401
+        """Read the object again after some steps; ``response`` is the result of the last call."""
+        self.lookup.clear_cache()
         return self.find()
 
     def settings(self, element: Element) -> dict[str, Any]:
-        """Return the present settings outside of the template."""
+        """Return the object's current settings that are not part of its template."""
         return {}
 
-    def requested(self) -> dict[str, Any]:
-        """Return the task's settings outside of the template."""
+    def requested_settings(self) -> dict[str, Any]:
+        """Return the task's settings that are not part of the template."""
         return {}
 
     def requested_template(self) -> dict[str, Any]:
-        """Return the task's keys of the template."""
+        """Return the template attributes that the task requests."""
         return texts.normalised(self.params.get("template"))
 
     def requested_changes(self, element: Element) -> dict[str, Any]:
-        """Return those keys of the template that an existing object must have, too."""
+        """Return the requested template attributes that also apply to an existing object."""
         return self.requested_template()
 
-    def allocation(self) -> tuple[Any, ...]:
+    def allocate_arguments(self) -> tuple[Any, ...]:
         """Return the arguments of the call that creates the object."""
         return (texts.compose({**self.requested_template(), "NAME": self.params["name"]}),)
 
-    def change(self, key: str, before: Any, after: Any, number: int) -> list[Step]:  # noqa: ANN401
+    def steps_for_setting(self, key: str, before: Any, after: Any, object_id: int) -> list[Step]:  # noqa: ANN401
         """Return the calls that change one setting."""
         raise NotImplementedError
 
-    def refuse(self, element: Element) -> None:
+    def validate_change(self, element: Element) -> None:
         """Raise an error if the object cannot be changed as the task requests."""
 
-    def more(self, element: Element) -> Plan:
-        """Return the plan for everything but settings and template."""
-        return Plan([])
+    def plan_extras(self, element: Element) -> ChangePlan:
+        """Return the plan for everything other than the settings and the template."""
+        return ChangePlan([])
 
-    def before(self, step: Step) -> None:
-        """Wait until a step is possible."""
+    def before_step(self, step: Step) -> None:
+        """Wait until a step can run. The default does nothing."""
 
-    def pending(self, element: Element) -> str | None:
-        """Return what the object still waits for; None if it is ready."""
+    def pending_reason(self, element: Element) -> str | None:
+        """Return what the object is still waiting for, or None if it is ready."""
         return None
 
     def failed(self, element: Element) -> str | None:
@@ -175,18 +178,19 @@ class Kind:
         error = " ".join(text_of(element, "TEMPLATE/ERROR").split())
         return printable(error) or "oned gives no reason"
 
-    def still_there(self, element: Element) -> None:
-        """Raise an error if the deletion has failed."""
+    def check_deletion(self, element: Element) -> None:
+        """Raise an error if a deleted object that still exists shows that deletion failed."""
 
     # -- methods of all kinds --------------------------------------------------------------------
 
     @property
     def label(self) -> str:
+        """The object's type and name for messages, such as ``host 'kvm1'``."""
         return f"{self.noun} {self.params['name']!r}"
 
     @property
     def prefix(self) -> str:
-        """The beginning of its methods' names, such as ``one.host``."""
+        """The prefix of the type's XML-RPC methods, such as ``one.host``."""
         return KINDS[self.noun][1]
 
     @cached_property
@@ -194,109 +198,122 @@ class Kind:
         """Whether oned is older than OpenNebula 7."""
         return str(self.client.call("one.system.version")).startswith("6.")
 
-    def read(self, number: int) -> Element:
-        return self.client.info(f"{self.prefix}.info", number, *self.decrypt)
+    def read(self, object_id: int) -> Element:
+        """Return the XML of the object with this ID, with its attributes decrypted."""
+        return self.client.info(f"{self.prefix}.info", object_id, *self.decrypt_arguments)
 
     def read_listed(self, listed: Element) -> Element | None:
-        """Read an object of a pool; None if it has been removed since."""
+        """Return the full XML of a pool entry, or None if the object has been removed since.
+
+        The keys that oned encrypts are added to ``secret_keys``.
+        """
         try:
             element = self.read(number_of(listed, "ID"))
         except RefusedError as refusal:
             if refusal.code != NO_EXISTS:
                 raise
             return None
-        self.secret |= texts.encrypted_keys(
+        self.secret_keys |= texts.encrypted_keys(
             attributes_of(listed.find("TEMPLATE")), attributes_of(element.find("TEMPLATE"))
         )
         return element
 
-    def settled(self, element: Element, since: float, *, fresh: bool) -> Element:
-        """Wait until the object is ready, at most ``wait_timeout`` from a monotonic time on.
+    def wait_until_ready(
+        self, element: Element, started_at: float, *, just_changed: bool
+    ) -> Element:
+        """Poll until the object is ready, and return its XML.
 
-        :param fresh: whether something was just changed; a failure may then be an old one.
+        :param started_at: the monotonic time from which ``wait_timeout`` counts.
+
+        :param just_changed: the object was just changed, so a reported failure may be outdated.
         """
-        limit = self.params["wait_timeout"]
+        timeout_s = self.params["wait_timeout"]
         pause = 0.1
         while True:
-            waits_for = self.pending(element)
+            waits_for = self.pending_reason(element)
             failure = self.failed(element)
             if failure is not None and not self.recovers:
                 raise OneError(f"{self.label} has failed: {failure}", self.failure_hint)
-            if failure is not None and not fresh:
-                self.directory.warn(f"{self.label} has failed: {failure}; {self.failure_hint}")
+            if failure is not None and not just_changed:
+                self.lookup.warn(f"{self.label} has failed: {failure}; {self.failure_hint}")
                 return element
             if waits_for is None and failure is None:
                 return element
-            if time.monotonic() > since + limit:
+            if time.monotonic() > started_at + timeout_s:
                 raise OneError(
-                    f"{self.label} is not ready after {limit} seconds: {failure or waits_for}",
+                    f"{self.label} is not ready after {timeout_s} seconds: {failure or waits_for}",
                     self.failure_hint or "read the front-end's /var/log/one/oned.log",
                 )
             time.sleep(pause)
-            pause = min(pause * 1.5, _LONGEST_PAUSE_S)
+            pause = min(pause * 1.5, _MAX_PAUSE_S)
             element = self.read(number_of(element, "ID"))
 
     def wait_until_gone(self, element: Element) -> None:
         """Wait until the deleted object no longer exists."""
-        limit = self.params.get("wait_timeout") or _DELETION_S
-        deadline = time.monotonic() + limit
+        timeout_s = self.params.get("wait_timeout") or _DELETE_TIMEOUT_S
+        deadline = time.monotonic() + timeout_s
         pause = 0.05
         while True:
-            left = self.find_again(element, None)
-            if left is None:
+            remaining = self.find_again(element, None)
+            if remaining is None:
                 return
-            self.still_there(left)
+            self.check_deletion(remaining)
             if time.monotonic() > deadline:
                 raise OneError(
-                    f"{self.label} still exists {limit} seconds after oned accepted its deletion",
+                    f"{self.label} still exists {timeout_s} seconds after oned accepted"
+                    " its deletion",
                     "read the front-end's /var/log/one/oned.log",
                 )
             time.sleep(pause)
-            pause = min(pause * 2, _LONGEST_PAUSE_S)
+            pause = min(pause * 2, _MAX_PAUSE_S)
 
     def delete(self, element: Element) -> Step:
-        number = number_of(element, "ID")
-        return Step(f"delete {self.label}", f"{self.prefix}.delete", (number,))
+        """Return the step that deletes the object."""
+        object_id = number_of(element, "ID")
+        return Step(f"delete {self.label}", f"{self.prefix}.delete", (object_id,))
 
     def template(self, element: Element) -> dict[str, Any]:
-        """Return the template, including the keys that oned returns beside it."""
+        """Return the template's attributes, including those that oned returns outside of it."""
         attributes = attributes_of(element.find("TEMPLATE"))
-        for key in self.top_level:
+        for key in self.top_level_keys:
             if element.find(key) is not None:
                 attributes[key] = text_of(element, key)
         return attributes
 
-    def plan(self, element: Element | None) -> Plan:
-        """Return the steps that are missing."""
+    def plan(self, element: Element | None) -> ChangePlan:
+        """Return the plan that creates the object, or changes it to match the task."""
         if element is None:
-            after = {**self.requested(), "template": self.requested_template()}
-            create = Step(f"create {self.label}", f"{self.prefix}.allocate", self.allocation())
-            return Plan([create], {}, {**after, **self.requested_extras()})
-        self.refuse(element)
-        number = number_of(element, "ID")
-        plan = Plan([])
-        present = self.settings(element)
-        requested = self.requested()
+            after = {**self.requested_settings(), "template": self.requested_template()}
+            create = Step(
+                f"create {self.label}", f"{self.prefix}.allocate", self.allocate_arguments()
+            )
+            return ChangePlan([create], {}, {**after, **self.requested_extras()})
+        self.validate_change(element)
+        object_id = number_of(element, "ID")
+        plan = ChangePlan([])
+        current = self.settings(element)
+        requested = self.requested_settings()
         for key, value in requested.items():
-            if present.get(key) != value:
-                plan.steps += self.change(key, present.get(key), value, number)
-                plan.before[key] = present.get(key)
+            if current.get(key) != value:
+                plan.steps += self.steps_for_setting(key, current.get(key), value, object_id)
+                plan.before[key] = current.get(key)
                 plan.after[key] = value
         self._plan_template(element, plan)
-        further = self.more(element)
-        plan.steps += further.steps
-        plan.before.update(further.before)
-        plan.after.update(further.after)
+        extras = self.plan_extras(element)
+        plan.steps += extras.steps
+        plan.before.update(extras.before)
+        plan.after.update(extras.after)
         return plan
 
     def requested_extras(self) -> dict[str, Any]:
         """Return a new object's values for the diff, without settings and template."""
         return {}
 
-    def _plan_template(self, element: Element, plan: Plan) -> None:
+    def _plan_template(self, element: Element, plan: ChangePlan) -> None:
+        """Extend the plan by a step that sets the template attributes that differ."""
         template = self.template(element)
-        differing = lacking(
-            self.requested_changes(element), template, self.unordered, self.any_case
+        differing = differing_attributes(
+            self.requested_changes(element), template, self.unordered_keys, self.any_case_keys
         )
         if not differing:
             return
@@ -304,24 +321,25 @@ class Kind:
         plan.before["template"] = {key: template[key] for key in differing if key in template}
         plan.after["template"] = differing
 
-    def update(self, differing: Mapping[str, Any], number: int) -> Step:
-        """Return the call that merges attributes into the existing ones."""
+    def update(self, differing: Mapping[str, Any], object_id: int) -> Step:
+        """Return the step that merges attributes into the object's template."""
         sent = {key: {} if value == [] else value for key, value in differing.items()}
         return Step(
             f"set {', '.join(sorted(differing))} of {self.label}",
             f"{self.prefix}.update",
-            (number, texts.compose(sent), APPEND),
+            (object_id, texts.compose(sent), APPEND),
         )
 
 
-class Numerous(Kind):
-    """A kind of which one call changes many objects, so its pool is not read after each change."""
+class BulkKind(Kind):
+    """A type that a task manages in bulk, so its pool is not reread after each change."""
 
-    def find_again(self, element: Element | None, answer: Any) -> Element | None:  # noqa: ANN401
-        # The answer to a creation is the ID.
-        number = answer if element is None else number_of(element, "ID")
+    def find_again(self, element: Element | None, response: Any) -> Element | None:  # noqa: ANN401
+        """Read the object again by its ID, without reading the whole pool."""
+        # An ``allocate`` call returns the new object's ID.
+        object_id = response if element is None else number_of(element, "ID")
         try:
-            encrypted = self.client.info(f"{self.prefix}.info", number)
+            encrypted = self.client.info(f"{self.prefix}.info", object_id)
         except RefusedError as refusal:
             if refusal.code != NO_EXISTS:
                 raise
@@ -330,7 +348,10 @@ class Numerous(Kind):
 
 
 class _Module(AnsibleModule):
-    """Does not echo ``entries``: the secrets of an invalid or untried entry are not known."""
+    """An AnsibleModule that does not echo its ``entries`` parameter.
+
+    The secrets of an invalid or untried entry are not known, so they could not be masked.
+    """
 
     def exit_json(self, **result: object) -> None:
         self.params.pop("entries", None)
@@ -352,14 +373,17 @@ class ModuleClient(Client):
 
 
 def connect(endpoint: str, auth_file: str, ca_file: str | None = None, timeout: int = 60) -> Client:
-    """Return the client of a module, unless others can read its login on the way or in the file."""
+    """Return a module's client of oned.
+
+    Refuse plain HTTP to another host, and an auth file that other users can access.
+    """
     client = ModuleClient(endpoint, auth_file, ca_file, timeout)
-    address = urlsplit(endpoint)
+    url = urlsplit(endpoint)
     try:
-        is_own = ipaddress.ip_address(address.hostname or "").is_loopback
+        is_local = ipaddress.ip_address(url.hostname or "").is_loopback
     except ValueError:
-        is_own = address.hostname == "localhost"
-    if address.scheme == "http" and not is_own:
+        is_local = url.hostname == "localhost"
+    if url.scheme == "http" and not is_local:
         raise OneError(
             f"endpoint {endpoint!r} would send the password unencrypted",
             f"use https://, or run this on the front-end against {DEFAULT_ENDPOINT}",
@@ -371,24 +395,24 @@ def connect(endpoint: str, auth_file: str, ca_file: str | None = None, timeout: 
     return client
 
 
-def manage(module: AnsibleModule, subject: Kind, done: list[str]) -> dict[str, Any]:
-    """Make an object as its parameters say, add the changes to ``done``, and return the result."""
-    if subject.params["state"] == "absent" and not subject.absent_is_change:
-        return _absent(module, subject, done)
-    return _present(module, subject, done)
+def manage(module: AnsibleModule, resource: Kind, changes: list[str]) -> dict[str, Any]:
+    """Bring an object to the task's state, log to ``changes``, and return the result."""
+    if resource.params["state"] == "absent" and not resource.absent_is_change:
+        return _ensure_absent(module, resource, changes)
+    return _ensure_present(module, resource, changes)
 
 
 def run(
     kind: type[Kind],
     options: Mapping[str, Any],
-    work: Callable[[AnsibleModule, Kind, list[str]], dict[str, Any]] = manage,
-    **further: object,
+    handler: Callable[[AnsibleModule, Kind, list[str]], dict[str, Any]] = manage,
+    **module_kwargs: object,
 ) -> None:
-    """Run a module for a kind of object. ``options`` are the module's own."""
-    argument_spec = {**CONNECTION, **kind.options, **options}
-    module = _Module(argument_spec, supports_check_mode=True, **further)
+    """Run an Ansible module for an object type. ``options`` are the module's own options."""
+    argument_spec = {**CONNECTION_OPTIONS, **kind.options, **options}
+    module = _Module(argument_spec, supports_check_mode=True, **module_kwargs)
     params = module.params
-    done: list[str] = []
+    changes: list[str] = []
     try:
         hide_secrets(module, params.get("template"), params)
         for host in params.get("hosts") or ():
@@ -396,10 +420,10 @@ def run(
         client = connect(
             params["endpoint"], params["auth_file"], params["ca_file"], params["timeout"]
         )
-        directory = Directory(client, module.warn, module.check_mode, params.get("owners"))
-        result = work(module, kind(client, params, directory), done)
+        lookup = NameLookup(client, module.warn, module.check_mode, params.get("owners"))
+        result = handler(module, kind(client, params, lookup), changes)
     except OneError as error:
-        module.fail_json(msg=str(error), changed=bool(done), changes=done)
+        module.fail_json(msg=str(error), changed=bool(changes), changes=changes)
     else:
         module.exit_json(**result)
 
@@ -408,82 +432,92 @@ def hide_secrets(module: AnsibleModule, template: object, params: Mapping[str, A
     """Hide secrets of a template in Ansible's output."""
     if template is not None:
         keys = {key.upper() for key in params["secret_attributes"]}
-        no_log.hide(module, texts.secrets(texts.normalised(template), keys))
+        no_log.hide(module, texts.secret_values(texts.normalised(template), keys))
 
 
-def _result(
-    subject: Kind, element: Element | None, plan: Plan, changes: list[str]
+def _module_result(
+    resource: Kind, element: Element | None, plan: ChangePlan, changes: list[str]
 ) -> dict[str, Any]:
-    number = -1 if element is None else number_of(element, "ID")
+    """Return the module's result: ``changed``, ``changes``, the object's ID and the diff."""
+    object_id = -1 if element is None else number_of(element, "ID")
     return {
         "changed": bool(changes),
         "changes": changes,
-        "id": number if number >= 0 else None,
+        "id": object_id if object_id >= 0 else None,
         "diff": {
-            "before": shown(plan.before, subject.secret),
-            "after": shown(plan.after, subject.secret),
+            "before": diff_text(plan.before, resource.secret_keys),
+            "after": diff_text(plan.after, resource.secret_keys),
         },
     }
 
 
-def shown(state: Mapping[str, Any], secret: Collection[str] = ()) -> str:
+def diff_text(state: Mapping[str, Any], secret_keys: Collection[str] = ()) -> str:
     """Return settings and template as text for the diff, without secrets."""
     lines = []
     for key, value in state.items():
         if key == "template":
             continue
-        text = ", ".join(str(part) for part in value) if isinstance(value, list) else value
-        lines.append(f"{key}: {texts.hidden(key.upper(), text)}")
+        text = ", ".join(str(item) for item in value) if isinstance(value, list) else value
+        lines.append(f"{key}: {texts.mask_secrets(key.upper(), text)}")
     template = state.get("template")
     if template:
-        lines.append(texts.shown(template, secret))
+        lines.append(texts.format_for_diff(template, secret_keys))
     return "\n".join(lines) + "\n" if lines else ""
 
 
-def _present(module: AnsibleModule, subject: Kind, done: list[str]) -> dict[str, Any]:
-    element = subject.find()
-    first = subject.plan(element)
+def _ensure_present(module: AnsibleModule, resource: Kind, changes: list[str]) -> dict[str, Any]:
+    """Create or change an object until it matches the task, and return the module's result.
+
+    Plan and apply in rounds. Fail if steps remain because oned has not stored a value.
+    """
+    element = resource.find()
+    initial_plan = resource.plan(element)
     if module.check_mode:
-        return _result(subject, element, first, [step.words for step in first.steps])
-    plan = first
-    earlier = len(done)
-    made = element is None
-    waits = subject.params.get("wait")
-    for _ in range(_ROUNDS):
+        return _module_result(
+            resource, element, initial_plan, [step.words for step in initial_plan.steps]
+        )
+    plan = initial_plan
+    earlier_count = len(changes)
+    is_new = element is None
+    should_wait = resource.params.get("wait")
+    for _ in range(_MAX_ROUNDS):
         if not plan.steps:
             break
-        before = [step.words for step in plan.steps]
+        applied = [step.words for step in plan.steps]
         for step in plan.steps:
-            subject.before(step)
-            answer = subject.client.call(step.method, *step.arguments)
-            done.append(step.words)
-        element = subject.find_again(element, answer)
+            resource.before_step(step)
+            response = resource.client.call(step.method, *step.arguments)
+            changes.append(step.words)
+        element = resource.find_again(element, response)
         if element is None:
             raise OneError(
-                f"{subject.label} does not exist although oned created it", "run it again"
+                f"{resource.label} does not exist although oned created it", "run it again"
             )
-        if made and waits:
-            element = subject.settled(element, time.monotonic(), fresh=True)
-        plan = subject.plan(element)
-        if [step.words for step in plan.steps] == before:
+        if is_new and should_wait:
+            element = resource.wait_until_ready(element, time.monotonic(), just_changed=True)
+        plan = resource.plan(element)
+        if [step.words for step in plan.steps] == applied:
             break
     if plan.steps:
         missing = "; ".join(step.words for step in plan.steps)
-        raise OneError(f"oned accepted this but did not store it: {missing}", subject.dropped_hint)
-    if element is not None and waits:
-        element = subject.settled(element, time.monotonic(), fresh=len(done) > earlier)
-    return _result(subject, element, first, done[earlier:])
+        raise OneError(f"oned accepted this but did not store it: {missing}", resource.dropped_hint)
+    if element is not None and should_wait:
+        element = resource.wait_until_ready(
+            element, time.monotonic(), just_changed=len(changes) > earlier_count
+        )
+    return _module_result(resource, element, initial_plan, changes[earlier_count:])
 
 
-def _absent(module: AnsibleModule, subject: Kind, done: list[str]) -> dict[str, Any]:
-    element = subject.find()
+def _ensure_absent(module: AnsibleModule, resource: Kind, changes: list[str]) -> dict[str, Any]:
+    """Delete an object if it exists, wait until it is gone, and return the module's result."""
+    element = resource.find()
     if element is None:
-        return _result(subject, None, Plan([]), [])
-    step = subject.delete(element)
-    plan = Plan([step], {"name": subject.params.get("name", subject.label)}, {})
+        return _module_result(resource, None, ChangePlan([]), [])
+    step = resource.delete(element)
+    plan = ChangePlan([step], {"name": resource.params.get("name", resource.label)}, {})
     if module.check_mode:
-        return _result(subject, element, plan, [step.words])
-    subject.client.call(step.method, *step.arguments)
-    done.append(step.words)
-    subject.wait_until_gone(element)
-    return _result(subject, element, plan, [step.words])
+        return _module_result(resource, element, plan, [step.words])
+    resource.client.call(step.method, *step.arguments)
+    changes.append(step.words)
+    resource.wait_until_gone(element)
+    return _module_result(resource, element, plan, [step.words])

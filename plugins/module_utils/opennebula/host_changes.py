@@ -1,4 +1,4 @@
-"""Finds renamed hypervisors. oned would take the old name for a failed host, and have it fenced."""
+"""Find renamed hypervisors. oned would treat the old name as a failed host and fence it."""
 
 from __future__ import annotations
 
@@ -7,25 +7,31 @@ from xml.etree.ElementTree import Element
 
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import number_of, text_of
 
-_OFFLINE = 8
+_OFFLINE_STATE = 8
 
 
-def renamed(
+def renamed_hosts(
     hosts: Iterable[Element], etc_hosts: Mapping[str, str], addresses: Mapping[str, str]
 ) -> dict[str, str]:
-    """Return the new name of each registered host whose address a new hypervisor has.
+    """Map old to new name for each registered host whose address a new hypervisor has.
 
-    :param etc_hosts: the addresses by which the front-end knows names now.
-    :param addresses: those of all wanted hypervisors, by name.
+    :param etc_hosts: the addresses to which the front-end resolves names now.
+
+    :param addresses: the addresses of all desired hypervisors, by name.
     """
     registered = {text_of(host, "NAME"): host for host in hosts}
-    newcomers = {address: name for name, address in addresses.items() if name not in registered}
+    new_name_by_address = {
+        address: name for name, address in addresses.items() if name not in registered
+    }
     return {
-        name: newcomers[etc_hosts[name]]
+        name: new_name_by_address[etc_hosts[name]]
         for name, host in registered.items()
-        if name not in addresses and etc_hosts.get(name) in newcomers and _is_in_service(host)
+        if name not in addresses
+        and etc_hosts.get(name) in new_name_by_address
+        and _is_in_service(host)
     }
 
 
 def _is_in_service(host: Element) -> bool:
-    return number_of(host, "STATE") != _OFFLINE or host.find("VMS/ID") is not None
+    """Return whether a host is not OFFLINE, or still has VMs."""
+    return number_of(host, "STATE") != _OFFLINE_STATE or host.find("VMS/ID") is not None

@@ -1,4 +1,4 @@
-"""What b2ct has made in OpenNebula and the site no longer has, and the calls that remove it."""
+"""Find orphans: what b2ct created in OpenNebula and site.yml no longer lists."""
 
 from __future__ import annotations
 
@@ -13,17 +13,21 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import (
 )
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import quotas, ranges
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import Step
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.pools import KINDS, OWNED, Pools
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.pools import (
+    KINDS,
+    OWNED_KINDS,
+    Pools,
+)
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.record import (
     DIRECTORY_DRIVERS,
-    Comparison,
+    SiteComparison,
 )
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import ids_of
 
-_ADMINS = 0
-_USERS = 1
-#: Objects that hold data, and what goes with them.
-_DATA = {
+_ONEADMIN_GROUP_ID = 0
+_USERS_GROUP_ID = 1
+#: The kinds of objects that hold data, with a note on what their deletion loses.
+_DATA_LOSS_NOTES = {
     "image": "with its data",
     "datastore": "OpenNebula forgets its storage",
     "user": "disabled; with its keys and settings",
@@ -31,10 +35,11 @@ _DATA = {
 
 
 @dataclass(frozen=True)
-class Lost:
-    """One thing that the site no longer has. ``users`` names what keeps it from being removed.
+class Orphan:
+    """An object or setting that site.yml no longer lists, and the steps that remove it.
 
-    ``after`` are kind and name of the lost objects that use it, and must be removed first.
+    ``users`` names whatever still uses it and blocks its removal. ``after`` has the kind and name
+    of other orphans that use it, and must be removed first.
     """
 
     kind: str
@@ -46,142 +51,171 @@ class Lost:
     after: tuple[tuple[str, str], ...] = ()
 
 
-def access(compared: Comparison) -> Iterator[Lost]:
-    """Yield the access that the site no longer grants."""
-    pools = compared.pools
-    for (user,) in compared.lost("user"):
-        name = pools.name("user", user)
-        if number_of(pools.every("user")[user], "ENABLED") == 1:
-            step = Step(f"disable user {name!r}", "one.user.enable", (user, False))
-            yield Lost("user", name, "can still log in", (step,))
-    for (rule,) in compared.lost("rule"):
-        text = text_of(pools.every("rule")[rule], "STRING")
-        step = Step(f"remove rule {rule}: {text}", "one.acl.delrule", (rule,))
-        yield Lost("rule", str(rule), text, (step,))
-    for user, group in compared.lost("admin"):
-        name = pools.name("user", user)
-        of = pools.name("group", group)
-        words = f"remove user {name!r} from the administrators of group {of!r}"
-        step = Step(words, "one.group.deladmin", (group, user))
-        yield Lost("administrator", f"{name}/{of}", "still manages the group", (step,))
-    for user, group in compared.lost("member"):
-        steps = _leaving(compared, user, group)
+def orphaned_access(comparison: SiteComparison) -> Iterator[Orphan]:
+    """Yield the logins, ACL rules, group admins and memberships that site.yml has dropped."""
+    pools = comparison.pools
+    for (user_id,) in comparison.orphaned_keys("user"):
+        name = pools.name("user", user_id)
+        if number_of(pools.all_of("user")[user_id], "ENABLED") == 1:
+            step = Step(f"disable user {name!r}", "one.user.enable", (user_id, False))
+            yield Orphan("user", name, "can still log in", (step,))
+    for (rule_id,) in comparison.orphaned_keys("rule"):
+        text = text_of(pools.all_of("rule")[rule_id], "STRING")
+        step = Step(f"remove rule {rule_id}: {text}", "one.acl.delrule", (rule_id,))
+        yield Orphan("rule", str(rule_id), text, (step,))
+    for user_id, group_id in comparison.orphaned_keys("admin"):
+        name = pools.name("user", user_id)
+        group_name = pools.name("group", group_id)
+        description = f"remove user {name!r} from the administrators of group {group_name!r}"
+        step = Step(description, "one.group.deladmin", (group_id, user_id))
+        yield Orphan("administrator", f"{name}/{group_name}", "still manages the group", (step,))
+    for user_id, group_id in comparison.orphaned_keys("member"):
+        steps = _leave_group_steps(comparison, user_id, group_id)
         if steps:
-            name = f"{pools.name('user', user)}/{pools.name('group', group)}"
-            yield Lost("membership", name, "is still in the group", steps)
+            name = f"{pools.name('user', user_id)}/{pools.name('group', group_id)}"
+            yield Orphan("membership", name, "is still in the group", steps)
 
 
-def _leaving(compared: Comparison, user: int, group: int) -> tuple[Step, ...]:
-    one = compared.pools.every("user")[user]
-    words = (
-        f"take user {text_of(one, 'NAME')!r} out of group {compared.pools.name('group', group)!r}"
+def _leave_group_steps(comparison: SiteComparison, user_id: int, group_id: int) -> tuple[Step, ...]:
+    """Return the steps that remove a user from a group; none if the user must stay in it."""
+    user = comparison.pools.all_of("user")[user_id]
+    description = (
+        f"take user {text_of(user, 'NAME')!r} out of group"
+        f" {comparison.pools.name('group', group_id)!r}"
     )
-    leave = Step(words, "one.user.delgroup", (user, group))
-    if text_of(one, "AUTH_DRIVER") in DIRECTORY_DRIVERS:
-        return ()  # oned leaves the groups to the driver
-    if group == _USERS and _is_moved(compared, user):
+    leave = Step(description, "one.user.delgroup", (user_id, group_id))
+    if text_of(user, "AUTH_DRIVER") in DIRECTORY_DRIVERS:
+        return ()  # the auth driver (LDAP, SAML) manages the groups
+    if group_id == _USERS_GROUP_ID and _is_removed_admin(comparison, user_id):
         return ()
-    if group != number_of(one, "GID"):
+    if group_id != number_of(user, "GID"):
         return (leave,)
-    if not _is_moved(compared, user):
+    if not _is_removed_admin(comparison, user_id):
         return ()  # everybody needs a primary group
-    move = Step(words, "one.user.chgrp", (user, _USERS))
+    move = Step(description, "one.user.chgrp", (user_id, _USERS_GROUP_ID))
     # oned keeps the former primary group if the user was in the new one already.
-    return (move, leave) if _USERS in ids_of(one, "GROUPS/ID") else (move,)
+    return (move, leave) if _USERS_GROUP_ID in ids_of(user, "GROUPS/ID") else (move,)
 
 
-def _is_moved(compared: Comparison, user: int) -> bool:
-    """Whether a user has left the site with oneadmin as the primary group."""
-    primary = number_of(compared.pools.every("user")[user], "GID")
+def _is_removed_admin(comparison: SiteComparison, user_id: int) -> bool:
+    """Return whether site.yml has dropped a user whose primary group b2ct set to oneadmin.
+
+    Such a user is moved to the group ``users``.
+    """
+    primary_group_id = number_of(comparison.pools.all_of("user")[user_id], "GID")
     return (
-        primary == _ADMINS
-        and ("user", user) not in compared.named
-        and (user, _ADMINS) in compared.lost("member")
+        primary_group_id == _ONEADMIN_GROUP_ID
+        and ("user", user_id) not in comparison.desired_keys
+        and (user_id, _ONEADMIN_GROUP_ID) in comparison.orphaned_keys("member")
     )
 
 
-def address_ranges(compared: Comparison, *, named: bool) -> Iterator[Lost]:
-    """Yield the lost ranges of the networks that the site names, or else of foreign networks."""
-    for network, *identity in compared.lost("range"):
-        part = compared.range(network, *identity)
-        if part is None or (network,) in compared.lost("network"):
-            continue
-        if (("network", network) in compared.named) == named:
-            name = compared.pools.name("network", network)
-            text = ranges.shown(ranges.visible(part))
-            words = f"remove address range {identity[0]} ({text}) of network {name!r}"
-            step = Step(words, "one.vn.rm_ar", (network, int(identity[0])))
-            users = tuple(_leases(compared.pools, part))
-            yield Lost("range", f"{name}/{identity[0]}", text, (step,), users)
+def orphaned_ranges(comparison: SiteComparison, *, in_site: bool) -> Iterator[Orphan]:
+    """Yield the address ranges that site.yml no longer lists, of networks that stay.
 
-
-def objects(compared: Comparison, *, at_once: bool = False) -> Iterator[Lost]:
-    """Yield the lost objects, each after those that use it.
-
-    :param at_once: whether those that are removed before it count among the users of an object.
+    :param in_site: true for the networks that site.yml lists, false for all others.
     """
-    pools = compared.pools
-    gone: dict[tuple[str, int], tuple[str, str]] = {}
-    for kind, (_tag, prefix, _first) in KINDS.items():
-        names = [pools.name(kind, number) for (number,) in compared.lost(kind)]
-        for (number,), name in zip(compared.lost(kind), names):
-            one = pools.every(kind)[number]
-            # An enabled user is access. A directory would create a deleted one anew, enabled.
-            if text_of(one, "ENABLED") == "1" or text_of(one, "AUTH_DRIVER") in DIRECTORY_DRIVERS:
+    for network_id, *identity in comparison.orphaned_keys("range"):
+        address_range = comparison.find_range(network_id, *identity)
+        if address_range is None or (network_id,) in comparison.orphaned_keys("network"):
+            continue
+        if (("network", network_id) in comparison.desired_keys) == in_site:
+            name = comparison.pools.name("network", network_id)
+            text = ranges.describe_range(ranges.settable_attributes(address_range))
+            description = f"remove address range {identity[0]} ({text}) of network {name!r}"
+            step = Step(description, "one.vn.rm_ar", (network_id, int(identity[0])))
+            holders = tuple(_lease_holders(comparison.pools, address_range))
+            yield Orphan("range", f"{name}/{identity[0]}", text, (step,), holders)
+
+
+def orphaned_objects(comparison: SiteComparison, *, at_once: bool = False) -> Iterator[Orphan]:
+    """Yield the orphaned objects, each after the objects that use it.
+
+    :param at_once: an object counts as in use even if only orphans before it use it.
+    """
+    pools = comparison.pools
+    removable: dict[tuple[str, int], tuple[str, str]] = {}
+    for kind, (_tag, prefix, _first_id) in KINDS.items():
+        names = [pools.name(kind, object_id) for (object_id,) in comparison.orphaned_keys(kind)]
+        for (object_id,), name in zip(comparison.orphaned_keys(kind), names):
+            element = pools.all_of(kind)[object_id]
+            # Enabled users belong to orphaned_access. LDAP or SAML would recreate a deleted user,
+            # enabled.
+            if (
+                text_of(element, "ENABLED") == "1"
+                or text_of(element, "AUTH_DRIVER") in DIRECTORY_DRIVERS
+            ):
                 continue
-            users = tuple(_users(pools, kind, one, gone))
-            after = tuple({gone[it]: 0 for it in _references(pools, kind, one) if it in gone})
-            step = Step(f"delete {kind} {name!r}", f"{prefix}.delete", (number,))
-            unique = name if names.count(name) == 1 else f"{name}/{number}"
-            if not users and not at_once:
-                gone[kind, number] = kind, unique
-            detail = f"ID {number}" + (f", {_DATA[kind]}" if kind in _DATA else "")
-            yield Lost(kind, unique, detail, (step,), users, kind in _DATA, after)
+            blockers = tuple(_removal_blockers(pools, kind, element, removable))
+            remove_first = tuple(
+                {
+                    removable[dependent]: 0
+                    for dependent in _dependents(pools, kind, element)
+                    if dependent in removable
+                }
+            )
+            step = Step(f"delete {kind} {name!r}", f"{prefix}.delete", (object_id,))
+            unique_name = name if names.count(name) == 1 else f"{name}/{object_id}"
+            if not blockers and not at_once:
+                removable[kind, object_id] = kind, unique_name
+            detail = f"ID {object_id}" + (
+                f", {_DATA_LOSS_NOTES[kind]}" if kind in _DATA_LOSS_NOTES else ""
+            )
+            yield Orphan(
+                kind, unique_name, detail, (step,), blockers, kind in _DATA_LOSS_NOTES, remove_first
+            )
 
 
-def limits(compared: Comparison) -> Iterator[Lost]:
-    """Yield the lost limits of each user and group that stays."""
-    lost: dict[tuple[str, int], dict[tuple[str, str], list[str]]] = {}
-    for whose, number, option, ident, metric in compared.lost("limit"):
+def orphaned_quotas(comparison: SiteComparison) -> Iterator[Orphan]:
+    """Yield the quota limits that site.yml has dropped, per user or group that remains."""
+    metrics_by_owner: dict[tuple[str, int], dict[tuple[str, str], list[str]]] = {}
+    for owner_kind, owner_id, option, object_id, metric in comparison.orphaned_keys("limit"):
         kind = quotas.SECTIONS[option][1]
-        # A limit may be what closes a leftover network, so it stays with its object.
+        # A limit may be what blocks an orphaned network, so keep it as long as its object.
         if kind and (
-            (int(ident),) in compared.lost(kind) or int(ident) not in compared.pools.every(kind)
+            (int(object_id),) in comparison.orphaned_keys(kind)
+            or int(object_id) not in comparison.pools.all_of(kind)
         ):
             continue
-        if (number,) not in compared.lost(whose):
-            lost.setdefault((whose, number), {}).setdefault((option, ident), []).append(metric)
-    for (whose, number), sections in lost.items():
+        if (owner_id,) not in comparison.orphaned_keys(owner_kind):
+            metrics_by_owner.setdefault((owner_kind, owner_id), {}).setdefault(
+                (option, object_id), []
+            ).append(metric)
+    for (owner_kind, owner_id), sections in metrics_by_owner.items():
         label = (
-            "all-users" if whose == "default" else f"{whose}/{compared.pools.name(whose, number)}"
+            "all-users"
+            if owner_kind == "default"
+            else f"{owner_kind}/{comparison.pools.name(owner_kind, owner_id)}"
         )
         steps = []
-        shown = []
-        for (option, ident), metrics in sections.items():
-            word, kind = quotas.SECTIONS[option]
-            sent = quotas.present(compared.pools.every(whose)[number], word)[ident]
-            sent.update(dict.fromkeys(metrics, quotas.unset(whose, word)))
-            where = f" in {compared.pools.name(kind, int(ident))}" if kind else ""
-            shown.append(", ".join(metrics) + where)
-            words = f"reset {shown[-1]} of {label}"
-            text = quotas.entry(word, ident, sent)
+        summaries = []
+        for (option, object_id), metrics in sections.items():
+            section, kind = quotas.SECTIONS[option]
+            new_limits = quotas.current_limits(
+                comparison.pools.all_of(owner_kind)[owner_id], section
+            )[object_id]
+            new_limits.update(dict.fromkeys(metrics, quotas.unset_value(owner_kind, section)))
+            location = f" in {comparison.pools.name(kind, int(object_id))}" if kind else ""
+            summaries.append(", ".join(metrics) + location)
+            description = f"reset {summaries[-1]} of {label}"
+            template_text = quotas.quota_template(section, object_id, new_limits)
             steps.append(
-                Step(words, "one.userquota.update", (text,))
-                if whose == "default"
-                else Step(words, f"one.{whose}.quota", (number, text))
+                Step(description, "one.userquota.update", (template_text,))
+                if owner_kind == "default"
+                else Step(description, f"one.{owner_kind}.quota", (owner_id, template_text))
             )
-        detail = f"back to the default: {'; '.join(shown)}"
-        yield Lost("quota", label, detail, tuple(steps))
+        detail = f"back to the default: {'; '.join(summaries)}"
+        yield Orphan("quota", label, detail, tuple(steps))
 
 
-def _label(pools: Pools, kind: str, number: int) -> str:
-    name = pools.name(kind, number)
-    return f"VM {number} ({name})" if kind == "machine" else f"{kind} {name}"
+def _label(pools: Pools, kind: str, object_id: int) -> str:
+    name = pools.name(kind, object_id)
+    return f"VM {object_id} ({name})" if kind == "machine" else f"{kind} {name}"
 
 
-def _leases(pools: Pools, holder: Element) -> Iterator[str]:
-    """Name who has the addresses of a network or a range."""
-    for lease in holder.iter("LEASE"):
+def _lease_holders(pools: Pools, network_or_range: Element) -> Iterator[str]:
+    """Describe the holder of each lease in a network or an address range."""
+    for lease in network_or_range.iter("LEASE"):
         address = text_of(lease, "IP") or text_of(lease, "IP6") or text_of(lease, "MAC")
         if lease.find("VNET") is not None:
             yield f"the reservation {pools.name('network', number_of(lease, 'VNET'))}"
@@ -193,34 +227,55 @@ def _leases(pools: Pools, holder: Element) -> Iterator[str]:
             yield _label(pools, "machine", number_of(lease, "VM"))
 
 
-def _users(
-    pools: Pools, kind: str, one: Element, gone: Collection[tuple[str, int]]
+def _removal_blockers(
+    pools: Pools, kind: str, element: Element, removable: Collection[tuple[str, int]]
 ) -> Collection[str]:
-    found = [_label(pools, *user) for user in _references(pools, kind, one) if user not in gone]
-    unknown = [f"perhaps {other} {number} (unreadable)" for other, number in pools.left_out]
-    return dict.fromkeys([*_leases(pools, one), *found, *unknown])
+    """Describe everything that uses an object, except the ``removable`` orphans.
+
+    Each unreadable object is listed too, because it may use the object.
+    """
+    dependents = [
+        _label(pools, *dependent)
+        for dependent in _dependents(pools, kind, element)
+        if dependent not in removable
+    ]
+    unreadable = [
+        f"perhaps {other_kind} {object_id} (unreadable)" for other_kind, object_id in pools.left_out
+    ]
+    return dict.fromkeys([*_lease_holders(pools, element), *dependents, *unreadable])
 
 
-def _references(pools: Pools, kind: str, one: Element) -> Iterator[tuple[str, int]]:
-    """Yield the objects that need another one. oned itself refuses only some of these removals."""
-    number = text_of(one, "ID")
-    for other, paths in _LISTED.get(kind, {}).items():
-        yield from ((other, ident) for path in paths for ident in ids_of(one, f"{path}/ID"))
-    for other, path in _NAMING.get(kind, ()):
-        for ident, candidate in pools.every(other).items():
-            if any(number in (part.text or "").split(",") for part in candidate.findall(path)):
-                yield other, ident
+def _dependents(pools: Pools, kind: str, element: Element) -> Iterator[tuple[str, int]]:
+    """Yield (kind, ID) of each object that depends on ``element``.
+
+    oned itself refuses only some removals of objects that are in use.
+    """
+    element_id = text_of(element, "ID")
+    for other_kind, paths in _DEPENDENT_LISTS.get(kind, {}).items():
+        yield from (
+            (other_kind, other_id) for path in paths for other_id in ids_of(element, f"{path}/ID")
+        )
+    for other_kind, path in _REFERENCE_PATHS.get(kind, ()):
+        for other_id, candidate in pools.all_of(other_kind).items():
+            if any(
+                element_id in (reference.text or "").split(",")
+                for reference in candidate.findall(path)
+            ):
+                yield other_kind, other_id
     if kind in ("image", "network"):
         path, key = ("DISK", "IMAGE") if kind == "image" else ("NIC", "NETWORK")
-        for ident, template in pools.every("template").items():
-            for part in template.findall(f"TEMPLATE/{path}"):
-                owner = text_of(part, f"{key}_UNAME") or text_of(one, "UNAME")
-                if (text_of(part, key), owner) == (text_of(one, "NAME"), text_of(one, "UNAME")):
-                    yield "template", ident
+        for other_id, template in pools.all_of("template").items():
+            for reference in template.findall(f"TEMPLATE/{path}"):
+                owner = text_of(reference, f"{key}_UNAME") or text_of(element, "UNAME")
+                if (text_of(reference, key), owner) == (
+                    text_of(element, "NAME"),
+                    text_of(element, "UNAME"),
+                ):
+                    yield "template", other_id
 
 
-#: For each kind: the lists in which an object has those of another kind that need it.
-_LISTED: dict[str, dict[str, Sequence[str]]] = {
+#: By kind: the ID lists in an object's XML that name its dependents, by their kind.
+_DEPENDENT_LISTS: dict[str, dict[str, Sequence[str]]] = {
     "image": {"machine": ["VMS"], "image": ["CLONES"]},
     "security group": {"machine": ["UPDATED_VMS", "OUTDATED_VMS", "UPDATING_VMS", "ERROR_VMS"]},
     "datastore": {"image": ["IMAGES"]},
@@ -228,8 +283,8 @@ _LISTED: dict[str, dict[str, Sequence[str]]] = {
     "cluster": {"host": ["HOSTS"], "datastore": ["DATASTORES"], "network": ["VNETS"]},
     "group": {"user": ["USERS"]},
 }
-#: For each kind: where an object of another kind has its ID.
-_NAMING: dict[str, Sequence[tuple[str, str]]] = {
+#: By kind: the other kinds that refer to such an object by ID, and the XML path of the reference.
+_REFERENCE_PATHS: dict[str, Sequence[tuple[str, str]]] = {
     "image": [("template", "TEMPLATE/DISK/IMAGE_ID")],
     "network": [
         ("template", "TEMPLATE/NIC/NETWORK_ID"),
@@ -243,6 +298,6 @@ _NAMING: dict[str, Sequence[tuple[str, str]]] = {
         ("machine", "HISTORY_RECORDS/HISTORY/DS_ID"),
         ("backup job", "TEMPLATE/DATASTORE_ID"),
     ],
-    "user": [(kind, "UID") for kind in ("machine", "datastore", *OWNED)],
-    "group": [(kind, "GID") for kind in ("machine", "datastore", *OWNED)],
+    "user": [(kind, "UID") for kind in ("machine", "datastore", *OWNED_KINDS)],
+    "group": [(kind, "GID") for kind in ("machine", "datastore", *OWNED_KINDS)],
 }

@@ -24,21 +24,21 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.pools import
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.record import requested_ranges
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import ids_of
 
-_TAGGING = frozenset({"802.1Q", "vxlan"})
+_TAGGING_DRIVERS = frozenset({"802.1Q", "vxlan"})
 #: NICs with these drivers can share a network.
-_INTERCHANGEABLE = frozenset({*UNTAGGED, "dummy"})
-_LONGEST_DEVICE_NAME = 15
-_SEE = "see docs/reference/virtual-networks.md, Changing a network"
-_DETACH = f"undo the change, or first detach the NICs (onevm nic-detach); {_SEE}"
-_RECREATE = f"detach its NICs, delete it (onevnet delete), and deploy again; {_SEE}"
+_INTERCHANGEABLE_DRIVERS = frozenset({*UNTAGGED, "dummy"})
+_MAX_DEVICE_NAME_LENGTH = 15
+_SEE_DOCS = "see docs/reference/virtual-networks.md, Changing a network"
+_DETACH_HINT = f"undo the change, or first detach the NICs (onevm nic-detach); {_SEE_DOCS}"
+_RECREATE_HINT = f"detach its NICs, delete it (onevnet delete), and deploy again; {_SEE_DOCS}"
 
 
 @dataclass(frozen=True)
 class Refusal:
-    """A change that must not be made.
+    """A network change that b2ct refuses, and why.
 
-    ``setting`` is its path below the network, such as ``("attributes", "VLAN_ID")``. ``message``
-    is complete: it has the values and what uses them.
+    ``setting`` is the path below the network in site.yml, such as ``("attributes", "VLAN_ID")``.
+    ``message`` is self-contained: it has the old and new values, and names what uses them.
     """
 
     network: str
@@ -51,8 +51,8 @@ class Refusal:
 
 
 @dataclass(frozen=True)
-class Connection:
-    """How a network is connected on the hosts. What oned has yet to choose is empty."""
+class NetworkWiring:
+    """A network's driver, bridge, device and VLAN ID; empty where oned has yet to choose."""
 
     driver: str
     bridge: str
@@ -60,22 +60,22 @@ class Connection:
     vlan_id: str
 
     @classmethod
-    def of(cls, network: Element) -> Connection:
+    def from_xml(cls, network: Element) -> NetworkWiring:
         return cls(*(text_of(network, tag) for tag in ("VN_MAD", "BRIDGE", "PHYDEV", "VLAN_ID")))
 
     @property
     def port(self) -> str:
-        """The device that the driver puts into the bridge."""
-        if self.driver in _TAGGING:
+        """The device that the driver adds to the bridge, such as ``eth0.100``; "" if none."""
+        if self.driver in _TAGGING_DRIVERS:
             return f"{self.phydev}.{self.vlan_id}" if self.phydev and self.vlan_id else ""
         return self.phydev if self.driver in UNTAGGED else ""
 
     @property
-    def has_long_port(self) -> bool:
-        """Whether the kernel refuses the name of that device."""
-        return self.driver in _TAGGING and len(self.port) > _LONGEST_DEVICE_NAME
+    def port_name_too_long(self) -> bool:
+        """Whether the VLAN device's name is too long for the kernel."""
+        return self.driver in _TAGGING_DRIVERS and len(self.port) > _MAX_DEVICE_NAME_LENGTH
 
-    def collides_with(self, other: Connection) -> bool:
+    def collides_with(self, other: NetworkWiring) -> bool:
         """Whether two networks share a bridge, a port or a tunnel, but not all of them."""
         if not (self.port and other.port):
             return False
@@ -90,11 +90,13 @@ class Connection:
         return printable(f"{self.port} ({self.driver}) in the bridge {self.bridge or 'onebr<ID>'}")
 
 
-class Change:
-    """A network as oned has it, and as it is requested.
+class NetworkChange:
+    """The change from a network as oned has it to the network as requested.
 
-    :param existing: the answer of ``one.vn.info``, with the leases; None for a new network.
+    :param existing: the result of ``one.vn.info``, with the leases; None for a new network.
+
     :param template: the requested attributes as texts, including VN_MAD and BRIDGE.
+
     :param clusters: the IDs of the requested clusters.
     """
 
@@ -109,59 +111,72 @@ class Change:
         self.is_new = existing is None
         self._existing = Element("VNET") if existing is None else existing
         self._template = template
-        self.is_automatic = number_of(self._existing, "VLAN_ID_AUTOMATIC") == 1
+        self.has_automatic_vlan = number_of(self._existing, "VLAN_ID_AUTOMATIC") == 1
         self.clusters = set(clusters or ids_of(self._existing, "CLUSTERS/ID") or [0])
-        self.before = Connection.of(self._existing)
-        requested = {**self.resets(), **template}
+        self.before = NetworkWiring.from_xml(self._existing)
+        requested = {**self.attributes_to_reset(), **template}
         vlan_id = requested.get("VLAN_ID", self.before.vlan_id)
-        self.after = Connection(
+        self.after = NetworkWiring(
             requested.get("VN_MAD") or self.before.driver,
             requested.get("BRIDGE") or self.before.bridge or (vlan_id and f"onebr.{vlan_id}"),
             requested.get("PHYDEV", self.before.phydev),
             vlan_id,
         )
 
-    def resets(self) -> dict[str, str]:
-        """Return the defaults of the attributes that the new driver would misread."""
+    def attributes_to_reset(self) -> dict[str, str]:
+        """Return new values for the attributes that a changed driver would misinterpret."""
         old = self.before.driver
         new = self._template.get("VN_MAD")
-        if old in _TAGGING and new in _INTERCHANGEABLE:
-            keys = ("PHYDEV", "MTU") if self.is_automatic else ("PHYDEV", "MTU", "VLAN_ID")
+        if old in _TAGGING_DRIVERS and new in _INTERCHANGEABLE_DRIVERS:
+            keys = ("PHYDEV", "MTU") if self.has_automatic_vlan else ("PHYDEV", "MTU", "VLAN_ID")
             return dict.fromkeys(keys, "")
-        if old in _INTERCHANGEABLE and new in _TAGGING and self._template.get("VLAN_ID"):
+        if (
+            old in _INTERCHANGEABLE_DRIVERS
+            and new in _TAGGING_DRIVERS
+            and self._template.get("VLAN_ID")
+        ):
             return {"BRIDGE": f"onebr.{self._template['VLAN_ID']}"}
         return {}
 
     def refusals(self, address_ranges: Iterable[Mapping[str, str]]) -> list[Refusal]:
-        """Return what must not be done to this network, whatever the others are."""
+        """Return the refused changes of this network that do not depend on other networks."""
         if self.is_new:
             return []
-        return [*self._while_in_use(), *self._automatic_id(), *self._smaller_ranges(address_ranges)]
+        return [
+            *self._refuse_rewiring_in_use(),
+            *self._refuse_automatic_vlan(),
+            *self._refuse_shrunk_ranges(address_ranges),
+        ]
 
     @property
     def is_rewired(self) -> bool:
-        """Whether the network is new, or gets another driver, bridge, device or ID."""
+        """Whether the network is new, or gets another driver, bridge, device or VLAN ID."""
         return self.before != self.after
 
     @property
-    def new_id(self) -> str:
-        """The ID with which the driver is about to create another device, if any."""
-        has_new_device = self.after.driver in _TAGGING and self.before.port != self.after.port
+    def new_vlan_id(self) -> str:
+        """The VLAN ID for which the driver is about to create a new device; "" if none."""
+        has_new_device = (
+            self.after.driver in _TAGGING_DRIVERS and self.before.port != self.after.port
+        )
         return self.after.vlan_id if has_new_device else ""
 
-    def unusable_id(self, reserved_ids: Collection[int]) -> Iterator[Refusal]:
-        """Yield the fault of an ID that oned has chosen. Refuse only the edit that causes it."""
+    def refuse_unusable_vlan_id(self, reserved_ids: Collection[int]) -> Iterator[Refusal]:
+        """Yield a refusal if the VLAN ID that oned chose is reserved, or makes too long a name.
+
+        Call this only for an edit that causes the conflict.
+        """
         vlan_id = self.before.vlan_id
-        if not self.is_automatic or vlan_id != self.after.vlan_id:
+        if not self.has_automatic_vlan or vlan_id != self.after.vlan_id:
             return
         if vlan_id in map(str, reserved_ids):
             fault = f"has the automatic VLAN_ID {vlan_id}, which another network of the site needs"
-            yield self._of_id(vlan_id, fault)
-        elif self.after.has_long_port:
+            yield self._vlan_refusal(vlan_id, fault)
+        elif self.after.port_name_too_long:
             fault = f"needs the device {self.after.port}, whose name is too long for the kernel"
-            yield self._of_id(vlan_id, fault)
+            yield self._vlan_refusal(vlan_id, fault)
 
-    def collisions(self, others: Iterable[Change]) -> Iterator[Refusal]:
+    def collisions(self, others: Iterable[NetworkChange]) -> Iterator[Refusal]:
         """Yield a refusal for each network whose bridge or port this one would take."""
         for other in others:
             if other is self or not self.clusters & other.clusters:
@@ -174,63 +189,82 @@ class Change:
                     self.after.vlan_id,
                     f"network {self.name!r} needs {self.after}, but network {other.name!r} has"
                     f" {other.after}, so they would be joined, or one would lose its uplink",
-                    f"give each its own VLAN_ID and bridge; {_SEE}",
+                    f"give each its own VLAN_ID and bridge; {_SEE_DOCS}",
                     (f"network {other.name}",),
                 )
 
-    def _while_in_use(self) -> Iterator[Refusal]:
+    def _refuse_rewiring_in_use(self) -> Iterator[Refusal]:
+        """Yield a refusal if the driver or bridge changes while the network has leases."""
         leases = self._existing.findall("AR_POOL/AR/LEASES/LEASE")
-        used = [lease for lease in leases if text_of(lease, "VM") != "-1"]
-        if not used:
+        active_leases = [lease for lease in leases if text_of(lease, "VM") != "-1"]
+        if not active_leases:
             return
         before = self.before
         after = self.after
-        if before.driver != after.driver and not {before.driver, after.driver} <= _INTERCHANGEABLE:
-            yield self._in_use("vn_mad", before.driver, after.driver, used, _DETACH)
+        if (
+            before.driver != after.driver
+            and not {before.driver, after.driver} <= _INTERCHANGEABLE_DRIVERS
+        ):
+            yield self._in_use_refusal(
+                "vn_mad", before.driver, after.driver, active_leases, _DETACH_HINT
+            )
         elif before.bridge != after.bridge:
-            yield self._in_use("bridge", before.bridge, after.bridge, used, _DETACH)
+            yield self._in_use_refusal(
+                "bridge", before.bridge, after.bridge, active_leases, _DETACH_HINT
+            )
 
-    def _automatic_id(self) -> Iterator[Refusal]:
+    def _refuse_automatic_vlan(self) -> Iterator[Refusal]:
+        """Yield a refusal for making the VLAN ID automatic, or changing an automatic one."""
         old = self.before.vlan_id
         new = self.after.vlan_id
         wants_automatic = str(self._template.get("AUTOMATIC_VLAN_ID")).upper() in ("YES", "TRUE")
-        if wants_automatic and not self.is_automatic:
+        if wants_automatic and not self.has_automatic_vlan:
             fault = "cannot get AUTOMATIC_VLAN_ID: oned assigns an ID only to a new network"
-            yield self._of_id("automatic", fault)
-        elif self.is_automatic and old != new:
+            yield self._vlan_refusal("automatic", fault)
+        elif self.has_automatic_vlan and old != new:
             fault = f"has the automatic VLAN_ID {old}, which oned cannot change to {new}"
-            yield self._of_id(new, fault)
+            yield self._vlan_refusal(new, fault)
 
-    def _of_id(self, new: str, fault: str) -> Refusal:
-        old = self.before.vlan_id
+    def _vlan_refusal(self, new_id: str, fault: str) -> Refusal:
+        old_id = self.before.vlan_id
         message = f"network {self.name!r} {fault}"
-        hint = f"correct site.yml; or, to give it another ID, {_RECREATE}"
-        return Refusal(self.name, ("attributes", "VLAN_ID"), old, new, message, hint)
+        hint = f"correct site.yml; or, to give it another ID, {_RECREATE_HINT}"
+        return Refusal(self.name, ("attributes", "VLAN_ID"), old_id, new_id, message, hint)
 
-    def _smaller_ranges(self, address_ranges: Iterable[Mapping[str, str]]) -> Iterator[Refusal]:
+    def _refuse_shrunk_ranges(
+        self, address_ranges: Iterable[Mapping[str, str]]
+    ) -> Iterator[Refusal]:
+        """Yield a refusal for each address range that would shrink past one of its leases."""
         unmatched = self._existing.findall("AR_POOL/AR")
         for requested in address_ranges:
             matches = (
-                part for part in unmatched if ranges.is_same(requested, ranges.visible(part))
+                candidate
+                for candidate in unmatched
+                if ranges.is_same_range(requested, ranges.settable_attributes(candidate))
             )
-            present = next(matches, None)
-            if present is None:
+            current = next(matches, None)
+            if current is None:
                 continue
-            unmatched.remove(present)
+            unmatched.remove(current)
             size = requested["SIZE"]
-            if not size.isdecimal() or int(size) >= int(text_of(present, "SIZE")):
+            if not size.isdecimal() or int(size) >= int(text_of(current, "SIZE")):
                 continue
-            leases = present.findall("LEASES/LEASE")
-            outside = [lease for lease in leases if _index(lease, present) >= int(size)]
-            if outside:
-                old = ranges.shown({**requested, "SIZE": text_of(present, "SIZE")})
+            leases = current.findall("LEASES/LEASE")
+            cut_off_leases = [
+                lease for lease in leases if _lease_index(lease, current) >= int(size)
+            ]
+            if cut_off_leases:
+                old_range = ranges.describe_range({**requested, "SIZE": text_of(current, "SIZE")})
                 hint = "keep the size, or free these addresses (onevm nic-detach, onevnet release)"
-                yield self._in_use("ranges", old, ranges.shown(requested), outside, hint)
+                yield self._in_use_refusal(
+                    "ranges", old_range, ranges.describe_range(requested), cut_off_leases, hint
+                )
 
-    def _in_use(
+    def _in_use_refusal(
         self, setting: str, old: str, new: str, leases: Iterable[Element], hint: str
     ) -> Refusal:
-        users = tuple(dict.fromkeys(map(_holder, leases)))
+        """Return the refusal of a changed setting, naming the holders of the affected leases."""
+        users = tuple(dict.fromkeys(map(_lease_holder, leases)))
         message = (
             f"{setting} of network {self.name!r} cannot change from {old!r} to {new!r} while it is"
             f" used by {short_list(users, MAX_LISTED)}"
@@ -238,27 +272,32 @@ class Change:
         return Refusal(self.name, (setting,), old, new, message, hint, users)
 
 
-def _holder(lease: Element) -> str:
+def _lease_holder(lease: Element) -> str:
+    """Describe who holds a lease: a VM, a reservation, a virtual router or a hold."""
     for tag, noun in (("VM", "VM"), ("VNET", "reservation"), ("VROUTER", "virtual router")):
         if number_of(lease, tag) >= 0:
             return f"{noun} {number_of(lease, tag)}"
     return f"the hold on {text_of(lease, 'IP') or text_of(lease, 'MAC')}"
 
 
-def _index(lease: Element, address_range: Element) -> int:
+def _lease_index(lease: Element, address_range: Element) -> int:
     """Return the position of a lease in its range."""
-    both = (lease, address_range)
+    elements = (lease, address_range)
     if text_of(lease, "IP"):
-        own, first = (int(ipaddress.ip_address(text_of(part, "IP"))) for part in both)
+        lease_address, first_address = (
+            int(ipaddress.ip_address(text_of(element, "IP"))) for element in elements
+        )
     else:
-        own, first = (int(text_of(part, "MAC").replace(":", ""), 16) for part in both)
-    return own - first
+        lease_address, first_address = (
+            int(text_of(element, "MAC").replace(":", ""), 16) for element in elements
+        )
+    return lease_address - first_address
 
 
-def unchanged(networks: Iterable[Element]) -> list[Change]:
-    """Return oned's networks as they are. Reservations are left out: users can edit them."""
+def unchanged_networks(networks: Iterable[Element]) -> list[NetworkChange]:
+    """Return a no-op change for each network. Reservations, which users edit, are skipped."""
     return [
-        Change(printable(text_of(network, "NAME")), network, {})
+        NetworkChange(printable(text_of(network, "NAME")), network, {})
         for network in networks
         if number_of(network, "PARENT_NETWORK_ID") < 0
     ]
@@ -273,10 +312,11 @@ def refusals(
     :param new_vlans: the IDs of the VLANs that nodes are about to get.
     """
     refused: list[Refusal] = []
-    changes: dict[Change, Collection[int]] = {}  # with the IDs that others need
-    unlisted = dict(pools.every("network"))
+    changes: dict[NetworkChange, Collection[int]] = {}  # values: VLAN IDs that other networks need
+    unlisted = dict(pools.all_of("network"))
     cluster_ids = {
-        text_of(cluster, "NAME"): number for number, cluster in pools.every("cluster").items()
+        text_of(cluster, "NAME"): cluster_id
+        for cluster_id, cluster in pools.all_of("cluster").items()
     }
     for network in networks:
         existing = pools.find("network", network["name"], network.get("owner") or "")
@@ -286,16 +326,16 @@ def refusals(
         attributes.update({key: network[key] for key in ("vn_mad", "bridge") if network.get(key)})
         template = {key.upper(): str(value) for key, value in attributes.items()}
         # Each cluster that does not exist yet gets a negative ID of its own.
-        names = network.get("clusters") or ()
-        clusters = [cluster_ids.setdefault(name, -1 - len(cluster_ids)) for name in names]
-        change = Change(network["name"], existing, template, clusters)
+        cluster_names = network.get("clusters") or ()
+        clusters = [cluster_ids.setdefault(name, -1 - len(cluster_ids)) for name in cluster_names]
+        change = NetworkChange(network["name"], existing, template, clusters)
         refused += change.refusals(requested_ranges(network))
         changes[change] = network.get("reserved_ids") or ()
-    others = [*changes, *unchanged(unlisted.values())]
-    new_ids = {change.new_id for change in changes}.union(new_vlans)
+    others = [*changes, *unchanged_networks(unlisted.values())]
+    new_vlan_ids = {change.new_vlan_id for change in changes}.union(new_vlans)
     for change, reserved_ids in changes.items():
-        if change.is_rewired or change.before.vlan_id in new_ids:
-            refused += change.unusable_id(reserved_ids)
+        if change.is_rewired or change.before.vlan_id in new_vlan_ids:
+            refused += change.refuse_unusable_vlan_id(reserved_ids)
         if change.is_rewired:
             others.remove(change)
             refused += change.collisions(others)

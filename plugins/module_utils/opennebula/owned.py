@@ -11,17 +11,21 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import OneE
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import number_of, text_of
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import Kind, Step
 
-_BITS = tuple(f"PERMISSIONS/{who}_{what}" for who in ("OWNER", "GROUP", "OTHER") for what in "UMA")
+_PERMISSION_PATHS = tuple(
+    f"PERMISSIONS/{party}_{right}" for party in ("OWNER", "GROUP", "OTHER") for right in "UMA"
+)
 
 
 def permissions(element: Element) -> str:
     """Return an object's permissions in octal: use 4, manage 2, admin 1."""
-    bits = [number_of(element, path, 0) for path in _BITS]
-    return "".join(str(bits[at] * 4 + bits[at + 1] * 2 + bits[at + 2]) for at in (0, 3, 6))
+    bits = [number_of(element, path, 0) for path in _PERMISSION_PATHS]
+    return "".join(
+        str(bits[start] * 4 + bits[start + 1] * 2 + bits[start + 2]) for start in (0, 3, 6)
+    )
 
 
 class Owned(Kind):
-    """A kind of object whose names are unique only for each owner."""
+    """An object type with owner, group and mode, whose names are unique only per owner."""
 
     options: ClassVar[Mapping[str, Any]] = {
         **Kind.options,
@@ -37,7 +41,7 @@ class Owned(Kind):
             "mode": permissions(element),
         }
 
-    def requested(self) -> dict[str, Any]:
+    def requested_settings(self) -> dict[str, Any]:
         requested = {key: self.params[key] for key in ("owner", "group") if self.params[key]}
         if self.params["mode"] is not None:
             if not re.match(r"0?[0-7]{3}\Z", self.params["mode"]):
@@ -48,12 +52,13 @@ class Owned(Kind):
             requested["mode"] = self.params["mode"][-3:]
         return requested
 
-    def change(self, key: str, before: Any, after: Any, number: int) -> list[Step]:  # noqa: ANN401
+    def steps_for_setting(self, key: str, before: Any, after: Any, object_id: int) -> list[Step]:  # noqa: ANN401
+        """Return the ``chmod`` or ``chown`` step that changes the mode, owner or group."""
         if key == "mode":
             bits = tuple(int(digit) >> shift & 1 for digit in after for shift in (2, 1, 0))
-            words = f"change the rights of {self.label} from {before} to {after}"
-            return [Step(words, f"{self.prefix}.chmod", (number, *bits))]
-        ident = self.directory.number("user" if key == "owner" else "group", after)
-        ids = (ident, -1) if key == "owner" else (-1, ident)
-        words = f"change the {key} of {self.label} from {before} to {after}"
-        return [Step(words, f"{self.prefix}.chown", (number, *ids))]
+            description = f"change the rights of {self.label} from {before} to {after}"
+            return [Step(description, f"{self.prefix}.chmod", (object_id, *bits))]
+        new_id = self.lookup.id_of("user" if key == "owner" else "group", after)
+        uid_and_gid = (new_id, -1) if key == "owner" else (-1, new_id)
+        description = f"change the {key} of {self.label} from {before} to {after}"
+        return [Step(description, f"{self.prefix}.chown", (object_id, *uid_and_gid))]

@@ -1,4 +1,4 @@
-"""All objects of one oned at one moment, without their secrets."""
+"""A snapshot of all objects of an oned, without their secrets."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import (
     text_of,
 )
 
-#: kind -> (tag, beginning of its methods' names, first ID of those that oned does not make itself)
+#: kind -> (XML tag, prefix of its XML-RPC methods, first ID that is not built into oned)
 KINDS = {
     "backup job": ("BACKUPJOB", "one.backupjob", 0),
     "hook": ("HOOK", "one.hook", 0),
@@ -36,8 +36,8 @@ _TAGS = {
     **{kind: row[0] for kind, row in KINDS.items()},
 }
 #: Kinds whose names are unique only for each owner.
-OWNED = ("template", "image", "network", "security group", "backup job")
-__all__ = ["KINDS", "OWNED", "RECORD_TYPE", "Pools", "by_name", "read_pools"]
+OWNED_KINDS = ("template", "image", "network", "security group", "backup job")
+__all__ = ["KINDS", "OWNED_KINDS", "RECORD_TYPE", "Pools", "by_name", "read_pools"]
 
 
 def by_name(objects: Iterable[Element]) -> dict[str, list[Element]]:
@@ -49,54 +49,60 @@ def by_name(objects: Iterable[Element]) -> dict[str, list[Element]]:
 
 
 class Pools:
-    """Looks up objects in the answer of :func:`read_pools`."""
+    """Looks up objects in the snapshot that :func:`read_pools` returns."""
 
     def __init__(self, root: Element) -> None:
         self.root = root
         self.login = root.get("login", "")
         self._objects = {
-            kind: {number_of(one, "ID"): one for one in root.findall(tag)}
+            kind: {number_of(element, "ID"): element for element in root.findall(tag)}
             for kind, tag in _TAGS.items()
         }
-        self._by_name = {kind: by_name(self.every(kind).values()) for kind in _TAGS}
-        #: By kind and ID, a sentence about each object that exists, but cannot be read.
+        self._by_name = {kind: by_name(self.all_of(kind).values()) for kind in _TAGS}
+        #: By (kind, ID): why each object that exists could not be read.
         self.left_out = {
-            (text_of(one, "KIND"), number_of(one, "ID")): text_of(one, "WHY")
-            for one in root.findall("LEFT_OUT")
+            (text_of(element, "KIND"), number_of(element, "ID")): text_of(element, "WHY")
+            for element in root.findall("LEFT_OUT")
         }
-        self._ours = Ownership(self.login, root.findall("DOCUMENT"), self.every("group").get(0))
+        self._ownership = Ownership(
+            self.login, root.findall("DOCUMENT"), self.all_of("group").get(0)
+        )
 
-    def every(self, kind: str) -> dict[int, Element]:
+    def all_of(self, kind: str) -> dict[int, Element]:
         """Return the objects of a kind by ID."""
         return self._objects[kind]
 
     def find(self, kind: str, name: str, owner: str = "") -> Element | None:
-        """Return the object that the modules would take for a name."""
-        named = self._by_name[kind].get(name, [])
-        if kind in OWNED:
-            return self._ours.find(kind, named, name, owner)
-        return named[0] if named else None
+        """Return the site's object of this name, as the modules would choose it, or None."""
+        same_name = self._by_name[kind].get(name, [])
+        if kind in OWNED_KINDS:
+            return self._ownership.find(kind, same_name, name, owner)
+        return same_name[0] if same_name else None
 
     def namesakes(self, kind: str, name: str, owner: str = "") -> list[str]:
-        """Describe the objects that have the name of one of the site's, and are not the site's."""
-        own = self.find(kind, name, owner)
+        """Describe other users' objects that have the same name as an object of the site."""
+        site_object = self.find(kind, name, owner)
         return [
-            printable(f"the {kind} {name!r} with ID {number} belongs to {text_of(one, 'UNAME')}")
-            for number, one in self.every(kind).items()
-            if kind in OWNED and one is not own and text_of(one, "NAME") == name
+            printable(
+                f"the {kind} {name!r} with ID {object_id} belongs to {text_of(element, 'UNAME')}"
+            )
+            for object_id, element in self.all_of(kind).items()
+            if kind in OWNED_KINDS
+            and element is not site_object
+            and text_of(element, "NAME") == name
         ]
 
-    def number(self, kind: str, name: str, owner: str = "") -> int:
+    def id_of(self, kind: str, name: str, owner: str = "") -> int:
         """Return the ID of an object.
 
         :raises OneError: it does not exist.
         """
-        found = self.find(kind, name, owner)
-        if found is None:
+        element = self.find(kind, name, owner)
+        if element is None:
             raise OneError(f"the {kind} {name!r} does not exist")
-        return number_of(found, "ID")
+        return number_of(element, "ID")
 
-    def name(self, kind: str, number: int) -> str:
+    def name(self, kind: str, object_id: int) -> str:
         """Return the name of an object for messages; its ID if it does not exist."""
-        found = self.every(kind).get(number)
-        return str(number) if found is None else printable(text_of(found, "NAME"))
+        element = self.all_of(kind).get(object_id)
+        return str(object_id) if element is None else printable(text_of(element, "NAME"))

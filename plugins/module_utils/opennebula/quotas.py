@@ -1,4 +1,4 @@
-"""The limits of a user or a group, as oned stores them."""
+"""The quota limits of a user or a group, as oned stores them."""
 
 from __future__ import annotations
 
@@ -12,9 +12,10 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import OneE
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.template import compose
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import attributes_of
 
-_WORDS = {"default": "-1", "unlimited": "-2"}
-NAMES = {value: word for word, value in _WORDS.items()}
-#: Stands for the entries of the section VM that have ``CLUSTER_IDS``; OpenNebula 7 has them.
+_SPECIAL_VALUES = {"default": "-1", "unlimited": "-2"}
+SPECIAL_NAMES = {value: keyword for keyword, value in _SPECIAL_VALUES.items()}
+#: A pseudo-section for the ``VM`` entries that have ``CLUSTER_IDS``, which exist since OpenNebula
+#: 7.
 CLUSTER = "CLUSTER"
 #: option -> (section of a quota template, kind of the limited object)
 SECTIONS = {
@@ -26,59 +27,63 @@ SECTIONS = {
 }
 
 
-def unset(whose: str, word: str) -> str:
-    """Return the value of a limit that nobody has set, for a ``user``, ``group`` or ``default``."""
-    return _WORDS["unlimited" if whose == "default" or word == CLUSTER else "default"]
+def unset_value(owner_kind: str, section: str) -> str:
+    """Return the value of an unset limit. The owner is ``user``, ``group`` or ``default``."""
+    return _SPECIAL_VALUES[
+        "unlimited" if owner_kind == "default" or section == CLUSTER else "default"
+    ]
 
 
-def present(element: Element, word: str) -> dict[str, dict[str, str]]:
-    """Return the present limits by object ID, which is empty for all virtual machines.
+def current_limits(element: Element, section: str) -> dict[str, dict[str, str]]:
+    """Return the limits in a quota section by object ID; the ID is "" in the VM section.
 
-    Clusters that share their limits have their IDs with commas between them.
+    Clusters that share their limits have a comma-separated list of IDs as their key.
     """
     limits = {}
-    section = "VM" if word == CLUSTER else word
-    for part in element.findall(f"{section}_QUOTA/{section}"):
-        values = attributes_of(part)
-        ident = values.pop("ID", "")
+    tag = "VM" if section == CLUSTER else section
+    for quota in element.findall(f"{tag}_QUOTA/{tag}"):
+        values = attributes_of(quota)
+        object_id = values.pop("ID", "")
         clusters = values.pop("CLUSTER_IDS", "")
-        if bool(clusters) == (word == CLUSTER):
-            kept = {k: v for k, v in values.items() if not k.endswith("_USED")}
-            limits[clusters if section == "VM" else ident] = kept
+        if bool(clusters) == (section == CLUSTER):
+            without_usage = {
+                metric: value for metric, value in values.items() if not metric.endswith("_USED")
+            }
+            limits[clusters if tag == "VM" else object_id] = without_usage
     return limits
 
 
-def entry(word: str, ident: str, limits: Mapping[str, str]) -> str:
-    """Return the text that sets one entry. oned resets each metric that it does not contain."""
-    if word == CLUSTER:
-        return compose({"VM": {**limits, "CLUSTER_IDS": ident}})
-    return compose({word: {**({"ID": ident} if ident else {}), **limits}})
+def quota_template(section: str, object_id: str, limits: Mapping[str, str]) -> str:
+    """Return the template that sets a quota entry. oned resets each metric that it omits."""
+    if section == CLUSTER:
+        return compose({"VM": {**limits, "CLUSTER_IDS": object_id}})
+    return compose({section: {**({"ID": object_id} if object_id else {}), **limits}})
 
 
-def limit(value: Any, where: str) -> str:  # noqa: ANN401 - YAML data
-    """Return a limit as oned takes it."""
+def parse_limit(value: Any, option_name: str) -> str:  # noqa: ANN401 - YAML data
+    """Convert a number, ``unlimited`` or ``default`` to oned's text, or raise OneError."""
     text = str(value).strip().lower()
-    if text in _WORDS:
-        return _WORDS[text]
+    if text in _SPECIAL_VALUES:
+        return _SPECIAL_VALUES[text]
     try:
         number = float(text)
     except ValueError:
         number = -1.0
     if not 0 <= number < math.inf or isinstance(value, bool):
         raise OneError(
-            f"{where} {value!r} is not a valid limit", "write a number, unlimited or default"
+            f"{option_name} {value!r} is not a valid limit", "write a number, unlimited or default"
         )
     return str(int(number)) if number == int(number) else text
 
 
-def equal(one: str, other: str) -> bool:
+def limits_equal(first: str, second: str) -> bool:
     """Return whether two limits are the same to oned."""
     try:
-        return _stored(one) == _stored(other)
+        return _round_like_oned(first) == _round_like_oned(second)
     except (ValueError, OverflowError):
-        return one == other
+        return first == second
 
 
-def _stored(number: str) -> str:
-    """Round as oned does: to a float of 32 bits, which has seven digits, and to two decimals."""
+def _round_like_oned(number: str) -> str:
+    """Round as oned does: to a 32-bit float, which has seven digits, then to two decimals."""
     return f"{struct.unpack('f', struct.pack('f', float(number)))[0]:.2f}"

@@ -10,12 +10,12 @@ from xml.etree.ElementTree import Element
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import OneError
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import number_of
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import template as texts
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import Plan, Step
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import ChangePlan, Step
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.merge import is_stored_as
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import attributes_of
 
 #: Keys that identify a range, by its type; oned cannot change them.
-_KNOWN_BY = {
+_IDENTITY_KEYS = {
     "IP4": ("IP",),
     "IP4_6": ("IP",),
     "IP6": (),
@@ -24,7 +24,7 @@ _KNOWN_BY = {
     "ETHER": (),
 }
 #: Keys that oned computes.
-_DERIVED = frozenset(
+_DERIVED_KEYS = frozenset(
     {
         *("MAC_END", "IP_END", "IP6_END", "IP6_ULA", "IP6_ULA_END", "IP6_GLOBAL"),
         *("IP6_GLOBAL_END", "USED_LEASES", "LEASES", "ALLOCATED", "NEXT_INDEX"),
@@ -33,135 +33,173 @@ _DERIVED = frozenset(
 )
 
 
-class Ranges:
+class AddressRanges:
     """Compares the requested address ranges with those of a network."""
 
     def __init__(self, label: str, params: Mapping[str, Any]) -> None:
         self.label = label
         self.purge = bool(params["purge_address_ranges"])
-        self.named = params["address_ranges"] is not None
+        self.is_managed = params["address_ranges"] is not None
         self.requested = [
-            self._normalised(part, at) for at, part in enumerate(params["address_ranges"] or [])
+            self._normalised(address_range, index)
+            for index, address_range in enumerate(params["address_ranges"] or [])
         ]
 
-    def _normalised(self, address_range: Any, at: int) -> dict[str, str]:  # noqa: ANN401 - YAML data
-        where = f"address_ranges[{at}]"
-        part: dict[str, str] = texts.normalised({"AR": address_range}, where)["AR"]
-        part["TYPE"] = part.get("TYPE", "").upper()
-        if part["TYPE"] not in _KNOWN_BY:
-            raise OneError(f"{where} has no type", f"write one of {', '.join(_KNOWN_BY)}")
-        for key in (*_KNOWN_BY[part["TYPE"]], "SIZE"):
-            if not part.get(key):
-                raise OneError(f"{where} of type {part['TYPE']} lacks {key.lower()}")
-        for key, kind in (("IP", ipaddress.IPv4Address), ("IP6", ipaddress.IPv6Address)):
-            if key in part:
+    def _normalised(self, address_range: Any, index: int) -> dict[str, str]:  # noqa: ANN401 - YAML data
+        """Validate a requested range, and return it with oned's keys and canonical addresses."""
+        option_name = f"address_ranges[{index}]"
+        attributes: dict[str, str] = texts.normalised({"AR": address_range}, option_name)["AR"]
+        attributes["TYPE"] = attributes.get("TYPE", "").upper()
+        if attributes["TYPE"] not in _IDENTITY_KEYS:
+            raise OneError(
+                f"{option_name} has no type", f"write one of {', '.join(_IDENTITY_KEYS)}"
+            )
+        for key in (*_IDENTITY_KEYS[attributes["TYPE"]], "SIZE"):
+            if not attributes.get(key):
+                raise OneError(f"{option_name} of type {attributes['TYPE']} lacks {key.lower()}")
+        for key, address_class in (("IP", ipaddress.IPv4Address), ("IP6", ipaddress.IPv6Address)):
+            if key in attributes:
                 try:
-                    part[key] = str(kind(part[key]))
+                    attributes[key] = str(address_class(attributes[key]))
                 except ValueError:
-                    raise OneError(f"{where}: {part[key]!r} is not an {key} address") from None
-        if "MAC" in part:
-            part["MAC"] = part["MAC"].lower()
-        part.pop("AR_ID", None)
-        return part
+                    raise OneError(
+                        f"{option_name}: {attributes[key]!r} is not an {key} address"
+                    ) from None
+        if "MAC" in attributes:
+            attributes["MAC"] = attributes["MAC"].lower()
+        attributes.pop("AR_ID", None)
+        return attributes
 
-    def shown_requested(self) -> dict[str, Any]:
+    def requested_for_diff(self) -> dict[str, Any]:
         """Return the ranges of a new network for the diff."""
         return (
-            {"address ranges": [shown(part) for part in self.requested]} if self.requested else {}
+            {"address ranges": [describe_range(address_range) for address_range in self.requested]}
+            if self.requested
+            else {}
         )
 
-    def plan(self, element: Element) -> Plan:
-        """Return the steps that a network's ranges need."""
-        plan = Plan([])
-        if not self.named:
+    def plan(self, element: Element) -> ChangePlan:
+        """Return the plan that updates, adds and, with ``purge``, removes a network's ranges."""
+        plan = ChangePlan([])
+        if not self.is_managed:
             return plan
-        number = number_of(element, "ID")
-        left = [visible(part) for part in element.findall("AR_POOL/AR")]
+        network_id = number_of(element, "ID")
+        unmatched = [
+            settable_attributes(ar_element) for ar_element in element.findall("AR_POOL/AR")
+        ]
         missing = []
-        for part in self.requested:
-            own = next((one for one in left if is_same(part, one)), None)
-            if own is None:
-                missing.append(part)
+        for requested in self.requested:
+            current = next(
+                (candidate for candidate in unmatched if is_same_range(requested, candidate)), None
+            )
+            if current is None:
+                missing.append(requested)
                 continue
-            left.remove(own)
-            self._compare(number, part, own, plan)
+            unmatched.remove(current)
+            self._plan_update(network_id, requested, current, plan)
         if self.purge:
-            for one in left:
-                words = f"remove address range {one['AR_ID']} ({shown(one)}) of {self.label}"
-                plan.steps.append(Step(words, "one.vn.rm_ar", (number, int(one["AR_ID"]))))
-                plan.before[f"address range {one['AR_ID']}"] = shown(one)
-        for part in missing:
-            self._refuse_overlap(part, [] if self.purge else left)
-            words = f"add address range {shown(part)} to {self.label}"
-            plan.steps.append(Step(words, "one.vn.add_ar", (number, texts.compose({"AR": part}))))
-            plan.after[f"new address range {shown(part)}"] = "yes"
+            for surplus in unmatched:
+                description = (
+                    f"remove address range {surplus['AR_ID']} ({describe_range(surplus)}) of"
+                    f" {self.label}"
+                )
+                plan.steps.append(
+                    Step(description, "one.vn.rm_ar", (network_id, int(surplus["AR_ID"])))
+                )
+                plan.before[f"address range {surplus['AR_ID']}"] = describe_range(surplus)
+        for requested in missing:
+            self._refuse_overlap(requested, [] if self.purge else unmatched)
+            description = f"add address range {describe_range(requested)} to {self.label}"
+            plan.steps.append(
+                Step(description, "one.vn.add_ar", (network_id, texts.compose({"AR": requested})))
+            )
+            plan.after[f"new address range {describe_range(requested)}"] = "yes"
         return plan
 
-    def _compare(self, number: int, part: dict[str, str], own: dict[str, str], plan: Plan) -> None:
+    def _plan_update(
+        self, network_id: int, requested: dict[str, str], current: dict[str, str], plan: ChangePlan
+    ) -> None:
+        """Add an ``update_ar`` step to the plan if an existing range differs from the request."""
         differing = {
-            key: value for key, value in part.items() if not is_stored_as(value, _text(own, key))
+            key: value
+            for key, value in requested.items()
+            if not is_stored_as(value, _normalised_value(current, key))
         }
         if not differing:
             return
-        # The call replaces all attributes of the range, so the present ones are sent, too.
-        sent = {**own, **part}
-        words = (
-            f"set {', '.join(sorted(differing))} of address range {own['AR_ID']} of {self.label}"
+        # The call replaces all attributes of the range, so send the current ones too.
+        merged = {**current, **requested}
+        description = (
+            f"set {', '.join(sorted(differing))} of address range {current['AR_ID']} of"
+            f" {self.label}"
         )
-        plan.steps.append(Step(words, "one.vn.update_ar", (number, texts.compose({"AR": sent}))))
+        plan.steps.append(
+            Step(description, "one.vn.update_ar", (network_id, texts.compose({"AR": merged})))
+        )
         for key, value in differing.items():
-            plan.before[f"address range {own['AR_ID']}.{key}"] = own.get(key)
-            plan.after[f"address range {own['AR_ID']}.{key}"] = value
+            plan.before[f"address range {current['AR_ID']}.{key}"] = current.get(key)
+            plan.after[f"address range {current['AR_ID']}.{key}"] = value
 
-    def _refuse_overlap(self, part: dict[str, str], others: list[dict[str, str]]) -> None:
+    def _refuse_overlap(self, new_range: dict[str, str], others: list[dict[str, str]]) -> None:
         """Refuse overlapping ranges, from which oned would assign addresses twice."""
-        for one in others:
-            if overlap(part, one):
+        for other in others:
+            if overlap(new_range, other):
                 raise OneError(
-                    f"address range {shown(part)} overlaps range {one['AR_ID']}"
-                    f" ({shown(one)}) of {self.label}",
+                    f"address range {describe_range(new_range)} overlaps range {other['AR_ID']}"
+                    f" ({describe_range(other)}) of {self.label}",
                     "oned would assign addresses twice: correct the range, or remove the other"
                     " one with purge_address_ranges",
                 )
 
 
-def visible(element: Element) -> dict[str, str]:
-    """Return one of oned's ranges without what oned computes."""
+def settable_attributes(element: Element) -> dict[str, str]:
+    """Return the attributes of an ``AR`` element, without those that oned computes."""
     attributes = attributes_of(element)
-    return {key: value for key, value in attributes.items() if key not in _DERIVED}
+    return {key: value for key, value in attributes.items() if key not in _DERIVED_KEYS}
 
 
-def _text(own: Mapping[str, str], key: str) -> str | None:
-    value = own.get(key)
+def _normalised_value(address_range: Mapping[str, str], key: str) -> str | None:
+    """Return an attribute of a range, with an IPv6 address in canonical form."""
+    value = address_range.get(key)
     if value is not None and key == "IP6":
         return str(ipaddress.IPv6Address(value))
     return value
 
 
-def is_same(requested: Mapping[str, str], own: Mapping[str, str]) -> bool:
-    """Return whether one of oned's ranges is the requested one, whatever its size."""
-    keys = ["TYPE", *_KNOWN_BY[requested["TYPE"]], *(["MAC"] if "MAC" in requested else [])]
-    return all(_text(own, key) == requested.get(key) for key in keys)
+def is_same_range(requested: Mapping[str, str], current: Mapping[str, str]) -> bool:
+    """Return whether a range in oned is the requested range, regardless of its size."""
+    keys = ["TYPE", *_IDENTITY_KEYS[requested["TYPE"]], *(["MAC"] if "MAC" in requested else [])]
+    return all(_normalised_value(current, key) == requested.get(key) for key in keys)
 
 
-def overlap(one: Mapping[str, str], other: Mapping[str, str]) -> bool:
+def overlap(address_range: Mapping[str, str], other: Mapping[str, str]) -> bool:
     """Return whether two ranges have an address in common."""
-    ends = [
-        (_ends(one, key), _ends(other, key)) for key in ("IP", "IP6") if key in one and key in other
+    bounds = [
+        (_address_bounds(address_range, key), _address_bounds(other, key))
+        for key in ("IP", "IP6")
+        if key in address_range and key in other
     ]
-    return any(first <= end and start <= last for (first, last), (start, end) in ends)
+    return any(
+        first <= other_last and other_first <= last
+        for (first, last), (other_first, other_last) in bounds
+    )
 
 
-def _ends(part: Mapping[str, str], key: str) -> tuple[int, int]:
+def _address_bounds(address_range: Mapping[str, str], key: str) -> tuple[int, int]:
+    """Return a range's first and last address as integers; an empty span if it is invalid."""
     try:
-        first = int(ipaddress.ip_address(part[key]))
-    except ValueError:  # the owner of a reservation has written it
+        first = int(ipaddress.ip_address(address_range[key]))
+    except ValueError:  # the owner of a reservation can write any text
         return 0, -1
-    size = part.get("SIZE", "1")
+    size = address_range.get("SIZE", "1")
     return first, first + (int(size) if size.isdecimal() and len(size) < 40 else 1) - 1
 
 
-def shown(part: Mapping[str, str]) -> str:
-    """Return a range for messages."""
-    first = " ".join(part[key] for key in ("IP", "IP6", "MAC") if key in part)
-    return f"{part.get('TYPE', '')} {first} × {part.get('SIZE', '?')}".replace("  ", " ")
+def describe_range(address_range: Mapping[str, str]) -> str:
+    """Describe a range for messages: its type, first addresses and size."""
+    first_addresses = " ".join(
+        address_range[key] for key in ("IP", "IP6", "MAC") if key in address_range
+    )
+    return (
+        f"{address_range.get('TYPE', '')} {first_addresses} × {address_range.get('SIZE', '?')}"
+    ).replace("  ", " ")

@@ -1,11 +1,11 @@
-"""The record of what b2ct has made in OpenNebula.
+"""The record of what b2ct has created in OpenNebula.
 
 It is a document in oned's database that belongs to the user who deploys. So it follows the objects
 through a failover and a restore, other users cannot write it, and no clone inherits it.
 
-A *wish* is something that the site names: a kind, then names. A *key* is something that oned has: a
-kind, then IDs. A wish that oned lacks is recorded before it is made, and becomes a key at the next
-look; so a run may end between any two calls.
+A *desired item* is something that site.yml lists: a kind, then names. A *key* is something that
+oned has: a kind, then IDs. A desired item that oned lacks is recorded before it is created, and
+becomes a key at the next comparison; so a run may end between any two calls.
 """
 
 from __future__ import annotations
@@ -23,23 +23,27 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import quota
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import Step
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.pools import (
     KINDS,
-    OWNED,
+    OWNED_KINDS,
     RECORD_TYPE,
     Pools,
 )
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import ids_of
 
-#: The lists of the role opennebula_objects, without the beginning of their names.
-LISTS = (*(f"{kind.replace(' ', '_')}s" for kind in KINDS), "quotas", "acls")
-#: Drivers that create their users at the first login, and set their groups.
+#: The list variables of the role opennebula_objects, without their common prefix.
+OBJECT_LISTS = (*(f"{kind.replace(' ', '_')}s" for kind in KINDS), "quotas", "acls")
+#: Auth drivers that create their users at the first login, and set their groups.
 DIRECTORY_DRIVERS = ("ldap", "saml")
 #: Resources and rights of the rules that the default VDC gives each group.
-_OF_THE_VDC = ((["HOST"], ["MANAGE"]), (["NET"], ["USE"]), (["DATASTORE"], ["USE"]))
+_DEFAULT_VDC_RULES = ((["HOST"], ["MANAGE"]), (["NET"], ["USE"]), (["DATASTORE"], ["USE"]))
 
 
 @dataclass
-class Record:
-    """What b2ct has made, what it is about to make, and the users that it has disabled."""
+class DeploymentRecord:
+    """What b2ct has done in OpenNebula.
+
+    ``made`` has the keys of what it has created, ``coming`` the desired items that it is about to
+    create, and ``locked`` the IDs of the users that it has disabled.
+    """
 
     made: set[tuple[Any, ...]] = field(default_factory=set)
     coming: list[list[Any]] = field(default_factory=list)
@@ -48,272 +52,348 @@ class Record:
     number: int | None = None
 
     @classmethod
-    def read(cls, pools: Pools) -> Record:
-        """Return the record that oned has.
+    def read(cls, pools: Pools) -> DeploymentRecord:
+        """Return the record that is stored in oned; an empty one if there is none.
 
-        :raises OneError: it is damaged.
+        :raises OneError: the record is damaged, or has a newer format.
         """
-        documents = {number_of(one, "ID"): one for one in pools.root.findall("DOCUMENT")}
+        documents = {
+            number_of(document, "ID"): document for document in pools.root.findall("DOCUMENT")
+        }
         if not documents:
             return cls()
-        number = min(documents)
+        document_id = min(documents)
         try:
-            body = json.loads(base64.b64decode(text_of(documents[number], "TEMPLATE/RECORD")))
+            body = json.loads(base64.b64decode(text_of(documents[document_id], "TEMPLATE/RECORD")))
             if "format" in body and body["format"] != 1:
                 raise OneError(
-                    f"the document {number}, in which b2ct records what it has made, was written"
-                    f" by a newer b2ct: it has format {body['format']}",
+                    f"the document {document_id}, in which b2ct records what it has made, was"
+                    f" written by a newer b2ct: it has format {body['format']}",
                     "update b2ct",
                 )
-            return cls(set(map(tuple, body["made"])), body["coming"], set(body["locked"]), number)
+            return cls(
+                set(map(tuple, body["made"])), body["coming"], set(body["locked"]), document_id
+            )
         except (ValueError, KeyError, TypeError):
             raise OneError(
-                f"the document {number}, in which b2ct records what it has made, is damaged",
+                f"the document {document_id}, in which b2ct records what it has made, is damaged",
                 "delete it with the call one.document.delete; the next deployment records anew"
                 " what site.yml names",
             ) from None
 
     def write(self) -> Step:
-        """Return the one call that stores the record."""
+        """Return the single step that stores the record in its document."""
         body = {"made": sorted(self.made), "coming": self.coming, "locked": sorted(self.locked)}
-        marked = {"format": 1, **body}
-        text = f'RECORD="{base64.b64encode(json.dumps(marked).encode()).decode()}"'
-        words = "record what b2ct makes"
+        versioned = {"format": 1, **body}
+        text = f'RECORD="{base64.b64encode(json.dumps(versioned).encode()).decode()}"'
+        description = "record what b2ct makes"
         if self.number is None:
-            return Step(words, "one.document.allocate", (f'NAME="b2ct"\n{text}', RECORD_TYPE))
-        return Step(words, "one.document.update", (self.number, text, 0))
+            return Step(description, "one.document.allocate", (f'NAME="b2ct"\n{text}', RECORD_TYPE))
+        return Step(description, "one.document.update", (self.number, text, 0))
 
-    def of(self, kind: str) -> list[tuple[Any, ...]]:
-        """Return the keys of a kind, without the kind."""
+    def keys_of(self, kind: str) -> list[tuple[Any, ...]]:
+        """Return the recorded keys of a kind, sorted, and without the leading kind."""
         return sorted(key[1:] for key in self.made if key[0] == kind)
 
 
-class Comparison:
-    """The objects of a site beside those of oned.
+class SiteComparison:
+    """Compares the objects in site.yml with those in oned, and with b2ct's record.
 
-    ``record`` is ``stored`` brought up to date, ``named`` the keys of all that the site names.
+    ``stored`` is the record as read, and ``record`` is the updated one. ``desired_keys`` has the
+    keys of everything that site.yml lists.
 
-    :param lists: the site's objects, under the names of :data:`LISTS`.
+    :param lists: the site's objects, under the names of :data:`OBJECT_LISTS`.
     """
 
     def __init__(self, pools: Pools, lists: Mapping[str, Sequence[Mapping[str, Any]]]) -> None:
         self.pools = pools
         self.lists = lists
-        self.stored = Record.read(pools)
+        self.stored = DeploymentRecord.read(pools)
         self._memberships = {
-            (kind, user, number)
+            (kind, user_id, group_id)
             for kind, path in (("member", "USERS/ID"), ("admin", "ADMINS/ID"))
-            for number, group in pools.every("group").items()
-            for user in ids_of(group, path)
+            for group_id, group in pools.all_of("group").items()
+            for user_id in ids_of(group, path)
         }
-        wishes = list(self._wishes())
-        self.named = {key for wish in wishes for key in self.keys(wish, exact=False)}
-        made = {key for key in self.stored.made if self._is_unknown(key) or self._exists(key)}
-        made |= {key for wish in self.stored.coming for key in self._own(wish)}
-        coming = []
-        for wish in wishes:
-            if self._is_oneds(wish) or self._is_made_by_hand(wish):
+        desired_items = list(self._desired_items())
+        self.desired_keys = {
+            key for desired in desired_items for key in self.keys(desired, exact=False)
+        }
+        created = {key for key in self.stored.made if self._is_unreadable(key) or self._exists(key)}
+        created |= {key for desired in self.stored.coming for key in self._manageable_keys(desired)}
+        pending = []
+        for desired in desired_items:
+            if self._is_default_vdc_rule(desired) or self._is_unmanaged_image(desired):
                 continue
-            if not self.keys(wish):
-                coming.append(wish)
-            elif self._takes_over(wish, made):
-                made.update(self._own(wish))
-        locked = {
-            one
-            for one in self.stored.locked
-            if one in pools.every("user") or ("user", one) in pools.left_out
+            if not self.keys(desired):
+                pending.append(desired)
+            elif self._should_adopt(desired, created):
+                created.update(self._manageable_keys(desired))
+        disabled_users = {
+            user_id
+            for user_id in self.stored.locked
+            if user_id in pools.all_of("user") or ("user", user_id) in pools.left_out
         }
-        self.record = Record(made, coming, locked, self.stored.number)
+        self.record = DeploymentRecord(created, pending, disabled_users, self.stored.number)
 
-    def objects(self, kind: str) -> Sequence[Mapping[str, Any]]:
-        """Return the site's objects of a kind."""
+    def desired_objects(self, kind: str) -> Sequence[Mapping[str, Any]]:
+        """Return the objects of a kind that site.yml lists."""
         return self.lists.get(f"{kind.replace(' ', '_')}s", ())
 
-    def lost(self, kind: str) -> list[tuple[Any, ...]]:
-        """Return the keys of a kind that b2ct made and the site does not name, without the kind."""
-        keys = ((kind, *key) for key in self.record.of(kind))
-        return [key[1:] for key in keys if key not in self.named and not self._is_unknown(key)]
+    def orphaned_keys(self, kind: str) -> list[tuple[Any, ...]]:
+        """Return the keys, without the kind, of what b2ct created and site.yml has dropped."""
+        keys = ((kind, *key) for key in self.record.keys_of(kind))
+        return [
+            key[1:] for key in keys if key not in self.desired_keys and not self._is_unreadable(key)
+        ]
 
     def foreign_rules(self) -> Iterator[int]:
-        """Yield the rules that one of the site would replace, and that somebody else has made."""
+        """Yield the IDs of ACL rules not made by b2ct that a rule of the site would replace."""
         if self.stored.number is None:  # earlier releases kept no record
             return
-        for rule in self.objects("acl"):
-            of_vdc = (["rule", {**rule, "rights": rights}] for _, rights in _OF_THE_VDC)
-            wishes = [["rule", rule], *filter(self._is_oneds, of_vdc)]
-            known = self.record.made.union(*map(self.keys, wishes))
-            yield from (key[1] for key in self.keys(wishes[0], exact=False) if key not in known)
+        for rule in self.desired_objects("acl"):
+            vdc_variants = (
+                ["rule", {**rule, "rights": rights}] for _, rights in _DEFAULT_VDC_RULES
+            )
+            own_rules = [["rule", rule], *filter(self._is_default_vdc_rule, vdc_variants)]
+            own_keys = self.record.made.union(*map(self.keys, own_rules))
+            yield from (
+                key[1] for key in self.keys(own_rules[0], exact=False) if key not in own_keys
+            )
 
-    def limits(self) -> Iterator[list[Any]]:
-        """Yield a wish for each limit of the site."""
-        for one in self.objects("quota"):
-            whose = next((key for key in ("user", "group") if one.get(key)), "default")
-            for option, (word, kind) in quotas.SECTIONS.items():
-                section = one.get(option) or {}
+    def desired_limits(self) -> Iterator[list[Any]]:
+        """Yield ``["limit", owner kind, owner, option, object, metric, value]`` per limit."""
+        for quota in self.desired_objects("quota"):
+            owner_kind = next((key for key in ("user", "group") if quota.get(key)), "default")
+            for option, (section_name, kind) in quotas.SECTIONS.items():
+                section = quota.get(option) or {}
                 for name, limits in (section if kind else {"": section}).items():
                     for metric, value in limits.items():
-                        limit = quotas.limit(value, f"{option}: {metric}")
-                        limit = quotas.unset(whose, word) if limit == "-1" else limit
+                        limit = quotas.parse_limit(value, f"{option}: {metric}")
+                        limit = (
+                            quotas.unset_value(owner_kind, section_name) if limit == "-1" else limit
+                        )
                         yield [
                             "limit",
-                            whose,
-                            one.get(whose, ""),
+                            owner_kind,
+                            quota.get(owner_kind, ""),
                             option,
                             name,
                             metric.upper(),
                             limit,
                         ]
 
-    def keys(self, wish: Sequence[Any], *, exact: bool = True) -> list[tuple[Any, ...]]:
-        """Return what oned has of a wish.
+    def keys(self, desired: Sequence[Any], *, exact: bool = True) -> list[tuple[Any, ...]]:
+        """Return the keys of the things in oned that match a desired item.
 
         :param exact: whether the rights of a rule and the value of a limit must be equal, too.
         """
         try:
-            found = self._identities(wish[0], wish[1:], exact)
-        except OneError:  # it needs an object that does not exist
+            id_tuples = self._resolve_ids(desired[0], desired[1:], exact)
+        except OneError:  # it refers to an object that does not exist
             return []
-        keys = [(wish[0], *one) for one in found]
-        return keys if wish[0] == "limit" else [key for key in keys if self._exists(key)]
+        keys = [(desired[0], *ids) for ids in id_tuples]
+        return keys if desired[0] == "limit" else [key for key in keys if self._exists(key)]
 
-    def limit(self, whose: str, number: int, option: str, ident: str, metric: str) -> str:
-        """Return a limit that oned has."""
-        present = quotas.present(self.pools.every(whose)[number], quotas.SECTIONS[option][0])
-        return present.get(ident, {}).get(metric, _unset(whose, option))
+    def current_limit(
+        self, owner_kind: str, owner_id: int, option: str, object_id: str, metric: str
+    ) -> str:
+        """Return the value of one quota limit in oned; the unset value if there is none."""
+        limits_by_id = quotas.current_limits(
+            self.pools.all_of(owner_kind)[owner_id], quotas.SECTIONS[option][0]
+        )
+        return limits_by_id.get(object_id, {}).get(metric, _unset_value(owner_kind, option))
 
-    def range(self, network: int, *identity: str) -> Element | None:
-        """Return the address range of a key."""
-        parts = self.pools.every("network")[network].findall("AR_POOL/AR")
-        return next((part for part in parts if identity_of(part) == identity), None)
+    def find_range(self, network_id: int, *identity: str) -> Element | None:
+        """Return a network's ``AR`` element with this :func:`range_identity`, or None."""
+        address_ranges = self.pools.all_of("network")[network_id].findall("AR_POOL/AR")
+        return next(
+            (
+                address_range
+                for address_range in address_ranges
+                if range_identity(address_range) == identity
+            ),
+            None,
+        )
 
-    def _wishes(self) -> Iterator[list[Any]]:
+    def _desired_items(self) -> Iterator[list[Any]]:
+        """Yield each object, image origin, range, membership, rule and limit of site.yml."""
         for kind in KINDS:
-            for one in self.objects(kind):
-                yield [kind, one["name"], one.get("owner") or ""]
-        for one in self.objects("image"):
-            yield ["origin", one["name"], one.get("owner") or "", one.get("cloud_image") or ""]
-        for one in self.objects("network"):
-            earlier: list[object] = []
-            for part in requested_ranges(one):
-                known = {key: part[key] for key in ("TYPE", "IP", "IP6", "MAC") if key in part}
-                # Ranges without addresses differ only in their order.
-                yield ["range", one["name"], one.get("owner") or "", known, earlier.count(known)]
-                earlier.append(known)
-        for one in self.objects("user"):
-            yield from (["member", one["name"], group] for group in one.get("groups") or ())
-        for one in self.objects("group"):
-            yield from (["admin", user, one["name"]] for user in one.get("admins") or ())
-        yield from (["rule", dict(one)] for one in self.objects("acl"))
-        yield from (wish for wish in self.limits() if wish[-1] != _unset(wish[1], wish[3]))
-
-    def _identities(self, kind: str, wish: Sequence[Any], exact: bool) -> list[tuple[Any, ...]]:
-        number = self.pools.number
-        if kind in KINDS:
-            return [(number(kind, *wish),)]
-        if kind == "origin":
-            return [(number("image", *wish[:2]), wish[2])]
-        if kind in ("member", "admin"):
-            return [(number("user", wish[0]), number("group", wish[1]))]
-        if kind == "range":
-            network = number("network", *wish[:2])
-            parts = self.pools.every("network")[network].findall("AR_POOL/AR")
-            same = [part for part in parts if ranges.is_same(wish[2], ranges.visible(part))]
-            return [(network, *identity_of(part)) for part in same[wish[3] :][:1]]
-        if kind == "rule":
-            scope = rules.scope(wish[0], self._number)
-            return [
-                (ident,)
-                for ident, rule in self.pools.every("rule").items()
-                if rules.scope_of(rule) == scope
-                and (not exact or rules.rights_of(rule) == rules.rights(wish[0]))
+            for settings in self.desired_objects(kind):
+                yield [kind, settings["name"], settings.get("owner") or ""]
+        for settings in self.desired_objects("image"):
+            yield [
+                "origin",
+                settings["name"],
+                settings.get("owner") or "",
+                settings.get("cloud_image") or "",
             ]
-        whose, name, option, limited, metric, value = wish
-        of = quotas.SECTIONS[option][1]
+        for settings in self.desired_objects("network"):
+            seen_identities: list[object] = []
+            for address_range in requested_ranges(settings):
+                identity = {
+                    key: address_range[key]
+                    for key in ("TYPE", "IP", "IP6", "MAC")
+                    if key in address_range
+                }
+                # Ranges without addresses differ only in their order.
+                yield [
+                    "range",
+                    settings["name"],
+                    settings.get("owner") or "",
+                    identity,
+                    seen_identities.count(identity),
+                ]
+                seen_identities.append(identity)
+        for settings in self.desired_objects("user"):
+            yield from (
+                ["member", settings["name"], group] for group in settings.get("groups") or ()
+            )
+        for settings in self.desired_objects("group"):
+            yield from (["admin", user, settings["name"]] for user in settings.get("admins") or ())
+        yield from (["rule", dict(settings)] for settings in self.desired_objects("acl"))
+        yield from (
+            desired
+            for desired in self.desired_limits()
+            if desired[-1] != _unset_value(desired[1], desired[3])
+        )
+
+    def _resolve_ids(self, kind: str, names: Sequence[Any], exact: bool) -> list[tuple[Any, ...]]:
+        """Translate the names in a desired item to the ID tuples of its matches in oned.
+
+        :raises OneError: a name does not exist.
+        """
+        id_of = self.pools.id_of
+        if kind in KINDS:
+            return [(id_of(kind, *names),)]
+        if kind == "origin":
+            return [(id_of("image", *names[:2]), names[2])]
+        if kind in ("member", "admin"):
+            return [(id_of("user", names[0]), id_of("group", names[1]))]
+        if kind == "range":
+            network_id = id_of("network", *names[:2])
+            address_ranges = self.pools.all_of("network")[network_id].findall("AR_POOL/AR")
+            matching = [
+                address_range
+                for address_range in address_ranges
+                if ranges.is_same_range(names[2], ranges.settable_attributes(address_range))
+            ]
+            return [
+                (network_id, *range_identity(address_range))
+                for address_range in matching[names[3] :][:1]
+            ]
+        if kind == "rule":
+            scope = rules.encode_scope(names[0], self._id_of)
+            return [
+                (rule_id,)
+                for rule_id, rule in self.pools.all_of("rule").items()
+                if rules.scope_of(rule) == scope
+                and (not exact or rules.rights_of(rule) == rules.encode_rights(names[0]))
+            ]
+        owner_kind, name, option, object_name, metric, value = names
+        object_kind = quotas.SECTIONS[option][1]
         key = (
-            whose,
-            number(whose, name),
+            owner_kind,
+            id_of(owner_kind, name),
             option,
-            str(self._number(of, limited)) if of else "",
+            str(self._id_of(object_kind, object_name)) if object_kind else "",
             metric,
         )
-        return [key] if not exact or quotas.equal(self.limit(*key), value) else []
+        return [key] if not exact or quotas.limits_equal(self.current_limit(*key), value) else []
 
-    def _number(self, kind: str, name: str) -> int:
-        """Return the ID for a name, with the owner that the site gives this object."""
-        owner = next((one.get("owner") for one in self.objects(kind) if one["name"] == name), "")
-        return self.pools.number(kind, name, owner or "")
+    def _id_of(self, kind: str, name: str) -> int:
+        """Return the ID of an object by name, using the owner that site.yml gives it."""
+        owner = next(
+            (
+                settings.get("owner")
+                for settings in self.desired_objects(kind)
+                if settings["name"] == name
+            ),
+            "",
+        )
+        return self.pools.id_of(kind, name, owner or "")
 
-    def _is_unknown(self, key: Sequence[Any]) -> bool:
-        """Whether the object of a key cannot be read, so that it is neither gone nor lost."""
-        whole = {"origin": "image", "range": "network", "member": "user", "admin": "user"}
-        subject = key[1:3] if key[0] == "limit" else (whole.get(key[0], key[0]), key[1])
-        return tuple(subject) in self.pools.left_out
+    def _is_unreadable(self, key: Sequence[Any]) -> bool:
+        """Return whether a key's object cannot be read, so it is neither gone nor an orphan."""
+        parent_kind = {"origin": "image", "range": "network", "member": "user", "admin": "user"}
+        kind_and_id = key[1:3] if key[0] == "limit" else (parent_kind.get(key[0], key[0]), key[1])
+        return tuple(kind_and_id) in self.pools.left_out
 
     def _exists(self, key: Sequence[Any]) -> bool:
+        """Return whether the thing that a key identifies still exists in oned."""
         kind = key[0]
-        every = self.pools.every
+        all_of = self.pools.all_of
         if kind == "range":
-            return key[1] in every("network") and self.range(*key[1:]) is not None
+            return key[1] in all_of("network") and self.find_range(*key[1:]) is not None
         if kind in ("member", "admin"):
             return tuple(key) in self._memberships
         if kind == "limit":
-            return key[2] in every(key[1]) and not quotas.equal(
-                self.limit(*key[1:]), _unset(key[1], key[3])
+            return key[2] in all_of(key[1]) and not quotas.limits_equal(
+                self.current_limit(*key[1:]), _unset_value(key[1], key[3])
             )
-        return key[1] in every("image" if kind == "origin" else kind)
+        return key[1] in all_of("image" if kind == "origin" else kind)
 
-    def _own(self, wish: Sequence[Any]) -> list[tuple[Any, ...]]:
-        """Return the keys of a wish, without what is OpenNebula's own or another user's."""
-        kind = wish[0]
-        keys = self.keys(wish)
-        if kind in OWNED and keys:
-            owner = text_of(self.pools.every(kind)[keys[0][1]], "UNAME")
-            keys = keys if owner in (wish[2], self.pools.login) else []
-        if kind in ("user", "member") and wish[1] == self.pools.login:
+    def _manageable_keys(self, desired: Sequence[Any]) -> list[tuple[Any, ...]]:
+        """Return the keys of a desired item that b2ct may record as its own.
+
+        That excludes OpenNebula's built-in objects, other users' objects and the deploying user.
+        """
+        kind = desired[0]
+        keys = self.keys(desired)
+        if kind in OWNED_KINDS and keys:
+            owner = text_of(self.pools.all_of(kind)[keys[0][1]], "UNAME")
+            keys = keys if owner in (desired[2], self.pools.login) else []
+        if kind in ("user", "member") and desired[1] == self.pools.login:
             return []
         kind = "user" if kind == "member" else kind
         return [key for key in keys if kind not in KINDS or key[1] >= KINDS[kind][2]]
 
-    def _is_oneds(self, wish: Sequence[Any]) -> bool:
-        """Whether a wish is a rule that oned has made, or will make, together with a group."""
-        if wish[0] != "rule":
+    def _is_default_vdc_rule(self, desired: Sequence[Any]) -> bool:
+        """Return whether a desired item is an ACL rule that oned itself creates with a group."""
+        if desired[0] != "rule":
             return False
-        rule = wish[1]
+        rule = desired[1]
         return (
             rule["users"].startswith("@")
             and rule.get("which", "*") == "*"
-            and (list(rule["resources"]), list(rule["rights"])) in _OF_THE_VDC
-            and bool(self.keys(wish) or self.pools.find("group", rule["users"][1:]) is None)
+            and (list(rule["resources"]), list(rule["rights"])) in _DEFAULT_VDC_RULES
+            and bool(self.keys(desired) or self.pools.find("group", rule["users"][1:]) is None)
         )
 
-    def _is_made_by_hand(self, wish: Sequence[Any]) -> bool:
-        """Whether a wish is about an image that the site only uses."""
-        return wish[0] in ("image", "origin") and any(
-            one.get("existing") and one["name"] == wish[1] for one in self.objects("image")
+    def _is_unmanaged_image(self, desired: Sequence[Any]) -> bool:
+        """Return whether a desired item is an ``existing`` image, which the site only uses."""
+        return desired[0] in ("image", "origin") and any(
+            image.get("existing") and image["name"] == desired[1]
+            for image in self.desired_objects("image")
         )
 
-    def _takes_over(self, wish: Sequence[Any], made: set[tuple[Any, ...]]) -> bool:
-        """Whether something that exists without a record counts as made by b2ct."""
+    def _should_adopt(self, desired: Sequence[Any], created: set[tuple[Any, ...]]) -> bool:
+        """Return whether an existing but unrecorded item should count as created by b2ct."""
         if self.stored.number is None:  # earlier releases kept no record
             return True
-        if wish[0] == "origin":
-            return self.keys(wish)[0][:2] not in {key[:2] for key in made}
-        if wish[0] in ("user", "member"):  # the site sets the password, and so grants the access
-            user = next(one for one in self.objects("user") if one["name"] == wish[1])
+        if desired[0] == "origin":
+            return self.keys(desired)[0][:2] not in {key[:2] for key in created}
+        if desired[0] in ("user", "member"):  # site.yml sets the password, so it grants the access
+            user = next(
+                settings
+                for settings in self.desired_objects("user")
+                if settings["name"] == desired[1]
+            )
             return user.get("auth_driver") not in DIRECTORY_DRIVERS
         return False
 
 
-def _unset(whose: str, option: str) -> str:
-    return quotas.unset(whose, quotas.SECTIONS[option][0])
+def _unset_value(owner_kind: str, option: str) -> str:
+    """Return the value that an unset limit of a quota option has for this kind of owner."""
+    return quotas.unset_value(owner_kind, quotas.SECTIONS[option][0])
 
 
 def requested_ranges(network: Mapping[str, Any]) -> list[dict[str, str]]:
-    """Return the address ranges of one of the site's networks in oned's terms."""
+    """Return the address ranges of a network in site.yml, with oned's attribute names."""
     params = {"address_ranges": network.get("ranges"), "purge_address_ranges": False}
-    return ranges.Ranges(network["name"], params).requested
+    return ranges.AddressRanges(network["name"], params).requested
 
 
-def identity_of(part: Element) -> tuple[str, ...]:
-    """Return what identifies an address range: oned gives the ID of a removed one to the next."""
-    return tuple(text_of(part, tag) for tag in ("AR_ID", "MAC", "IP", "IP6"))
+def range_identity(address_range: Element) -> tuple[str, ...]:
+    """Return a range's ID, MAC, IP and IP6. The ID alone is not enough: oned reuses it."""
+    return tuple(text_of(address_range, tag) for tag in ("AR_ID", "MAC", "IP", "IP6"))

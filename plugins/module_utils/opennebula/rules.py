@@ -1,4 +1,4 @@
-"""ACL rules as the numbers that oned stores."""
+"""Encode ACL rules as the bit masks that oned stores."""
 
 from __future__ import annotations
 
@@ -9,20 +9,20 @@ from xml.etree.ElementTree import Element
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import OneError
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import text_of
 
-_ONE = 0x100000000
-_GROUP = 0x200000000
-_ALL = 0x400000000
-_CLUSTER = 0x800000000
+_INDIVIDUAL_FLAG = 0x100000000
+_GROUP_FLAG = 0x200000000
+_ALL_FLAG = 0x400000000
+_CLUSTER_FLAG = 0x800000000
 _NO_ID = 0xFFFFFFFF
-#: In the order of oned's bits, from the 37th on; without ACL and HOOK, which have no rules.
-_BITS = (
+#: Resource types in the order of oned's bits, from bit 36 on. ACL and HOOK have no rules.
+_RESOURCE_ORDER = (
     "VM", "HOST", "NET", "IMAGE", "USER", "TEMPLATE", "GROUP", None, "DATASTORE", "CLUSTER",
     "DOCUMENT", "ZONE", "SECGROUP", "VDC", "VROUTER", "MARKETPLACE", "MARKETPLACEAPP", "VMGROUP",
     "VNTEMPLATE", None, "BACKUPJOB",
 )  # fmt: skip
-RESOURCES = {name: 0x1000000000 << at for at, name in enumerate(_BITS) if name}
+RESOURCES = {name: 0x1000000000 << bit for bit, name in enumerate(_RESOURCE_ORDER) if name}
 RIGHTS = {"USE": 1, "MANAGE": 2, "ADMIN": 4, "CREATE": 8}
-_KINDS = {
+_KIND_BY_RESOURCE = {
     "HOST": "host",
     "NET": "network",
     "IMAGE": "image",
@@ -35,78 +35,90 @@ _KINDS = {
 }
 
 
-def scope(rule: Mapping[str, Any], number: Callable[[str, str], int]) -> tuple[int, int, int]:
-    """Return users, resources and zone of a rule, which identify it.
+def encode_scope(rule: Mapping[str, Any], id_of: Callable[[str, str], int]) -> tuple[int, int, int]:
+    """Return the (users, resources, zone) bit masks that identify a rule of site.yml.
 
-    :param number: returns the ID for a kind of object and a name.
+    :param id_of: returns the ID for a kind of object and a name.
     """
 
-    def ident(kind: str, name: str) -> int:
-        found = int(name) if name.isdigit() else number(kind, name)
-        return _NO_ID if found < 0 else found
+    def resolve_id(kind: str, name: str) -> int:
+        """Return the ID for a name or number; ``_NO_ID`` if the object does not exist yet."""
+        object_id = int(name) if name.isdigit() else id_of(kind, name)
+        return _NO_ID if object_id < 0 else object_id
 
-    return _who(rule["users"], ident), _what(rule, ident), _zone(rule.get("zone", "#0"))
+    return (
+        _encode_users(rule["users"], resolve_id),
+        _encode_resources(rule, resolve_id),
+        _encode_zone(rule.get("zone", "#0")),
+    )
 
 
-def is_complete(parts: tuple[int, ...]) -> bool:
-    """Return whether all objects of a scope exist. In check mode, they need not."""
-    return all(part & _NO_ID != _NO_ID for part in parts)
+def is_complete(masks: tuple[int, ...]) -> bool:
+    """Return whether all objects in a rule's scope exist. In check mode, they may not."""
+    return all(mask & _NO_ID != _NO_ID for mask in masks)
 
 
-def rights(rule: Mapping[str, Any]) -> int:
-    """Return the rights of a rule."""
+def encode_rights(rule: Mapping[str, Any]) -> int:
+    """Return the rights of a rule in site.yml as a bit mask."""
     return sum(RIGHTS[name] for name in set(rule["rights"]))
 
 
 def scope_of(rule: Element) -> tuple[int, ...]:
-    """Return users, resources and zone of one of oned's rules."""
+    """Return the (users, resources, zone) bit masks of an ``ACL`` element from oned."""
     return tuple(int(text_of(rule, tag, "0"), 16) for tag in ("USER", "RESOURCE", "ZONE"))
 
 
 def rights_of(rule: Element) -> int:
-    """Return the rights of one of oned's rules."""
+    """Return the rights bit mask of an ``ACL`` element from oned."""
     return int(text_of(rule, "RIGHTS", "0"), 16)
 
 
-def _who(users: str, ident: Callable[[str, str], int]) -> int:
-    sign = users[:1]
+def _encode_users(users: str, resolve_id: Callable[[str, str], int]) -> int:
+    """Encode a rule's ``users``, which is ``*``, ``@group`` or ``#user``, as a bit mask."""
+    prefix = users[:1]
     name = users[1:]
     if users == "*":
-        return _ALL
-    if sign in ("@", "#") and name:
-        return _GROUP | ident("group", name) if sign == "@" else _ONE | ident("user", name)
+        return _ALL_FLAG
+    if prefix in ("@", "#") and name:
+        return (
+            _GROUP_FLAG | resolve_id("group", name)
+            if prefix == "@"
+            else _INDIVIDUAL_FLAG | resolve_id("user", name)
+        )
     raise OneError(f"users {users!r} is not valid", "write *, @group or #user, in quotes")
 
 
-def _what(rule: Mapping[str, Any], ident: Callable[[str, str], int]) -> int:
+def _encode_resources(rule: Mapping[str, Any], resolve_id: Callable[[str, str], int]) -> int:
+    """Encode a rule's resource types and its ``which`` selector as a bit mask."""
     resources = sorted(set(rule["resources"]))
-    bits = sum(RESOURCES[name] for name in resources)
-    which = rule.get("which", "*")
-    sign = which[:1]
-    name = which[1:]
-    if which == "*":
-        return bits | _ALL
-    if sign == "@" and name:
-        return bits | _GROUP | ident("group", name)
-    if sign == "%" and name:
-        return bits | _CLUSTER | ident("cluster", name)
-    if sign != "#" or not name:
+    type_bits = sum(RESOURCES[name] for name in resources)
+    selector = rule.get("which", "*")
+    prefix = selector[:1]
+    name = selector[1:]
+    if selector == "*":
+        return type_bits | _ALL_FLAG
+    if prefix == "@" and name:
+        return type_bits | _GROUP_FLAG | resolve_id("group", name)
+    if prefix == "%" and name:
+        return type_bits | _CLUSTER_FLAG | resolve_id("cluster", name)
+    if prefix != "#" or not name:
         raise OneError(
-            f"which {which!r} is not valid", "write *, @group, %cluster or #name, in quotes"
+            f"which {selector!r} is not valid", "write *, @group, %cluster or #name, in quotes"
         )
     if name.isdigit():
-        return bits | _ONE | int(name)
-    if len(resources) != 1 or resources[0] not in _KINDS:
+        return type_bits | _INDIVIDUAL_FLAG | int(name)
+    if len(resources) != 1 or resources[0] not in _KIND_BY_RESOURCE:
         raise OneError(
             f"which '#{name}' is a name, but there are several kinds of resources",
             "list one kind of resource, or write the ID",
         )
-    return bits | _ONE | ident(_KINDS[resources[0]], name)
+    return type_bits | _INDIVIDUAL_FLAG | resolve_id(_KIND_BY_RESOURCE[resources[0]], name)
 
 
-def _zone(zone: str) -> int:
+def _encode_zone(zone: str) -> int:
+    """Encode a rule's ``zone``, which is ``*`` or ``#ID``, as a bit mask."""
     if zone == "*":
-        return _ALL
+        return _ALL_FLAG
     if zone[:1] == "#" and zone[1:].isdigit():
-        return _ONE | int(zone[1:])
+        return _INDIVIDUAL_FLAG | int(zone[1:])
     raise OneError(f"zone {zone!r} is not valid", "write * or #0, in quotes")

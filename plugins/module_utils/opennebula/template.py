@@ -20,13 +20,14 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import OneE
 _KEY = re.compile(r"[A-Za-z_][A-Za-z0-9_]*\Z")
 _CONTROL = re.compile(r"[\x00-\x08\x0b-\x1f\x7f\ufffe\uffff\ud800-\udfff]")
 #: Keys whose values are secret.
-_SECRET = re.compile(r"PASSW|PASSPHRASE|_PASS\Z|SECRET|TOKEN|PRIVATE|ACCESS_KEY|AUTH_KEY")
-HIDDEN = "********"
-#: oned writes the first 20 characters of each argument into its log (LOG_CALL_FORMAT).
-_NOT_FOR_THE_LOG = " " * 20
+_SECRET_KEY = re.compile(r"PASSW|PASSPHRASE|_PASS\Z|SECRET|TOKEN|PRIVATE|ACCESS_KEY|AUTH_KEY")
+MASK = "********"
+#: Padding that keeps secrets out of oned's log, which has the first 20 characters of each argument
+#: (LOG_CALL_FORMAT).
+_LOG_PADDING = " " * 20
 
 
-def normalised(template: Any, where: str = "template") -> dict[str, Any]:  # noqa: ANN401 - YAML data
+def normalised(template: Any, option_path: str = "template") -> dict[str, Any]:  # noqa: ANN401 - YAML data
     """Return a template with upper-case keys and texts as values.
 
     :param template: a mapping, or a text in OpenNebula's syntax.
@@ -35,54 +36,66 @@ def normalised(template: Any, where: str = "template") -> dict[str, Any]:  # noq
     if template is None:
         return {}
     if isinstance(template, str):
-        return parse(template, where)
+        return parse(template, option_path)
     if not isinstance(template, Mapping):
-        raise OneError(f"{where} is neither a mapping nor a text", "write KEY: value lines")
+        raise OneError(f"{option_path} is neither a mapping nor a text", "write KEY: value lines")
     attributes: dict[str, Any] = {}
     for key, value in template.items():
-        name = _key(key, where)
+        name = _normalised_key(key, option_path)
         if name in attributes:
             raise OneError(
-                f"{where} contains {name} twice", "upper and lower case do not matter in keys"
+                f"{option_path} contains {name} twice", "upper and lower case do not matter in keys"
             )
-        path = f"{where}.{name}"
+        path = f"{option_path}.{name}"
         if isinstance(value, (list, tuple)):
-            attributes[name] = [_part(part, f"{path}[{at}]") for at, part in enumerate(value)]
+            attributes[name] = [
+                _normalised_value(item, f"{path}[{index}]") for index, item in enumerate(value)
+            ]
             if len(attributes[name]) == 1:
                 attributes[name] = attributes[name][0]
         else:
-            attributes[name] = _part(value, path)
+            attributes[name] = _normalised_value(value, path)
     return attributes
 
 
-def _key(key: Any, where: str) -> str:  # noqa: ANN401 - YAML data
+def _normalised_key(key: Any, option_path: str) -> str:  # noqa: ANN401 - YAML data
     if not isinstance(key, str) or not _KEY.match(key):
-        raise OneError(f"{where}: {key!r} is not a key of a template", "use letters, digits and _")
+        raise OneError(
+            f"{option_path}: {key!r} is not a key of a template", "use letters, digits and _"
+        )
     return key.upper()
 
 
-def _part(value: Any, where: str) -> Any:  # noqa: ANN401 - YAML data
+def _normalised_value(value: Any, option_path: str) -> Any:  # noqa: ANN401 - YAML data
+    """Normalise an attribute's value: a mapping to a vector of texts, a scalar to a text."""
     if isinstance(value, Mapping):
-        return {_key(key, where): text(part, f"{where}.{key}") for key, part in value.items()}
-    return text(value, where)
+        return {
+            _normalised_key(key, option_path): scalar_text(item, f"{option_path}.{key}")
+            for key, item in value.items()
+        }
+    return scalar_text(value, option_path)
 
 
-def text(value: Any, where: str) -> str:  # noqa: ANN401 - YAML data
-    """Return a single value as oned stores it."""
+def scalar_text(value: Any, option_path: str) -> str:  # noqa: ANN401 - YAML data
+    """Return a scalar as the text that oned stores, or raise OneError if oned cannot."""
     if value is None:
         raise OneError(
-            f"{where} has no value",
+            f"{option_path} has no value",
             "omit the key to keep its value; write '' for an empty one",
         )
     if isinstance(value, bool):
         return "YES" if value else "NO"
     if isinstance(value, (Mapping, list, tuple)):
-        raise OneError(f"{where} is nested too deeply", "OpenNebula has two levels")
+        raise OneError(f"{option_path} is nested too deeply", "OpenNebula has two levels")
     plain = str(value).replace("\r\n", "\n")
     if _CONTROL.search(plain):
-        raise OneError(f"{where} contains a control character", "remove it: oned cannot store it")
+        raise OneError(
+            f"{option_path} contains a control character", "remove it: oned cannot store it"
+        )
     if "]]>" in plain:
-        raise OneError(f"{where} contains ']]>', which oned cannot store", "write it differently")
+        raise OneError(
+            f"{option_path} contains ']]>', which oned cannot store", "write it differently"
+        )
     return plain
 
 
@@ -92,8 +105,8 @@ def escaped_subject(subject: str) -> str:
 
 
 def compose(template: Mapping[str, Any]) -> str:
-    """Return a normalised template in the form in which oned accepts it."""
-    values = [value for _key_, value in _flat(template)]
+    """Serialize a normalised template for oned; as XML if a value ends in a backslash."""
+    values = [value for _name, value in _flatten(template)]
     if any(value.endswith("\\") for value in values):
         if not all(values):
             raise OneError(
@@ -101,62 +114,70 @@ def compose(template: Mapping[str, Any]) -> str:
                 "OpenNebula's syntax has no form for this: change one of them",
             )
         return _as_xml(template)
-    return _NOT_FOR_THE_LOG + "\n".join(_lines(template))
+    return _LOG_PADDING + "\n".join(_format_lines(template))
 
 
-def shown(template: Mapping[str, Any], secret: Collection[str] = ()) -> str:
+def format_for_diff(template: Mapping[str, Any], secret_keys: Collection[str] = ()) -> str:
     """Return a template for the diff: sorted, and without secrets.
 
-    :param secret: keys with secret values, besides those that are named like one.
+    :param secret_keys: keys with secret values, besides those whose name suggests a secret.
     """
-    return "\n".join(_lines({key: hidden(key, template[key], secret) for key in sorted(template)}))
+    return "\n".join(
+        _format_lines(
+            {key: mask_secrets(key, template[key], secret_keys) for key in sorted(template)}
+        )
+    )
 
 
-def hidden(key: str, value: Any, secret: Collection[str] = ()) -> Any:  # noqa: ANN401 - a part of it
-    """Return a value with its secrets hidden."""
+def mask_secrets(key: str, value: Any, secret_keys: Collection[str] = ()) -> Any:  # noqa: ANN401 - a part of it
+    """Return an attribute's value with each secret replaced by asterisks."""
     if isinstance(value, Mapping):
-        return {inner: hidden(inner, part, secret) for inner, part in value.items()}
+        return {
+            inner_key: mask_secrets(inner_key, item, secret_keys)
+            for inner_key, item in value.items()
+        }
     if isinstance(value, list):
-        return [hidden(key, part, secret) for part in value]
-    return HIDDEN if value and _is_secret(key, secret) else value
+        return [mask_secrets(key, item, secret_keys) for item in value]
+    return MASK if value and _is_secret(key, secret_keys) else value
 
 
-def secrets(template: Mapping[str, Any], secret: Collection[str] = ()) -> set[str]:
+def secret_values(template: Mapping[str, Any], secret_keys: Collection[str] = ()) -> set[str]:
     """Return the values that must not be printed."""
-    return {value for key, value in _flat(template) if value and _is_secret(key, secret)}
+    return {value for key, value in _flatten(template) if value and _is_secret(key, secret_keys)}
 
 
 def encrypted_keys(listed: Mapping[str, Any], decrypted: Mapping[str, Any]) -> set[str]:
-    """Return the keys whose values differ between a pool's template and the decrypted one."""
-    return {key for key, _value in set(_flat(decrypted)) - set(_flat(listed))} & {
-        key for key, _value in _flat(listed)
+    """Return the keys that oned encrypts: their values differ in the decrypted template."""
+    return {key for key, _value in set(_flatten(decrypted)) - set(_flatten(listed))} & {
+        key for key, _value in _flatten(listed)
     }
 
 
-def _is_secret(key: str, secret: Collection[str]) -> bool:
-    return key in secret or _SECRET.search(key) is not None
+def _is_secret(key: str, secret_keys: Collection[str]) -> bool:
+    return key in secret_keys or _SECRET_KEY.search(key) is not None
 
 
-def _flat(template: Mapping[str, Any]) -> list[tuple[str, str]]:
+def _flatten(template: Mapping[str, Any]) -> list[tuple[str, str]]:
+    """Return all (key, text) pairs of a template, including those inside vectors."""
     pairs: list[tuple[str, str]] = []
     for key, value in template.items():
-        for part in value if isinstance(value, list) else [value]:
-            pairs += list(part.items()) if isinstance(part, Mapping) else [(key, part)]
+        for item in value if isinstance(value, list) else [value]:
+            pairs += list(item.items()) if isinstance(item, Mapping) else [(key, item)]
     return pairs
 
 
-def _lines(template: Mapping[str, Any]) -> list[str]:
+def _format_lines(template: Mapping[str, Any]) -> list[str]:
     return [
-        f"{key}={_written(part)}"
+        f"{key}={_format_value(item)}"
         for key, value in template.items()
-        for part in (value if isinstance(value, list) else [value])
+        for item in (value if isinstance(value, list) else [value])
     ]
 
 
-def _written(part: Any) -> str:  # noqa: ANN401 - a part of a template
-    if isinstance(part, Mapping):
-        return "[" + ", ".join(f"{key}={_quoted(value)}" for key, value in part.items()) + "]"
-    return _quoted(part)
+def _format_value(item: Any) -> str:  # noqa: ANN401 - a part of a template
+    if isinstance(item, Mapping):
+        return "[" + ", ".join(f"{key}={_quoted(value)}" for key, value in item.items()) + "]"
+    return _quoted(item)
 
 
 def _quoted(value: str) -> str:
@@ -164,15 +185,17 @@ def _quoted(value: str) -> str:
 
 
 def _as_xml(template: Mapping[str, Any]) -> str:
-    parts = []
+    elements = []
     for key, value in template.items():
-        for part in value if isinstance(value, list) else [value]:
-            if isinstance(part, Mapping):
-                inner = "".join(f"<{name}>{escape(one)}</{name}>" for name, one in part.items())
+        for item in value if isinstance(value, list) else [value]:
+            if isinstance(item, Mapping):
+                inner = "".join(
+                    f"<{name}>{escape(inner_value)}</{name}>" for name, inner_value in item.items()
+                )
             else:
-                inner = escape(part)
-            parts.append(f"<{key}>{inner}</{key}>")
-    return "<TEMPLATE>" + _NOT_FOR_THE_LOG + "".join(parts) + "</TEMPLATE>"
+                inner = escape(item)
+            elements.append(f"<{key}>{inner}</{key}>")
+    return "<TEMPLATE>" + _LOG_PADDING + "".join(elements) + "</TEMPLATE>"
 
 
 _BLANK = re.compile(r"(?:[ \t\n]+|#[^\n]*(?:\n|\Z))*")
@@ -182,82 +205,90 @@ _QUOTED = re.compile(r'"((?:\\"|[^"])*)"')
 _BARE = re.compile(r"[^=#\s,\[\]\"][^=#\s,\[\]]*")
 
 
-class _Reader:
+class _TemplateParser:
     """Parses a text in OpenNebula's syntax."""
 
-    def __init__(self, source: str, where: str) -> None:
+    def __init__(self, source: str, option_path: str) -> None:
         self.source = source.replace("\r\n", "\n")
-        self.where = where
-        self.at = 0
+        self.option_path = option_path
+        self.position = 0
 
-    def fail(self, expected: str) -> OneError:
-        line = self.source.count("\n", 0, self.at) + 1
+    def error(self, expected: str) -> OneError:
+        """Return an error that says what was expected on the current line."""
+        line = self.source.count("\n", 0, self.position) + 1
         return OneError(
-            f"{self.where}, line {line}: {expected} expected",
+            f"{self.option_path}, line {line}: {expected} expected",
             'write KEY="value" or KEY=[INNER="value", …]',
         )
 
-    def take(self, pattern: re.Pattern[str]) -> re.Match[str] | None:
-        match = pattern.match(self.source, self.at)
+    def consume(self, pattern: re.Pattern[str]) -> re.Match[str] | None:
+        """Match a pattern at the current position, and advance past it if it matches."""
+        match = pattern.match(self.source, self.position)
         if match is not None:
-            self.at = match.end()
+            self.position = match.end()
         return match
 
     def name(self) -> str:
-        match = self.take(_NAME)
+        match = self.consume(_NAME)
         if match is None:
-            raise self.fail("a key")
+            raise self.error("a key")
         return match[0]
 
-    def value(self) -> str:
-        match = self.take(_QUOTED)
+    def read_value(self) -> str:
+        match = self.consume(_QUOTED)
         if match is not None:
             return match[1].replace('\\"', '"')
-        match = self.take(_BARE)
+        match = self.consume(_BARE)
         if match is None:
-            raise self.fail("a value")
+            raise self.error("a value")
         return match[0]
 
-    def literal(self, character: str) -> bool:
-        self.take(_BLANK)
-        if self.source[self.at : self.at + 1] != character:
+    def accept(self, character: str) -> bool:
+        """Consume a character and the blanks around it; return False if it is not next."""
+        self.consume(_BLANK)
+        if self.source[self.position : self.position + 1] != character:
             return False
-        self.at += 1
-        self.take(_BLANK)
+        self.position += 1
+        self.consume(_BLANK)
         return True
 
-    def vector(self) -> dict[str, str]:
+    def read_vector(self) -> dict[str, str]:
+        """Parse the ``KEY=value`` pairs of a vector, up to its closing bracket."""
         pairs: dict[str, str] = {}
-        while not self.literal("]"):
-            if pairs and not self.literal(","):
-                raise self.fail("a comma or ]")
+        while not self.accept("]"):
+            if pairs and not self.accept(","):
+                raise self.error("a comma or ]")
             key = self.name()
-            if self.take(_EQUALS) is None:
-                raise self.fail("=")
-            pairs[key] = self.value()
+            if self.consume(_EQUALS) is None:
+                raise self.error("=")
+            pairs[key] = self.read_value()
         return pairs
 
 
-def parse(source: str, where: str = "template") -> dict[str, Any]:
+def parse(source: str, option_path: str = "template") -> dict[str, Any]:
     """Read OpenNebula's syntax into a normalised template.
 
     :raises OneError: a line is not valid; the message has its number.
     """
-    reader = _Reader(source, where)
+    reader = _TemplateParser(source, option_path)
     values: dict[str, list[Any]] = {}
     while True:
-        reader.take(_BLANK)
-        if reader.at >= len(reader.source):
+        reader.consume(_BLANK)
+        if reader.position >= len(reader.source):
             break
         key = reader.name().upper()
-        if reader.take(_EQUALS) is None:
-            raise reader.fail("=")
-        if reader.source[reader.at : reader.at + 1] in ("\n", ""):
+        if reader.consume(_EQUALS) is None:
+            raise reader.error("=")
+        if reader.source[reader.position : reader.position + 1] in ("\n", ""):
             values.setdefault(key, []).append("")
-        elif reader.literal("["):
-            values.setdefault(key, []).append(reader.vector())
+        elif reader.accept("["):
+            values.setdefault(key, []).append(reader.read_vector())
         else:
-            values.setdefault(key, []).append(reader.value())
+            values.setdefault(key, []).append(reader.read_value())
     return normalised(
-        {key: parts[0] if len(parts) == 1 else parts for key, parts in values.items()}, where
+        {
+            key: occurrences[0] if len(occurrences) == 1 else occurrences
+            for key, occurrences in values.items()
+        },
+        option_path,
     )

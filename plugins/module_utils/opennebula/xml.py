@@ -10,19 +10,21 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import n
 
 def ids_of(element: Element, path: str) -> list[int]:
     """Return the IDs of a list such as ``CLUSTERS/ID``."""
-    return [number for part in element.findall(path) for number in numbers_in(part.text or "")]
+    return [
+        object_id for child in element.findall(path) for object_id in numbers_in(child.text or "")
+    ]
 
 
 def attributes_of(element: Element | None) -> dict[str, Any]:
     """Return a ``<TEMPLATE>`` as a mapping: texts, mappings of texts, and lists of either."""
-    found: dict[str, Any] = {}
-    for part in () if element is None else element:
-        value: Any = {inner.tag: inner.text or "" for inner in part} if len(part) else part.text
+    attributes: dict[str, Any] = {}
+    for child in () if element is None else element:
+        value: Any = {inner.tag: inner.text or "" for inner in child} if len(child) else child.text
         value = "" if value is None else value
-        if part.tag not in found:
-            found[part.tag] = value
-        elif isinstance(found[part.tag], list):
-            found[part.tag].append(value)
+        if child.tag not in attributes:
+            attributes[child.tag] = value
+        elif isinstance(attributes[child.tag], list):
+            attributes[child.tag].append(value)
         else:
-            found[part.tag] = [found[part.tag], value]
-    return found
+            attributes[child.tag] = [attributes[child.tag], value]
+    return attributes

@@ -1,4 +1,4 @@
-"""A dnf plugin that hides other copies of the installed packages that b2ct holds.
+"""A dnf plugin that hides other versions of the installed packages that b2ct holds.
 
 dnf's own excludepkgs would also block their first installation, and versionlock's list would have
 to be rewritten after each update.
@@ -11,7 +11,7 @@ import dnf
 
 
 class Hold(dnf.Plugin):  # type: ignore[misc]  # dnf has no types
-    """Active unless B2CT_UPDATE is set."""
+    """Keeps dnf from updating held packages, unless B2CT_UPDATE is set."""
 
     name = "b2ct-hold"
 

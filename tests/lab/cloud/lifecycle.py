@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 from b2ct.derived.datastores import BUILT_IN_DATASTORES
 from b2ct.model.paths import DATASTORES
-from b2ct.node.storage_drivers import REFUSED
+from b2ct.node.storage_drivers import LIVE_MIGRATION_REFUSED
 from tests.lab.cloud.ceph_server import CephServer
 from tests.lab.cloud.cloud import Cloud, until
 from tests.lab.cloud.stages import migrate
@@ -84,7 +84,7 @@ def run(cloud: Cloud, template: str, driver: str, unsafe: Collection[str] = ()) 
     if unsafe:
         migrate(cloud, vm, "--live")
         assert vm.host() == source
-        assert REFUSED in vm.shown("USER_TEMPLATE/ERROR")
+        assert LIVE_MIGRATION_REFUSED in vm.shown("USER_TEMPLATE/ERROR")
         _assert_intact(vm, disks)
         for disk in [disk for disk in disks if disk.driver in unsafe]:
             cloud.call("vm.detach", vm.id, disk.id)

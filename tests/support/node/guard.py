@@ -44,7 +44,10 @@ class Front:
         self.ada = self.admin("one.user.allocate", "ada", "ada-s-own", "core", [1, self.physics])
         self.admin("one.user.allocate", "bob", "bob-s-own", "core", [1])
         self.secret = folder / "secret"
-        replace = {"/run/b2ct-guard/secret": str(self.secret), serveradmin.GUARD: self.guard}
+        replace = {
+            "/run/b2ct-guard/secret": str(self.secret),
+            serveradmin.GUARD_ENDPOINT: self.guard,
+        }
         replace |= at_oned(oned.endpoint, folder / "one_auth") | {"KNOWN_S = 5.0": "KNOWN_S = 0"}
         self.program = installed("guard", folder / "b2ct-guard", replace)
         driver = folder / "auth/server_b2ct/authenticate"

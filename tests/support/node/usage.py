@@ -26,7 +26,7 @@ class Store:
 
     def count(self, past, *times):
         for past.now in times:
-            self.program.Count(self.db, past, past.now).run()
+            self.program.UsageCollector(self.db, past, past.now).run()
 
     def __call__(self, query):
         return self.db.execute(query).fetchall()
@@ -63,7 +63,7 @@ def usage(store, tmp_path, monkeypatch):
     store.count(Past([old, Machine(1, [Run(at - HOUR, at + 2 * HOUR)])]), at + 3 * HOUR)
 
     def open_cloud(loaded, *_):
-        answer = CommandResult(0, json.dumps(store.program.sums(store.db)))
+        answer = CommandResult(0, json.dumps(store.program.monthly_totals(store.db)))
         hosts = SimpleNamespace(site=loaded.site, run=lambda *_, **__: answer)
         return contextlib.nullcontext((hosts, SimpleNamespace(name="control1")))
 

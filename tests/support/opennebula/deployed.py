@@ -12,7 +12,7 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.record import LISTS
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.record import OBJECT_LISTS
 
 from b2ct.inventory import inventory
 from b2ct.load import load_site
@@ -31,7 +31,7 @@ def password_of(user: str) -> str:
 
 
 def variables_of(file: Path) -> dict[str, Any]:
-    found = {f"opennebula_objects_{kind}": [] for kind in LISTS}
+    found = {f"opennebula_objects_{kind}": [] for kind in OBJECT_LISTS}
     found |= inventory(load_site(file)).site_variables
     users = [one for one in found["opennebula_objects_users"] if one.get("auth_driver") == "core"]
     return found | {
@@ -42,7 +42,7 @@ def variables_of(file: Path) -> dict[str, Any]:
 
 def tasks(variables: Mapping[str, Any], *, recorded: bool = True) -> list[tuple[str, Any]]:
     """Return the modules that the role runs, with their options."""
-    lists = {kind: variables[f"opennebula_objects_{kind}"] for kind in LISTS}
+    lists = {kind: variables[f"opennebula_objects_{kind}"] for kind in OBJECT_LISTS}
     passwords = variables["opennebula_objects_user_passwords"]
     found = []
     admins = []

@@ -58,10 +58,10 @@ class Site:
         return found
 
     def number(self, kind: str, name: str) -> int:
-        return self.pools().number(kind, name)
+        return self.pools().id_of(kind, name)
 
     def rules(self) -> list[str]:
-        return [one.findtext("STRING", "") for one in self.pools().every("rule").values()]
+        return [one.findtext("STRING", "") for one in self.pools().all_of("rule").values()]
 
     def ranges(self, network: str = "private") -> list[str | None]:
         return [part.text for part in self.one("network", network).findall("AR_POOL/AR/IP")]

@@ -300,13 +300,15 @@ def test_backend_datastore_directory_and_nfs_source_are_reported_together(small,
 
 
 def test_a_removed_datastore_directory_differs_from_an_adopted_one(small, refusal):
-    from plugins.module_utils.oned_conf import only
+    from plugins.module_utils.oned_conf import replace_settings
 
     front = small.node("control1")
     front.write("srv/stores/1/image")
     front.write("etc/one/oned.conf", "DATASTORE_LOCATION = /srv/stores\n")
     assert not refusal(small)
-    front.write("etc/one/oned.conf", only("PORT = 1\n", {"DATASTORE_LOCATION": "/srv/stores"}))
+    front.write(
+        "etc/one/oned.conf", replace_settings("PORT = 1\n", {"DATASTORE_LOCATION": "/srv/stores"})
+    )
     assert f"from /srv/stores to {STORES}" in refusal(small)
 
 

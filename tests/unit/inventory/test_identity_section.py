@@ -9,7 +9,7 @@ import pytest
 from b2ct.errors import Fault
 from b2ct.inventory import inventory
 from b2ct.load import load_site, read_site
-from plugins.module_utils.oned_conf import only
+from plugins.module_utils.oned_conf import replace_settings
 from tests.support.doubles.oned import Oned
 from tests.support.opennebula.fixtures import Cloud, cloud
 from tests.support.opennebula.front import ROOT
@@ -102,10 +102,10 @@ def test_the_drivers_join_the_settings_of_the_site_and_leave_again(tmp_path):
     site = load_site(write_site(tmp_path, own, identity=section()))
     settings = inventory(site).host_variables["control1"]["opennebula_frontend_settings"]
     before = (ROOT / "tests/opennebula/files/oned.conf").read_text()
-    after = only(before, settings)
+    after = replace_settings(before, settings)
     for text in ('DEFAULT_AUTH = "b2ct_ldap"', ',b2ct_ldap,b2ct_x509"', "TIME = 60", '"b2ct_x509"'):
         assert text in after
-    assert only(after, {}).split() == before.split()
+    assert replace_settings(after, {}).split() == before.split()
 
 
 def test_a_certificate_replaces_the_password(tmp_path):

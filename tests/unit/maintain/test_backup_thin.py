@@ -167,28 +167,28 @@ def test_a_volume_without_a_block_map_is_reported_and_the_others_are_saved(group
 @pytest.fixture
 def restorer(group, monkeypatch):
     """Restore one thin volume. The commands that need the device mapper are mocked."""
-    device = group.folder / GROUP / extents.UNFINISHED
+    device = group.folder / GROUP / extents.UNFINISHED_LV
     device.parent.mkdir()
     active = set()
     extensions = []
 
-    def lvm(verb, *words):
-        if verb == "lvcreate" and "-Zy" in words:
+    def lvm(verb, *args):
+        if verb == "lvcreate" and "-Zy" in args:
             group.add_pool({})
         elif verb == "lvcreate":
-            group.add_thin(extents.UNFINISHED, 9, 9)
+            group.add_thin(extents.UNFINISHED_LV, 9, 9)
         elif verb == "lvextend":
-            extensions.append(words[0])
-        elif "-ay" in words:
+            extensions.append(args[0])
+        elif "-ay" in args:
             device.write_bytes(bytes(9 * MIB))
-            active.add(words[-1])
-        elif "-an" in words:
-            active.discard(words[-1])
+            active.add(args[-1])
+        elif "-an" in args:
+            active.discard(args[-1])
         elif verb == "lvremove":
             # It removes the volume, and then fails to tell the kernel.
-            subprocess.run([verb, *words], check=False)
+            subprocess.run([verb, *args], check=False)
         else:
-            extents.lvm(verb, *words)
+            extents.lvm(verb, *args)
 
     def restore(content, *busy_pools):
         member = tarfile.TarInfo(f"dev/{GROUP}/disk")
@@ -225,12 +225,12 @@ def test_a_pool_that_is_too_full_for_a_volume_does_not_stay_active(group, restor
     group.add_pool({})
     lvm = thin.lvm
 
-    def refuse_new_volumes(verb, *words):
+    def refuse_new_volumes(verb, *args):
         if verb == "lvcreate":
             # It activates the pool to measure it, and leaves it so (lib/metadata/lv_manip.c).
-            restorer.active.add(words[-1])
+            restorer.active.add(args[-1])
             raise extents.VolumeError("free space in thin pool reached threshold")
-        lvm(verb, *words)
+        lvm(verb, *args)
 
     monkeypatch.setattr(thin, "lvm", refuse_new_volumes)
     with pytest.raises(extents.VolumeError):
@@ -255,10 +255,10 @@ def test_a_pool_that_does_not_fit_into_the_group_changes_nothing(group):
 
 def test_an_unfinished_volume_stays_in_a_pool_that_another_host_has_active(group, restorer):
     group.add_pool({})
-    group.add_thin(extents.UNFINISHED, 1, 1)
+    group.add_thin(extents.UNFINISHED_LV, 1, 1)
     with pytest.raises(extents.VolumeError, match="another host"):
         restorer.restore(bytes(9 * MIB), POOL)
-    assert group.names() == {POOL, extents.UNFINISHED}
+    assert group.names() == {POOL, extents.UNFINISHED_LV}
 
 
 def use_lvm(bench):

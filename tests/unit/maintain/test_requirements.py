@@ -6,7 +6,7 @@ from xml.etree.ElementTree import fromstring
 
 import pytest
 
-from b2ct.node.requirements import requirement
+from b2ct.node.requirements import compile_requirement
 
 HOST = fromstring(
     "<HOST><ID>3</ID><NAME>node3</NAME><CLUSTER_ID>100</CLUSTER_ID>"
@@ -29,7 +29,7 @@ NOT_MET = [
 
 @pytest.mark.parametrize("text", MET + NOT_MET)
 def test_an_expression(text):
-    assert requirement(text)(HOST, {7}) == (text in MET)
+    assert compile_requirement(text)(HOST, {7}) == (text in MET)
 
 
 @pytest.mark.parametrize(
@@ -40,7 +40,7 @@ def test_an_expression(text):
 )  # fmt: skip
 def test_what_is_not_understood_is_not_guessed(text):
     with pytest.raises(ValueError):
-        requirement(text)
+        compile_requirement(text)
 
 
 def test_a_pattern_matches_as_with_fnmatch() -> None:
@@ -50,4 +50,6 @@ def test_a_pattern_matches_as_with_fnmatch() -> None:
         for name in names:
             host[0].text = name
             pattern = "".join(parts)
-            assert requirement(f'NAME = "{pattern}"')(host, ()) == fnmatchcase(name, pattern)
+            assert compile_requirement(f'NAME = "{pattern}"')(host, ()) == fnmatchcase(
+                name, pattern
+            )

@@ -69,7 +69,7 @@ def test_it_waits_until_the_last_transfer_ends_and_shows_each_change(monkeypatch
 
 
 def test_an_oned_that_refuses_logins_is_busy_only_while_a_driver_runs(bench, tmp_path, monkeypatch):
-    monkeypatch.setattr(transfers, "_oned_runs", lambda: True)
+    monkeypatch.setattr(transfers, "_is_oned_active", lambda: True)
     monkeypatch.setattr(transfers, "_PROC", tmp_path)
     login = str(bench.write(tmp_path / "wrong", "oneadmin:wrong"))
 

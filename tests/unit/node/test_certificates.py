@@ -15,7 +15,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives.serialization import Encoding
 
 from b2ct.node.packing import script
-from b2ct.node.programs.x509.revocations import Revocations
+from b2ct.node.programs.x509.revocations import RevocationList
 from b2ct.node.programs.x509.tool import RefusedError
 from tests.support.ansible import role_settings
 from tests.support.pki import Holder, authority
@@ -240,7 +240,7 @@ def test_only_a_whole_list_counts(tmp_path, ada, kind):
     (tmp_path / "lab.pem").write_text(authority().pem)
     partial = authority().revocations(ada, form=Encoding.PEM, **PARTIAL[kind])
     with pytest.raises(RefusedError, match="publish the whole list"):
-        Revocations(partial, tmp_path / "lab.pem", 0)
+        RevocationList(partial, tmp_path / "lab.pem", 0)
 
 
 @pytest.mark.slow

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from b2ct.node import client
-from b2ct.node.capacity import needs_of
+from b2ct.node.capacity import resources_of
 from b2ct.node.programs import dispatcher
 from b2ct.node.programs.dispatcher import backfill
 from b2ct.node.programs.dispatcher.backfill import ATTEMPT_TIMEOUT_S, MAX_HOSTS, Backfill
@@ -301,7 +301,7 @@ def test_an_image_that_is_only_linked_needs_no_disk() -> None:
         f"<LN_TARGET>NONE</LN_TARGET><SIZE>{size}</SIZE></DISK>"
         for clone, size in (("NO", 9000), ("YES", 7))
     )
-    assert needs_of(Vm(read_xml(f"<VM><TEMPLATE>{disks}</TEMPLATE></VM>"))).disk == 7
+    assert resources_of(Vm(read_xml(f"<VM><TEMPLATE>{disks}</TEMPLATE></VM>"))).disk == 7
 
 
 def start_together(site, monkeypatch, count: int, cpu: int) -> None:

@@ -22,7 +22,7 @@ from b2ct.node.client import Client as NodeClient
 from b2ct.node.programs.guard import proof, token_exchange
 from b2ct.node.programs.guard.tokens import Tokens
 from b2ct.verify.checks import test_opennebula_frontend as checks
-from plugins.module_utils.oned_conf import only
+from plugins.module_utils.oned_conf import replace_settings
 from tests.support.doubles.oned import logins
 from tests.support.doubles.oned.methods import METHODS
 from tests.support.node.guard import ROOT, Front, front, unguarded
@@ -261,7 +261,7 @@ def test_accounts_that_are_too_large_for_one_answer_hide_no_portal(front, monkey
         front.admin("one.user.update", number, f'LARGE="{"x" * 40_000}"', 1)
     monkeypatch.setattr("b2ct.node.client._MAX_REPLY_BYTES", 70_000)
     oned = NodeClient(front.oned.endpoint, str(front.folder / "one_auth"))
-    assert serveradmin.other_servers(oned) == {"portal": "server_cipher"}
+    assert serveradmin.other_server_accounts(oned) == {"portal": "server_cipher"}
     assert proof.report(oned, front.guard)["without_web"] == []
 
 
@@ -277,7 +277,9 @@ def test_accounts_that_are_too_large_for_one_answer_hide_no_portal(front, monkey
 def test_verify_looks_at_a_standby_too(tmp_path, monkeypatch, socket_runs, seconds, drivers, told):
     file = tmp_path / "oned.conf"
     settings = {"AUTH_MAD": {"AUTHN": drivers}, "SESSION_EXPIRATION_TIME": seconds}
-    file.write_text(only((ROOT / "tests/opennebula/files/oned.conf").read_text(), settings))
+    file.write_text(
+        replace_settings((ROOT / "tests/opennebula/files/oned.conf").read_text(), settings)
+    )
     monkeypatch.setattr(checks, "ONED_CONF", str(file))
     host = SimpleNamespace(
         check_output=testinfra.get_host("local://").check_output,

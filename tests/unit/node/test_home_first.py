@@ -64,23 +64,23 @@ def test_home_is_filled_first_and_then_each_cloud_in_its_order(queue):
 
 def test_the_job_of_a_full_cloud_goes_to_the_next_one(queue):
     def nodes(partition):
-        return commands.of_partition(commands.slurm_nodes(), partition)
+        return commands.nodes_with_prefix(commands.slurm_nodes(), partition)
 
     def give_up(partition):
         queue.wait(f"squeue --noheader --jobs {job} --format %N", partition)
         node = node_of(queue, job)
         until("it is woken", lambda: "POWERING_UP" in nodes(partition)[node], pause_s=0.3)
-        commands.offer(nodes(partition), unless="full")
-        commands.update(node, "power_down_force", "full")
-        until("it is off", lambda: nodes(partition)[node] & commands.UNUSED, pause_s=0.3)
-        commands.offer(nodes(partition), unless="full")
+        commands.set_availability(nodes(partition), drain_reason="full")
+        commands.set_node_state(node, "power_down_force", "full")
+        until("it is off", lambda: nodes(partition)[node] & commands.UNUSED_STATES, pause_s=0.3)
+        commands.set_availability(nodes(partition), drain_reason="full")
 
     job = queue.submit(PHYS)
     give_up("jobs")
     give_up("padova")
     queue.wait(f"squeue --noheader --jobs {job} --format %N", "rented-1")
     queue.wait("sinfo --noheader --partition jobs --format %T", "^drained~$")
-    commands.offer(nodes("jobs"))
+    commands.set_availability(nodes("jobs"))
     assert node_of(queue, queue.submit(PHYS)).startswith("jobs-")
 
 

@@ -23,7 +23,7 @@ from b2ct.node.programs import marketplace
 from b2ct.node.programs.guard.calls import Call
 from b2ct.node.programs.guard.publishing import check_appliance
 from b2ct.node.programs.guard.values import RejectionError
-from b2ct.node.programs.storage_step.market import _keep
+from b2ct.node.programs.storage_step.market import _commit_disk
 from b2ct.opennebula.endorse import Endorsement, endorse
 from tests.support.ansible import role_settings
 from tests.support.doubles.oned.methods import METHODS
@@ -211,7 +211,7 @@ def test_the_data_and_the_name_of_a_disk_are_flushed(tmp_path, monkeypatch):
         flushed.append((Path(f"/proc/self/fd/{descriptor}").resolve(), is_renamed))
 
     monkeypatch.setattr(os, "fsync", record)
-    _keep(disk)
+    _commit_disk(disk)
     assert flushed == [(disk, False), (tmp_path, True)]
 
 

@@ -21,7 +21,7 @@ from b2ct.load import load_site
 from b2ct.node.client import Client, TooLargeError
 from b2ct.node.programs import metrics, status
 from b2ct.node.programs.metrics import cloud, samples, system
-from b2ct.node.programs.status.layout import COLUMNS
+from b2ct.node.programs.status.layout import NODE_COLUMNS
 from b2ct.node.user_text import read_xml
 from tests.support.ansible.templates import evaluate, load
 from tests.support.node.monitoring import _wishes
@@ -335,7 +335,7 @@ def _prometheus(alerts: list[dict[str, Any]], up: str = "1") -> dict[str, Any]:
         "/api/v1/alerts": {"status": "success", "data": {"alerts": alerts}},
         'up{job="node"}': {"status": "success", "data": {"result": [one]}},
         "/api/v1/query": empty,
-        COLUMNS[0][1]: {
+        NODE_COLUMNS[0][1]: {
             "status": "success",
             "data": {"result": [{"metric": {"host": "n<1>"}, "value": [0, "0.5"]}]},
         },
@@ -353,8 +353,8 @@ def _alert(severity: str, text: str, state: str = "firing") -> dict[str, Any]:
 def test_page_of_a_good_site() -> None:
     with _served(_prometheus([_alert("critical", "not yet", "pending")])) as port:
         asked = status.Prometheus(f"http://127.0.0.1:{port}")
-        text, good = status.page(asked, "a & b", 0)
-        assert status.nagios(asked) == (0, "OK: 1 nodes, no alert")
+        text, good = status.render_page(asked, "a & b", 0)
+        assert status.nagios_status(asked) == (0, "OK: 1 nodes, no alert")
     assert good
     assert "Everything is healthy." in text
     assert "not yet" not in text
@@ -369,8 +369,8 @@ def test_page_of_a_site_with_alerts() -> None:
     alerts = [_alert("warning", "a <b> full"), _alert("critical", "n1 does not answer")]
     with _served(_prometheus(alerts, up="0")) as port:
         asked = status.Prometheus(f"http://127.0.0.1:{port}")
-        text, good = status.page(asked, "t", 0)
-        code, line = status.nagios(asked)
+        text, good = status.render_page(asked, "t", 0)
+        code, line = status.nagios_status(asked)
     assert good
     assert "1 critical, 1 to look at" in text
     assert text.index("n1 does not answer") < text.index("a &lt;b&gt; full")
@@ -382,8 +382,8 @@ def test_page_of_a_site_with_alerts() -> None:
 def test_control_codes_reach_neither_page_nor_nagios() -> None:
     with _served(_prometheus([_alert("warning", "a\x1b[2J\n\x9b\ud800b")])) as port:
         asked = status.Prometheus(f"http://127.0.0.1:{port}")
-        assert status.nagios(asked) == (1, "WARNING: a?[2J???b")
-        assert "a?[2J???b" in status.page(asked, "t", 0)[0]
+        assert status.nagios_status(asked) == (1, "WARNING: a?[2J???b")
+        assert "a?[2J???b" in status.render_page(asked, "t", 0)[0]
 
 
 @pytest.mark.parametrize(("wait", "code", "shown"), [("0", 1, "starting"), ("600", 0, "well")])
@@ -391,7 +391,7 @@ def test_the_page_waits_for_a_prometheus_that_starts(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, wait: str, code: int, shown: str
 ) -> None:
     pages = iter([("starting", False), ("well", True)])
-    monkeypatch.setattr(status, "page", lambda *_: next(pages))
+    monkeypatch.setattr(status, "render_page", lambda *_: next(pages))
     words = ["page", "--url", "u", "--folder", str(tmp_path), "--title", "t", "--wait", wait]
     monkeypatch.setattr("sys.argv", ["b2ct-status", *words])
     assert (status.main(), (tmp_path / "index.html").read_text()) == (code, shown)
@@ -399,8 +399,8 @@ def test_the_page_waits_for_a_prometheus_that_starts(
 
 def test_page_without_prometheus_says_so() -> None:
     asked = status.Prometheus("http://127.0.0.1:1")
-    text, good = status.page(asked, "t", 0)
+    text, good = status.render_page(asked, "t", 0)
     assert not good
     assert "Nothing is known: Prometheus does not answer" in text
     assert "Everything is healthy" not in text
-    assert status.nagios(asked)[0] == 3
+    assert status.nagios_status(asked)[0] == 3

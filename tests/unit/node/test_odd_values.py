@@ -11,7 +11,7 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from b2ct.node.requirements import requirement
+from b2ct.node.requirements import compile_requirement
 from b2ct.node.user_text import amount_of, number_of, read_xml
 from b2ct.node.vm_groups import Affinities
 from b2ct.opennebula.desktop import exporting
@@ -95,7 +95,7 @@ def test_odd_rules_of_placement(value: str) -> None:
     role = f"<NAME>a</NAME><VMS>1</VMS><HOST_AFFINED><![CDATA[{value}]]></HOST_AFFINED>"
     Affinities([read_xml(f"<VM_GROUP><ROLES><ROLE>{role}</ROLE></ROLES></VM_GROUP>")])
     try:
-        met = requirement(value)
+        met = compile_requirement(value)
     except ValueError:
         return
     assert met(Element("HOST"), ()) in (True, False)

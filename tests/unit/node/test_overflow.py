@@ -140,7 +140,7 @@ def abroad(request, make_oned, tmp_path, monkeypatch):
             (overflow, "slurm_nodes", one.slurm_nodes),
             (overflow, "RETRY_FLAG_FILE", str(tmp_path / "retry")),
             (ExponentialBackoff, "delay_amount", lambda *_: 0),
-            (slurm, "update", one.update),
+            (slurm, "set_node_state", one.update),
             (slurm, "reason_of", lambda _: "Low CPUs"),
             (slurm.syslog, "syslog", lambda _, text: logged.append(text)),
             (Tunnel, "public_key", lambda _: "controller"),
@@ -207,7 +207,7 @@ def test_after_a_kill_at_any_step_each_machine_is_known_or_removed(abroad, monke
         is_last = left[0] > 0
         left[0] = 0
         abroad.round(scaler.SETTLE_S + 1)
-        abroad.round(slurm.PAUSE_S + 1)
+        abroad.round(slurm.FULL_CLOUD_PAUSE_S + 1)
         assert abroad.report["machines"] == 0 and abroad.nodes["padova-1"] == OFF
         if is_last:
             break
@@ -249,7 +249,7 @@ def test_a_failed_listing_removes_nothing_and_the_cloud_is_left_alone(abroad, fa
     assert abroad.report["hours"] == {"2027-01": 0.5}
     abroad.other.oned.faults.clear()
     assert abroad.round(60) == [] and not abroad.is_offered
-    assert abroad.round(slurm.PAUSE_S) == [] and abroad.is_offered
+    assert abroad.round(slurm.FULL_CLOUD_PAUSE_S) == [] and abroad.is_offered
 
 
 def test_without_an_answer_of_slurm_nothing_is_removed(abroad):
@@ -282,7 +282,7 @@ def test_a_cloud_without_a_free_host_is_left_alone(abroad):
     abroad.is_full = True
     abroad.round(padova_1=WANTED)
     assert len(abroad.settled()) == 1
-    abroad.round(slurm.WAIT_S + 1)
+    abroad.round(slurm.MAX_PENDING_S + 1)
     if abroad.is_ec2:  # it does not say why an instance is pending; Slurm gives up
         abroad.round(600, padova_1="DOWN POWERED_DOWN")
     until("it is gone", lambda: not abroad.machines)
@@ -389,7 +389,7 @@ def test_a_sent_image_serves_new_workers_and_replaces_unused_ones(abroad, send):
     assert "run: b2ct workers send-image" in abroad.round(padova_1=WANTED)[0]
     first = send(b"first")
     assert first.changed and not send(b"first").changed
-    abroad.round(slurm.PAUSE_S + 1)
+    abroad.round(slurm.FULL_CLOUD_PAUSE_S + 1)
     abroad.working(1)
     assert dict(abroad.machines[0]["machine"])["DISK"]["IMAGE"] == first.image
     second = send(b"second")
@@ -423,7 +423,7 @@ def test_a_machine_that_cannot_be_removed_traps_no_job(abroad):
     abroad.other.oned.faults.append(Fault("one.vm.action", "refuse", times=99))
     abroad.round(padova_1=OFF, padova_2=WANTED)
     assert abroad.updates == []
-    abroad.round(slurm.WAIT_S + 1)
+    abroad.round(slurm.MAX_PENDING_S + 1)
     assert abroad.updates[0][:2] == ("padova-2", "power_down_force") and not abroad.is_offered
     assert "cannot be removed" in abroad.round(900)[0] and len(abroad.machines) == 1
 
@@ -671,7 +671,7 @@ def test_home_is_not_full_while_a_burst_starts(tmp_path, monkeypatch, other, wai
 
     nodes = {"jobs-1": {*other.split()}, "jobs-2": {*WANTED.split()}}
     monkeypatch.setattr(slurm, "slurm_nodes", lambda: nodes)
-    monkeypatch.setattr(batch, "update", lambda *_: None)
+    monkeypatch.setattr(batch, "set_node_state", lambda *_: None)
     monkeypatch.setattr(batch, "CLOUD_FULL_DIR", str(tmp_path))
     settings = {"name": "jobs", "nodes": "jobs", "password": "x", "lifetime_hours": 96}
     pool = batch.WorkerPool("http://127.0.0.1:1", settings | {"overflows": True})

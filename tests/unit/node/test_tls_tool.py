@@ -475,13 +475,13 @@ def test_an_answer_that_never_ends_is_given_up(monkeypatch: pytest.MonkeyPatch) 
             while not ended.wait(0.02):
                 connection.sendall(b"x")
 
-    monkeypatch.setattr(renewal, "ANSWER_S", 0.3)
+    monkeypatch.setattr(renewal, "REPLY_TIMEOUT_S", 0.3)
     with socket.create_server(("127.0.0.1", 0)) as listener:
         ended = threading.Event()
         threading.Thread(target=drip, daemon=True).start()
         settings = {"host": "n1", "authority": "127.0.0.1", "port": listener.getsockname()[1]}
         with pytest.raises(renewal.TlsError, match="no whole answer within"):
-            renewal.fetch("web", settings)
+            renewal.fetch_certificate("web", settings)
         ended.set()
 
 

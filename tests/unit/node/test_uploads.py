@@ -12,7 +12,7 @@ from xml.etree import ElementTree
 
 import pytest
 
-from b2ct.node.programs.uploads import ABANDONED_S, LINK
+from b2ct.node.programs.uploads import ABANDONED_AFTER_S, TMPDIR_LINK
 from tests.support.doubles.oned import Oned
 from tests.support.node.node_programs import at_oned, installed
 from tests.support.opennebula.client import Client
@@ -38,7 +38,7 @@ class Front(Client):
         self.install(oned.endpoint)
 
     def install(self, endpoint: str) -> None:
-        place = at_oned(endpoint, self.auth_file) | {str(LINK): str(self.link)}
+        place = at_oned(endpoint, self.auth_file) | {str(TMPDIR_LINK): str(self.link)}
         self.program = installed("uploads", self.link.with_name("b2ct-uploads"), place)
 
     def run(self, command: str) -> subprocess.CompletedProcess[str]:
@@ -83,13 +83,13 @@ def test_only_imported_and_abandoned_uploads_go(front: Front) -> None:
     image = front("one.image.allocate", f'NAME=a\nPATH="{front.upload("imported")}"', 1)
     until("it is ready", lambda: front.field("image", image, "STATE") == "1")
     front.oned.world.image_delay = 600
-    waiting = front.upload("waiting", 2 * ABANDONED_S)
+    waiting = front.upload("waiting", 2 * ABANDONED_AFTER_S)
     front("one.image.allocate", f'NAME=b\nPATH="{waiting}"', 1)
     front.upload("arriving", 60)
-    front.upload("abandoned", 2 * ABANDONED_S)
+    front.upload("abandoned", 2 * ABANDONED_AFTER_S)
     (front.link / "pieces").mkdir()
     front.upload("pieces/1")
-    make_older(front.link / "pieces", 2 * ABANDONED_S)
+    make_older(front.link / "pieces", 2 * ABANDONED_AFTER_S)
     assert front.run("tidy").returncode == 0
     assert {file.name for file in front.uploads.iterdir()} == {"waiting", "arriving"}
 
@@ -103,7 +103,7 @@ def test_an_image_s_path_removes_nothing_elsewhere(front: Front) -> None:
         front("one.image.allocate", f'NAME=i{number}\nPATH="{path}"', 1)
     until("they are ready", lambda: "<STATE>4<" not in front("one.imagepool.info", -2, -1, -1))
     (front.link / "link").symlink_to(front.uploads.parent)
-    make_older(front.link / "link", 2 * ABANDONED_S)
+    make_older(front.link / "link", 2 * ABANDONED_AFTER_S)
     assert front.run("tidy").returncode == 0
     assert disk.exists()
     assert [file.name for file in front.uploads.iterdir()] == ["arriving"]
@@ -112,7 +112,7 @@ def test_an_image_s_path_removes_nothing_elsewhere(front: Front) -> None:
 def test_a_link_in_place_of_the_folder_is_neither_cleaned_nor_made_safe(
     front: Front, tmp_path: Path
 ) -> None:
-    make_older(front.auth_file, 2 * ABANDONED_S)
+    make_older(front.auth_file, 2 * ABANDONED_AFTER_S)
     front.uploads.symlink_to(tmp_path)
     assert "is a link" in front.run("tidy").stderr
     assert front.auth_file.exists()
@@ -131,7 +131,7 @@ def test_without_the_volume_the_web_interface_still_starts(front: Front) -> None
 
 def test_while_oned_is_silent_everything_stays(front: Front) -> None:
     front.run("link")
-    upload = front.upload("waiting", 2 * ABANDONED_S)
+    upload = front.upload("waiting", 2 * ABANDONED_AFTER_S)
     front.auth_file.write_text("oneadmin:wrong\n")
     assert front.run("tidy").returncode == os.EX_TEMPFAIL
     with socket.socket() as closed:
@@ -157,8 +157,8 @@ def test_an_upload_that_cannot_be_removed_holds_up_nothing_else(front: Front) ->
     front.run("link")
     stuck = front.uploads / "stuck"
     stuck.mkdir()
-    make_older(stuck, 2 * ABANDONED_S)
-    front.upload("abandoned", 2 * ABANDONED_S)
+    make_older(stuck, 2 * ABANDONED_AFTER_S)
+    front.upload("abandoned", 2 * ABANDONED_AFTER_S)
     done = with_read_only(stuck, front, "tidy")
     assert done.returncode == 0 and "cannot remove stuck" in done.stdout
     assert list(front.uploads.iterdir()) == [stuck]

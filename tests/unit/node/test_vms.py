@@ -48,8 +48,10 @@ def test_an_object_that_is_too_large_is_not_taken_for_gone(
     compared = compare(read_xml(write_xml(pools)), site.write("users: {ada: {}}").variables)
     assert list(compared.pools.left_out) == [("user", ada)]
     assert ("user", ada) in compared.record.made
-    assert [one.name for one in lost.access(compared) if one.kind == "user"] == ["bob"]
-    assert [one.users for one in lost.objects(compared)] == [(f"perhaps user {ada} (unreadable)",)]
+    assert [one.name for one in lost.orphaned_access(compared) if one.kind == "user"] == ["bob"]
+    assert [one.users for one in lost.orphaned_objects(compared)] == [
+        (f"perhaps user {ada} (unreadable)",)
+    ]
 
 
 def test_a_refusal_has_no_control_codes(cloud: Cloud) -> None:

@@ -8,9 +8,9 @@ import xml.etree.ElementTree as ET
 
 import pytest
 from ansible_collections.b2ct.cloud.plugins.modules.pacemaker_configuration import (
-    Cluster,
-    retry_what_failed,
-    wait_until_it_runs,
+    PacemakerCluster,
+    retry_failed_starts,
+    wait_for_resources,
 )
 
 from plugins.module_utils.cib import (
@@ -205,7 +205,7 @@ class Module:
         raise RefusedError(msg)
 
 
-class Scripted(Cluster):
+class Scripted(PacemakerCluster):
     """A cluster of which crm_mon says what the test wants, and that notes what else it is told."""
 
     def __init__(self, code: int = 0) -> None:
@@ -222,12 +222,12 @@ class Scripted(Cluster):
 
 def test_a_start_that_failed_is_tried_again() -> None:
     cluster = Scripted()
-    assert retry_what_failed(cluster.module, cluster, {"dlm": True}) == ["dlm on node2"]
+    assert retry_failed_starts(cluster.module, cluster, {"dlm": True}) == ["dlm on node2"]
     assert cluster.told == ["crm_resource --cleanup --resource dlm --node node2"]
-    assert retry_what_failed(cluster.module, cluster, {"fence-node1-1": False}) == []
+    assert retry_failed_starts(cluster.module, cluster, {"fence-node1-1": False}) == []
     refusing = Scripted(code=1)
     with pytest.raises(RefusedError, match="the failure of dlm cannot be cleared: no such node"):
-        retry_what_failed(refusing.module, refusing, {"dlm": True})
+        retry_failed_starts(refusing.module, refusing, {"dlm": True})
 
 
 def test_a_cluster_that_has_just_started_is_waited_for(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -266,7 +266,7 @@ def test_only_a_new_member_s_configuration_is_written_over(monkeypatch, is_new) 
     cluster.module.params = {"wait": 600, "members": ["node1", "node2"]}
     monkeypatch.setattr(cluster, "run", run)
     monkeypatch.setattr(time, "sleep", lambda _: joins and now.update(joins.pop()))
-    assert wait_until_it_runs(cluster.module, cluster, described) == []
+    assert wait_for_resources(cluster.module, cluster, described) == []
     options = pairs(now["configuration"], ".//cluster_property_set")
     assert (joins, options["stonith-enabled"]) == ([], "true" if is_new else "false")
     assert cluster.is_written == is_new

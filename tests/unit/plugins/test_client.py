@@ -19,7 +19,9 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import (
 )
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import engine
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import template as texts
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.merge import lacking
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.merge import (
+    differing_attributes,
+)
 from ansible_collections.b2ct.cloud.plugins.modules import opennebula_host
 from hypothesis import given
 from hypothesis import strategies as st
@@ -222,7 +224,7 @@ def test_hosts_that_are_never_monitored_share_one_timeout(cloud: Cloud, monkeypa
     )
     for module in (engine, opennebula_host):
         monkeypatch.setattr(module, "time", clock)
-    monkeypatch.setattr(opennebula_host.Host, "pending", lambda *_: "it is not monitored")
+    monkeypatch.setattr(opennebula_host.Host, "pending_reason", lambda *_: "it is not monitored")
     answer = cloud.done("host", hosts=[{"name": f"node{n}"} for n in range(5)], wait_timeout=30)
     assert len(answer["problems"]) == 5
     assert 30 < now[0] < 60
@@ -358,8 +360,8 @@ def test_what_no_template_holds(template: object, words: str) -> None:
 
 def test_only_named_keys_count() -> None:
     present = {"A": "1", "B": "2", "V": {"X": "1", "Y": "2"}, "L": [{"N": "1"}, {"N": "2"}]}
-    assert lacking({"A": "1", "V": {"X": "1"}}, present) == {}
-    assert lacking({"V": {"X": "3"}}, present) == {"V": {"X": "3", "Y": "2"}}
-    assert lacking({"L": [{"N": "2"}, {"N": "1"}]}, present) != {}
-    assert lacking({"L": [{"N": "2"}, {"N": "1"}]}, present, ("L",)) == {}
-    assert lacking({"NEW": []}, present) == {}
+    assert differing_attributes({"A": "1", "V": {"X": "1"}}, present) == {}
+    assert differing_attributes({"V": {"X": "3"}}, present) == {"V": {"X": "3", "Y": "2"}}
+    assert differing_attributes({"L": [{"N": "2"}, {"N": "1"}]}, present) != {}
+    assert differing_attributes({"L": [{"N": "2"}, {"N": "1"}]}, present, ("L",)) == {}
+    assert differing_attributes({"NEW": []}, present) == {}

@@ -181,7 +181,7 @@ def test_a_rule_that_somebody_else_has_made_is_not_replaced(site: Site) -> None:
     site.write(BELLE, acl % ("HOST", "USE")).deploy()  # that of the default VDC
     site.cloud.done("acl", users="@belle", resources=["IMAGE"], rights=["ADMIN"])
     rules = site.rules()
-    number = max(site.pools().every("rule"))
+    number = max(site.pools().all_of("rule"))
     site.write(BELLE, acl % ("IMAGE", "USE"))
     assert f"run on the front-end: oneacl delete {number}" in site.refusal()
     assert rules[-1] in site.rules()

@@ -11,7 +11,14 @@ import pytest
 
 from b2ct.render import kernel
 from b2ct.verify.checks import test_hardware as checks
-from plugins.modules.kernel_arguments import DROP_IN, WITHDRAWN, LoaderError, Machine, keep, name
+from plugins.modules.kernel_arguments import (
+    DROP_IN,
+    WITHDRAWN_FILE,
+    BootLoaderError,
+    NodeSystem,
+    argument_name,
+    ensure_arguments,
+)
 from tests.support.sites.kernel_settings import ROOT, site
 
 TEMPLATE = (ROOT / "roles/hardware/files/grub.cfg").read_text().rstrip("\n")
@@ -23,7 +30,7 @@ for x in etc/default/grub.d/*.cfg; do if [ -e "$x" ]; then . "./$x"; fi; done
 echo "\tlinux\t/vmlinuz $GRUB_CMDLINE_LINUX $GRUB_CMDLINE_LINUX_DEFAULT" >boot/grub/grub.cfg"""
 
 
-class Node(Machine):
+class Node(NodeSystem):
     """A node with Debian's update-grub, or with a grubby that follows update_args of grubby-bls."""
 
     def __init__(self, root: Path, *, debian: bool) -> None:
@@ -42,12 +49,12 @@ class Node(Machine):
         if "--info" in given:
             return f'index=0\nargs="{" ".join(self.entry)}"\nroot="/dev/x"\n'
         if self.broken:
-            raise LoaderError("the power fails")
+            raise BootLoaderError("the power fails")
         if program == "update-grub":
             return subprocess.check_output(["sh", "-c", UPDATE_GRUB], cwd=self.root, text=True)
         added = given.get("--args", "").split()
-        gone = {*given["--remove-args"].split(), *map(name, added)}
-        self.entry = [word for word in self.entry if name(word) not in gone] + added
+        gone = {*given["--remove-args"].split(), *map(argument_name, added)}
+        self.entry = [word for word in self.entry if argument_name(word) not in gone] + added
         return ""
 
     @property
@@ -56,10 +63,10 @@ class Node(Machine):
 
     def restart(self) -> None:
         self.write("proc/cmdline", " ".join(self.line) + "\n")
-        (self.root / WITHDRAWN).unlink(missing_ok=True)
+        (self.root / WITHDRAWN_FILE).unlink(missing_ok=True)
 
     def deploy(self, wanted: list[str], *, check: bool = False) -> tuple[object, object]:
-        result = keep(self, wanted, TEMPLATE if self.debian else "", check=check)
+        result = ensure_arguments(self, wanted, TEMPLATE if self.debian else "", check=check)
         return result["changed"], result["restart"]
 
     def verify(self, wanted: list[str]) -> str:
@@ -112,7 +119,7 @@ def test_a_change_that_is_taken_back_needs_no_restart(node: Node) -> None:
 def test_a_run_that_was_cut_short_leaves_nothing_behind(node: Node, cut: list[str]) -> None:
     node.deploy(["a=1"])
     node.broken = True
-    with pytest.raises(LoaderError):
+    with pytest.raises(BootLoaderError):
         node.deploy(cut)
     node.broken = False
     assert node.deploy(cut)[0] and node.line == [*VENDOR.split(), *cut]
@@ -121,12 +128,12 @@ def test_a_run_that_was_cut_short_leaves_nothing_behind(node: Node, cut: list[st
 def test_an_override_by_another_file_is_an_error(tmp_path: Path) -> None:
     node = Node(tmp_path, debian=True)
     node.write("etc/default/grub.d/zzz.cfg", "GRUB_CMDLINE_LINUX=quiet\n")
-    with pytest.raises(LoaderError, match="overrides them"):
+    with pytest.raises(BootLoaderError, match="overrides them"):
         node.deploy(["a=1"])
 
 
 def test_a_variable_cannot_put_a_command_into_grub_s_file(node: Node) -> None:
-    with pytest.raises(LoaderError, match="not one kernel argument"):
+    with pytest.raises(BootLoaderError, match="not one kernel argument"):
         node.deploy(['a="; reboot; "'])
     assert not node.read(DROP_IN)
 

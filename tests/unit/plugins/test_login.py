@@ -85,7 +85,9 @@ def test_every_killed_run_is_taken_up(cloud: Cloud, following: str) -> None:
         with pytest.MonkeyPatch.context() as patch:
             deadly(patch, point)
             try:
-                opennebula_login._set(cloud.oned.endpoint, cloud.auth_file, "oneadmin:second")
+                opennebula_login._change_password(
+                    cloud.oned.endpoint, cloud.auth_file, "oneadmin:second"
+                )
                 killed = False
             except Killed:
                 pass

@@ -10,7 +10,13 @@ import pytest
 from ansible.module_utils import basic
 from ansible_collections.b2ct.cloud.plugins.modules import oned_conf
 
-from plugins.module_utils.oned_conf import ConfError, merged, only, parse, without_secrets
+from plugins.module_utils.oned_conf import (
+    ConfError,
+    merge_settings,
+    parse,
+    replace_settings,
+    without_secrets,
+)
 
 TEXT = """\
 # The daemon. PORT = 1 is no setting.
@@ -55,10 +61,10 @@ def test_reading() -> None:
     ],
 )  # fmt: skip
 def test_only_that_changes(settings: dict, old: str, new: str) -> None:
-    after = merged(TEXT, settings)
+    after = merge_settings(TEXT, settings)
     assert TEXT.count(old) == 1
     assert after == TEXT.replace(old, new)
-    assert merged(after, settings) == after
+    assert merge_settings(after, settings) == after
 
 
 def _read_by_oned(quoted: str) -> str:
@@ -71,30 +77,30 @@ def _read_by_oned(quoted: str) -> str:
 @pytest.mark.parametrize("value", [r"^[a-z]\.b$", r"DOM\ada", r"a\\b", r"say \"x\" \ y", "\\", '"'])
 def test_oned_reads_a_value_as_it_was_meant(value: str) -> None:
     value += "."
-    after = merged(TEXT, {"VM_MAD": {"NAME": "kvm", "ARGUMENTS": value}})
+    after = merge_settings(TEXT, {"VM_MAD": {"NAME": "kvm", "ARGUMENTS": value}})
     line = next(line for line in after.splitlines() if "ARGUMENTS" in line)
     written = line.partition("ARGUMENTS = ")[2].removesuffix(" ]")
     assert _read_by_oned(written) == value
-    assert merged(after, {"VM_MAD": {"NAME": "kvm", "ARGUMENTS": value}}) == after
+    assert merge_settings(after, {"VM_MAD": {"NAME": "kvm", "ARGUMENTS": value}}) == after
 
 
 def test_what_stands_already_stays_to_the_letter() -> None:
     wanted = {"PORT": 2633, "LOG": {"SYSTEM": "file"}, "DB": {"BACKEND": "sqlite"}}
-    assert merged(TEXT, wanted) == TEXT
-    assert merged(TEXT, {"PORT": "2633"}) == TEXT
+    assert merge_settings(TEXT, wanted) == TEXT
+    assert merge_settings(TEXT, {"PORT": "2633"}) == TEXT
 
 
 def test_new_attributes_go_to_the_end() -> None:
-    after = merged(TEXT, {"ONEGATE_ENDPOINT": "https://f/onegate", "HOOK": {"A": 1}})
+    after = merge_settings(TEXT, {"ONEGATE_ENDPOINT": "https://f/onegate", "HOOK": {"A": 1}})
     assert after == TEXT + 'ONEGATE_ENDPOINT = "https://f/onegate"\nHOOK = [\n    A = 1 ]\n'
 
 
 def test_a_vector_as_a_whole() -> None:
     wanted = {"DB": {"BACKEND": "mysql", "SERVER": "localhost", "PASSWD": "p"}}
-    after = merged(TEXT, wanted, frozenset({"DB"}))
+    after = merge_settings(TEXT, wanted, frozenset({"DB"}))
     assert "TIMEOUT" not in after
-    assert merged(after, wanted, frozenset({"DB"})) == after
-    assert "SERVER" in merged(after, wanted)
+    assert merge_settings(after, wanted, frozenset({"DB"})) == after
+    assert "SERVER" in merge_settings(after, wanted)
 
 
 @pytest.mark.parametrize(
@@ -111,11 +117,11 @@ def test_a_vector_as_a_whole() -> None:
 )
 def test_refusals(text: str, settings: dict, words: str) -> None:
     with pytest.raises(ConfError, match=words.replace("[", r"\[")):
-        merged(text, settings)
+        merge_settings(text, settings)
 
 
 def test_no_password_in_a_diff() -> None:
-    text = merged(TEXT, {"DB": {"PASSWD": 'se"cr]et', "X": 1}})
+    text = merge_settings(TEXT, {"DB": {"PASSWD": 'se"cr]et', "X": 1}})
     assert 'se\\"cr]et' in text
     told = without_secrets(text)
     assert "se" not in told.split("PASSWD")[1].split(",")[0]
@@ -125,13 +131,15 @@ def test_no_password_in_a_diff() -> None:
 
 def test_a_list_is_only_added_to() -> None:
     text = 'VM_ENCRYPTED_ATTR = "A"\nINHERIT_VNET_ATTR = "B"\nINHERIT_VNET_ATTR = "C"\n'
-    after = merged(text, {"VM_ENCRYPTED_ATTR": "X", "INHERIT_VNET_ATTR": ["C", "Y"]})
+    after = merge_settings(text, {"VM_ENCRYPTED_ATTR": "X", "INHERIT_VNET_ATTR": ["C", "Y"]})
     assert after == text + 'VM_ENCRYPTED_ATTR = "X"\nINHERIT_VNET_ATTR = "Y"\n'
-    assert merged(after, {"VM_ENCRYPTED_ATTR": "X", "INHERIT_VNET_ATTR": ["C", "Y"]}) == after
+    assert (
+        merge_settings(after, {"VM_ENCRYPTED_ATTR": "X", "INHERIT_VNET_ATTR": ["C", "Y"]}) == after
+    )
 
 
 def test_several_drivers_at_once() -> None:
-    after = merged(TEXT, {"VM_MAD": [{"NAME": "kvm", "A": 1}, {"NAME": "lxc", "A": 2}]})
+    after = merge_settings(TEXT, {"VM_MAD": [{"NAME": "kvm", "A": 1}, {"NAME": "lxc", "A": 2}]})
     drivers = [entry.keys for entry in parse(after) if entry.name == "VM_MAD"]
     assert [keys["A"].value for keys in drivers if keys] == ["1", "2"]
 
@@ -146,29 +154,29 @@ SETTINGS: dict = {
 
 
 def test_settings_that_have_left_get_their_former_values() -> None:
-    changed = only(TEXT, SETTINGS)
-    assert merged(changed, SETTINGS) == changed
-    assert only(only(changed, SETTINGS | {"PORT": 2}), {}) == TEXT
+    changed = replace_settings(TEXT, SETTINGS)
+    assert merge_settings(changed, SETTINGS) == changed
+    assert replace_settings(replace_settings(changed, SETTINGS | {"PORT": 2}), {}) == TEXT
     fewer = {"LOG": {"NEWER": 'b"'}, "VM_RESTRICTED_ATTR": ["B"]}
-    assert only(changed, fewer) == only(TEXT, fewer)
+    assert replace_settings(changed, fewer) == replace_settings(TEXT, fewer)
 
 
 def test_what_others_wrote_is_not_put_back() -> None:
-    edited = only(TEXT, SETTINGS).replace("PORT = 1\n", "PORT = 7\n")
+    edited = replace_settings(TEXT, SETTINGS).replace("PORT = 1\n", "PORT = 7\n")
     edited = edited.replace('"file"', '"syslog"') + 'VM_RESTRICTED_ATTR = "C"\n'
-    assert only(edited, SETTINGS | {"PORT": 7}) == edited
+    assert replace_settings(edited, SETTINGS | {"PORT": 7}) == edited
     expected = TEXT.replace("2633", "7").replace('"file"', '"syslog"')
-    assert only(edited, {}) == expected + 'VM_RESTRICTED_ATTR = "C"\n'
-    assert only(TEXT, {"PORT": 2633}) == TEXT
+    assert replace_settings(edited, {}) == expected + 'VM_RESTRICTED_ATTR = "C"\n'
+    assert replace_settings(TEXT, {"PORT": 2633}) == TEXT
 
 
 def test_a_damaged_note_is_told() -> None:
     with pytest.raises(ConfError, match="remove"):
-        only(only(TEXT, {"PORT": 1}).replace('["PORT"', '[PORT"'), {})
+        replace_settings(replace_settings(TEXT, {"PORT": 1}).replace('["PORT"', '[PORT"'), {})
 
 
 def test_no_note_shows_a_password() -> None:
-    assert "hunter2" not in without_secrets(only(TEXT, {"LOG": {"PASSWD": "hunter2"}}))
+    assert "hunter2" not in without_secrets(replace_settings(TEXT, {"LOG": {"PASSWD": "hunter2"}}))
 
 
 def test_no_diff_shows_a_secret_that_leaves(

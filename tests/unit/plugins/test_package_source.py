@@ -167,24 +167,28 @@ def test_a_login_in_the_address_becomes_private(node: Node) -> None:
 
 def test_the_precheck_demands_the_index(node: Node) -> None:
     index = f"{node.url}/dists/stable/Release"
-    assert precheck.fetch(index, 60, LOGIN) == ""
-    assert precheck.fetch(index, 60) == "it answers with HTTP 401"
-    assert precheck.fetch(index, 60, "ada:wrong") == "it answers with HTTP 401"
-    assert precheck.fetch(f"{node.url}/repodata/repomd.xml", 60, LOGIN).endswith("HTTP 404")
+    assert precheck.repository_error(index, 60, LOGIN) == ""
+    assert precheck.repository_error(index, 60) == "it answers with HTTP 401"
+    assert precheck.repository_error(index, 60, "ada:wrong") == "it answers with HTTP 401"
+    assert precheck.repository_error(f"{node.url}/repodata/repomd.xml", 60, LOGIN).endswith(
+        "HTTP 404"
+    )
     with serve() as server:
         server.put("/dists/stable/InRelease", RELEASE)
-        assert precheck.fetch(f"{server.url}/dists/stable/Release", 60) == ""
+        assert precheck.repository_error(f"{server.url}/dists/stable/Release", 60) == ""
         for path in ("/folder/", "/repodata/repomd.xml", "/metalink"):
             server.put(path, b"", statuses=[403])
-        assert precheck.fetch(f"{server.url}/folder/", 60) == ""
-        assert precheck.fetch(f"{server.url}/metalink", 60).endswith("HTTP 403")
-        assert precheck.fetch(f"{server.url}/repodata/repomd.xml", 60).endswith("HTTP 403")
+        assert precheck.repository_error(f"{server.url}/folder/", 60) == ""
+        assert precheck.repository_error(f"{server.url}/metalink", 60).endswith("HTTP 403")
+        assert precheck.repository_error(f"{server.url}/repodata/repomd.xml", 60).endswith(
+            "HTTP 403"
+        )
 
 
 def test_another_server_gets_no_login(node: Node) -> None:
     with serve() as other:
         other.put("/index", b"", redirect=f"{node.url}/dists/stable/Release")
-        assert precheck.fetch(f"{other.url}/index", 60, LOGIN).endswith("HTTP 401")
+        assert precheck.repository_error(f"{other.url}/index", 60, LOGIN).endswith("HTTP 401")
     key = {"url": f"{node.url}/key.asc", "fingerprint": node.key.fingerprint, "login": LOGIN}
     key["dest"] = str(node.etc / "key.asc")
     assert "401" in node.run("openpgp_key", **key, repository="https://ee.example.org")["msg"]

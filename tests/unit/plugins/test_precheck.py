@@ -13,9 +13,9 @@ from pathlib import Path
 import pytest
 import yaml
 from ansible_collections.b2ct.cloud.plugins.module_utils.precheck import (
-    clocks,
+    ansible_version_problems,
+    clock_problems,
     find_problems,
-    too_new,
 )
 from ansible_collections.b2ct.cloud.plugins.modules import precheck as module
 
@@ -234,10 +234,10 @@ def test_a_secret_that_a_role_will_want_is_asked_for_first(tmp_path: Path) -> No
 
 def test_an_ansible_too_new_for_a_release() -> None:
     wanted = {"family": "el", "major": 8, "ansible_before": "2.17"}
-    assert too_new("2.16.19", wanted) == []
-    assert too_new("2.19.0", {**wanted, "ansible_before": ""}) == []
+    assert ansible_version_problems("2.16.19", wanted) == []
+    assert ansible_version_problems("2.19.0", {**wanted, "ansible_before": ""}) == []
     for ours in ("2.17.0", "2.19.0rc1", "3.0.0"):
-        (found,) = too_new(ours, wanted)
+        (found,) = ansible_version_problems(ours, wanted)
         assert found["what"] == (
             f"ansible-core {ours} cannot manage the packages of Enterprise Linux 8"
         )
@@ -315,25 +315,25 @@ def test_a_wrong_major_release_is_told() -> None:
 
 
 def test_clocks_are_judged_by_what_is_certain() -> None:
-    assert clocks({"a": (-0.1, 0.1), "b": (-1.0, 5.0)}, 2) == {}
-    assert list(clocks({"a": (-0.1, 0.1), "b": (2.5, 2.6)}, 2)) == ["b"]
-    assert "2.5 s ahead" in clocks({"b": (2.5, 2.6)}, 2)["b"][0]["what"]
-    assert "3.0 s behind" in clocks({"b": (-3.1, -3.0)}, 2)["b"][0]["what"]
-    apart = clocks({"a": (-1.8, -1.7), "b": (1.6, 1.7), "c": (0, 0)}, 2)
+    assert clock_problems({"a": (-0.1, 0.1), "b": (-1.0, 5.0)}, 2) == {}
+    assert list(clock_problems({"a": (-0.1, 0.1), "b": (2.5, 2.6)}, 2)) == ["b"]
+    assert "2.5 s ahead" in clock_problems({"b": (2.5, 2.6)}, 2)["b"][0]["what"]
+    assert "3.0 s behind" in clock_problems({"b": (-3.1, -3.0)}, 2)["b"][0]["what"]
+    apart = clock_problems({"a": (-1.8, -1.7), "b": (1.6, 1.7), "c": (0, 0)}, 2)
     assert apart["b"][0]["what"] == "its clock is 3.3 s ahead of that of a"
-    assert clocks({}, 2) == {}
+    assert clock_problems({}, 2) == {}
 
 
 def test_a_port_is_known_by_the_programs_that_hold_it(listener: int) -> None:
     mine = Path("/proc/self/comm").read_text().strip()
-    assert module.taken({f"tcp/{listener}"}) == {f"tcp/{listener}": [mine]}
-    assert module.taken({f"udp/{listener}"}) == {}
+    assert module.programs_by_port({f"tcp/{listener}"}) == {f"tcp/{listener}": [mine]}
+    assert module.programs_by_port({f"udp/{listener}"}) == {}
 
 
 def test_virtualization_is_read_from_the_flags(tmp_path: Path) -> None:
     for flags, shown in (("fpu vmx sse", True), ("fpu svm", True), ("fpu vmxx", False)):
         (tmp_path / "cpuinfo").write_text(f"processor : 0\nflags\t\t: {flags}\n")
-        assert module.virtualization(tmp_path / "cpuinfo") is shown
+        assert module.has_virtualization(tmp_path / "cpuinfo") is shown
 
 
 def test_a_name_that_never_answers_does_not_hold_up_the_rest() -> None:
@@ -341,7 +341,7 @@ def test_a_name_that_never_answers_does_not_hold_up_the_rest() -> None:
 
     never = threading.Event()
     try:
-        found = module.in_parallel(["x"], lambda _: "" if never.wait(20) else "late", 0.2)
+        found = module.check_in_parallel(["x"], lambda _: "" if never.wait(20) else "late", 0.2)
     finally:
         never.set()
     assert found == {"x": "no answer within 0 s"}

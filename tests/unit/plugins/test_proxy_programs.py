@@ -237,9 +237,11 @@ def test_dnf_keeps_the_mirror_over_an_update_and_returns_to_the_vendor(
 
 def test_the_precheck_takes_the_way_that_the_node_will_have(world: World) -> None:
     url = f"{world.inside.url}/to/{world.outside.url[8:]}/file"
-    assert precheck.fetch(url, 60, "", world.settings) == ""
+    assert precheck.repository_error(url, 60, "", world.settings) == ""
     assert (world.inside.ways(), world.outside.ways()) == ({"direct"}, {"proxy"})
-    assert "CERTIFICATE_VERIFY_FAILED" in precheck.fetch(url, 60, "", {"proxy": world.proxy})
+    assert "CERTIFICATE_VERIFY_FAILED" in precheck.repository_error(
+        url, 60, "", {"proxy": world.proxy}
+    )
 
 
 def test_a_command_downloads_as_its_site_says(

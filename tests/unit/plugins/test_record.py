@@ -284,7 +284,7 @@ def test_verify_finds_what_an_old_database_has(site: Site) -> None:
     ):
         assert words in found
     assert "b2ct has not made the rule" in site.refusal()
-    site.client.call("one.acl.delrule", max(site.pools().every("rule")))
+    site.client.call("one.acl.delrule", max(site.pools().all_of("rule")))
     site.deploy()
     assert site.failures() == ""
     site.client.call("one.document.delete", 0)

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 import yaml
 from ansible_collections.b2ct.cloud.plugins.module_utils.san import run
-from ansible_collections.b2ct.cloud.plugins.module_utils.san_contents import contents
+from ansible_collections.b2ct.cloud.plugins.module_utils.san_contents import read_contents
 from ansible_collections.b2ct.cloud.plugins.module_utils.san_volume import SharedVolume, group_steps
 
 from tests.support.clusters.san_disks import San, san
@@ -56,14 +56,14 @@ def test_consent_is_for_one_content_once(san: San) -> None:
 
 def test_a_volume_group_is_not_erased_with_any_consent(san: San) -> None:
     san.make({})
-    held = contents(run, "disk1", san.disks["disk1"])
+    held = read_contents(run, "disk1", san.disks["disk1"])
     assert held.mark.startswith("LVM2_member ")
     assert "never erased" in san.refused({"disk1": held.mark}, "vg-other")
 
 
 def test_a_volume_group_is_seen_where_lvm_has_a_list_without_its_disk(san: San) -> None:
     san.make({})
-    mark = contents(run, "disk1", san.disks["disk1"]).mark
+    mark = read_contents(run, "disk1", san.disks["disk1"]).mark
     san.configure_lvm(listed=True)
     assert run("pvs", san.disks["disk1"])[0] != 0
     assert "of the volume group vg-san" in san.refused({"disk1": mark}, "vg-other")
@@ -71,7 +71,7 @@ def test_a_volume_group_is_seen_where_lvm_has_a_list_without_its_disk(san: San) 
 
 def test_a_physical_volume_that_lvm_may_not_read_is_not_erased(san: San) -> None:
     san.make({})
-    mark = contents(run, "disk1", san.disks["disk1"]).mark
+    mark = read_contents(run, "disk1", san.disks["disk1"]).mark
     (san.folder / "lvm.conf").write_text('devices { global_filter = ["r|.*|"] }\n')
     assert "its volume group cannot be read" in san.refused({"disk1": mark}, "vg-other")
 
@@ -112,4 +112,8 @@ def test_lvm_itself_refuses_what_came_after_the_look(san: San) -> None:
     (step,) = group_steps(run, SharedVolume("vg-san", san.disks, ""), {})
     format_disk(san.disks["disk1"])
     assert run(*step.argv)[0] != 0
-    assert contents(run, "disk1", san.disks["disk1"]).words[0].startswith("a signature of ext2")
+    assert (
+        read_contents(run, "disk1", san.disks["disk1"])
+        .signatures[0]
+        .startswith("a signature of ext2")
+    )

@@ -6,7 +6,7 @@ from unittest import mock
 
 import pytest
 from ansible_collections.b2ct.cloud.plugins.module_utils.san import SanError
-from ansible_collections.b2ct.cloud.plugins.module_utils.san_iscsi import Login, missing_logins
+from ansible_collections.b2ct.cloud.plugins.module_utils.san_iscsi import IscsiLogin, missing_logins
 from ansible_collections.b2ct.cloud.plugins.modules import san_iscsi
 
 PORTALS = ["192.0.2.1", "192.0.2.11"]
@@ -28,7 +28,9 @@ def iscsiadm(offered, sessions=(), down=()):
 
 
 def test_one_target_on_each_portal():
-    assert missing_logins(iscsiadm(ONE_EACH), PORTALS, TARGETS) == [*map(Login, PORTALS, TARGETS)]
+    assert missing_logins(iscsiadm(ONE_EACH), PORTALS, TARGETS) == [
+        *map(IscsiLogin, PORTALS, TARGETS)
+    ]
     assert missing_logins(iscsiadm(ONE_EACH, ONE_EACH), PORTALS, TARGETS) == []
     assert missing_logins(iscsiadm(ONE_EACH, ONE_EACH, PORTALS[:1]), PORTALS, TARGETS) == []
 
@@ -36,7 +38,7 @@ def test_one_target_on_each_portal():
 def test_all_targets_on_all_portals():
     assert len(missing_logins(iscsiadm(ALL_ON_ALL), PORTALS, TARGETS)) == 4
     lost_session = iscsiadm(ALL_ON_ALL, ALL_ON_ALL[1:])
-    assert missing_logins(lost_session, PORTALS, TARGETS) == [Login(PORTALS[0], TARGETS[0])]
+    assert missing_logins(lost_session, PORTALS, TARGETS) == [IscsiLogin(PORTALS[0], TARGETS[0])]
 
 
 @pytest.mark.parametrize(
@@ -50,7 +52,9 @@ def test_all_targets_on_all_portals():
 )
 def test_spellings_of_a_portal(portal, listed):
     offered = [f"{listed},1 {TARGETS[0]}"]
-    assert missing_logins(iscsiadm(offered), [portal], TARGETS[:1]) == [Login(portal, TARGETS[0])]
+    assert missing_logins(iscsiadm(offered), [portal], TARGETS[:1]) == [
+        IscsiLogin(portal, TARGETS[0])
+    ]
     assert missing_logins(iscsiadm(offered, offered), [portal], TARGETS[:1]) == []
 
 

@@ -10,21 +10,25 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.san import (
     Lun,
     SanError,
     active_paths,
-    candidates,
+    udev_links,
 )
 from ansible_collections.b2ct.cloud.plugins.module_utils.san_contents import (
-    Contents,
-    Seen,
-    contents,
+    DiskContents,
+    InspectedLun,
     lock_owner,
-    refusals,
+    read_contents,
+    volume_group_refusals,
 )
-from ansible_collections.b2ct.cloud.plugins.module_utils.san_rescan import is_there, rescan, scan
+from ansible_collections.b2ct.cloud.plugins.module_utils.san_rescan import (
+    has_device,
+    rescan_size,
+    scan_scsi_hosts,
+)
 from ansible_collections.b2ct.cloud.plugins.module_utils.san_volume import (
     SharedVolume,
+    count_journals,
     group_steps,
-    journals,
-    mounted_steps,
+    grow_file_system_steps,
     refresh_steps,
     volume_steps,
 )
@@ -78,64 +82,64 @@ def test_only_working_paths_count() -> None:
 
 def test_where_a_disk_of_one_path_is() -> None:
     lun = Lun("disk1", "3600508b400105e210000900000490000", 1)
-    assert [path.name for path in candidates(lun)] == [
+    assert [path.name for path in udev_links(lun)] == [
         "scsi-3600508b400105e210000900000490000",
         "wwn-0x600508b400105e210000900000490000",
     ]
-    assert [path.name for path in candidates(Lun("a", "virtio-san0", 1))] == ["virtio-san0"]
-    assert [path.name for path in candidates(Lun("a", "eui.0025388b710b1a2c", 1))] == [
+    assert [path.name for path in udev_links(Lun("a", "virtio-san0", 1))] == ["virtio-san0"]
+    assert [path.name for path in udev_links(Lun("a", "eui.0025388b710b1a2c", 1))] == [
         "nvme-eui.0025388b710b1a2c"
     ]
 
 
-def held(folder: Path, listing: str, group: str = "") -> Contents:
+def held(folder: Path, listing: str, group: str = "") -> DiskContents:
     """Look at a disk on which ``wipefs`` finds these signatures."""
     disk = folder / "disk"
     disk.touch()
     programs = Programs({"wipefs --json": (0, listing), "pvs": (0, f"  {group}\n")})
-    return contents(programs, "disk1", str(disk))
+    return read_contents(programs, "disk1", str(disk))
 
 
 def test_what_a_disk_holds_in_words(tmp_path: Path) -> None:
     found = held(tmp_path, FOREIGN)
-    assert found == Contents(
+    assert found == DiskContents(
         ("a signature of ext4, labelled home, UUID a4e1",), group="", mark="ext4 a4e1"
     )
-    assert held(tmp_path, "").words == ()
+    assert held(tmp_path, "").signatures == ()
     member = '{"signatures": [{"type": "LVM2_member", "uuid": "x"}]}'
     found = held(tmp_path, member, "vg-old")
-    assert found.words == ("a physical volume of LVM, of the volume group vg-old",)
+    assert found.signatures == ("a physical volume of LVM, of the volume group vg-old",)
     assert found.group == "vg-old"
 
 
-EXT4 = Contents(("a signature of ext4",), mark="ext4 a4e1")
-GPT = Contents(("a partition table (gpt)",), mark="gpt PMBR 0f3c")
+EXT4 = DiskContents(("a signature of ext4",), mark="ext4 a4e1")
+GPT = DiskContents(("a partition table (gpt)",), mark="gpt PMBR 0f3c")
 
 
 def test_what_may_be_lost_is_told_in_one_line(tmp_path: Path) -> None:
     seen = {
-        name: Seen(f"/dev/mapper/{name}", 2, 10, found)
-        for name, found in (("disk1", EXT4), ("disk2", GPT), ("disk3", Contents()))
+        name: InspectedLun(f"/dev/mapper/{name}", 2, 10, found)
+        for name, found in (("disk1", EXT4), ("disk2", GPT), ("disk3", DiskContents()))
     }
-    first, second = refusals(seen, "vg-san", {}, "example", "")
+    first, second = volume_group_refusals(seen, "vg-san", {}, "example", "")
     assert first == "disk1 (/dev/mapper/disk1) holds a signature of ext4"
     assert second == (
         "disk2 (/dev/mapper/disk2) holds a partition table (gpt). If that may be lost, write under"
         " san in site.yml: erase: {disk1: 'ext4 a4e1', disk2: 'gpt PMBR 0f3c'}"
     )
     consent = {"disk1": "ext4 a4e1", "disk2": "gpt PMBR 0f3c"}
-    assert refusals(seen, "vg-san", consent, "example", "") == []
+    assert volume_group_refusals(seen, "vg-san", consent, "example", "") == []
 
 
 def test_another_cluster_s_group_is_refused_even_with_consent() -> None:
-    group = Contents(("a physical volume of LVM",), group="vg-san", mark="LVM2_member x")
-    seen = {"disk1": Seen("/dev/mapper/disk1", 2, 10, group)}
-    assert refusals(seen, "vg-san", {}, "example", "example") == []
-    (told,) = refusals(seen, "vg-san", {"disk1": "LVM2_member x"}, "example", "other")
+    group = DiskContents(("a physical volume of LVM",), group="vg-san", mark="LVM2_member x")
+    seen = {"disk1": InspectedLun("/dev/mapper/disk1", 2, 10, group)}
+    assert volume_group_refusals(seen, "vg-san", {}, "example", "example") == []
+    (told,) = volume_group_refusals(seen, "vg-san", {"disk1": "LVM2_member x"}, "example", "other")
     assert told.startswith(
         "the volume group vg-san belongs to the cluster 'other', this one is 'example'"
     )
-    (told,) = refusals(seen, "vg-san", {}, "example", "")
+    (told,) = volume_group_refusals(seen, "vg-san", {}, "example", "")
     assert "belongs to no cluster" in told
 
 
@@ -173,7 +177,7 @@ def test_a_disk_more_extends_the_group(tmp_path: Path) -> None:
     )
     (step,) = group_steps(programs, wanted(disks=made), {})
     assert step.argv == ("vgextend", "vg-san", second)
-    assert step.words == f"add {second} to the volume group vg-san"
+    assert step.description == f"add {second} to the volume group vg-san"
 
 
 def test_a_disk_that_has_grown_is_used() -> None:
@@ -195,7 +199,7 @@ def test_a_new_volume_gets_a_file_system_with_the_cluster_s_name() -> None:
     volume, files = volume_steps(Programs({}), wanted())
     assert volume.argv[-3:] == ("--name", "one", "vg-san")
     assert volume.argv[6:8] == ("--extents", "100%FREE")
-    assert files.words == (
+    assert files.description == (
         "create the GFS2 file system example:one with 4 journals on /dev/vg-san/one"
     )
     assert files.argv[4:8] == ("lock_dlm", "-t", "example:one", "-j")
@@ -216,7 +220,7 @@ def test_a_volume_as_wanted_is_left_alone() -> None:
 def test_room_in_the_group_is_taken_and_a_volume_never_shrinks() -> None:
     (step,) = volume_steps(lvs(100 << 30, 50 << 30, OURS), wanted())
     assert step.argv == ("lvextend", "--extents", "+100%FREE", "vg-san/one")
-    assert step.words == "grow the volume vg-san/one by 51200 MiB"
+    assert step.description == "grow the volume vg-san/one by 51200 MiB"
     assert volume_steps(lvs(100 << 30, 50 << 30, OURS), wanted(size=10 << 30)) == []
 
 
@@ -243,22 +247,24 @@ JINDEX = "1: journal0\n 2: journal1\n 3: journal2\n"
 
 def test_journals_are_counted_and_added() -> None:
     programs = Programs({"gfs2_edit -p jindex": (0, JINDEX)})
-    assert journals(programs, "/dev/vg-san/one") == 3
-    (step,) = mounted_steps(programs, wanted(), 99 << 30, 100 << 30, has_grown=False)
+    assert count_journals(programs, "/dev/vg-san/one") == 3
+    (step,) = grow_file_system_steps(programs, wanted(), 99 << 30, 100 << 30, has_grown=False)
     assert step.argv == ("gfs2_jadd", "-j", "1", "-J", "128", "/var/lib/one/datastores")
-    assert mounted_steps(programs, wanted(journals=3), 99 << 30, 100 << 30, False) == []
+    assert grow_file_system_steps(programs, wanted(journals=3), 99 << 30, 100 << 30, False) == []
 
 
 def test_a_volume_that_grew_grows_its_file_system() -> None:
     programs = Programs({"gfs2_edit -p jindex": (0, JINDEX)})
     few = wanted(journals=3)
     for room, grown in ((50 << 30, False), (99 << 30, True)):
-        (step,) = mounted_steps(programs, few, room, 100 << 30, has_grown=grown)
+        (step,) = grow_file_system_steps(programs, few, room, 100 << 30, has_grown=grown)
         assert step.argv == ("gfs2_grow", "/var/lib/one/datastores")
 
 
 def test_unreadable_journals_are_left_alone() -> None:
-    assert mounted_steps(Programs({}), wanted(), 99 << 30, 100 << 30, has_grown=False) == []
+    assert (
+        grow_file_system_steps(Programs({}), wanted(), 99 << 30, 100 << 30, has_grown=False) == []
+    )
 
 
 class Kernel:
@@ -280,7 +286,9 @@ class Kernel:
             (slaves / name).symlink_to(self.block / name)
 
     def rescan(self) -> list:
-        return rescan(Lun("disk1", "3600508b400105e210000900000490000", 2), self.mapper, self.block)
+        return rescan_size(
+            Lun("disk1", "3600508b400105e210000900000490000", 2), self.mapper, self.block
+        )
 
 
 def test_every_path_is_asked_and_a_disk_of_the_same_size_left(tmp_path: Path) -> None:
@@ -292,7 +300,7 @@ def test_every_path_is_asked_and_a_disk_of_the_same_size_left(tmp_path: Path) ->
 
 def test_a_disk_that_has_grown_is_taken_over(tmp_path: Path) -> None:
     (step,) = Kernel(tmp_path, 100, sda=150, sdb=150).rescan()
-    assert step.words == "resize disk1, which has grown by 50 MiB"
+    assert step.description == "resize disk1, which has grown by 50 MiB"
     assert step.argv == ("multipathd", "resize", "map", "disk1")
 
 
@@ -313,8 +321,8 @@ def test_sizes_that_do_not_fit_are_refused(
 def test_a_disk_that_is_not_there_is_not_judged_here(tmp_path: Path) -> None:
     kernel = Kernel(tmp_path, 100, sda=100)
     unknown = Lun("disk9", "3600508b400105e210000900000499999", 2)
-    assert not is_there(unknown, kernel.mapper)
-    assert rescan(unknown, kernel.mapper, kernel.block) == []
+    assert not has_device(unknown, kernel.mapper)
+    assert rescan_size(unknown, kernel.mapper, kernel.block) == []
 
 
 def test_every_controller_is_asked_for_new_disks(tmp_path: Path) -> None:
@@ -327,7 +335,7 @@ def test_every_controller_is_asked_for_new_disks(tmp_path: Path) -> None:
         return 0, "", ""
 
     (tmp_path / "disk1").touch()
-    scan(run, ["disk1"], tmp_path, tmp_path)
+    scan_scsi_hosts(run, ["disk1"], tmp_path, tmp_path)
     assert [file.read_text() for file in sorted(tmp_path.glob("*/scan"))] == ["- - -\n"] * 2
     assert [argv[:2] for argv in ran] == [("udevadm", "settle")]
 

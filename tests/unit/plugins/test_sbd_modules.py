@@ -8,21 +8,21 @@ import pytest
 from ansible_collections.b2ct.cloud.plugins.module_utils import san, san_contents, sbd, watchdog
 from ansible_collections.b2ct.cloud.plugins.module_utils.san import Lun, SanError
 from ansible_collections.b2ct.cloud.plugins.module_utils.sbd import (
-    Disk,
-    Header,
-    foreign,
+    SbdDisk,
+    SbdHeader,
+    foreign_disks,
+    header_refusals,
     header_steps,
-    look,
+    inspect_sbd_disk,
     read_header,
     read_slots,
-    refusals,
 )
 from jinja2 import Environment
 
 from tests.support.ansible.templates import evaluate, load
 
 ROLE = Path(__file__).parents[3] / "roles/cluster"
-WANTED = Header(30, 60)
+WANTED = SbdHeader(30, 60)
 DUMP = """\
 ==Dumping header on disk {device}
 Header version     : 2.1
@@ -47,7 +47,7 @@ class Member:
 
     def __init__(self, folder: Path, beginning: bytes, found: str = EMPTY, group: str = "") -> None:
         self.device = folder / "scsi-350000b2c70000001"
-        self.device.write_bytes(beginning + bytes(sbd.SECTORS * 512 - len(beginning)))
+        self.device.write_bytes(beginning + bytes(sbd.SBD_SECTORS * 512 - len(beginning)))
         self.found = found
         self.group = group
         self.dump = (0, DUMP.format(device=self.device, watchdog=30, msgwait=60))
@@ -71,12 +71,12 @@ def _by_id(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(san, "BY_ID", tmp_path)
 
 
-def seen(member: Member) -> Disk:
-    return look(member, LUN)
+def seen(member: Member) -> SbdDisk:
+    return inspect_sbd_disk(member, LUN)
 
 
 def test_the_times_and_slots_of_a_disk() -> None:
-    assert read_header(DUMP.format(device="/dev/x", watchdog=15, msgwait=30)) == Header(15, 30)
+    assert read_header(DUMP.format(device="/dev/x", watchdog=15, msgwait=30)) == SbdHeader(15, 30)
     assert (
         read_header("==Dumping header on disk /dev/x\n==Header on disk /dev/x NOT dumped\n") is None
     )
@@ -90,8 +90,8 @@ def test_a_disk_that_is_ready_is_left_alone(tmp_path: Path) -> None:
     member = Member(tmp_path, BEGINNING)
     disk = seen(member)
     assert (disk.device, disk.size, disk.header) == (str(member.device), 8388608, WANTED)
-    assert refusals({"sbd1": disk}, WANTED, {}, ["node1"]) == []
-    assert foreign({"sbd1": disk}, WANTED) == {}
+    assert header_refusals({"sbd1": disk}, WANTED, {}, ["node1"]) == []
+    assert foreign_disks({"sbd1": disk}, WANTED) == {}
     assert header_steps("sbd1", disk, WANTED) == []
     # Another member may have written it: what this one remembers of it is not looked at.
     assert ("blockdev", "--flushbufs", disk.device) in member.asked
@@ -99,10 +99,10 @@ def test_a_disk_that_is_ready_is_left_alone(tmp_path: Path) -> None:
 
 def test_an_empty_disk_is_prepared_without_consent(tmp_path: Path) -> None:
     disk = seen(Member(tmp_path, b""))
-    assert (disk.header, disk.contents.words) == (None, ())
-    assert refusals({"sbd1": disk}, WANTED, {}, []) == []
+    assert (disk.header, disk.contents.signatures) == (None, ())
+    assert header_refusals({"sbd1": disk}, WANTED, {}, []) == []
     (step,) = header_steps("sbd1", disk, WANTED)
-    assert step.words == f"initialize sbd1 ({disk.device}) with watchdog 30 s, msgwait 60 s"
+    assert step.description == f"initialize sbd1 ({disk.device}) with watchdog 30 s, msgwait 60 s"
     assert step.argv == ("sbd", "-d", disk.device, "-1", "30", "-4", "60", "create")
 
 
@@ -118,12 +118,12 @@ def test_a_disk_that_holds_something_is_refused_and_named(
     beginning: bytes, found: str, told: str, mark: str, tmp_path: Path
 ) -> None:
     disk = seen(Member(tmp_path, beginning, found))
-    assert refusals({"sbd1": disk}, WANTED, {}, []) == [
+    assert header_refusals({"sbd1": disk}, WANTED, {}, []) == [
         f"sbd1 ({disk.device}) holds {told}. If that may be lost, write under cluster, sbd in"
         f" site.yml: erase: {{sbd1: '{mark}'}}"
     ]
-    assert refusals({"sbd1": disk}, WANTED, {"sbd1": "ext4 0f3c"}, []) != []
-    assert refusals({"sbd1": disk}, WANTED, {"sbd1": mark}, []) == []
+    assert header_refusals({"sbd1": disk}, WANTED, {"sbd1": "ext4 0f3c"}, []) != []
+    assert header_refusals({"sbd1": disk}, WANTED, {"sbd1": mark}, []) == []
     erased, prepared = header_steps("sbd1", disk, WANTED)
     assert erased.argv == ("wipefs", "--all", disk.device)
     assert prepared.argv[0] == "sbd"
@@ -131,7 +131,7 @@ def test_a_disk_that_holds_something_is_refused_and_named(
 
 def test_a_volume_group_is_never_erased(tmp_path: Path) -> None:
     disk = seen(Member(tmp_path, b"", GROUP, "vg-old"))
-    (told,) = refusals({"sbd1": disk}, WANTED, {"sbd1": disk.contents.mark}, [])
+    (told,) = header_refusals({"sbd1": disk}, WANTED, {"sbd1": disk.contents.mark}, [])
     assert "of the volume group vg-old: a volume group is never erased" in told
 
 
@@ -139,7 +139,7 @@ def test_other_times_are_replaced_with_consent_and_with_the_cluster_down(tmp_pat
     member = Member(tmp_path, BEGINNING)
     member.dump = (0, DUMP.format(device=member.device, watchdog=5, msgwait=10))
     disk = seen(member)
-    (told,) = refusals({"sbd1": disk}, WANTED, {}, [])
+    (told,) = header_refusals({"sbd1": disk}, WANTED, {}, [])
     mark = "SBD 4eb2641a-d8a1-4bb3-bae3-6561d7e7bf84"
     assert told == (
         f"sbd1 ({disk.device}) holds a header of SBD with watchdog 5 s, msgwait 10 s. If that may"
@@ -148,9 +148,9 @@ def test_other_times_are_replaced_with_consent_and_with_the_cluster_down(tmp_pat
         " all members first: systemctl stop pacemaker corosync"
     )
     consent = {"sbd1": mark}
-    (told,) = refusals({"sbd1": disk}, WANTED, consent, ["node1", "node2"])
+    (told,) = header_refusals({"sbd1": disk}, WANTED, consent, ["node1", "node2"])
     assert "and SBD runs on node1, node2; stop the cluster on all members first" in told
-    assert refusals({"sbd1": disk}, WANTED, consent, []) == []
+    assert header_refusals({"sbd1": disk}, WANTED, consent, []) == []
     assert [step.argv[0] for step in header_steps("sbd1", disk, WANTED)] == ["sbd"]
 
 
@@ -164,15 +164,15 @@ def test_a_header_that_cannot_be_read_is_no_empty_disk(tmp_path: Path) -> None:
 def test_a_disk_that_is_not_seen(tmp_path: Path) -> None:
     member = Member(tmp_path, b"")
     with pytest.raises(SanError, match=r"sbd2 \(350000b2c70000002\) is not seen"):
-        look(member, Lun("sbd2", "350000b2c70000002", 1))
+        inspect_sbd_disk(member, Lun("sbd2", "350000b2c70000002", 1))
 
 
 def test_a_disk_of_sbd_is_no_disk_for_data(tmp_path: Path) -> None:
     """No program knows its header, so the SAN looks for it."""
-    found = san_contents.look(Member(tmp_path, BEGINNING), LUN)
-    assert found.contents.words == ("a header of SBD, which a cluster uses for fencing",)
+    found = san_contents.inspect_lun(Member(tmp_path, BEGINNING), LUN)
+    assert found.contents.signatures == ("a header of SBD, which a cluster uses for fencing",)
     assert found.contents.mark.startswith("SBD ")
-    assert san_contents.look(Member(tmp_path, b""), LUN).contents.words == ()
+    assert san_contents.inspect_lun(Member(tmp_path, b""), LUN).contents.signatures == ()
 
 
 def kernel(folder: Path, *found: tuple[str, str]) -> dict[str, watchdog.Watchdog]:
@@ -197,17 +197,17 @@ def test_softdog_stands_in_where_there_is_no_hardware(tmp_path: Path) -> None:
 def test_hardware_needs_no_module(tmp_path: Path) -> None:
     found = kernel(tmp_path, ("Software Watchdog", "inactive"), ("i6300ESB timer", "active"))
     assert watchdog.module_for("", found) == ""
-    assert watchdog.behind("/dev/watchdog", found) == found["watchdog0"]
-    named = watchdog.behind("/dev/watchdog1", found)
+    assert watchdog.watchdog_for_device("/dev/watchdog", found) == found["watchdog0"]
+    named = watchdog.watchdog_for_device("/dev/watchdog1", found)
     assert named is not None
     assert not named.is_software
-    assert watchdog.behind("/dev/watchdog7", found) is None
+    assert watchdog.watchdog_for_device("/dev/watchdog7", found) is None
 
 
 def test_a_module_that_is_loaded(tmp_path: Path) -> None:
     (tmp_path / "ipmi_watchdog").mkdir()
-    assert watchdog.loaded("ipmi-watchdog", tmp_path)
-    assert not watchdog.loaded("softdog", tmp_path)
+    assert watchdog.is_module_loaded("ipmi-watchdog", tmp_path)
+    assert not watchdog.is_module_loaded("softdog", tmp_path)
 
 
 def test_the_file_of_the_daemon() -> None:

@@ -8,7 +8,7 @@ import pytest
 
 from b2ct.inventory import inventory
 from b2ct.load import load_site
-from b2ct.node.programs.trial_frontend import Machine
+from b2ct.node.programs.trial_frontend import TrialVm
 from tests.support.opennebula.fixtures import Cloud, cloud
 from tests.support.opennebula.recorded_site import Site
 from tests.support.sites.cloud_sites import write_site
@@ -80,7 +80,7 @@ def test_a_name_in_an_option_never_means_the_object_of_a_user(site: Site) -> Non
 
 def test_the_test_machine_is_not_started_from_the_template_of_a_user(site: Site) -> None:
     of_eve(site, "template")
-    machine = Machine(site.cloud.oned.endpoint, str(site.cloud.auth_file), "")
+    machine = TrialVm(site.cloud.oned.endpoint, str(site.cloud.auth_file), "")
     with pytest.raises(Exception, match="is not the site's: it belongs to eve"):
         machine.start("x", "", "key", 0, {})
 

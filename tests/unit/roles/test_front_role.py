@@ -12,7 +12,7 @@ import yaml
 
 from b2ct.inventory import inventory
 from b2ct.load import load_site
-from b2ct.node.programs.uploads import LINK
+from b2ct.node.programs.uploads import TMPDIR_LINK
 from plugins.module_utils.oned_conf import parse
 from tests.support.opennebula.front import ROOT
 from tests.support.opennebula.frontend_role import played
@@ -98,7 +98,7 @@ def test_uploads_and_buttons_of_the_web_interfaces(tmp_path: Path) -> None:
     )
     played(tmp_path, "web_interfaces")
     assert fireedge.read_text() == "tmpdir: '/var/tmp/own'\n"
-    assert sunstone.read_text() == f":tmpdir: {LINK}\n"
+    assert sunstone.read_text() == f":tmpdir: {TMPDIR_LINK}\n"
     actions = yaml.safe_load(view.read_text())["actions"]
     assert actions == {"create_app_dialog": False, "save_as_template": False, "vnc": True}
     assert not played(tmp_path, "web_interfaces")

@@ -16,7 +16,7 @@ import pytest
 from b2ct.inventory.roles.opennebula import ports
 from b2ct.load import load_site
 from b2ct.node.programs.guard.port_probe import is_reachable
-from b2ct.node.serveradmin import FILTER
+from b2ct.node.serveradmin import FILTER_ENDPOINT
 from b2ct.verify.checks import test_opennebula_frontend as checks
 from tests.support.ansible.templates import evaluate
 from tests.support.sites.cloud_sites import write_site
@@ -128,7 +128,7 @@ def test_the_rules_let_each_account_reach_only_its_ports(tmp_path, account, reac
         "ansible_managed": "managed",
         "opennebula_frontend_trusted_accounts": [],
         "__opennebula_frontend_nginx_user": "www-data",
-        "__opennebula_frontend_filter": FILTER,
+        "__opennebula_frontend_filter": FILTER_ENDPOINT,
     }
     rules = evaluate((role / "templates/etc/b2ct/local-ports.nft.j2").read_text(), variables)
     # The kernel takes only IDs that the namespace maps, and it maps one.

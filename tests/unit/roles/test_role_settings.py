@@ -103,7 +103,7 @@ def test_the_hook_of_the_quarantine_knows_its_bridges(tmp_path, monkeypatch):
     (tmp_path / "jail-gate.json").write_text(text)
     nic = "<NIC_ID>0</NIC_ID><BRIDGE>br</BRIDGE><TARGET>one-1-0</TARGET><TARGET>x</TARGET>"
     vm = f"<VM><ID>1</ID><TEMPLATE><NIC>{nic}</NIC></TEMPLATE></VM>"
-    monkeypatch.setattr(rounds, "SETTINGS", f"{tmp_path}/{{}}.json")
+    monkeypatch.setattr(rounds, "SETTINGS_PATH", f"{tmp_path}/{{}}.json")
     monkeypatch.setattr("sys.argv", ["b2ct-jail", "shut"])
     monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO(base64.b64encode(vm.encode()))))
     with pytest.raises(SystemExit, match="another TARGET"):

@@ -63,7 +63,7 @@ def test_the_check_has_the_cause_of_the_round(tmp_path, monkeypatch, program, pr
     monkeypatch.setattr(rounds, "STATE", f"{tmp_path}/{{}}")
     monkeypatch.setattr(rounds, "time", SimpleNamespace(time=lambda: 0, sleep=stop))
     with pytest.raises(StopIteration):
-        rounds.repeat(program, work, 1)
+        rounds.run_forever(program, work, 1)
     host = host_that_says(f"0\n{(tmp_path / program).read_text()}")
     assert cause(companions.last_round_is_good, host, program) is expected
 

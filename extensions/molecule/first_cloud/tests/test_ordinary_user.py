@@ -20,7 +20,7 @@ import requests
 import yaml
 
 from b2ct.node.client import DEFAULT_ENDPOINT
-from b2ct.node.serveradmin import FILTER, GUARD
+from b2ct.node.serveradmin import FILTER_ENDPOINT, GUARD_ENDPOINT
 from tests.opennebula.first_site import FOLDER, FRONT, SITE, attempt, oneadmin, run
 from tests.support.browser import Browser, chromium
 from tests.support.waiting import until
@@ -79,7 +79,7 @@ def on_the_front_end(endpoint: str) -> Callable[[str], bool]:
 ROUTES = {
     "XML-RPC": by_xmlrpc,
     "oned's own port": on_the_front_end(DEFAULT_ENDPOINT),
-    "the guard's port": on_the_front_end(GUARD),
+    "the guard's port": on_the_front_end(GUARD_ENDPOINT),
     "OneFlow": by_oneflow,
     "FireEdge's login": by_fireedge,
 }
@@ -184,7 +184,7 @@ def test_the_user_adds_a_volatile_disk_and_saves_the_vm(browser: Browser) -> Non
         volatile = "DISK=[TYPE=fs,SIZE=10,FORMAT=qcow2]"
         api(browser, "PUT", f"vm/attach/{vm}", {"template": volatile})
         until("it has the disk", lambda: state(browser, "vm", vm) == "8", pause_s=3)
-        as_ada = f"--endpoint {FILTER} --user ada --password {PASSWORD}"
+        as_ada = f"--endpoint {FILTER_ENDPOINT} --user ada --password {PASSWORD}"
         saved = oneadmin(f"onevm save {vm} {name} {as_ada}").split()[-1]
         disks = api(browser, "GET", f"template/info/{saved}")["VMTEMPLATE"]["TEMPLATE"]["DISK"]
         assert [disk.get("TYPE") for disk in disks] == [None, "fs"]

@@ -130,7 +130,7 @@ def _normalize_entry(text: str) -> str:
     # Reject fragments such as `error=1`, or a single line of a multi-line subject.
     names = [name for name, _ in subject.parts]
     is_fragment = len(names) == 1 and not subject.is_ordered and names != ["CN"]
-    return "" if is_fragment or re.search("[\0\ufffd]", entry) else subject.folded()
+    return "" if is_fragment or re.search("[\0\ufffd]", entry) else subject.normalized()
 
 
 def _entries_matching(user: Element, subjects: "dict[str, str]") -> "Iterator[str]":
@@ -142,8 +142,8 @@ def _entries_matching(user: Element, subjects: "dict[str, str]") -> "Iterator[st
     for text in (subjects.get(name, ""), *stored.split("|")):
         with contextlib.suppress(ValueError):
             subject = read_subject(text)
-            yield subject.folded()
-            yield subject.reversed().folded()
+            yield subject.normalized()
+            yield subject.reversed().normalized()
 
 
 def apply_list(
@@ -249,4 +249,4 @@ def main() -> int:
         oned.call("one.system.version")
         return apply_list(oned, settings, download(settings["url"], settings["proxy"]), time.time())
 
-    rounds.repeat(NAME, work, PAUSE_S)
+    rounds.run_forever(NAME, work, PAUSE_S)

@@ -24,7 +24,7 @@ from xml.etree.ElementTree import Element
 from .. import slurm
 from ..client import Client, OneError, RefusedError
 from ..ownership import find_owned
-from ..slurm import log, update
+from ..slurm import log, set_node_state
 from ..user_text import number_of, printable, text_of
 from ..vms import ACTIVE, ALL, ENDING, HOLD, MINE, PENDING, Vm, read_in_ranges, read_vms
 
@@ -54,7 +54,7 @@ class WorkerPool:
         #: Whether VMs start on hold, for the front-end's dispatcher to release a few at a time.
         self.is_paced = settings.get("paced", False)
         self.overflows = settings.get("overflows", False)
-        self.retire_after_s = settings["lifetime_hours"] * 1800 - slurm.MARGIN_S
+        self.retire_after_s = settings["lifetime_hours"] * 1800 - slurm.LIFETIME_MARGIN_S
 
     def find(self, kind: str, name: str, owner: str, owner_id: int = ALL) -> Element:
         """Return an object by name and owner: any user can share an object of that name.
@@ -128,7 +128,7 @@ class WorkerPool:
         by_node = self.vms_by_node()
         # Read the nodes after the VMs: a VM that starts now belongs to a node that Slurm has just
         # resumed.
-        nodes = slurm.of_partition(slurm.slurm_nodes(), self.nodes)
+        nodes = slurm.nodes_with_prefix(slurm.slurm_nodes(), self.nodes)
         booting_vms = (
             node_vms[0]
             for name, node_vms in by_node.items()
@@ -137,7 +137,7 @@ class WorkerPool:
         wait_s = slurm.longest_wait_s(others_boot=any(vm.state == ACTIVE for vm in booting_vms))
         for name, node_vms in by_node.items():
             state = nodes.get(name, {"POWERED_DOWN"})
-            if state & slurm.UNUSED:
+            if state & slurm.UNUSED_STATES:
                 keep_count = 0
                 reason = "Slurm does not need it"
             else:
@@ -146,7 +146,7 @@ class WorkerPool:
                 reason = "the node has another one"
             for vm in node_vms[keep_count:]:
                 self.remove(vm, reason)
-            if keep_count and not state & slurm.LEAVING:
+            if keep_count and not state & slurm.LEAVING_STATES:
                 self.retire_if_outdated(name, node_vms[0], image_id)
             is_waiting = keep_count and node_vms[0].state in (PENDING, HOLD)
             if is_waiting and time.time() - number_of(node_vms[0].element, "STIME") > wait_s:
@@ -160,31 +160,31 @@ class WorkerPool:
                     log(f"{name}: its VM cannot start: {error.reason}", syslog.LOG_WARNING)
                     self.overflow(name)
                     all_started = False
-            elif name not in by_node and not state & slurm.OFF:
+            elif name not in by_node and not state & slurm.OFF_STATES:
                 # The VM was preempted, for example. Slurm would notice that only after
                 # SlurmdTimeout.
-                update(name, "power_down_force", "its machine is gone")
-        slurm.offer(nodes, unless="the cloud is full" if self.is_full() else "")
+                set_node_state(name, "power_down_force", "its machine is gone")
+        slurm.set_availability(nodes, drain_reason="the cloud is full" if self.is_full() else "")
         return all_started
 
     def overflow(self, name: str) -> None:
         """Power down a node that gets no VM, so that its jobs burst to another cloud, if any."""
         if self.overflows:
             Path(CLOUD_FULL_DIR, self.name).touch()
-            update(name, "power_down_force", "the cloud is full")
+            set_node_state(name, "power_down_force", "the cloud is full")
 
     def is_full(self) -> bool:
         """Return whether jobs recently had to burst to another cloud."""
         file = Path(CLOUD_FULL_DIR, self.name)
         has_marker = self.overflows and file.exists()
-        return bool(has_marker and time.time() - file.stat().st_mtime < slurm.PAUSE_S)
+        return bool(has_marker and time.time() - file.stat().st_mtime < slurm.FULL_CLOUD_PAUSE_S)
 
     def retire_if_outdated(self, name: str, vm: Vm, image_id: str) -> None:
         """Drain a node if its VM has passed half of its lifetime or has an outdated image."""
         if text_of(vm.element, "TEMPLATE/DISK/IMAGE_ID") != image_id:
-            update(name, "power_down_asap", "its image was replaced")
+            set_node_state(name, "power_down_asap", "its image was replaced")
         elif time.time() - number_of(vm.element, "STIME") > self.retire_after_s:
-            update(name, "power_down_asap", "half of its lifetime is over")
+            set_node_state(name, "power_down_asap", "half of its lifetime is over")
 
 
 def adjust_all(only_check: bool = False) -> int:
@@ -211,8 +211,8 @@ def adjust_all(only_check: bool = False) -> int:
                 complete = False
                 if pool_settings.get("overflows") and not only_check:
                     with contextlib.suppress(OneError):
-                        nodes = slurm.of_partition(slurm.slurm_nodes(), pool_settings["nodes"])
-                        slurm.offer(nodes, unless="the cloud starts no machines")
+                        nodes = slurm.nodes_with_prefix(slurm.slurm_nodes(), pool_settings["nodes"])
+                        slurm.set_availability(nodes, drain_reason="the cloud starts no machines")
     return 0 if complete else 1
 
 

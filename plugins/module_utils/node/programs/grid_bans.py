@@ -63,4 +63,4 @@ def main() -> int:
             BAN_LIST_COPY, settings, download(settings["url"], settings["proxy"]), time.time()
         )
 
-    rounds.repeat(NAME, work, PAUSE_S)
+    rounds.run_forever(NAME, work, PAUSE_S)

@@ -106,4 +106,4 @@ def _unshare_images(oned: Client, banned: "set[str]") -> None:
 def main() -> int:
     """Run the program until it is stopped."""
     settings = rounds.settings_of(NAME)
-    rounds.repeat(NAME, lambda: run_round(Client(), settings), PAUSE_S)
+    rounds.run_forever(NAME, lambda: run_round(Client(), settings), PAUSE_S)

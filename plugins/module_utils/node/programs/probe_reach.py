@@ -14,7 +14,7 @@ import subprocess
 import sys
 import time
 
-from .trial_hypervisor import join
+from .trial_hypervisor import join_bridge
 
 _TIMEOUT_S = 25
 _CONNECT_TIMEOUT_S = 2.5
@@ -68,7 +68,7 @@ def main() -> None:
     """Join the bridge like a VM, and print the targets that answer, as JSON."""
     signal.alarm(_TIMEOUT_S)
     bridge, own_address, gateway, *targets = sys.argv[1:]
-    join(bridge, own_address, gateway)
+    join_bridge(bridge, own_address, gateway)
     subprocess.run(["ip", "route", "add", "default", "via", gateway], check=True)
     if not _answers_ping(gateway):
         sys.exit("the gateway does not answer")

@@ -16,12 +16,12 @@ import time
 from collections.abc import Iterator
 
 #: oned's unit allows three starts in a minute.
-PAUSE_S = 30
-_MAINTENANCE = ("crm_attribute", "--name", "maintenance", "--lifetime", "reboot")
+RETRY_PAUSE_S = 30
+_MAINTENANCE_ARGV = ("crm_attribute", "--name", "maintenance", "--lifetime", "reboot")
 
 
 def succeeds(*argv: str) -> bool:
-    """Run a query without output, and return whether it succeeded."""
+    """Run a command with its output discarded, and return whether it exited with 0."""
     try:
         return subprocess.call(argv, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) == 0
     except FileNotFoundError:
@@ -31,9 +31,9 @@ def succeeds(*argv: str) -> bool:
 def is_running(unit: str) -> bool:
     """Return whether a unit is active, starting or restarting, and is not about to stop."""
     argv = ["systemctl", "list-jobs", "--no-legend", f"{unit}.service"]
-    job = set(subprocess.run(argv, stdout=subprocess.PIPE, check=False).stdout.split())
-    if job & {b"start", b"restart", b"stop"}:
-        return b"stop" not in job
+    job_fields = set(subprocess.run(argv, stdout=subprocess.PIPE, check=False).stdout.split())
+    if job_fields & {b"start", b"restart", b"stop"}:
+        return b"stop" not in job_fields
     argv = ["systemctl", "is-active", unit]
     state = subprocess.run(argv, stdout=subprocess.PIPE, check=False).stdout.strip()
     return state in (b"active", b"activating", b"reloading")
@@ -45,27 +45,27 @@ def in_pacemaker(unit: str) -> bool:
 
 
 @contextlib.contextmanager
-def unmonitored() -> "Iterator[None]":
+def pacemaker_maintenance() -> "Iterator[None]":
     """Suspend Pacemaker's monitoring of this node's resources."""
-    for number in (signal.SIGHUP, signal.SIGTERM):
-        signal.signal(number, lambda *_: sys.exit(1))
+    for signal_number in (signal.SIGHUP, signal.SIGTERM):
+        signal.signal(signal_number, lambda *_: sys.exit(1))
     try:
-        subprocess.check_call([*_MAINTENANCE, "--update", "true"])
+        subprocess.check_call([*_MAINTENANCE_ARGV, "--update", "true"])
         # The attribute reaches the CIB a moment later; only then are the monitors cancelled.
         for _ in range(60):
-            if succeeds(*_MAINTENANCE, "--query"):
+            if succeeds(*_MAINTENANCE_ARGV, "--query"):
                 break
             time.sleep(0.5)
         subprocess.check_call(["crm_resource", "--wait", "--timeout=300"])
         yield
     finally:
-        subprocess.check_call([*_MAINTENANCE, "--delete"], stdout=subprocess.DEVNULL)
+        subprocess.check_call([*_MAINTENANCE_ARGV, "--delete"], stdout=subprocess.DEVNULL)
 
 
 def restart(unit: str, attempts: int) -> bool:
     """Restart a unit, and return whether it has started."""
     for attempt in range(attempts):
-        time.sleep(PAUSE_S if attempt else 0)
+        time.sleep(RETRY_PAUSE_S if attempt else 0)
         if subprocess.call(["systemctl", "restart", unit]) == 0:
             return True
     return False
@@ -80,7 +80,7 @@ def main() -> int:
     try:
         with contextlib.ExitStack() as stack:
             if any(is_running(unit) and in_pacemaker(unit) for unit in options.units):
-                stack.enter_context(unmonitored())
+                stack.enter_context(pacemaker_maintenance())
             # Ask just before each restart: the pair may switch over meanwhile.
             running = filter(is_running, options.units)
             started = [restart(unit, options.attempts) for unit in running]

@@ -28,7 +28,10 @@ def credentials_in(token: str) -> str:
 
 
 def login_status(endpoint: str, token: str) -> HTTPStatus:
-    """Ask oned about a token. Nothing is cached, so a ban applies to the next request."""
+    """Validate a token with oned, and return the HTTP status for nginx.
+
+    Nothing is cached, so a ban applies to the next request.
+    """
     credentials = credentials_in(token)
     if not credentials:
         return HTTPStatus.UNAUTHORIZED
@@ -44,34 +47,34 @@ def login_status(endpoint: str, token: str) -> HTTPStatus:
 
 
 def health_status() -> HTTPStatus:
-    """Return the 401 that load balancers expect, if rOCCI-server accepts connections."""
+    """Return 401, which load balancers expect, if rOCCI-server is listening; else 502."""
     with socket.socket(socket.AF_UNIX) as connection:
         connection.settimeout(5)
         failed = connection.connect_ex(SERVER_SOCKET)
     return HTTPStatus.BAD_GATEWAY if failed else HTTPStatus.UNAUTHORIZED
 
 
-class Server(socketserver.ThreadingUnixStreamServer):
-    """The socket for nginx."""
+class GateServer(socketserver.ThreadingUnixStreamServer):
+    """The Unix socket server to which nginx sends its authentication requests."""
 
     daemon_threads = True
     request_queue_size = 512
     endpoint: str
 
 
-class Request(BaseHTTPRequestHandler):
-    """One request of nginx. Only its token comes from the client."""
+class AuthRequestHandler(BaseHTTPRequestHandler):
+    """Handles a request from nginx. Only the token header is controlled by the client."""
 
-    server: Server
+    server: GateServer
 
     def do_GET(self) -> None:
-        """Answer with a status."""
+        """Reply with only an HTTP status: of the health check, or of the token's validation."""
         if self.path == "/health":
             status = health_status()
         else:
             status = login_status(self.server.endpoint, self.headers.get("X-Auth-Token", ""))
         self.send_response_only(status)
-        # nginx hangs up when its client does.
+        # nginx closes the connection when its own client disconnects.
         with contextlib.suppress(ConnectionError):
             self.end_headers()
 
@@ -81,6 +84,6 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, allow_abbrev=False)
     parser.add_argument("endpoint", help="XML-RPC endpoint of oned")
     options = parser.parse_args()
-    server = Server(SOCKET, Request)
+    server = GateServer(SOCKET, AuthRequestHandler)
     server.endpoint = options.endpoint
     server.serve_forever()

@@ -1,8 +1,8 @@
-"""Print what this node has of virtual machines and images, as JSON for the program reconcile.
+"""Print this node's VMs, volumes and image files as JSON, for the reconcile program.
 
 Usage: survey [--datastores FOLDER] [CEPH_USER POOL...]
 
-A node without libvirt has no guests. If a program that is there fails, so does the survey.
+A node without libvirt has no guests. If an installed tool fails, so does the survey.
 """
 
 import contextlib
@@ -20,116 +20,124 @@ from xml.etree.ElementTree import Element
 from ..user_text import UnreadableError, printable, read_xml
 
 DATASTORES = Path("/var/lib/one/datastores")
-MACHINES = Path("/var/lib/one/vms")
+VM_FOLDERS = Path("/var/lib/one/vms")
 VIRSH = ("virsh", "--connect", "qemu:///system")
 MAC = re.compile(r"[0-9a-f]{2}(:[0-9a-f]{2}){5}")
-LONGEST_PATH = 4096
+MAX_PATH_LENGTH = 4096
 
 
-def output(*argv: str) -> bytes:
-    """Return the output of a program, or nothing if it is not installed."""
+def tool_output(*argv: str) -> bytes:
+    """Return a program's output, or ``b""`` if it is not installed. Exit if it fails."""
     if not shutil.which(argv[0]):
         return b""
-    done = subprocess.run(argv, stdout=subprocess.PIPE, stderr=subprocess.PIPE, check=False)
-    if done.returncode:
-        sys.exit(printable(f"{argv[0]}: {' '.join(done.stderr.decode(errors='replace').split())}"))
-    return done.stdout
+    result = subprocess.run(argv, stdout=subprocess.PIPE, stderr=subprocess.PIPE, check=False)
+    if result.returncode:
+        sys.exit(
+            printable(f"{argv[0]}: {' '.join(result.stderr.decode(errors='replace').split())}")
+        )
+    return result.stdout
 
 
-def described(*texts: bytes) -> "list[Element]":
-    """Return those descriptions that can be read; a file may never have been written to its end."""
+def parse_valid_xml(*documents: bytes) -> "list[Element]":
+    """Parse XML documents, skipping unreadable ones such as a half-written file."""
     roots = []
-    for text in texts:
+    for document in documents:
         with contextlib.suppress(UnreadableError):
-            roots.append(read_xml(text.decode(errors="replace")))
+            roots.append(read_xml(document.decode(errors="replace")))
     return roots
 
 
-def taken(roots: "list[Element]") -> "dict[str, list[str]]":
-    """Return MAC addresses and disks from descriptions of a machine, libvirt's or oned's."""
+def macs_and_disks(roots: "list[Element]") -> "dict[str, list[str]]":
+    """Return the MAC addresses and disk sources in a VM's XML from libvirt or oned."""
     macs = []
     disks = []
     for root in roots:
-        macs += [one.get("address", "") for one in root.iterfind("devices/interface/mac")]
-        for card in ("NIC", "NIC_ALIAS", "PCI"):
-            macs += [one.text or "" for one in root.iterfind(f"TEMPLATE/{card}/MAC")]
-        disks += [one.text or "" for one in root.iterfind("TEMPLATE/DISK/SOURCE")]
-        for one in root.iterfind("devices/disk//source"):
-            file = (one.get("file") or one.get("dev") or "")[:LONGEST_PATH]
-            disks.append(os.path.realpath(file) if file else one.get("name", ""))
+        macs += [element.get("address", "") for element in root.iterfind("devices/interface/mac")]
+        for nic_tag in ("NIC", "NIC_ALIAS", "PCI"):
+            macs += [element.text or "" for element in root.iterfind(f"TEMPLATE/{nic_tag}/MAC")]
+        disks += [element.text or "" for element in root.iterfind("TEMPLATE/DISK/SOURCE")]
+        for element in root.iterfind("devices/disk//source"):
+            file = (element.get("file") or element.get("dev") or "")[:MAX_PATH_LENGTH]
+            disks.append(os.path.realpath(file) if file else element.get("name", ""))
     return {
         "macs": sorted({mac for mac in map(str.lower, macs) if MAC.fullmatch(mac)}),
-        "disks": sorted({disk[:LONGEST_PATH] for disk in disks}),
+        "disks": sorted({disk[:MAX_PATH_LENGTH] for disk in disks}),
     }
 
 
 def domains() -> "list[str]":
     """Return the names of OpenNebula's guests in libvirt."""
-    names = output(*VIRSH, "list", "--all", "--name").decode(errors="replace").split()
+    names = tool_output(*VIRSH, "list", "--all", "--name").decode(errors="replace").split()
     return [name for name in names if re.fullmatch(r"one-[0-9]+", name)]
 
 
-def survey(user: str = "", *pools: str, folder: Path = DATASTORES) -> "dict[str, Any]":
-    """Return guests and folders by their machine's ID, and the names of volumes and other files."""
+def survey(ceph_user: str = "", *pools: str, folder: Path = DATASTORES) -> "dict[str, Any]":
+    """Return this node's guests and VM folders by VM ID, its volumes and its image files."""
     guests = {}
-    unreadable = set()
+    unreadable_vm_ids = set()
     for name in domains():
         try:
-            roots = described(output(*VIRSH, "dumpxml", name))
+            roots = parse_valid_xml(tool_output(*VIRSH, "dumpxml", name))
         except SystemExit:
             if name in domains():
                 raise
-            continue  # its user has just switched it off
-        guests[name[4:]] = taken(roots)
+            continue  # the guest was powered off after it was listed
+        guests[name[4:]] = macs_and_disks(roots)
         if not roots:
-            unreadable.add(int(name[4:]))
-    volumes = output("lvs", "--readonly", "--noheadings", "--options", "vg_name,lv_name")
+            unreadable_vm_ids.add(int(name[4:]))
+    volumes = tool_output("lvs", "--readonly", "--noheadings", "--options", "vg_name,lv_name")
     if Path("/etc/ceph/b2ct.conf").exists():
         for pool in pools:
-            volumes += output("rbd", "--conf", "/etc/ceph/b2ct.conf", "--id", user, "ls", pool)
-    # A file server may refuse root.
+            volumes += tool_output(
+                "rbd", "--conf", "/etc/ceph/b2ct.conf", "--id", ceph_user, "ls", pool
+            )
+    # Continue as oneadmin, because a file server may refuse root.
     with contextlib.suppress(KeyError):
-        account = pwd.getpwnam("oneadmin")
-        os.setgid(account.pw_gid)
-        os.setuid(account.pw_uid)
+        oneadmin = pwd.getpwnam("oneadmin")
+        os.setgid(oneadmin.pw_gid)
+        os.setuid(oneadmin.pw_uid)
     folders = {}
-    files = []
-    stores = [one for one in folder.glob("[0-9]*") if one.name.isdigit() and one.is_dir()]
-    for entry in (entry for store in stores for entry in store.iterdir()):
+    image_files = []
+    datastores = [path for path in folder.glob("[0-9]*") if path.name.isdigit() and path.is_dir()]
+    for entry in (entry for datastore in datastores for entry in datastore.iterdir()):
         if entry.name.isdigit() and entry.is_dir():
-            starts = sorted(entry.glob("deployment.*"), key=lambda it: (len(it.name), it.name))
-            texts = []
-            for file in (*starts[-1:], *entry.glob("vm.xml")):
-                with contextlib.suppress(FileNotFoundError):  # the machine has just moved or ended
-                    texts.append(file.read_bytes())
-            roots = described(*texts)
-            folders[entry.name] = taken(roots)
-            if texts and not roots:
-                unreadable.add(int(entry.name))
+            deployments = sorted(
+                entry.glob("deployment.*"), key=lambda path: (len(path.name), path.name)
+            )
+            documents = []
+            for file in (*deployments[-1:], *entry.glob("vm.xml")):
+                with contextlib.suppress(FileNotFoundError):  # the VM has just moved or ended
+                    documents.append(file.read_bytes())
+            roots = parse_valid_xml(*documents)
+            folders[entry.name] = macs_and_disks(roots)
+            if documents and not roots:
+                unreadable_vm_ids.add(int(entry.name))
         elif re.fullmatch(r"[0-9a-f]{32}", entry.name):
-            files.append(str(entry))
+            image_files.append(str(entry))
     return {
         "is_frontend": Path("/etc/one/oned.conf").exists(),
-        # A front-end keeps a folder for each machine, also after its end.
+        # The highest VM ID so far: a front-end keeps each VM's folder even after termination.
         "former": [
-            max((int(one.name) for one in MACHINES.glob("*") if one.name.isdigit()), default=-1)
+            max(
+                (int(path.name) for path in VM_FOLDERS.glob("*") if path.name.isdigit()), default=-1
+            )
         ],
         "location": str(folder),
-        # The bare mount point of the SAN's file system is closed to oneadmin.
+        # oneadmin cannot read the SAN file system's mount point while nothing is mounted.
         "is_unmounted": folder.exists() and not os.access(folder, os.R_OK | os.X_OK),
         "guests": guests,
         "folders": folders,
-        "files": files,
-        "unreadable": sorted(unreadable),
-        "datastores": [int(store.name) for store in stores],
+        "files": image_files,
+        "unreadable": sorted(unreadable_vm_ids),
+        "datastores": [int(datastore.name) for datastore in datastores],
         "volumes": sorted({name for name in volumes.decode().split() if "one-" in name}),
     }
 
 
 def main() -> None:
     """Print the survey."""
-    words = sys.argv[1:]
+    args = sys.argv[1:]
     folder = DATASTORES
-    if words[:1] == ["--datastores"]:
-        words, folder = words[2:], Path(words[1])
-    print(json.dumps(survey(*words, folder=folder)))
+    if args[:1] == ["--datastores"]:
+        args, folder = args[2:], Path(args[1])
+    print(json.dumps(survey(*args, folder=folder)))

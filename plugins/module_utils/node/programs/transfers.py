@@ -1,4 +1,4 @@
-"""Find the work that stopping this node's oned would interrupt, and wait for its end.
+"""Find the transfers that stopping this node's oned would interrupt, and wait for them.
 
 Usage: transfers ENDPOINT AUTH_FILE CA_FILE
 
@@ -22,18 +22,18 @@ from ..vms import ACTIVE, FAILURES, RUNNING, UNKNOWN
 
 DEFAULT_TIMEOUT_S = 1800
 PAUSE_S = 5.0
-#: Begins each progress line. b2ct finds these lines in Ansible's output by it.
+#: Prefix of each progress line. b2ct searches Ansible's output for it.
 WAITING = "waiting before oned stops"
 #: LOCKED, DELETE, LOCKED_USED and LOCKED_USED_PERS (include/Image.h). A clone's target is LOCKED.
-_BUSY_IMAGE = (4, 7, 9, 10)
+_BUSY_IMAGE_STATES = (4, 7, 9, 10)
 #: LOCKED (include/MarketPlaceApp.h).
-_BUSY_APP = 2
+_BUSY_APP_STATE = 2
 _NOUNS = {"vm": "VM", "image": "image", "marketapp": "appliance"}
 _DRIVER_SCRIPT = re.compile(r"/remotes/((?:tm|datastore|market|vmm)/\w+/(?!monitor)\w+)")
 _PROC = Path("/proc")
-#: These children of oned have a child for each action: a script, or ssh to a hypervisor.
-_DRIVERS = "/one_(tm|vmm|datastore|market)"
-#: They must be idle for five seconds, because no child runs between two steps of a transfer.
+#: Matches oned's driver processes. Each has a child per action: a script, or ssh to a hypervisor.
+_DRIVER_PATTERN = "/one_(tm|vmm|datastore|market)"
+#: The drivers must be idle for five seconds, because no child runs between a transfer's steps.
 _IDLE_SAMPLES = 25
 _SAMPLE_PAUSE_S = 0.2
 
@@ -43,22 +43,23 @@ class BusyError(OneError):
 
 
 def _is_busy(kind: str, element: Element) -> bool:
+    """Return whether an image, appliance or VM is in a state that waits for a driver."""
     state = number_of(element, "STATE")
     if kind == "image":
-        return state in _BUSY_IMAGE
+        return state in _BUSY_IMAGE_STATES
     if kind == "marketapp":
-        return state == _BUSY_APP
+        return state == _BUSY_APP_STATE
     # In every other LCM state, oned waits for a driver (include/VirtualMachine.h).
     return state == ACTIVE and number_of(element, "LCM_STATE") not in (RUNNING, UNKNOWN, *FAILURES)
 
 
 def busy_objects(
-    ask: "Callable[..., Element]", leave_out: "Callable[[int, str], object]"
+    query: "Callable[..., Element]", on_unreadable: "Callable[[int, str], object]"
 ) -> "Iterator[tuple[str, str]]":
     """Yield a label such as ``VM 7`` and the name of each busy object; see :func:`read_pool`."""
     # VMs change fastest, so they are read last.
     for kind in ("marketapp", "image", "vm"):
-        for element in read_pool(ask, f"one.{kind}pool.info", leave_out):
+        for element in read_pool(query, f"one.{kind}pool.info", on_unreadable):
             if _is_busy(kind, element):
                 label = f"{_NOUNS[kind]} {number_of(element, 'ID')}"
                 yield label, printable(text_of(element, "NAME"))
@@ -71,14 +72,14 @@ def _driver_processes() -> "Iterator[tuple[str, str]]":
             if b"/opennebula.service" not in (process / "cgroup").read_bytes():
                 continue
             command = (process / "cmdline").read_text(encoding="utf-8", errors="replace")
-        except OSError:  # it has ended
+        except OSError:  # the process has ended
             continue
         script = _DRIVER_SCRIPT.search(command)
         if script:
             yield f"process {process.name}", script.group(1)
 
 
-def _oned_runs() -> bool:
+def _is_oned_active() -> bool:
     argv = ["systemctl", "is-active", "opennebula.service"]
     return subprocess.call(argv, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) == 0
 
@@ -88,26 +89,31 @@ def _output(*argv: str) -> str:
 
 
 def _drivers_are_idle() -> bool:
-    """Whether oned's drivers are known to run no action."""
+    """Return whether oned's drivers run no action for five seconds; False if unknown."""
     try:
-        oned = _output("systemctl", "show", "--property=MainPID", "--value", "opennebula.service")
-        drivers = _output("pgrep", "--delimiter=,", "--parent", oned, "--full", _DRIVERS)
+        oned_pid = _output(
+            "systemctl", "show", "--property=MainPID", "--value", "opennebula.service"
+        )
+        driver_pids = _output(
+            "pgrep", "--delimiter=,", "--parent", oned_pid, "--full", _DRIVER_PATTERN
+        )
     except (OSError, subprocess.CalledProcessError):
         return False
     for _ in range(_IDLE_SAMPLES):
         # Only the exit code 1 means that there is no such process.
-        if subprocess.call(["pgrep", "--parent", drivers], stdout=subprocess.DEVNULL) != 1:
+        if subprocess.call(["pgrep", "--parent", driver_pids], stdout=subprocess.DEVNULL) != 1:
             return False
         time.sleep(_SAMPLE_PAUSE_S)
     return True
 
 
 def find(endpoint: str, auth_file: str, ca_file: str = "") -> "dict[str, str]":
-    """Return the names of the transfers by their labels.
+    """Return the running transfers as ``{label: name}``, with labels such as ``VM 7``.
 
-    A broken oned must stay restartable. If it gives no complete answer, its processes decide.
+    A broken oned must stay restartable. If its API gives no complete answer, look for its driver
+    processes instead.
     """
-    if not _oned_runs():
+    if not _is_oned_active():
         return {}
     transfers = {}
     errors = []
@@ -119,30 +125,34 @@ def find(endpoint: str, auth_file: str, ca_file: str = "") -> "dict[str, str]":
         errors.append(error.reason)
     if errors:
         transfers.update(_driver_processes())
-    # A restored dump, or a killed oned, leaves busy states that no driver works on.
+    # A restored database dump or a killed oned leaves busy states that no driver works on.
     elif transfers and _drivers_are_idle():
         return {}
     return transfers
 
 
 def wait(
-    look: "Callable[[], dict[str, str]]",
-    show: "Callable[[str], object]",
+    find_transfers: "Callable[[], dict[str, str]]",
+    show_progress: "Callable[[str], object]",
     timeout_s: float,
     ignored: "Collection[str]",
 ) -> None:
-    """Return when no transfer is left. This runs on the workstation.
+    """Poll until no transfer is left. This runs on the workstation.
 
-    :param look: returns the result of :func:`find` on the front-end.
+    :param find_transfers: returns the result of :func:`find` on the front-end.
+
     :param ignored: labels of transfers that are stuck.
-    :raises BusyError: the time is over.
+
+    :raises BusyError: the timeout has expired.
     """
     deadline = time.monotonic() + timeout_s
-    skipped = {label.strip().lower() for label in ignored}
-    shown = ""
+    ignored_labels = {label.strip().lower() for label in ignored}
+    last_listing = ""
     while True:
-        transfers = look().items()
-        busy = [f"{label} ({name})" for label, name in transfers if label.lower() not in skipped]
+        transfers = find_transfers().items()
+        busy = [
+            f"{label} ({name})" for label, name in transfers if label.lower() not in ignored_labels
+        ]
         if not busy:
             return
         listing = short_list(busy, MAX_LISTED)
@@ -153,12 +163,12 @@ def wait(
                 "run this again later. List what is stuck in opennebula_frontend_ignored_transfers;"
                 " see docs/core/operate-the-site.md, Wait for transfers",
             )
-        if listing != shown:
-            show(f"{WAITING}, up to {remaining_s:.0f} s: {listing}")
-            shown = listing
+        if listing != last_listing:
+            show_progress(f"{WAITING}, up to {remaining_s:.0f} s: {listing}")
+            last_listing = listing
         time.sleep(min(PAUSE_S, remaining_s))
 
 
 def main() -> None:
-    """Run the program."""
+    """Print the running transfers as JSON."""
     print(json.dumps(find(*sys.argv[1:])))

@@ -1,11 +1,11 @@
-"""Start a test machine in OpenNebula, show it, and remove it. This program runs on the front-end.
+"""Start, inspect and remove a test VM in OpenNebula. This program runs on the front-end.
 
-A request is a line of JSON: the name of a method of :class:`Machine`, and its arguments. So is
-the answer: ``{"value": …}`` or ``{"error": "…"}``. When the requests end, for whatever reason, the
-machine is removed, and so is its security group. If this program is killed, too, the next one finds
-both by an attribute.
+A request is a line of JSON: the name of a method of :class:`TrialVm`, and its arguments. The reply
+is a line of JSON too: ``{"value": …}`` or ``{"error": "…"}``. When the requests end, for whatever
+reason, the VM and its security group are removed. If this program is killed, its next run finds
+both by a marker attribute.
 
-Arguments: endpoint, login file, CA file. Requires only Python 3.6.
+Arguments: endpoint, auth file, CA file. Requires only Python 3.6.
 """
 
 import json
@@ -26,223 +26,254 @@ from ..pools import read_pool
 from ..user_text import number_of, numbers_in, printable, text_of, write_xml
 from ..vms import MINE, read_vms
 
-#: The attribute of a test machine: host, process and start time of the program that started it.
+#: The attribute that marks a test VM. Its value is the host, PID and start time of its creator.
 MARK = "B2CT_TEST_MACHINE"
-#: The mark of a machine that is left to the admin.
+#: The mark's value on a VM that is left running for the admin.
 KEPT = "kept"
-#: Without a request for so long, the other side counts as dead: a lost network ends no input.
-SILENCE_S = 60.0
-CALL_S = 30.0
-REMOVAL_S = 240.0
+#: The client counts as dead after this long without a request: a lost network does not close stdin.
+IDLE_TIMEOUT_S = 60.0
+CALL_TIMEOUT_S = 30.0
+REMOVAL_TIMEOUT_S = 240.0
 _PAUSE_S = 0.5
 _LOG_LINES = 12
-#: A machine's log; the second with USE_VMS_LOCATION in oned.conf (src/nebula/Nebula.cc).
-_LOGS = ("/var/log/one/{}.log", "/var/lib/one/vms/{}/vm.log")
-_DONE = "6"
-_NAME = "b2ct-test-machine"
-#: The ports that show whether security groups filter are the first free ones from here downwards.
-_FIRST_PORT = 65000
-#: LCM states of a machine that is being removed: EPILOG, SHUTDOWN and CLEANUP_DELETE.
-_ENDING = ("11", "12", "23")
+#: A VM's log file. The second applies with USE_VMS_LOCATION in oned.conf (src/nebula/Nebula.cc).
+_LOG_PATHS = ("/var/log/one/{}.log", "/var/lib/one/vms/{}/vm.log")
+_DONE_STATE = "6"
+_VM_NAME = "b2ct-test-machine"
+#: The ports that test the security groups are the first unused ones from here downwards.
+_HIGHEST_PROBE_PORT = 65000
+#: LCM states of a VM that is being removed: EPILOG, SHUTDOWN and CLEANUP_DELETE.
+_TERMINATING_STATES = ("11", "12", "23")
 
 
-class Machine:
-    """A virtual machine, and OpenNebula as its administrator uses it."""
+class TrialVm:
+    """A test VM, managed through oned's API with an administrator's credentials."""
 
     def __init__(self, endpoint: str, auth_file: str, ca_file: str) -> None:
-        self._oned = Client(endpoint, auth_file, ca_file, CALL_S)
+        self._oned = Client(endpoint, auth_file, ca_file, CALL_TIMEOUT_S)
         self._mark = f"{socket.gethostname()} {os.getpid()} {_start_time(os.getpid())}"
-        self._number = -1
-        self._mine = False
+        self._vm_id = -1
+        self._needs_removal = False
 
     def start(
-        self, name: str, owner: str, key: str, lifetime_s: int, probe: "dict[str, Any]"
+        self,
+        template_name: str,
+        owner: str,
+        public_key: str,
+        lifetime_s: int,
+        probe: "dict[str, Any]",
     ) -> "dict[str, Any]":
-        """Start the machine from a template, and let an ssh key in.
+        """Instantiate the VM from a template, and authorize an SSH public key in it.
 
-        OpenNebula itself removes it after its lifetime. With a lifetime of 0 it stays, and has the
-        security groups of its template and network only.
+        OpenNebula itself removes the VM after its lifetime. With a lifetime of 0 the VM stays, and
+        has only the security groups of its template and network.
 
-        :param probe: the ``port`` of ssh, the network ``drivers`` that filter, and whether the
-            machine may run ``here``.
+        :param probe: ``port`` is the SSH port, ``drivers`` are the network drivers that enforce
+        security groups, and ``here`` says whether the VM may run on this host.
         """
-        source = self._template(name, owner)
-        card = source.find("TEMPLATE/NIC")
-        if card is None:
-            raise OneError(f"the template {name!r} has no NIC")
-        # What is sent replaces all attributes of the same name, so the template's are copied.
-        more = ElementTree.Element("TEMPLATE")
-        _add(more, MARK, self._mark)
-        context = source.find("TEMPLATE/CONTEXT")
+        template = self._site_template(template_name, owner)
+        nic = template.find("TEMPLATE/NIC")
+        if nic is None:
+            raise OneError(f"the template {template_name!r} has no NIC")
+        # An override replaces all attributes of the same name, so copy the template's first.
+        overrides = ElementTree.Element("TEMPLATE")
+        _add_child(overrides, MARK, self._mark)
+        context = template.find("TEMPLATE/CONTEXT")
         if context is None:
             context = ElementTree.Element("CONTEXT")
-            _add(context, "NETWORK", "YES")
-        keys = context.find("SSH_PUBLIC_KEY")
-        if keys is None:
-            keys = _add(context, "SSH_PUBLIC_KEY", "")
-        keys.text = f"{key}\n{keys.text or ''}".strip()
-        more.append(context)
-        net = self._network(card)
-        driver = net.findtext("VN_MAD", "") if net is not None else ""
-        filters = driver in probe["drivers"]
-        # Security groups filter only what crosses a bridge, and not what its host sends.
-        bridged = net is not None and _is_bridged(net, always=filters and probe["here"])
-        if bridged:
-            more.extend(source.findall("TEMPLATE/NIC_ALIAS"))
-            more.append(_second_address(card))
-        if lifetime_s:
-            end = _add(more, "SCHED_ACTION", "")
-            _add(end, "ACTION", "terminate-hard")
-            _add(end, "TIME", f"+{lifetime_s}")
-        self._mine = True
-        hold = filters and lifetime_s > 0
-        text = write_xml(more)
-        self._number = self._oned.call(
-            "one.template.instantiate",
-            *(int(source.findtext("ID", "")), _NAME, hold, text, False),
+            _add_child(context, "NETWORK", "YES")
+        authorized_keys = context.find("SSH_PUBLIC_KEY")
+        if authorized_keys is None:
+            authorized_keys = _add_child(context, "SSH_PUBLIC_KEY", "")
+        authorized_keys.text = f"{public_key}\n{authorized_keys.text or ''}".strip()
+        overrides.append(context)
+        network = self._network_of(nic)
+        driver = network.findtext("VN_MAD", "") if network is not None else ""
+        enforces_groups = driver in probe["drivers"]
+        # Security groups filter only traffic that crosses the bridge, not traffic from the VM's
+        # host.
+        bridged = network is not None and _needs_ssh_via_bridge(
+            network, always=enforces_groups and probe["here"]
         )
-        closed = control = 0
-        if hold:
-            closed, control = self._admit(probe["port"], bridged=bridged)
-            self._oned.call("one.vm.action", "release", self._number)
-        elif filters:
-            closed = _closed_port(self._oned.info("one.vm.info", self._number), (probe["port"],))
+        if bridged:
+            overrides.extend(template.findall("TEMPLATE/NIC_ALIAS"))
+            overrides.append(_client_alias(nic))
+        if lifetime_s:
+            auto_terminate = _add_child(overrides, "SCHED_ACTION", "")
+            _add_child(auto_terminate, "ACTION", "terminate-hard")
+            _add_child(auto_terminate, "TIME", f"+{lifetime_s}")
+        self._needs_removal = True
+        start_on_hold = enforces_groups and lifetime_s > 0
+        overrides_xml = write_xml(overrides)
+        self._vm_id = self._oned.call(
+            "one.template.instantiate",
+            *(int(template.findtext("ID", "")), _VM_NAME, start_on_hold, overrides_xml, False),
+        )
+        closed_port = control_port = 0
+        if start_on_hold:
+            closed_port, control_port = self._attach_probe_group(probe["port"], bridged=bridged)
+            self._oned.call("one.vm.action", "release", self._vm_id)
+        elif enforces_groups:
+            closed_port = _closed_port(
+                self._oned.info("one.vm.info", self._vm_id), (probe["port"],)
+            )
         return {
-            "number": self._number,
+            "number": self._vm_id,
             "user": context.findtext("USERNAME") or "root",
             "bridged": bridged,
             "driver": driver,
-            "closed": closed,
-            "control": control,
+            "closed": closed_port,
+            "control": control_port,
         }
 
-    def _pool(self, word: str) -> "list[ElementTree.Element]":
-        # What is left out is then reported as missing.
-        return list(read_pool(self._oned.info, f"one.{word}pool.info", lambda *_: None))
+    def _read_pool(self, kind: str) -> "list[ElementTree.Element]":
+        # Unreadable objects are skipped; the caller then reports them as missing.
+        return list(read_pool(self._oned.info, f"one.{kind}pool.info", lambda *_: None))
 
-    def _template(self, name: str, owner: str) -> ElementTree.Element:
-        """Return the site's template. That of a user would be started with oneadmin's rights."""
-        pool = self._pool("template")
-        ours = Ownership.read(self._oned.info, self._oned.user)
-        found = ours.find("template", pool, name, owner)
-        if found is not None:
-            return found
-        for one in pool:
-            if text_of(one, "NAME") == name:
-                who = printable(text_of(one, "UNAME"))
-                raise OneError(f"the template {name!r} is not the site's: it belongs to {who}")
-        names = ", ".join(sorted({text_of(one, "NAME") for one in pool}))
+    def _site_template(self, name: str, owner: str) -> ElementTree.Element:
+        """Return the site's own template of this name, or raise OneError.
+
+        A user's template is refused, because it would be instantiated with oneadmin's rights.
+        """
+        templates = self._read_pool("template")
+        ownership = Ownership.read(self._oned.info, self._oned.user)
+        site_template = ownership.find("template", templates, name, owner)
+        if site_template is not None:
+            return site_template
+        for template in templates:
+            if text_of(template, "NAME") == name:
+                owner_name = printable(text_of(template, "UNAME"))
+                raise OneError(
+                    f"the template {name!r} is not the site's: it belongs to {owner_name}"
+                )
+        names = ", ".join(sorted({text_of(template, "NAME") for template in templates}))
         raise OneError(f"no template {name!r}; there are: {printable(names) or 'none'}")
 
-    def _network(self, card: ElementTree.Element) -> "ElementTree.Element | None":
-        if card.findtext("NETWORK_ID"):
-            return self._oned.info("one.vn.info", min(number_of(card, "NETWORK_ID"), 1 << 30))
-        pool = self._pool("vn")
-        name = text_of(card, "NETWORK")
-        if card.findtext("NETWORK_UID"):
-            pool = [one for one in pool if number_of(one, "UID") == number_of(card, "NETWORK_UID")]
-            return next((one for one in pool if text_of(one, "NAME") == name), None)
-        return find_owned(pool, name, text_of(card, "NETWORK_UNAME") or self._oned.user)
+    def _network_of(self, nic: ElementTree.Element) -> "ElementTree.Element | None":
+        """Return the virtual network that a template's NIC refers to by ID or name, or None."""
+        if nic.findtext("NETWORK_ID"):
+            return self._oned.info("one.vn.info", min(number_of(nic, "NETWORK_ID"), 1 << 30))
+        networks = self._read_pool("vn")
+        name = text_of(nic, "NETWORK")
+        if nic.findtext("NETWORK_UID"):
+            networks = [
+                network
+                for network in networks
+                if number_of(network, "UID") == number_of(nic, "NETWORK_UID")
+            ]
+            return next((network for network in networks if text_of(network, "NAME") == name), None)
+        return find_owned(networks, name, text_of(nic, "NETWORK_UNAME") or self._oned.user)
 
-    def _admit(self, ssh_port: int, *, bridged: bool) -> "tuple[int, int]":
-        """Give the held machine a security group that lets the ssh client in, and nobody else.
+    def _attach_probe_group(self, ssh_port: int, *, bridged: bool) -> "tuple[int, int]":
+        """Attach a security group that admits only the SSH client to the VM, which is on hold.
 
-        Return a port that stays closed, and one that is open although nothing listens there. Groups
-        that leave no port closed are taken from the machine.
+        Return a port that stays closed, and a control port that is open although nothing listens on
+        it. If the VM's other groups leave no port closed, detach them.
         """
-        machine = self._oned.info("one.vm.info", self._number)
-        address = address_of(machine, "NIC")
-        client = address_of(machine, "NIC_ALIAS[last()]") if bridged else _sender(address)
-        if not client:
+        vm = self._oned.info("one.vm.info", self._vm_id)
+        address = address_of(vm, "NIC")
+        client_address = (
+            address_of(vm, "NIC_ALIAS[last()]") if bridged else _source_address(address)
+        )
+        if not client_address:
             return 0, 0
-        closed = _closed_port(machine, (ssh_port,))
+        closed_port = _closed_port(vm, (ssh_port,))
         rules = []
-        replaced = [] if closed else _groups(machine)
-        if not closed:
-            closed = _FIRST_PORT - (ssh_port == _FIRST_PORT)
+        groups_to_detach = [] if closed_port else _security_group_ids(vm)
+        if not closed_port:
+            closed_port = _HIGHEST_PROBE_PORT - (ssh_port == _HIGHEST_PROBE_PORT)
             rules.append('PROTOCOL="ALL",RULE_TYPE="OUTBOUND"')
-        control = closed + 1 + (ssh_port == closed + 1)
-        ports = f'RANGE="{ssh_port},{control}"'
-        rules.append(f'PROTOCOL="TCP",RULE_TYPE="INBOUND",{ports},IP="{client}",SIZE="1"')
-        lines = [f'NAME="{_NAME}-{self._number}"', f'{MARK}="{self._mark}"']
+        control_port = closed_port + 1 + (ssh_port == closed_port + 1)
+        ports = f'RANGE="{ssh_port},{control_port}"'
+        rules.append(f'PROTOCOL="TCP",RULE_TYPE="INBOUND",{ports},IP="{client_address}",SIZE="1"')
+        lines = [f'NAME="{_VM_NAME}-{self._vm_id}"', f'{MARK}="{self._mark}"']
         lines += [f"RULE=[{rule}]" for rule in rules]
-        group = self._oned.call("one.secgroup.allocate", "\n".join(lines))
-        card = int(machine.findtext("TEMPLATE/NIC/NIC_ID", ""))
-        self._oned.call("one.vm.attachsg", self._number, card, group)
-        for other in replaced:
-            self._oned.call("one.vm.detachsg", self._number, card, int(other))
-        return closed, control
+        group_id = self._oned.call("one.secgroup.allocate", "\n".join(lines))
+        nic_id = int(vm.findtext("TEMPLATE/NIC/NIC_ID", ""))
+        self._oned.call("one.vm.attachsg", self._vm_id, nic_id, group_id)
+        for old_group_id in groups_to_detach:
+            self._oned.call("one.vm.detachsg", self._vm_id, nic_id, int(old_group_id))
+        return closed_port, control_port
 
     def info(self) -> str:
-        """Return OpenNebula's description of the machine, as XML."""
-        return str(self._oned.call("one.vm.info", self._number))
+        """Return the VM's XML from ``one.vm.info``."""
+        return str(self._oned.call("one.vm.info", self._vm_id))
 
     def log(self) -> str:
-        """Return the last lines of the machine's log."""
-        for place in _LOGS:
+        """Return the last lines of the VM's log."""
+        for path_pattern in _LOG_PATHS:
             try:
-                text = Path(place.format(self._number)).read_text("utf-8", "replace")
+                text = Path(path_pattern.format(self._vm_id)).read_text("utf-8", "replace")
             except OSError:
                 continue
             return "\n".join(map(printable, text.strip().splitlines()[-_LOG_LINES:]))
         return ""
 
     def keep(self) -> None:
-        """Leave the machine to the admin."""
-        self._oned.call("one.vm.update", self._number, f'{MARK}="{KEPT}"', 1)
+        """Mark the VM as kept for the admin, so that the cleanup leaves it running."""
+        self._oned.call("one.vm.update", self._vm_id, f'{MARK}="{KEPT}"', 1)
         self.remove()
 
     def remove(self) -> None:
-        """Remove the machine, and wait until it is gone."""
-        if self._mine:
-            # By its mark: if the answer to the start was lost, its number is unknown.
-            self._remove_all(lambda mark: mark == self._mark)
-            self._mine = False
+        """Remove the VM that this program has started, and wait until it is gone."""
+        if self._needs_removal:
+            # Find the VM by its mark: if the reply to the instantiation was lost, its ID is
+            # unknown.
+            self._remove_marked(lambda mark: mark == self._mark)
+            self._needs_removal = False
 
     def remove_leftovers(self) -> "list[int]":
-        """Remove test machines whose program was killed; return their numbers."""
-        return self._remove_all(_is_leftover)
+        """Remove test VMs whose creating process was killed, and return their IDs."""
+        return self._remove_marked(_is_leftover)
 
-    def _remove_all(self, wanted: Any) -> "list[int]":  # noqa: ANN401 - a function
-        # An admin's other machines can have the mark from a user's template.
-        pool = read_vms(self._oned, lambda *_: None, owner=MINE)
-        numbers = [one.vm_id for one in pool if one.name == _NAME and wanted(one.attribute(MARK))]
-        for number in numbers:
-            self._remove_one(number)
+    def _remove_marked(self, mark_matches: Any) -> "list[int]":  # noqa: ANN401 - a function
+        """Remove the test VMs and security groups whose mark matches; return the VM IDs."""
+        # Check the name too: the admin's other VMs can inherit the mark from a user's template.
+        vms = read_vms(self._oned, lambda *_: None, owner=MINE)
+        vm_ids = [
+            vm.vm_id for vm in vms if vm.name == _VM_NAME and mark_matches(vm.attribute(MARK))
+        ]
+        for vm_id in vm_ids:
+            self._terminate_and_wait(vm_id)
         for group in self._oned.info("one.secgrouppool.info", -3, -1, -1).findall("SECURITY_GROUP"):
-            if wanted(group.findtext(f"TEMPLATE/{MARK}") or ""):
+            if mark_matches(group.findtext(f"TEMPLATE/{MARK}") or ""):
                 self._oned.call("one.secgroup.delete", int(group.findtext("ID", "")))
-        return numbers
+        return vm_ids
 
-    def _remove_one(self, number: int) -> None:
-        end = time.monotonic() + REMOVAL_S
+    def _terminate_and_wait(self, vm_id: int) -> None:
+        deadline = time.monotonic() + REMOVAL_TIMEOUT_S
         while True:
-            one = self._oned.info("one.vm.info", number)
-            if one.findtext("STATE") == _DONE:
+            vm = self._oned.info("one.vm.info", vm_id)
+            if vm.findtext("STATE") == _DONE_STATE:
                 return
-            if time.monotonic() > end:
+            if time.monotonic() > deadline:
                 raise OneError(
-                    f"VM {number} is not gone after {REMOVAL_S:.0f} s; see: onevm show {number}"
+                    f"VM {vm_id} is not gone after {REMOVAL_TIMEOUT_S:.0f} s; see: onevm"
+                    f" show {vm_id}"
                 )
-            if one.findtext("LCM_STATE") not in _ENDING:
+            if vm.findtext("LCM_STATE") not in _TERMINATING_STATES:
                 try:
-                    self._oned.call("one.vm.action", "terminate-hard", number)
+                    self._oned.call("one.vm.action", "terminate-hard", vm_id)
                 except RefusedError:
-                    # It is refused while the image is copied or the machine starts.
-                    self._oned.call("one.vm.recover", number, 3)
+                    # Refused while the image is copied or the VM boots, so use recover --delete
+                    # (3).
+                    self._oned.call("one.vm.recover", vm_id, 3)
             time.sleep(_PAUSE_S)
 
 
-def _add(parent: ElementTree.Element, tag: str, text: str) -> ElementTree.Element:
+def _add_child(parent: ElementTree.Element, tag: str, text: str) -> ElementTree.Element:
     child = ElementTree.SubElement(parent, tag)
     child.text = text
     return child
 
 
-def _is_bridged(net: ElementTree.Element, *, always: bool) -> bool:
-    """Whether ssh must come from the machine's bridge, as when this host is not in its network."""
-    address = net.findtext("AR_POOL/AR/IP") or net.findtext("AR_POOL/AR/IP6")
-    if not address or net.findtext("BRIDGE_TYPE") != "linux":
+def _needs_ssh_via_bridge(network: ElementTree.Element, *, always: bool) -> bool:
+    """Return whether SSH must come from the VM's Linux bridge instead of from this host.
+
+    That is so if ``always`` is set, or if this host has no direct route to the VM's network.
+    """
+    address = network.findtext("AR_POOL/AR/IP") or network.findtext("AR_POOL/AR/IP6")
+    if not address or network.findtext("BRIDGE_TYPE") != "linux":
         return False
     route = subprocess.run(
         ["ip", "route", "get", address],
@@ -253,61 +284,65 @@ def _is_bridged(net: ElementTree.Element, *, always: bool) -> bool:
     return always or route.returncode != 0 or b" via " in route.stdout
 
 
-def address_of(machine: ElementTree.Element, card: str) -> str:
-    """Return the address of a machine's card; an empty text if it has none."""
-    found = (machine.findtext(f"TEMPLATE/{card}/{key}") for key in ("IP", "IP6_GLOBAL", "IP6"))
-    return next(filter(None, found), "")
+def address_of(vm: ElementTree.Element, nic_path: str) -> str:
+    """Return the first IP address of the VM's NIC at ``TEMPLATE/<nic_path>``, or ""."""
+    addresses = (vm.findtext(f"TEMPLATE/{nic_path}/{key}") for key in ("IP", "IP6_GLOBAL", "IP6"))
+    return next(filter(None, addresses), "")
 
 
-def _sender(address: str) -> str:
-    """Return the address from which this host connects to another; empty if it has no route."""
+def _source_address(destination: str) -> str:
+    """Return this host's source address for a destination; empty if there is no route."""
     with socket.socket(
-        socket.AF_INET6 if ":" in address else socket.AF_INET, socket.SOCK_DGRAM
-    ) as one:
-        return "" if not address or one.connect_ex((address, 9)) else str(one.getsockname()[0])
+        socket.AF_INET6 if ":" in destination else socket.AF_INET, socket.SOCK_DGRAM
+    ) as udp_socket:
+        return (
+            ""
+            if not destination or udp_socket.connect_ex((destination, 9))
+            else str(udp_socket.getsockname()[0])
+        )
 
 
-def _groups(machine: ElementTree.Element) -> "list[str]":
-    return list(filter(None, (machine.findtext("TEMPLATE/NIC/SECURITY_GROUPS") or "").split(",")))
+def _security_group_ids(vm: ElementTree.Element) -> "list[str]":
+    return list(filter(None, (vm.findtext("TEMPLATE/NIC/SECURITY_GROUPS") or "").split(",")))
 
 
-def _closed_port(machine: ElementTree.Element, others: "tuple[int, ...]") -> int:
-    """Return a TCP port that the groups of the first card open to nobody; 0 if there is none."""
-    groups = set(_groups(machine))
-    if not groups:
-        return 0  # the driver then allows everything
-    spans = {(port, port) for port in others}
-    for rule in machine.findall("TEMPLATE/SECURITY_GROUP_RULE"):
+def _closed_port(vm: ElementTree.Element, excluded_ports: "tuple[int, ...]") -> int:
+    """Return a TCP port that the first NIC's security groups block; 0 if there is none."""
+    group_ids = set(_security_group_ids(vm))
+    if not group_ids:
+        return 0  # without security groups, the driver allows everything
+    skipped_ranges = {(port, port) for port in excluded_ports}
+    for rule in vm.findall("TEMPLATE/SECURITY_GROUP_RULE"):
         if (
-            rule.findtext("SECURITY_GROUP_ID") in groups
+            rule.findtext("SECURITY_GROUP_ID") in group_ids
             and rule.findtext("RULE_TYPE", "").upper() == "INBOUND"
             and rule.findtext("PROTOCOL", "").upper() in ("TCP", "ALL")
         ):
             for part in (rule.findtext("RANGE") or "0:65535").split(","):
-                ends = numbers_in(part) or [0]
-                spans.add((ends[0], ends[-1]))
-    port = _FIRST_PORT
-    for first, last in sorted(spans, key=lambda span: -span[1]):
+                bounds = numbers_in(part) or [0]
+                skipped_ranges.add((bounds[0], bounds[-1]))
+    port = _HIGHEST_PROBE_PORT
+    for first, last in sorted(skipped_ranges, key=lambda port_range: -port_range[1]):
         port = first - 1 if first <= port <= last else port
     return max(port, 0)
 
 
-def _second_address(card: ElementTree.Element) -> ElementTree.Element:
-    """Reserve an address for the ssh client, as an alias that the machine itself does not use."""
+def _client_alias(nic: ElementTree.Element) -> ElementTree.Element:
+    """Return an external NIC alias, which reserves an address for the SSH client."""
     alias = ElementTree.Element("NIC_ALIAS")
     for key in ("NETWORK", "NETWORK_ID", "NETWORK_UNAME", "NETWORK_UID"):
-        if card.findtext(key):
-            _add(alias, key, card.findtext(key, ""))
-    _add(alias, "PARENT", card.findtext("NAME") or "NIC0")
-    _add(alias, "EXTERNAL", "YES")
+        if nic.findtext(key):
+            _add_child(alias, key, nic.findtext(key, ""))
+    _add_child(alias, "PARENT", nic.findtext("NAME") or "NIC0")
+    _add_child(alias, "EXTERNAL", "YES")
     return alias
 
 
 def _is_leftover(mark: str) -> bool:
-    """Whether the program of a mark ran on this host, and has ended."""
+    """Return whether the process named in a mark ran on this host and has ended."""
     host, _, process = mark.partition(" ")
-    pid, _, start = process.partition(" ")
-    return host == socket.gethostname() and pid.isdecimal() and _start_time(pid[:10]) != start
+    pid, _, start_time = process.partition(" ")
+    return host == socket.gethostname() and pid.isdecimal() and _start_time(pid[:10]) != start_time
 
 
 def _start_time(pid: "int | str") -> str:
@@ -319,46 +354,46 @@ def _start_time(pid: "int | str") -> str:
         return ""
 
 
-def requests() -> Any:  # noqa: ANN401 - an iterator, which Python 3.6 cannot say here
-    """Iterate over the requests until the input ends, or nothing comes for too long."""
-    rest = b""
-    while select.select([0], [], [], SILENCE_S)[0]:
-        part = os.read(0, 1 << 16)
-        if not part:
+def read_requests() -> Any:  # noqa: ANN401 - an iterator, which Python 3.6 cannot say here
+    """Yield the JSON requests from stdin, until it closes or the idle timeout expires."""
+    partial_line = b""
+    while select.select([0], [], [], IDLE_TIMEOUT_S)[0]:
+        chunk = os.read(0, 1 << 16)
+        if not chunk:
             return
-        *lines, rest = (rest + part).split(b"\n")
+        *lines, partial_line = (partial_line + chunk).split(b"\n")
         for line in lines:
             yield json.loads(line.decode())
 
 
-def serve(machine: Machine) -> None:
-    """Answer requests, and remove the machine at their end."""
+def serve(vm: TrialVm) -> None:
+    """Call the VM's method for each request, and remove the VM when the requests end."""
     try:
-        for name, *arguments in requests():
+        for method_name, *arguments in read_requests():
             try:
-                answer = {"value": getattr(machine, name)(*arguments)}
+                reply = {"value": getattr(vm, method_name)(*arguments)}
             except (OneError, OSError) as error:
-                answer = {"error": getattr(error, "reason", str(error))}
-            print(json.dumps(answer), flush=True)
+                reply = {"error": getattr(error, "reason", str(error))}
+            print(json.dumps(reply), flush=True)
     finally:
-        for number in (signal.SIGTERM, signal.SIGHUP, signal.SIGINT):
-            signal.signal(number, signal.SIG_IGN)
-        end = time.monotonic() + REMOVAL_S
-        while time.monotonic() < end:
+        for signal_number in (signal.SIGTERM, signal.SIGHUP, signal.SIGINT):
+            signal.signal(signal_number, signal.SIG_IGN)
+        deadline = time.monotonic() + REMOVAL_TIMEOUT_S
+        while time.monotonic() < deadline:
             # OpenNebula may be restarting just now.
             try:
-                machine.remove()
+                vm.remove()
                 break
             except OneError:
                 time.sleep(_PAUSE_S)
 
 
-def _stop(*_: Any) -> None:  # noqa: ANN401 - the handler of a signal
+def _exit_on_signal(*_: Any) -> None:  # noqa: ANN401 - the handler of a signal
     raise SystemExit(1)
 
 
 def main() -> None:
     """Serve requests; a signal ends them, so that the VM is still removed."""
     for signal_number in (signal.SIGTERM, signal.SIGHUP, signal.SIGINT):
-        signal.signal(signal_number, _stop)
-    serve(Machine(*sys.argv[1:4]))
+        signal.signal(signal_number, _exit_on_signal)
+    serve(TrialVm(*sys.argv[1:4]))

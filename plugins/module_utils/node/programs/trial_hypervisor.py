@@ -1,10 +1,11 @@
-"""Wait until a virtual machine lets an ssh key in. This program runs on a host that reaches it.
+"""Wait until a test VM accepts an SSH key. This program runs on a host that can reach the VM.
 
-It reads one line of JSON, and writes one for each event: ``waiting``; ``answers``, once an ssh
-server does; ``refused`` with the reason; ``in``; and, if it is given a ``closed`` port, ``probed``
-with what that and the port ``control`` do. With ``bridge``, the program first gets a network
-namespace of its own on that bridge, with the address ``own``. The kernel removes it when the
-program ends, however it ends.
+It reads a request as one line of JSON, and writes one line per event: ``waiting``; ``answers`` once
+the SSH server responds; ``refused`` with the reason; ``in`` after a login; and, if the request has
+a ``closed`` port, ``probed`` with the responses of that port and of the ``control`` port.
+
+With ``bridge``, the program first moves into its own network namespace on that bridge, with the
+address ``own``. The kernel removes the namespace when the program ends, even if it is killed.
 
 Requires only Python 3.6.
 """
@@ -24,194 +25,222 @@ from typing import Any
 
 _CLONE_NEWNET = 0x40000000
 _PAUSE_S = 0.5
-_CONNECT_S = 2.0
-_LOGIN_S = 20.0
-_PROBE_S = 10.0
-#: A machine that has let the key in may be busy with its first start.
-_BUSY_S = 120.0
-SCRIPT_S = 600.0
-_MOST_OUTPUT = 1 << 16
-#: Time for one repetition of a lost request.
-_SILENCE_S = 1.5
-_WORD = "b2ct-is-in"
+_CONNECT_TIMEOUT_S = 2.0
+_LOGIN_TIMEOUT_S = 20.0
+_PROBE_TIMEOUT_S = 10.0
+#: SSH connect timeout for scripts: after the first login, the VM may still be busy booting.
+_BUSY_VM_TIMEOUT_S = 120.0
+SCRIPT_TIMEOUT_S = 600.0
+_MAX_OUTPUT_CHARS = 1 << 16
+#: Long enough for one retransmission of a lost SYN.
+_CLOSED_PORT_WAIT_S = 1.5
+_LOGIN_MARKER = "b2ct-is-in"
 
 
-def tell(event: str, **more: str) -> None:
-    """Write an event. This ends the program if nobody reads it any more."""
-    print(json.dumps({"event": event, **more}), flush=True)
+def emit_event(event: str, **details: str) -> None:
+    """Print an event as a line of JSON. A closed pipe ends the program."""
+    print(json.dumps({"event": event, **details}), flush=True)
 
 
-def join(bridge: str, own: str, address: str) -> None:
-    """Move this process into a network with only the bridge, and give it an address there."""
-    parent = os.getppid()
+def join_bridge(bridge: str, own_address: str, vm_address: str) -> None:
+    """Move this process into a new network namespace that a veth pair links to a bridge.
+
+    The namespace gets the address ``own_address``, and a route to ``vm_address`` only.
+    """
+    parent_pid = os.getppid()
     if ctypes.CDLL(None, use_errno=True).unshare(_CLONE_NEWNET):
         raise SystemExit(f"cannot make a network namespace: {os.strerror(ctypes.get_errno())}")
-    port = f"b2ct{os.getpid()}"
+    veth_name = f"b2ct{os.getpid()}"
     mac = ":".join(f"{byte:02x}" for byte in b"\xfe\xff" + os.urandom(4))
-    outside = ["nsenter", f"--net=/proc/{parent}/ns/net"]
-    version = ["-6"] if ":" in own else ["-4"]
-    length = "128" if ":" in own else "32"
-    nodad = ["nodad"] if ":" in own else []
+    in_parent_netns = ["nsenter", f"--net=/proc/{parent_pid}/ns/net"]
+    ip_family = ["-6"] if ":" in own_address else ["-4"]
+    prefix_length = "128" if ":" in own_address else "32"
+    nodad = ["nodad"] if ":" in own_address else []
     for command in (
-        ["ip", "link", "add", "eth0", "type", "veth", "peer", "name", port, "netns", str(parent)],
-        # A bridge takes the lowest address and MTU of its ports, which must not be this one's.
-        [*outside, "ip", "link", "set", port, "address", mac, "mtu", "65535"],
-        [*outside, "ip", "link", "set", port, "master", bridge, "up"],
-        ["ip", "address", "add", f"{own}/{length}", "dev", "eth0", *nodad],
+        [
+            "ip",
+            "link",
+            "add",
+            "eth0",
+            "type",
+            "veth",
+            "peer",
+            "name",
+            veth_name,
+            "netns",
+            str(parent_pid),
+        ],
+        # A bridge adopts the lowest MAC address and MTU of its ports, so give this port high ones.
+        [*in_parent_netns, "ip", "link", "set", veth_name, "address", mac, "mtu", "65535"],
+        [*in_parent_netns, "ip", "link", "set", veth_name, "master", bridge, "up"],
+        ["ip", "address", "add", f"{own_address}/{prefix_length}", "dev", "eth0", *nodad],
         ["ip", "link", "set", "eth0", "up"],
-        ["ip", *version, "route", "add", f"{address}/{length}", "dev", "eth0"],
+        ["ip", *ip_family, "route", "add", f"{vm_address}/{prefix_length}", "dev", "eth0"],
     ):
-        done = subprocess.run(
+        result = subprocess.run(
             command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False
         )
-        if done.returncode:
-            raise SystemExit(f"{' '.join(command)}: {done.stdout.decode(errors='replace').strip()}")
+        if result.returncode:
+            raise SystemExit(
+                f"{' '.join(command)}: {result.stdout.decode(errors='replace').strip()}"
+            )
 
 
-def answers(address: str, port: int) -> bool:
-    """Whether an ssh server answers."""
+def ssh_responds(address: str, port: int) -> bool:
+    """Return whether an SSH server sends its banner on this address and port."""
     try:
-        with socket.create_connection((address, port), _CONNECT_S) as link:
-            return link.recv(4) == b"SSH-"
+        with socket.create_connection((address, port), _CONNECT_TIMEOUT_S) as connection:
+            return connection.recv(4) == b"SSH-"
     except OSError:
         return False
 
 
-def _ssh(address: str, port: int, user: str, key: str, connect_s: float) -> "list[str]":
-    # The machine is new: its host key is unknown, and nothing secret is sent to it.
+def _ssh_argv(
+    address: str, port: int, user: str, key_file: str, connect_timeout_s: float
+) -> "list[str]":
+    # Skip the host key check: the VM is new, and nothing secret is sent to it.
     options = (
         *("BatchMode=yes", "IdentitiesOnly=yes", "IdentityAgent=none", "LogLevel=ERROR"),
         *("StrictHostKeyChecking=no", "UserKnownHostsFile=/dev/null"),
-        *("PreferredAuthentications=publickey", f"ConnectTimeout={connect_s:.0f}"),
+        *("PreferredAuthentications=publickey", f"ConnectTimeout={connect_timeout_s:.0f}"),
     )
-    command = ["ssh", "-F", "none", "-T", "-i", key, "-p", str(port), "-l", user]
+    command = ["ssh", "-F", "none", "-T", "-i", key_file, "-p", str(port), "-l", user]
     for option in options:
         command += ["-o", option]
     return [*command, address]
 
 
-def run_script(address: str, port: int, user: str, key: str, script: str) -> str:
-    """Run a shell script as root on the machine; return its output, or why it has failed."""
+def run_script(address: str, port: int, user: str, key_file: str, script: str) -> str:
+    """Run a shell script as root in the VM; return its output, or why it has failed."""
     shell = 'if [ "$(id -u)" = 0 ]; then sh; else sudo -n sh; fi'
     for _ in range(2):
         try:
-            done = subprocess.run(
-                [*_ssh(address, port, user, key, _BUSY_S), shell],
+            result = subprocess.run(
+                [*_ssh_argv(address, port, user, key_file, _BUSY_VM_TIMEOUT_S), shell],
                 input=script.encode(),
                 stdout=subprocess.PIPE,
                 stderr=subprocess.PIPE,
-                timeout=SCRIPT_S,
+                timeout=SCRIPT_TIMEOUT_S,
                 check=False,
             )
         except subprocess.TimeoutExpired:
-            return f"no answer within {SCRIPT_S:.0f} s"
-        output = done.stdout.decode(errors="replace")
-        # This is what cloud-init answers to the key of root.
-        other = re.match('Please login as the user "([a-z_][a-z0-9_-]*)"', output)
-        if not other:
+            return f"no answer within {SCRIPT_TIMEOUT_S:.0f} s"
+        output = result.stdout.decode(errors="replace")
+        # cloud-init answers a root login with the name of the user to use; retry as that user.
+        user_hint = re.match('Please login as the user "([a-z_][a-z0-9_-]*)"', output)
+        if not user_hint:
             break
-        user = other.group(1)
-    if done.returncode:
-        output = f"exit code {done.returncode}: {output} {done.stderr.decode(errors='replace')}"
-    return output[-_MOST_OUTPUT:]
+        user = user_hint.group(1)
+    if result.returncode:
+        output = f"exit code {result.returncode}: {output} {result.stderr.decode(errors='replace')}"
+    return output[-_MAX_OUTPUT_CHARS:]
 
 
-def log_in(address: str, port: int, user: str, key: str) -> str:
-    """Log in with the key; return why that fails, or an empty text."""
-    client = subprocess.Popen(
-        [*_ssh(address, port, user, key, _CONNECT_S), f"echo {_WORD}"],
+def log_in(address: str, port: int, user: str, key_file: str) -> str:
+    """Try an SSH login with a key; return the error message, or "" on success."""
+    ssh = subprocess.Popen(
+        [*_ssh_argv(address, port, user, key_file, _CONNECT_TIMEOUT_S), f"echo {_LOGIN_MARKER}"],
         stdin=subprocess.DEVNULL,
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,
     )
-    signal.alarm(int(_LOGIN_S))
+    signal.alarm(int(_LOGIN_TIMEOUT_S))
     try:
-        assert client.stdout is not None
-        assert client.stderr is not None
-        # Images of many vendors let the key of root in only to name the user to log in as.
-        if client.stdout.readline():
+        assert ssh.stdout is not None
+        assert ssh.stderr is not None
+        # Any output counts: many vendors' images accept root's key only to print another user name.
+        if ssh.stdout.readline():
             return ""
-        lines = client.stderr.read().decode(errors="replace").strip().splitlines()
-        return lines[-1] if lines else "ssh gives no reason"
+        error_lines = ssh.stderr.read().decode(errors="replace").strip().splitlines()
+        return error_lines[-1] if error_lines else "ssh gives no reason"
     except TimeoutError:
-        return f"no answer to the login within {_LOGIN_S:.0f} s"
+        return f"no answer to the login within {_LOGIN_TIMEOUT_S:.0f} s"
     finally:
         signal.alarm(0)
-        client.kill()
-        client.wait()
+        ssh.kill()
+        ssh.wait()
 
 
-def _knock(address: str, port: int) -> socket.socket:
-    link = socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET)
-    link.setblocking(False)
-    link.connect_ex((address, port))
-    return link
+def _start_connect(address: str, port: int) -> socket.socket:
+    """Start a non-blocking TCP connection, and return its socket."""
+    connection = socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET)
+    connection.setblocking(False)
+    connection.connect_ex((address, port))
+    return connection
 
 
-def _reaction(link: socket.socket, seconds: float) -> str:
-    """Return ``answers`` for a connection, a reset or an ICMP error; else ``silent``."""
-    return "answers" if select.select([], [link], [], seconds)[1] else "silent"
+def _connect_outcome(connection: socket.socket, timeout_s: float) -> str:
+    """Return ``answers`` on a connection, reset or ICMP error; ``silent`` on a timeout."""
+    return "answers" if select.select([], [connection], [], timeout_s)[1] else "silent"
 
 
-def probe(address: str, port: int, closed: int, control: int) -> "dict[str, str]":
-    """Return what a port does that security groups close, and one that they open.
+def probe_ports(
+    address: str, ssh_port: int, closed_port: int, control_port: int
+) -> "dict[str, str]":
+    """Return how two ports respond: one that security groups close, and one that they open.
 
-    Nothing listens on either, so the machine refuses a request that reaches it. The closed port is
-    asked first: its answer would be there before those of the other port and of ssh.
+    Nothing listens on either port, so the VM rejects any connection that reaches it. The closed
+    port is tried first: its reply would arrive before those of the control port and of SSH.
     """
-    with _knock(address, closed) as first:
-        other = ""
-        if control:
-            with _knock(address, control) as second:
-                other = _reaction(second, _PROBE_S)
-        end = time.monotonic() + _LOGIN_S
-        while not answers(address, port):
-            if time.monotonic() > end:
+    with _start_connect(address, closed_port) as closed_socket:
+        control_outcome = ""
+        if control_port:
+            with _start_connect(address, control_port) as control_socket:
+                control_outcome = _connect_outcome(control_socket, _PROBE_TIMEOUT_S)
+        deadline = time.monotonic() + _LOGIN_TIMEOUT_S
+        while not ssh_responds(address, ssh_port):
+            if time.monotonic() > deadline:
                 raise SystemExit("ssh no longer answers")
             time.sleep(_PAUSE_S)
-        return {"closed": _reaction(first, _SILENCE_S), "control": other}
+        return {
+            "closed": _connect_outcome(closed_socket, _CLOSED_PORT_WAIT_S),
+            "control": control_outcome,
+        }
 
 
 def _on_alarm(*_: Any) -> None:  # noqa: ANN401 - the handler of a signal
     raise TimeoutError
 
 
-def _stop(*_: Any) -> None:  # noqa: ANN401
+def _exit_on_signal(*_: Any) -> None:  # noqa: ANN401
     raise SystemExit(1)
 
 
 def main() -> None:
-    """Do what the line of JSON says."""
+    """Read the request, wait for SSH, log in, and run the optional port probe and script."""
     for signal_number in (signal.SIGTERM, signal.SIGHUP, signal.SIGINT):
-        signal.signal(signal_number, _stop)
+        signal.signal(signal_number, _exit_on_signal)
     signal.signal(signal.SIGALRM, _on_alarm)
-    wanted = json.loads(sys.stdin.readline())
-    address = wanted["address"]
-    port = wanted["port"]
-    end = time.monotonic() + wanted["limit_s"]
-    if wanted["bridge"]:
-        join(wanted["bridge"], wanted["own"], address)
-    while not answers(address, port):
-        if time.monotonic() > end:
+    request = json.loads(sys.stdin.readline())
+    address = request["address"]
+    port = request["port"]
+    deadline = time.monotonic() + request["limit_s"]
+    if request["bridge"]:
+        join_bridge(request["bridge"], request["own"], address)
+    while not ssh_responds(address, port):
+        if time.monotonic() > deadline:
             return
-        tell("waiting")
+        emit_event("waiting")
         time.sleep(_PAUSE_S)
-    tell("answers")
-    # The key is in memory, in a file without a name: nothing is left if this program is killed.
-    memory = "/dev/shm" if os.path.isdir("/dev/shm") else None  # noqa: PTH112, S108
-    with tempfile.TemporaryFile("w", dir=memory) as file:
-        file.write(wanted["key"])
-        file.flush()
-        key = f"/proc/{os.getpid()}/fd/{file.fileno()}"
-        while time.monotonic() < end:
-            reason = log_in(address, port, wanted["user"], key)
+    emit_event("answers")
+    # Keep the key in an unnamed file in memory, so that nothing remains if this program is killed.
+    tmpfs_dir = "/dev/shm" if os.path.isdir("/dev/shm") else None  # noqa: PTH112, S108
+    with tempfile.TemporaryFile("w", dir=tmpfs_dir) as key_file:
+        key_file.write(request["key"])
+        key_file.flush()
+        key_path = f"/proc/{os.getpid()}/fd/{key_file.fileno()}"
+        while time.monotonic() < deadline:
+            reason = log_in(address, port, request["user"], key_path)
             if not reason:
-                tell("in")
-                if wanted.get("closed"):
-                    tell("probed", **probe(address, port, wanted["closed"], wanted["control"]))
-                if wanted.get("script"):
-                    output = run_script(address, port, wanted["user"], key, wanted["script"])
-                    tell("ran", output=output)
+                emit_event("in")
+                if request.get("closed"):
+                    emit_event(
+                        "probed",
+                        **probe_ports(address, port, request["closed"], request["control"]),
+                    )
+                if request.get("script"):
+                    output = run_script(address, port, request["user"], key_path, request["script"])
+                    emit_event("ran", output=output)
                 return
-            tell("refused", reason=reason)
+            emit_event("refused", reason=reason)
             time.sleep(_PAUSE_S)

@@ -1,11 +1,12 @@
-"""Unpack a tar archive from standard input below /, and destroy nothing.
+"""Unpack a tar archive from standard input below /, without destroying existing files.
 
 Usage: unpack USER SURVIVORS WRITTEN ASIDE [PATH...]
 
-Each file is written under another name, and then renamed. The file SURVIVORS lists those that were
-there before, and stay; but not if the file WRITTEN says that a restore has made them, and they have
-not changed since. What is replaced is kept in ASIDE/replaced, or beside its place. What the archive
-has below a PATH goes to ASIDE/not-restored. The program prints what it has done as JSON.
+Each file is written under a temporary name, and then renamed. The file SURVIVORS lists files that
+existed before the restore. These are kept, unless the file WRITTEN shows that a restore created
+them and they have not changed since. Replaced files are saved in ASIDE/replaced, or next to the new
+file. Archive members below a PATH go to ASIDE/not-restored. The program prints a JSON report. If
+SURVIVORS is the word "all", every existing file counts as listed.
 
 If SURVIVORS is the word "all", every file that is in place counts as listed.
 
@@ -28,295 +29,342 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import IO, Any
 
-CHUNK = 1 << 20
-END_MARK = 2 * tarfile.BLOCKSIZE
-PART = ".b2ct-restore.part"
-CHECKPOINT = re.compile(r".*/[0-9]+/[0-9]+/checkpoint")
-#: No account gets this ID. That of a former user may be another user's on a reinstalled node.
-NO_ACCOUNT = 65533
+CHUNK_BYTES = 1 << 20
+END_MARK_BYTES = 2 * tarfile.BLOCKSIZE
+TEMP_NAME = ".b2ct-restore.part"
+CHECKPOINT_PATH = re.compile(r".*/[0-9]+/[0-9]+/checkpoint")
+#: Owner of files whose user no longer exists. The saved ID may be another user's after a reinstall.
+NO_ACCOUNT_ID = 65533
 
 
 class BlockedError(Exception):
-    """In the place of a folder there is a file, or a link that a user may have made."""
+    """A file, or a symlink that a user may have created, is where a folder should be."""
 
 
-class Header(tarfile.TarInfo):
-    """Counts the blocks that are neither a header nor zeros; tarfile skips them in silence."""
+class CountingTarInfo(tarfile.TarInfo):
+    """Counts blocks that are neither a header nor zeros, which tarfile skips silently."""
 
-    invalid = 0
+    invalid_blocks = 0
 
     @classmethod
     def fromtarfile(cls, tar: tarfile.TarFile) -> Any:  # noqa: ANN401 - an instance of cls
-        """Return the next member."""
+        """Read the next member's header, and count the block if it is invalid."""
         try:
             return super().fromtarfile(tar)
         except tarfile.InvalidHeaderError:  # type: ignore[attr-defined]  # typeshed lacks it
-            Header.invalid += 1
+            CountingTarInfo.invalid_blocks += 1
             raise
 
 
-def members(tar: tarfile.TarFile, damaged: "list[str]") -> "Iterator[tarfile.TarInfo]":
-    """Yield all members, and add to ``damaged`` those that surplus blocks follow."""
-    last = ""
-    end = 0
-    invalid = 0
+def read_members(tar: tarfile.TarFile, damaged: "list[str]") -> "Iterator[tarfile.TarInfo]":
+    """Yield all members. Append the path of each one with surplus blocks to ``damaged``."""
+    previous_name = ""
+    previous_end = 0
+    invalid_before = 0
     for member in iter(tar.next, None):
         del tar.members[:]  # type: ignore[attr-defined]  # the homes may have millions
-        if member.offset != end:
-            damaged.append(f"/{last}")
-        last = member.name
-        end = tar.offset
-        invalid = Header.invalid
+        if member.offset != previous_end:
+            damaged.append(f"/{previous_name}")
+        previous_name = member.name
+        previous_end = tar.offset
+        invalid_before = CountingTarInfo.invalid_blocks
         yield member
-    if Header.invalid > invalid:
-        damaged.append(f"/{last}")
-    if tar.offset < end + END_MARK:
-        raise tarfile.ReadError(f"the archive is cut off after /{last}")
+    if CountingTarInfo.invalid_blocks > invalid_before:
+        damaged.append(f"/{previous_name}")
+    if tar.offset < previous_end + END_MARK_BYTES:
+        raise tarfile.ReadError(f"the archive is cut off after /{previous_name}")
 
 
 @contextlib.contextmanager
-def folder(path: str) -> "Iterator[int]":
-    """Open a folder, and make it if it is missing. Only the admin's links are followed."""
-    ours = {0, os.geteuid()}
-    current = os.open("/", os.O_RDONLY)
+def open_folder(path: str) -> "Iterator[int]":
+    """Yield a descriptor of a folder, creating missing parents.
+
+    Symlinks are followed only where no other user can have created them.
+    """
+    trusted_uids = {0, os.geteuid()}
+    current_fd = os.open("/", os.O_RDONLY)
     try:
         for name in filter(None, path.split("/")):
             with contextlib.suppress(FileExistsError):
-                os.mkdir(name, 0o755, dir_fd=current)
-            above, itself = os.fstat(current), os.lstat(name, dir_fd=current)
-            is_trusted = {above.st_uid, itself.st_uid} <= ours and not above.st_mode & stat.S_IWOTH
+                os.mkdir(name, 0o755, dir_fd=current_fd)
+            parent_stat, entry_stat = os.fstat(current_fd), os.lstat(name, dir_fd=current_fd)
+            is_trusted = {
+                parent_stat.st_uid,
+                entry_stat.st_uid,
+            } <= trusted_uids and not parent_stat.st_mode & stat.S_IWOTH
             flags = os.O_RDONLY | os.O_DIRECTORY | (0 if is_trusted else os.O_NOFOLLOW)
             try:
-                below = os.open(name, flags, dir_fd=current)
+                child_fd = os.open(name, flags, dir_fd=current_fd)
             except (NotADirectoryError, FileNotFoundError):
                 raise BlockedError from None
-            os.close(current)
-            current = below
-        yield current
+            os.close(current_fd)
+            current_fd = child_fd
+        yield current_fd
     finally:
-        os.close(current)
+        os.close(current_fd)
 
 
-def opened(place: int, name: str, flags: int = os.O_RDONLY) -> "IO[bytes]":
-    """Open a file of a folder, but no link; a pipe in its place does not make this wait."""
-    descriptor = os.open(name, flags | os.O_NOFOLLOW | os.O_NONBLOCK, 0o600, dir_fd=place)
+def open_no_follow(folder_fd: int, name: str, flags: int = os.O_RDONLY) -> "IO[bytes]":
+    """Open a file in a folder without following a symlink, and without blocking on a FIFO."""
+    descriptor = os.open(name, flags | os.O_NOFOLLOW | os.O_NONBLOCK, 0o600, dir_fd=folder_fd)
     return os.fdopen(descriptor, "wb" if flags else "rb")
 
 
-def content(place: int, name: str) -> "IO[bytes]":
-    """Return the bytes of a file, or the target of a link."""
-    mode = os.lstat(name, dir_fd=place).st_mode
+def open_content(folder_fd: int, name: str) -> "IO[bytes]":
+    """Return a stream of a file's content, or of a symlink's target path."""
+    mode = os.lstat(name, dir_fd=folder_fd).st_mode
     if stat.S_ISLNK(mode):
-        return io.BytesIO(os.fsencode(os.readlink(name, dir_fd=place)))
-    return opened(place, name) if stat.S_ISREG(mode) else io.BytesIO(b"neither file nor link")
+        return io.BytesIO(os.fsencode(os.readlink(name, dir_fd=folder_fd)))
+    return (
+        open_no_follow(folder_fd, name)
+        if stat.S_ISREG(mode)
+        else io.BytesIO(b"neither file nor link")
+    )
 
 
-def is_same(one: "IO[bytes]", other: "IO[bytes]") -> bool:
+def has_same_content(first: "IO[bytes]", second: "IO[bytes]") -> bool:
     """Compare two streams, and close them."""
-    with one, other:
+    with first, second:
         while True:
-            chunk = one.read(CHUNK)
-            if chunk != other.read(CHUNK):
+            chunk = first.read(CHUNK_BYTES)
+            if chunk != second.read(CHUNK_BYTES):
                 return False
             if not chunk:
                 return True
 
 
-def identity(path: str, status: os.stat_result) -> bytes:
-    """Return a text that changes when a file is replaced or written to."""
+def file_fingerprint(path: str, status: os.stat_result) -> bytes:
+    """Return a fingerprint that changes when the file is replaced or written to."""
     return os.fsencode(f"{status.st_ino} {status.st_size} {status.st_mtime_ns} {path}")
 
 
-def owner(member: tarfile.TarInfo) -> "tuple[int, int]":
-    """Return the IDs that user and group of a file have here; only root gives files away."""
-    user = NO_ACCOUNT if member.uname else member.uid
-    group = NO_ACCOUNT if member.gname else member.gid
+def local_owner_ids(member: tarfile.TarInfo) -> "tuple[int, int]":
+    """Return a member's UID and GID on this node, by name; ``(-1, -1)`` if not run as root."""
+    uid = NO_ACCOUNT_ID if member.uname else member.uid
+    gid = NO_ACCOUNT_ID if member.gname else member.gid
     with contextlib.suppress(KeyError):
-        user = pwd.getpwnam(member.uname).pw_uid
+        uid = pwd.getpwnam(member.uname).pw_uid
     with contextlib.suppress(KeyError):
-        group = grp.getgrnam(member.gname).gr_gid
-    return (-1, -1) if os.geteuid() else (user, group)
+        gid = grp.getgrnam(member.gname).gr_gid
+    return (-1, -1) if os.geteuid() else (uid, gid)
 
 
-def renumber_survivors(place: int, member: tarfile.TarInfo) -> None:
-    """Below a surviving folder, replace its owner's saved IDs by those on this node."""
-    user, group = owner(member)
-    for _, folders, files, parent in os.fwalk(dir_fd=place):
+def renumber_survivors(folder_fd: int, member: tarfile.TarInfo) -> None:
+    """Change the owner of a folder's existing files from the archive's IDs to this node's."""
+    uid, gid = local_owner_ids(member)
+    for _, folders, files, parent_fd in os.fwalk(dir_fd=folder_fd):
         for name in folders + files:
             with contextlib.suppress(FileNotFoundError):
-                status = os.lstat(name, dir_fd=parent)
+                status = os.lstat(name, dir_fd=parent_fd)
                 if status.st_uid == member.uid:
-                    new_group = group if status.st_gid == member.gid else -1
-                    os.chown(name, user, new_group, dir_fd=parent, follow_symlinks=False)
+                    new_gid = gid if status.st_gid == member.gid else -1
+                    os.chown(name, uid, new_gid, dir_fd=parent_fd, follow_symlinks=False)
 
 
 class Unpacker:
-    """Puts the members of one archive in their places."""
+    """Restores the members of one archive, and records the outcome in ``report``."""
 
     def __init__(
-        self, tar: tarfile.TarFile, survivors: "bytes | None", written: "IO[bytes]", aside: str
+        self,
+        tar: tarfile.TarFile,
+        survivors: "bytes | None",
+        written_log: "IO[bytes]",
+        aside_folder: str,
     ) -> None:
         self.tar = tar
-        self.written = written
-        self.aside = aside
+        self.written_log = written_log
+        self.aside_folder = aside_folder
         self.all_survive = survivors is None
         survivors = survivors or b""
-        # Earlier releases have listed them in lines.
+        # Earlier releases separated the paths with newlines instead of NULs.
         names = survivors.split(b"\0" if b"\0" in survivors else b"\n")
-        self.survivors = {os.path.normpath("/" + os.fsdecode(one).lstrip("/")) for one in names}
-        written.seek(0)
-        self.ours = set(written.read().split(b"\0"))
+        self.survivors = {os.path.normpath("/" + os.fsdecode(name).lstrip("/")) for name in names}
+        written_log.seek(0)
+        self.restored_before = set(written_log.read().split(b"\0"))
         self.checkpoints: list[str] = []  # novermin
-        self.done: dict[str, Any] = {"differ": [], "replaced": {}, "blocked": []}  # novermin
+        self.report: dict[str, Any] = {"differ": [], "replaced": {}, "blocked": []}  # novermin
 
-    def put(self, member: tarfile.TarInfo, path: str) -> None:
-        """Put a member at a path, or note why not."""
-        if CHECKPOINT.fullmatch(path):
+    def restore_member(self, member: tarfile.TarInfo, path: str) -> None:
+        """Restore an archive member at a path, or record in the report why that failed."""
+        if CHECKPOINT_PATH.fullmatch(path):
             self.checkpoints.append(path)
         try:
             if member.isdir():
-                with folder(path) as place:
-                    self._folder(member, path, place)
+                with open_folder(path) as folder_fd:
+                    self._restore_folder(member, path, folder_fd)
             elif member.isreg() or member.issym() or member.islnk():
-                above, name = os.path.split(path)
-                with folder(above) as place:
-                    self._file(member, path, place, name)
+                parent, name = os.path.split(path)
+                with open_folder(parent) as folder_fd:
+                    self._restore_file(member, path, folder_fd, name)
                 self._note_ownerless(member, path)
             else:
-                self.done.setdefault("special", []).append(path)
-        # A user may have a folder named like PART, or remove one meanwhile.
+                self.report.setdefault("special", []).append(path)
+        # A user may have a folder named like TEMP_NAME, or remove a folder during the restore.
         except (BlockedError, IsADirectoryError, FileNotFoundError):
-            self.done["blocked"].append(path)
+            self.report["blocked"].append(path)
         except OSError as error:
             raise OSError(error.errno, error.strerror, path) from None
 
     def _note_ownerless(self, member: tarfile.TarInfo, path: str) -> bool:
-        """Note a path, and return True, if it is the top of a former user's files."""
-        noted = self.done.get("ownerless")
-        if owner(member)[0] != NO_ACCOUNT or (noted and path.startswith(f"{noted[-1]}/")):
+        """Report a path, and return True, if it is the top of a deleted user's file tree."""
+        ownerless_paths = self.report.get("ownerless")
+        if local_owner_ids(member)[0] != NO_ACCOUNT_ID or (
+            ownerless_paths and path.startswith(f"{ownerless_paths[-1]}/")
+        ):
             return False
-        self.done.setdefault("ownerless", []).append(path)
+        self.report.setdefault("ownerless", []).append(path)
         return True
 
-    def _folder(self, member: tarfile.TarInfo, path: str, place: int) -> None:
-        status = os.fstat(place)
+    def _restore_folder(self, member: tarfile.TarInfo, path: str, folder_fd: int) -> None:
+        """Set a folder's owner and mode from the archive, if this process may change them."""
+        status = os.fstat(folder_fd)
         if os.geteuid() not in (0, status.st_uid):
             return
         saved_ids = member.uid, member.gid
         has_saved_ids = (status.st_uid, status.st_gid) == saved_ids
-        if has_saved_ids and owner(member) not in (saved_ids, (-1, -1)):
-            renumber_survivors(place, member)
-        os.fchown(place, *owner(member))
-        # No deployment has closed a former user's home to grid jobs.
+        if has_saved_ids and local_owner_ids(member) not in (saved_ids, (-1, -1)):
+            renumber_survivors(folder_fd, member)
+        os.fchown(folder_fd, *local_owner_ids(member))
+        # Make a deleted user's home directory private: no deployment has closed it to grid jobs.
         mode = 0 if self._note_ownerless(member, path) else member.mode
-        os.fchmod(place, mode | stat.S_IRWXU)
+        os.fchmod(folder_fd, mode | stat.S_IRWXU)
 
-    def _file(self, member: tarfile.TarInfo, path: str, place: int, name: str) -> None:
+    def _restore_file(self, member: tarfile.TarInfo, path: str, folder_fd: int, name: str) -> None:
+        """Restore a file or link via a temporary name, and back up the file that it replaces.
+
+        A file that survived is left alone, and reported if it differs from the archive.
+        """
         try:
-            old = os.lstat(name, dir_fd=place)
+            existing = os.lstat(name, dir_fd=folder_fd)
         except FileNotFoundError:
-            old = None
-        if old and stat.S_ISDIR(old.st_mode):
+            existing = None
+        if existing and stat.S_ISDIR(existing.st_mode):
             raise BlockedError
         is_listed = self.all_survive or path in self.survivors
-        if old and is_listed and identity(path, old) not in self.ours:
-            if not member.islnk() and not is_same(self._content(member), content(place, name)):
-                self.done["differ"].append(path)
+        if existing and is_listed and file_fingerprint(path, existing) not in self.restored_before:
+            if not member.islnk() and not has_same_content(
+                self._member_content(member), open_content(folder_fd, name)
+            ):
+                self.report["differ"].append(path)
             return
         with contextlib.suppress(FileNotFoundError):
-            os.unlink(PART, dir_fd=place)
+            os.unlink(TEMP_NAME, dir_fd=folder_fd)
         try:
-            self._write(member, place)
-            if old and is_same(content(place, PART), content(place, name)):
-                return  # a machine may have it open
-            self.written.write(identity(path, os.lstat(PART, dir_fd=place)) + b"\0")
-            self.written.flush()
-            if old:
-                self.done["replaced"][path] = self._keep(path, place, name, old)
-            os.rename(PART, name, src_dir_fd=place, dst_dir_fd=place)
-            os.fsync(place)
+            self._write_temp_file(member, folder_fd)
+            if existing and has_same_content(
+                open_content(folder_fd, TEMP_NAME), open_content(folder_fd, name)
+            ):
+                return  # keep the identical file: a VM may have it open
+            self.written_log.write(
+                file_fingerprint(path, os.lstat(TEMP_NAME, dir_fd=folder_fd)) + b"\0"
+            )
+            self.written_log.flush()
+            if existing:
+                self.report["replaced"][path] = self._back_up_replaced(
+                    path, folder_fd, name, existing
+                )
+            os.rename(TEMP_NAME, name, src_dir_fd=folder_fd, dst_dir_fd=folder_fd)
+            os.fsync(folder_fd)
         finally:
             with contextlib.suppress(FileNotFoundError):
-                os.unlink(PART, dir_fd=place)
+                os.unlink(TEMP_NAME, dir_fd=folder_fd)
 
     def drop_stale_checkpoints(self) -> None:
         """Remove the restored memory image of each stopped VM whose disks have changed since.
 
         A guest that resumed from it would corrupt its file systems.
         """
-        self.written.seek(0)
-        ours = set(self.written.read().split(b"\0"))
+        self.written_log.seek(0)
+        restored = set(self.written_log.read().split(b"\0"))
         for path in self.checkpoints:
-            above = str(Path(path).parent)
-            with contextlib.suppress(FileNotFoundError), folder(above) as place:
-                is_restored = identity(path, os.lstat("checkpoint", dir_fd=place)) in ours
-                if is_restored and self._has_newer_disk(above, place):
-                    os.unlink("checkpoint", dir_fd=place)
-                    self.done.setdefault("stale", []).append(path)
+            vm_folder = str(Path(path).parent)
+            with contextlib.suppress(FileNotFoundError), open_folder(vm_folder) as folder_fd:
+                is_restored = (
+                    file_fingerprint(path, os.lstat("checkpoint", dir_fd=folder_fd)) in restored
+                )
+                if is_restored and self._has_newer_disk(vm_folder, folder_fd):
+                    os.unlink("checkpoint", dir_fd=folder_fd)
+                    self.report.setdefault("stale", []).append(path)
 
-    def _has_newer_disk(self, vm_folder: str, place: int) -> bool:
-        disks = [f"{vm_folder}/disk."]
-        for name in os.listdir(place):
+    def _has_newer_disk(self, vm_folder: str, folder_fd: int) -> bool:
+        """Return whether one of the VM's surviving disks differs from the archive."""
+        disk_prefixes = [f"{vm_folder}/disk."]
+        for name in os.listdir(folder_fd):
             # A persistent disk is a link to its image.
-            if name.startswith("disk.") and stat.S_ISLNK(os.lstat(name, dir_fd=place).st_mode):
-                target = Path(vm_folder, os.readlink(name, dir_fd=place))
-                disks.append(os.path.normpath(target).partition(".snap/")[0])
-        return any(path.startswith(tuple(disks)) for path in self.done["differ"])
+            if name.startswith("disk.") and stat.S_ISLNK(os.lstat(name, dir_fd=folder_fd).st_mode):
+                target = Path(vm_folder, os.readlink(name, dir_fd=folder_fd))
+                disk_prefixes.append(os.path.normpath(target).partition(".snap/")[0])
+        return any(path.startswith(tuple(disk_prefixes)) for path in self.report["differ"])
 
-    def _content(self, member: tarfile.TarInfo) -> "IO[bytes]":
+    def _member_content(self, member: tarfile.TarInfo) -> "IO[bytes]":
+        """Return a stream of a member's content, or of its link target."""
         source = self.tar.extractfile(member) if member.isreg() else None
         return source or io.BytesIO(os.fsencode(member.linkname))
 
-    def _write(self, member: tarfile.TarInfo, place: int) -> None:
+    def _write_temp_file(self, member: tarfile.TarInfo, folder_fd: int) -> None:
+        """Create a member as ``TEMP_NAME`` in a folder, keeping its owner, mode and holes."""
         if member.issym():
-            os.symlink(member.linkname, PART, dir_fd=place)
-            os.chown(PART, *owner(member), dir_fd=place, follow_symlinks=False)
+            os.symlink(member.linkname, TEMP_NAME, dir_fd=folder_fd)
+            os.chown(TEMP_NAME, *local_owner_ids(member), dir_fd=folder_fd, follow_symlinks=False)
         elif member.islnk():
-            above, name = os.path.split(member.linkname)
-            with folder(above) as there:
-                os.link(name, PART, src_dir_fd=there, dst_dir_fd=place, follow_symlinks=False)
+            target_folder, name = os.path.split(member.linkname)
+            with open_folder(target_folder) as target_fd:
+                os.link(
+                    name,
+                    TEMP_NAME,
+                    src_dir_fd=target_fd,
+                    dst_dir_fd=folder_fd,
+                    follow_symlinks=False,
+                )
         else:
-            # The archive has the pieces between a file's holes one after the other.
+            # The archive stores the data ranges of a sparse file back to back, without the holes.
             source: Any = self.tar.fileobj  # novermin
-            pieces: Any = member.sparse or [(0, member.size)]  # novermin
+            data_ranges: Any = member.sparse or [(0, member.size)]  # novermin
             source.seek(member.offset_data)
-            with opened(place, PART, os.O_WRONLY | os.O_CREAT | os.O_EXCL) as file:
-                for start, size in pieces:
+            with open_no_follow(folder_fd, TEMP_NAME, os.O_WRONLY | os.O_CREAT | os.O_EXCL) as file:
+                for start, size in data_ranges:
                     file.seek(start)
-                    for done in range(0, size, CHUNK):
-                        wanted = min(CHUNK, size - done)
-                        chunk = source.read(wanted)
-                        if len(chunk) < wanted:
+                    for copied in range(0, size, CHUNK_BYTES):
+                        chunk_size = min(CHUNK_BYTES, size - copied)
+                        chunk = source.read(chunk_size)
+                        if len(chunk) < chunk_size:
                             raise tarfile.ReadError(f"the archive ends in {member.name}")
-                        if chunk == bytes(CHUNK):  # a file in use is saved with its holes
-                            file.seek(CHUNK, os.SEEK_CUR)
+                        # a file that was in use is saved with its holes as zeros
+                        if chunk == bytes(CHUNK_BYTES):
+                            file.seek(CHUNK_BYTES, os.SEEK_CUR)
                         else:
                             file.write(chunk)
                 file.truncate(member.size)
-                os.fchown(file.fileno(), *owner(member))
+                os.fchown(file.fileno(), *local_owner_ids(member))
                 os.fchmod(file.fileno(), member.mode)
                 os.utime(file.fileno(), (member.mtime, member.mtime))
                 os.fsync(file.fileno())
 
-    def _keep(self, path: str, place: int, name: str, old: os.stat_result) -> str:
-        """Keep a file, and return where. Services would read a copy in their own folders."""
-        if os.geteuid() or not stat.S_ISREG(old.st_mode):
-            kept = f"{name[:50]}.before-{Path(self.aside).name}"
-            os.rename(name, kept, src_dir_fd=place, dst_dir_fd=place)
-            return str(Path(path).with_name(kept))
-        copy = Path(f"{self.aside}/replaced{path}")
-        copy.parent.mkdir(parents=True, exist_ok=True)
-        with opened(place, name) as source, copy.open("xb") as target:
+    def _back_up_replaced(
+        self, path: str, folder_fd: int, name: str, existing: os.stat_result
+    ) -> str:
+        """Back up a file that is about to be replaced, and return the backup's location.
+
+        Root copies regular files to the aside folder, because services would read a copy in their
+        own folders. Anything else is renamed in place.
+        """
+        if os.geteuid() or not stat.S_ISREG(existing.st_mode):
+            backup_name = f"{name[:50]}.before-{Path(self.aside_folder).name}"
+            os.rename(name, backup_name, src_dir_fd=folder_fd, dst_dir_fd=folder_fd)
+            return str(Path(path).with_name(backup_name))
+        backup_path = Path(f"{self.aside_folder}/replaced{path}")
+        backup_path.parent.mkdir(parents=True, exist_ok=True)
+        with open_no_follow(folder_fd, name) as source, backup_path.open("xb") as target:
             shutil.copyfileobj(source, target)
             target.flush()
-            os.fchown(target.fileno(), old.st_uid, old.st_gid)
-            os.fchmod(target.fileno(), old.st_mode & 0o777)
+            os.fchown(target.fileno(), existing.st_uid, existing.st_gid)
+            os.fchmod(target.fileno(), existing.st_mode & 0o777)
             os.fsync(target.fileno())
-        return f"{self.aside}/replaced"
+        return f"{self.aside_folder}/replaced"
 
 
-def become(user: str) -> None:
-    """Go on as a user; a file server may refuse root."""
+def switch_user(user: str) -> None:
+    """Switch to a user's IDs if the account exists, because a file server may refuse root."""
     with contextlib.suppress(KeyError):
         account = pwd.getpwnam(user)
         os.initgroups(user, account.pw_gid)
@@ -324,38 +372,49 @@ def become(user: str) -> None:
         os.setuid(account.pw_uid)
 
 
-def refuse_newer(written: "IO[bytes]", name: str) -> None:
-    """Exit if the list of restored files begins with an entry ``format N``; format 1 has none."""
-    written.seek(0)
-    if written.read(7) == b"format ":
-        sys.exit(f"{name} was written by a newer b2ct; update b2ct")
+def refuse_newer_format(written_log: "IO[bytes]", log_path: str) -> None:
+    """Exit if the log of restored files starts with ``format N``; format 1 has no header."""
+    written_log.seek(0)
+    if written_log.read(7) == b"format ":
+        sys.exit(f"{log_path} was written by a newer b2ct; update b2ct")
 
 
-def unpack(user: str, listed: str, record: str, aside: str, *left: str) -> "dict[str, Any]":
-    """Unpack standard input, and return what was done."""
-    survivors = Path(listed).read_bytes() if Path(listed).exists() else b""
-    for one in (Path(record).parent, Path(aside)):
-        one.mkdir(mode=0o700, parents=True, exist_ok=True)
+def unpack(
+    user: str, survivors_path: str, log_path: str, aside_folder: str, *excluded_paths: str
+) -> "dict[str, Any]":
+    """Unpack standard input, and return the report.
+
+    The parameters are the command-line arguments that the module's docstring describes.
+    """
+    survivors = Path(survivors_path).read_bytes() if Path(survivors_path).exists() else b""
+    for directory in (Path(log_path).parent, Path(aside_folder)):
+        directory.mkdir(mode=0o700, parents=True, exist_ok=True)
     stream = sys.stdin.buffer
-    archive = tarfile.open(fileobj=stream, mode="r|", ignore_zeros=True, tarinfo=Header)  # noqa: SIM115 - closed below
-    with archive as tar, Path(record).open("a+b") as written:
-        refuse_newer(written, record)
+    archive = tarfile.open(fileobj=stream, mode="r|", ignore_zeros=True, tarinfo=CountingTarInfo)  # noqa: SIM115 - closed below
+    with archive as tar, Path(log_path).open("a+b") as written_log:
+        refuse_newer_format(written_log, log_path)
         if user != "root":
-            become(user)
-        it = Unpacker(tar, None if listed == "all" else survivors, written, aside)
-        for member in members(tar, it.done.setdefault("damaged", [])):
+            switch_user(user)
+        unpacker = Unpacker(
+            tar, None if survivors_path == "all" else survivors, written_log, aside_folder
+        )
+        for member in read_members(tar, unpacker.report.setdefault("damaged", [])):
             path = os.path.normpath("/" + member.name.lstrip("/"))
-            it.done.setdefault("first", path)
-            is_left = any(path == one or path.startswith(f"{one}/") for one in left)
-            it.put(member, f"{aside}/not-restored{path}" if is_left else path)
-        it.drop_stale_checkpoints()
+            unpacker.report.setdefault("first", path)
+            is_excluded = any(
+                path == excluded or path.startswith(f"{excluded}/") for excluded in excluded_paths
+            )
+            unpacker.restore_member(
+                member, f"{aside_folder}/not-restored{path}" if is_excluded else path
+            )
+        unpacker.drop_stale_checkpoints()
     with contextlib.suppress(OSError):
-        Path(aside).rmdir()
-    return it.done
+        Path(aside_folder).rmdir()
+    return unpacker.report
 
 
 def main() -> None:
-    """Print what was done, or why not."""
+    """Unpack the archive and print the JSON report, or exit with the error."""
     try:
         print(json.dumps(unpack(*sys.argv[1:])))
     except (OSError, tarfile.TarError) as error:

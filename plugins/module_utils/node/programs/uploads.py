@@ -20,20 +20,20 @@ from ..upload_folder import UPLOAD_FOLDER, is_upload_folder
 from ..user_text import number_of, printable, text_of
 
 #: The web interface's tmpdir. FireEdge does not start without one, and a volume may be unmounted.
-LINK = Path("/run/b2ct-uploads/folder")
+TMPDIR_LINK = Path("/run/b2ct-uploads/folder")
 #: The packages' tmpdir, which is in the default SAFE_DIRS.
-_FALLBACK = Path("/var/tmp")  # noqa: S108
-#: A browser asks for the image as soon as its upload ends.
-ABANDONED_S = 3600
+_FALLBACK_TMPDIR = Path("/var/tmp")  # noqa: S108
+#: An older upload is abandoned: the browser requests the import as soon as the upload ends.
+ABANDONED_AFTER_S = 3600
 #: ``STATE`` of an image whose file is being read: INIT and the three LOCKED (include/Image.h).
-_IMPORTING = ("0", "4", "9", "10")
+_IMPORTING_STATES = ("0", "4", "9", "10")
 #: ``TYPE`` of the datastores of images and of files.
-_TAKE_UPLOADS = ("0", "2")
+_UPLOAD_DATASTORE_TYPES = ("0", "2")
 _APPEND = 1
 
 
-def make_folder(datastores: Path) -> Path:
-    """Return the folder as the drivers see it when they compare it with ``SAFE_DIRS``."""
+def create_upload_folder(datastores: Path) -> Path:
+    """Create the upload folder, and return the real path that ``SAFE_DIRS`` must list."""
     folder = datastores.resolve() / UPLOAD_FOLDER
     if len(str(folder).split()) > 1:
         raise OSError(f"{folder} has a space, which separates the entries of SAFE_DIRS")
@@ -41,52 +41,57 @@ def make_folder(datastores: Path) -> Path:
     if folder.is_symlink():
         raise OSError(f"{folder} is a link; remove it")
     folder.mkdir(mode=0o700, exist_ok=True)
-    # A full volume keeps the uploads: they would fill the root volume, too.
+    # Check only permissions. Uploads stay here if the volume is full, or they would fill the root
+    # volume.
     if not os.access(folder, os.W_OK):
         raise OSError(f"{folder} is not writable")
     return folder
 
 
-def point_to(folder: Path) -> None:
-    """Replace the link in one step."""
-    new = LINK.with_name(f"new-{os.getpid()}")
-    new.symlink_to(folder)
-    new.replace(LINK)
+def point_tmpdir_to(folder: Path) -> None:
+    """Atomically point the web interface's tmpdir symlink to a folder."""
+    new_link = TMPDIR_LINK.with_name(f"new-{os.getpid()}")
+    new_link.symlink_to(folder)
+    new_link.replace(TMPDIR_LINK)
 
 
 def allow_imports(oned: Client, folder: Path) -> "Iterator[str]":
-    """Add the folder to each ``SAFE_DIRS``, in place of a former one."""
-    for store in oned.info("one.datastorepool.info"):
-        present = text_of(store, "TEMPLATE/SAFE_DIRS").split()
-        # The drivers compare only the beginning of a path.
+    """Put the upload folder into each datastore's ``SAFE_DIRS``; yield a line per change."""
+    for datastore in oned.info("one.datastorepool.info"):
+        safe_dirs = text_of(datastore, "TEMPLATE/SAFE_DIRS").split()
+        # The trailing slash matters: the drivers compare only path prefixes.
         entry = f"{folder}/"
-        if text_of(store, "TYPE") not in _TAKE_UPLOADS or entry in present:
+        if text_of(datastore, "TYPE") not in _UPLOAD_DATASTORE_TYPES or entry in safe_dirs:
             continue
-        others = [path for path in present if not is_upload_folder(path)]
-        escaped = " ".join([*others, entry]).replace('"', '\\"')
-        oned.call("one.datastore.update", number_of(store, "ID"), f'SAFE_DIRS="{escaped}"', _APPEND)
-        yield f"datastore {number_of(store, 'ID')} accepts uploads"
+        other_dirs = [path for path in safe_dirs if not is_upload_folder(path)]
+        escaped = " ".join([*other_dirs, entry]).replace('"', '\\"')
+        oned.call(
+            "one.datastore.update", number_of(datastore, "ID"), f'SAFE_DIRS="{escaped}"', _APPEND
+        )
+        yield f"datastore {number_of(datastore, 'ID')} accepts uploads"
 
 
 def remove_finished(oned: Client, folder: Path) -> "Iterator[str]":
-    """Remove each upload that has been imported or abandoned."""
-    # Relative paths keep to this folder, even if it is replaced by a link now.
+    """Remove each upload that was imported or abandoned; yield a line per upload."""
+    # Work with relative paths, so that replacing the folder with a symlink has no effect.
     descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW)
     os.fchdir(descriptor)
     os.close(descriptor)
     uploads = list(Path().iterdir())
     if not uploads:
         return
-    needed: set[str] = set()  # novermin
+    importing: set[str] = set()  # novermin
     imported: set[str] = set()  # novermin
     for image in read_pool(oned.info, "one.imagepool.info", lambda *_: None):
         source = PurePosixPath(text_of(image, "PATH"))
-        if str(source.parent) == str(LINK):
-            (needed if text_of(image, "STATE") in _IMPORTING else imported).add(source.name)
+        if str(source.parent) == str(TMPDIR_LINK):
+            (importing if text_of(image, "STATE") in _IMPORTING_STATES else imported).add(
+                source.name
+            )
     for upload in uploads:
         try:
-            is_abandoned = time.time() - upload.lstat().st_mtime > ABANDONED_S
-            if upload.name not in needed and (is_abandoned or upload.name in imported):
+            is_abandoned = time.time() - upload.lstat().st_mtime > ABANDONED_AFTER_S
+            if upload.name not in importing and (is_abandoned or upload.name in imported):
                 _remove(upload)
                 yield f"removed {printable(upload.name, 100)}"
         except FileNotFoundError:
@@ -104,13 +109,14 @@ def _remove(upload: Path) -> None:
 
 
 def _run(command: str, datastores: Path) -> "Iterator[str]":
+    """Link the upload folder or the fallback; ``tidy`` also cleans up and yields changes."""
     try:
-        folder = make_folder(datastores)
+        folder = create_upload_folder(datastores)
     except OSError as error:
-        print(f"uploads go to {_FALLBACK}, and stay there: {error}", file=sys.stderr)
-        point_to(_FALLBACK)
+        print(f"uploads go to {_FALLBACK_TMPDIR}, and stay there: {error}", file=sys.stderr)
+        point_tmpdir_to(_FALLBACK_TMPDIR)
         return
-    point_to(folder)
+    point_tmpdir_to(folder)
     if command == "tidy":
         oned = Client(timeout=120)
         yield from remove_finished(oned, folder)
@@ -134,6 +140,6 @@ def main() -> int:
     except OneError as error:
         print(error, file=sys.stderr)
         # oned refuses each login while its database is down.
-        is_fault = isinstance(error, RefusedError) and error.code != AUTHENTICATION
-        return 1 if is_fault else os.EX_TEMPFAIL
+        is_permanent = isinstance(error, RefusedError) and error.code != AUTHENTICATION
+        return 1 if is_permanent else os.EX_TEMPFAIL
     return 0

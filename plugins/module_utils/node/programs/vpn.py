@@ -1,6 +1,6 @@
-"""Watch the tunnels to other sites, and look up the address of a site that is silent.
+"""Monitor the WireGuard VPNs to other sites, and re-resolve unreachable sites' addresses.
 
-WireGuard looks a name up only once, and would not start at all if one site's name is unknown.
+WireGuard resolves a name only once, and would not start at all if one site's name is unknown.
 """
 
 import time
@@ -12,38 +12,41 @@ from ..client import OneError
 from ..wireguard import wg
 
 NAME = "vpn"
-#: With keepalives, there is a handshake every two minutes; after three, the keys are void.
-_SILENT_S = 180
-_ROUND_S = 30
-_ANSWER_S = 2
+#: With keepalives, there is a handshake every two minutes; after three, the session keys expire.
+_MAX_HANDSHAKE_AGE_S = 180
+_CHECK_INTERVAL_S = 30
+_HANDSHAKE_WAIT_S = 2
 
 
-def _silent(settings: "dict[str, Any]") -> "list[dict[str, Any]]":
+def _unreachable_sites(settings: "dict[str, Any]") -> "list[dict[str, Any]]":
+    """Return the settings of the sites that have had no recent handshake."""
     lines = wg("show", settings["device"], "latest-handshakes").splitlines()
-    last = {key: int(moment) for key, moment in map(str.split, lines)}
-    since = time.time() - _SILENT_S
-    return [one for one in settings["sites"] if last.get(one["public_key"], 0) < since]
+    handshake_by_key = {key: int(timestamp) for key, timestamp in map(str.split, lines)}
+    cutoff = time.time() - _MAX_HANDSHAKE_AGE_S
+    return [
+        site for site in settings["sites"] if handshake_by_key.get(site["public_key"], 0) < cutoff
+    ]
 
 
 def watch(settings: "dict[str, Any]") -> "Iterator[str]":
-    """Call the silent sites anew, and yield a sentence on each that stays silent."""
-    why = {}
-    for one in _silent(settings):
-        why[one["name"]] = f"no answer from {one['endpoint']}"
+    """Reconnect to unreachable sites, and yield a message for each that stays down."""
+    reason_by_site = {}
+    for site in _unreachable_sites(settings):
+        reason_by_site[site["name"]] = f"no answer from {site['endpoint']}"
         try:
-            # To switch keepalives on sends one at once.
-            peer = ("set", settings["device"], "peer", one["public_key"])
-            wg(*peer, "endpoint", one["endpoint"], "persistent-keepalive", "off")
-            wg(*peer, "persistent-keepalive", "25")
+            # Switching keepalives off and on sends one immediately.
+            set_peer_args = ("set", settings["device"], "peer", site["public_key"])
+            wg(*set_peer_args, "endpoint", site["endpoint"], "persistent-keepalive", "off")
+            wg(*set_peer_args, "persistent-keepalive", "25")
         except OneError as error:
-            why[one["name"]] = error.reason
-    time.sleep(_ANSWER_S if why else 0)
-    for one in _silent(settings):
-        if one["name"] in why:
-            yield f"the tunnel to {one['name']} is down: {why[one['name']]}"
+            reason_by_site[site["name"]] = error.reason
+    time.sleep(_HANDSHAKE_WAIT_S if reason_by_site else 0)
+    for site in _unreachable_sites(settings):
+        if site["name"] in reason_by_site:
+            yield f"the tunnel to {site['name']} is down: {reason_by_site[site['name']]}"
 
 
 def main() -> int:
     """Run the program until it is stopped."""
     settings = rounds.settings_of(NAME)
-    rounds.repeat(NAME, lambda: watch(settings), _ROUND_S)
+    rounds.run_forever(NAME, lambda: watch(settings), _CHECK_INTERVAL_S)

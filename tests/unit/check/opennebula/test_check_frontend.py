@@ -8,7 +8,7 @@ import pytest
 
 from b2ct.check.opennebula.frontend import oned_attributes
 from b2ct.model.opennebula.lines import LINES
-from plugins.module_utils.oned_conf import merged
+from plugins.module_utils.oned_conf import merge_settings
 from tests.support.sites.ha import SITE as PAIR
 from tests.support.sites.site_texts import BASE, notes, told
 
@@ -93,7 +93,9 @@ def test_what_the_dummy_drivers_overwrite(tmp_path: Path) -> None:
 def test_the_module_adds_to_exactly_the_lists_of_the_table() -> None:
     for name, (kind, lines) in oned_attributes().items():
         assert set(lines) <= set(LINES)
-        assert merged(f"{name} = 1\n", {name: 2}).count(name) == (2 if kind == "list" else 1)
+        assert merge_settings(f"{name} = 1\n", {name: 2}).count(name) == (
+            2 if kind == "list" else 1
+        )
 
 
 def test_a_user_of_a_directory(tmp_path: Path) -> None:

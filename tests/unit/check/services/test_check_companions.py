@@ -107,12 +107,12 @@ def test_only_control_nodes_get_secrets_and_a_lab_fetches_no_list(tmp_path):
 
 
 def test_the_alert_counts_problems_and_a_program_that_is_stopped_or_stuck(tmp_path, monkeypatch):
-    monkeypatch.setattr(rounds, "SETTINGS", f"{tmp_path}/{{}}.json")
+    monkeypatch.setattr(rounds, "SETTINGS_PATH", f"{tmp_path}/{{}}.json")
     monkeypatch.setattr(rounds, "STATE", f"{tmp_path}/{{}}.state")
     monkeypatch.setattr(system, "is_standby", lambda: False)
     assert list(system.collect_helper_services({})) == []
     states = {"ec2": ([], 99), "jail": (["a", "b"], 99), "ban-list": ([], -1)}
-    for name in (*rounds.NAMES, "overflow"):
+    for name in (*rounds.FRONTEND_SERVICES, "overflow"):
         (tmp_path / f"{name}.json").touch()
     for name, (problems, left_s) in states.items():
         state = {"problems": problems, "due": time.time() + left_s}

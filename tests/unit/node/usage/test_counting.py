@@ -51,7 +51,7 @@ def test_a_year_equals_the_truth(store):
     for run in hit:
         run.stop, run.noticed = death, run.stop
     store.count(past, *range(START, END + DAY, 11 * HOUR))
-    counted = {row[:3]: row[3:] for row in store.program.sums(store.db)["rows"]}
+    counted = {row[:3]: row[3:] for row in store.program.monthly_totals(store.db)["rows"]}
     assert counted.keys() == past.truth().keys()
     for key, true in past.truth().items():
         wall, core, _, cpu, memory = counted[key]
@@ -62,7 +62,7 @@ def test_a_year_equals_the_truth(store):
 def test_the_history_before_the_first_count_has_no_cpu_time(store):
     past = Past(year(200, 3)[1:])
     store.count(past, END + DAY)
-    rows = store.program.sums(store.db)["rows"]
+    rows = store.program.monthly_totals(store.db)["rows"]
     assert {row[:3]: row[3] for row in rows} == {k: v["wall"] for k, v in past.truth().items()}
     assert {row[5:7] for row in rows} == {(0, 0)}
 
@@ -79,7 +79,7 @@ def test_a_run_may_end_at_any_statement(store):
             return store.db.execute(*query)
 
         past.now = T + 200
-        count = store.program.Count(store.db, past, past.now)
+        count = store.program.UsageCollector(store.db, past, past.now)
         count.sql = execute
         try:
             count.run()
@@ -165,7 +165,9 @@ def test_both_processes_of_a_live_migration_count_once(store, tmp_path):
         samples = ["a 10.0 10.0", "b 1.0 1.0", "a 30.0 30.0", "b 21.0 2.0", "nonsense"]
         for number, text in enumerate(samples):
             monitor(machine, now - 90 + 10 * number, B2CT_CPU=f"1 {text}", NETRX=0, NETTX=0)
-        store.program.Count(store.db, store.program.Client(oned.endpoint, login=LOGIN), now).run()
+        store.program.UsageCollector(
+            store.db, store.program.Client(oned.endpoint, login=LOGIN), now
+        ).run()
     assert store.totals == (100, 32)
     assert store("SELECT sum(measured_s) FROM activity")[0][0] <= 30
 
@@ -210,7 +212,7 @@ def purged(stand_in, store, tmp_path):
 
 
 def test_what_the_store_has_missed_is_counted_before_it_is_purged(store, purged, monkeypatch):
-    monkeypatch.setattr(store.program.answers, "PAGE", 2)
+    monkeypatch.setattr(store.program.answers, "PAGE_SIZE", 2)
     machines = [Machine(n, [Run(T + n * DAY, T + n * DAY + 600)]) for n in range(5)]
     store.count(Past(machines[1:]), END - DAY)
     store.program.purge(store.db, Past(machines, END), END, 30)

@@ -42,7 +42,7 @@ class Cloud:
             monitor(one, self.now - 10, B2CT_CPU="1 a 90.0 9.0", NETRX=0, NETTX=0)
 
     def count(self):
-        usage.Count(self.store.db, self.client, self.now).run()
+        usage.UsageCollector(self.store.db, self.client, self.now).run()
         return self.store("SELECT vm, sum(stop - start), sum(cpu_s) FROM span GROUP BY vm")
 
 

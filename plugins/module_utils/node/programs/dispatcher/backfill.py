@@ -7,9 +7,9 @@ be pending.
 from collections.abc import Iterator, Sequence
 from xml.etree.ElementTree import Element
 
-from ...capacity import Needs, Room, add_measurements, needs_of
+from ...capacity import HostCapacity, VmResources, add_measurements, resources_of
 from ...pools import read_pool
-from ...requirements import requirement
+from ...requirements import compile_requirement
 from ...user_text import number_of, text_of
 from ...vm_groups import Affinities
 from ...vms import (
@@ -206,12 +206,12 @@ class Backfill:
         vm = unit[0]
         attempts = self._attempts[unit[0].vm_id]
         if vm.state == PENDING and any(
-            vm.vm_id in candidate.machines for candidate in site.capacities
+            vm.vm_id in candidate.vm_ids for candidate in site.capacities
         ):
             return False  # it was placed a moment ago
         try:
             placements = {
-                capacity.number: (capacity, victims)
+                capacity.host_id: (capacity, victims)
                 for capacity, victims in site.placements(unit, workers)
             }
         except ValueError:
@@ -230,7 +230,7 @@ class Backfill:
             return True
         else:
             attempts.preempted_at.setdefault(chosen_id, now)
-        capacity.take([*map(needs_of, unit)], victims, 0)
+        capacity.reserve([*map(resources_of, unit)], victims, 0)
         for worker in (workers.pop(victim.number) for victim in victims):
             is_new = worker.vm_id not in self._preempted_at
             self._preempted_at.setdefault(worker.vm_id, now)
@@ -250,7 +250,7 @@ class _SiteCapacity:
         hosts = list(query_oned("one.hostpool.info"))
         schedulable = [host for host in hosts if number_of(host, "STATE") in _SCHEDULABLE_STATES]
         add_measurements(schedulable, query_oned)
-        self.capacities = [Room(host, _vm_ids_on(host)) for host in schedulable]
+        self.capacities = [HostCapacity(host, _vm_ids_on(host)) for host in schedulable]
         self.is_draining = any(
             host not in schedulable and text_of(host, f"TEMPLATE/{DRAINED}") and _vm_ids_on(host)
             for host in hosts
@@ -268,35 +268,39 @@ class _SiteCapacity:
     def placement_unit(self, vm: Vm, waiting: "Sequence[Vm]") -> "list[Vm]":
         """Return a VM and the waiting VMs of its VM group that must be placed with it."""
         affine_ids = self._affine_vm_ids(vm)
-        if not affine_ids or any(affine_ids & capacity.machines for capacity in self.capacities):
+        if not affine_ids or any(affine_ids & capacity.vm_ids for capacity in self.capacities):
             return [vm]
         return [vm, *(other for other in waiting if other.vm_id in affine_ids)]
 
     def placements(
         self, unit: "Sequence[Vm]", workers: "dict[int, Vm]"
-    ) -> "Iterator[tuple[Room, list[Needs]]]":
+    ) -> "Iterator[tuple[HostCapacity, list[VmResources]]]":
         """Yield each host that can take a unit of VMs, with the workers to preempt there.
 
         :raises ValueError: the VM's scheduling requirements cannot be parsed.
         """
         vm = unit[0]
-        needs = [*map(needs_of, unit)]
+        needs = [*map(resources_of, unit)]
         datastores = self._datastores
         automatic = text_of(vm.element, "TEMPLATE/AUTOMATIC_DS_REQUIREMENTS")
         for expression in (automatic, vm.attribute("SCHED_DS_REQUIREMENTS")):
             datastores = [
-                datastore for datastore in datastores if requirement(expression)(datastore, ())
+                datastore
+                for datastore in datastores
+                if compile_requirement(expression)(datastore, ())
             ]
         affine_ids = self._affine_vm_ids(vm)
         for capacity in [
-            candidate for candidate in self.capacities if affine_ids & candidate.machines
+            candidate for candidate in self.capacities if affine_ids & candidate.vm_ids
         ] or self.capacities:
             local_workers = (
-                needs_of(worker) for vm_id, worker in workers.items() if vm_id in capacity.machines
+                resources_of(worker)
+                for vm_id, worker in workers.items()
+                if vm_id in capacity.vm_ids
             )
-            victims = capacity.displaced(needs, local_workers)
-            if capacity.lack(needs, victims) or any(
-                any(capacity.objections(need, self._affinities)) for need in needs
+            victims = capacity.workers_to_preempt(needs, local_workers)
+            if capacity.shortage(needs, victims) or any(
+                any(capacity.rejections(need, self._affinities)) for need in needs
             ):
                 continue
             # Preemption is not counted as freeing disk space: a worker's disk is sparse, and freed
@@ -311,14 +315,14 @@ class _SiteCapacity:
             capacities = [capacity for capacity, _ in self.placements([worker], {})]
         except ValueError:
             capacities = self.capacities  # the scheduler may be able to read their requirements
-        unit = [needs_of(worker)]
+        unit = [resources_of(worker)]
         for capacity in capacities:
-            while not capacity.lack(unit):
-                capacity.take(unit, [], 0)
+            while not capacity.shortage(unit):
+                capacity.reserve(unit, [], 0)
                 yield True
 
 
-def _free_disk(datastore: Element, capacity: Room, vm: Vm) -> float:
+def _free_disk(datastore: Element, capacity: HostCapacity, vm: Vm) -> float:
     """Return the free MiB for a VM in a system datastore; -1 if it is in another cluster."""
     if text_of(capacity.element, "CLUSTER_ID") not in (
         cluster.text for cluster in datastore.findall("CLUSTERS/ID")
@@ -339,7 +343,7 @@ def _is_ending(worker: Vm) -> bool:
     return worker.lcm in ENDING | FAILURES or worker.state == POWEROFF
 
 
-def _preemption_cost(victims: "list[Needs]", workers: "dict[int, Vm]") -> "tuple[int, ...]":
+def _preemption_cost(victims: "list[VmResources]", workers: "dict[int, Vm]") -> "tuple[int, ...]":
     """Return a sort key that prefers preempting the fewest, then youngest, active workers."""
     working_ids = [victim.number for victim in victims if not _is_ending(workers[victim.number])]
     return len(working_ids), -min(working_ids, default=0), len(victims)

@@ -55,4 +55,4 @@ def main() -> int:
     os.setgid(account.pw_gid)
     os.setuid(account.pw_uid)
     threading.Thread(target=server.serve_forever, daemon=True).start()
-    return rounds.repeat(NAME, gateway.problems, PAUSE_S)
+    return rounds.run_forever(NAME, gateway.problems, PAUSE_S)

@@ -12,14 +12,14 @@ from .token_exchange import is_token_safe_name
 from .tokens import Tokens
 
 
-def report(oned: Client, guard: str = serveradmin.GUARD) -> "dict[str, Any]":
+def report(oned: Client, guard: str = serveradmin.GUARD_ENDPOINT) -> "dict[str, Any]":
     """Return the guard's problems, oned's auth drivers, and accounts that need attention."""
     config = oned.info("one.system.config")
     names = (text_of(account, "NAME") for account in serveradmin.accounts(oned))
     return {
-        "problems": [*serveradmin.differences(oned), *_token_problems(oned, guard)],
+        "problems": [*serveradmin.guard_mismatches(oned), *_token_problems(oned, guard)],
         "drivers": [driver.strip() for driver in text_of(config, "AUTH_MAD/AUTHN").split(",")],
-        "servers": serveradmin.other_servers(oned),
+        "servers": serveradmin.other_server_accounts(oned),
         "without_web": [printable(name) for name in names if not is_token_safe_name(name.encode())],
     }
 

@@ -16,7 +16,7 @@ from urllib.parse import urlsplit
 from xml.sax.saxutils import escape
 
 from ...client import AUTHENTICATION, DEFAULT_AUTH_FILE, DEFAULT_ENDPOINT, Client, OneError
-from ...serveradmin import GUARD
+from ...serveradmin import GUARD_ENDPOINT
 from ...user_text import printable, text_of
 from . import large
 from .calls import Call, read_call, read_login, write_call
@@ -361,6 +361,6 @@ def serve() -> None:
         _FIRST_LISTEN_FD, _FIRST_LISTEN_FD + int(os.environ.get("LISTEN_FDS", "1"))
     ):
         listener = socket.socket(socket.AF_INET, socket.SOCK_STREAM, fileno=descriptor)
-        is_for_services = listener.getsockname()[1] == urlsplit(GUARD).port
+        is_for_services = listener.getsockname()[1] == urlsplit(GUARD_ENDPOINT).port
         Relay(listener, DEFAULT_ENDPOINT, token_exchange if is_for_services else None).start()
     threading.Event().wait()

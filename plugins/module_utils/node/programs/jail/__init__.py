@@ -23,7 +23,7 @@ def main() -> int:
     """Run the controller on the front-end, or a firewall command on a hypervisor."""
     if not sys.argv[1:]:
         controller = QuarantineController(rounds.settings_of(NAME))
-        rounds.repeat(NAME, lambda: controller.round(Client(), int(time.time())), PAUSE_S)
+        rounds.run_forever(NAME, lambda: controller.round(Client(), int(time.time())), PAUSE_S)
     if sys.argv[1:] not in (["shut"], ["update"]):
         print(__doc__, file=sys.stderr)
         return 2

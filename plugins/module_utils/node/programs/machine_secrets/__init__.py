@@ -127,4 +127,4 @@ class SecretDistributor:
 def main() -> int:
     """Run the program until it is stopped."""
     distributor = SecretDistributor(rounds.settings_of(NAME))
-    rounds.repeat(NAME, lambda: distributor.round(Client()), PAUSE_S)
+    rounds.run_forever(NAME, lambda: distributor.round(Client()), PAUSE_S)

@@ -35,13 +35,13 @@ def collect_held_updates(_: "dict[str, Any]") -> "Iterable[Sample]":
 
 def collect_helper_services(_: "dict[str, Any]") -> "Iterable[Sample]":
     """Yield the number of problems of each helper service that should run on this node."""
-    for name in (*rounds.NAMES, *rounds.STATIONARY):
-        is_configured = Path(rounds.SETTINGS.format(name)).exists()
-        if is_configured and (name in rounds.STATIONARY or not is_standby()):
+    for name in (*rounds.FRONTEND_SERVICES, *rounds.STATIONARY_SERVICES):
+        is_configured = Path(rounds.SETTINGS_PATH.format(name)).exists()
+        if is_configured and (name in rounds.STATIONARY_SERVICES or not is_standby()):
             state = ""
             with contextlib.suppress(OSError):
                 state = Path(rounds.STATE.format(name)).read_text(encoding="utf-8")
-            problems = rounds.problems_of(name, state, time.time())
+            problems = rounds.problems_from_state(name, state, time.time())
             cause = causes.worst(problem.cause for problem in problems)
             yield "companion_problems", {"name": name, "cause": cause.value}, len(problems)
 

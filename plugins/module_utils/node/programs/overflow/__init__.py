@@ -19,7 +19,7 @@ from typing import Any
 from ... import rounds
 from ...causes import Problem
 from ...client import OneError
-from ...slurm import Nodes, slurm_nodes
+from ...slurm import NodeStates, slurm_nodes
 from .ledger import Ledger
 from .scaler import Scaler
 from .tunnel import Keepalive, Tunnel
@@ -31,7 +31,7 @@ _ROUND_S = 15
 _CLEAR_PAUSES_S = (1, 4, 10, 0)
 
 
-def _adjust_safely(scaler: Scaler, nodes: "Nodes | None") -> "Iterator[str]":
+def _adjust_safely(scaler: Scaler, nodes: "NodeStates | None") -> "Iterator[str]":
     """Run a scaler's round; yield its problems, and any exception as another problem."""
     try:
         yield from scaler.adjust(nodes)
@@ -130,4 +130,4 @@ def main() -> int:
     settings = rounds.settings_of(NAME)
     controller = BurstController(settings)
     Keepalive(settings["address"], settings["port"], lambda: controller.slurm_seen_at).start()
-    return rounds.repeat(NAME, lambda: dict.fromkeys(controller.round()), _ROUND_S)
+    return rounds.run_forever(NAME, lambda: dict.fromkeys(controller.round()), _ROUND_S)

@@ -2,7 +2,7 @@
 
 from typing import NamedTuple
 
-from ...slurm import PAUSE_S
+from ...slurm import FULL_CLOUD_PAUSE_S
 
 MAX_PAUSE_S = 7200
 #: A worker that has not joined after this time is removed, however long Slurm would wait.
@@ -24,8 +24,8 @@ class Backoff(NamedTuple):
     def after_failure(self, started_at: float, now: float, reason: str) -> "Backoff":
         """Return the back-off after a VM failed. VMs that ran together count as one round."""
         if self.rounds and started_at < self.since:
-            return self._replace(until=max(self.until, now + PAUSE_S))
-        pause_s: float = min(PAUSE_S * 2**self.rounds, MAX_PAUSE_S)  # novermin
+            return self._replace(until=max(self.until, now + FULL_CLOUD_PAUSE_S))
+        pause_s: float = min(FULL_CLOUD_PAUSE_S * 2**self.rounds, MAX_PAUSE_S)  # novermin
         if self.rounds:
             pause_s = max(pause_s, min(now - started_at, JOIN_TIMEOUT_S) * _PAUSE_PER_LIFETIME)
         return Backoff(self.rounds + 1, now, now + pause_s, reason)

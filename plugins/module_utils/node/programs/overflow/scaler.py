@@ -13,7 +13,7 @@ from typing import Any
 from ... import slurm
 from ...causes import Cause, Problem
 from ...client import OneError
-from ...slurm import Nodes, log
+from ...slurm import NodeStates, log
 from ...vms import MAX_PENDING
 from .backoff import JOIN_TIMEOUT_S, Backoff
 from .cloud import VM_OFF, VM_PENDING, VM_RUNNING, CloudFullError, ListedVm, NotStartedError
@@ -66,12 +66,12 @@ class Scaler:
         #: By cloud ID: since when each VM has been due for removal.
         self.removing_since: dict[str, float] = {}  # novermin
 
-    def adjust(self, all_nodes: "Nodes | None") -> "Iterator[str]":
+    def adjust(self, all_nodes: "NodeStates | None") -> "Iterator[str]":
         """Remove unneeded VMs, launch needed VMs, and yield the problems.
 
         :param all_nodes: None if Slurm does not answer, so that its needs are unknown.
         """
-        nodes = all_nodes and slurm.of_partition(all_nodes, self.cloud_state.cloud["nodes"])
+        nodes = all_nodes and slurm.nodes_with_prefix(all_nodes, self.cloud_state.cloud["nodes"])
         nodes = {} if self.is_former else nodes
         now = time.time()
         listed = self._list_vms(
@@ -134,8 +134,8 @@ class Scaler:
     def _pause(self, reason: str, *, is_problem: bool) -> None:
         """Pause launches for a fixed time; ``is_problem`` says whether an admin must act."""
         if reason != self.cloud_state.pause[1] or self.cloud_state.pause[0] < time.time():
-            log(f"{self.name} is left alone for {slurm.PAUSE_S // 60} minutes: {reason}")
-        self.cloud_state.pause = (time.time() + slurm.PAUSE_S, reason, is_problem)
+            log(f"{self.name} is left alone for {slurm.FULL_CLOUD_PAUSE_S // 60} minutes: {reason}")
+        self.cloud_state.pause = (time.time() + slurm.FULL_CLOUD_PAUSE_S, reason, is_problem)
 
     def _hours_left(self, now: float) -> float:
         """Return how many VM hours remain in this month's budget."""
@@ -194,13 +194,16 @@ class Scaler:
                 self.cloud_state.backoff = self.cloud_state.backoff._replace(until=0, reason="")
             self.check_error = ""
 
-    def _was_kept_alive(self, instance: Instance, nodes: "Nodes | None", now: float) -> bool:
+    def _was_kept_alive(self, instance: Instance, nodes: "NodeStates | None", now: float) -> bool:
         """Return whether a worker has kept getting keepalives, so it has not powered off."""
-        is_awake = not (nodes or {}).get(instance.node, slurm.UNUSED) & {"DOWN", *slurm.UNUSED}
+        is_awake = not (nodes or {}).get(instance.node, slurm.UNUSED_STATES) & {
+            "DOWN",
+            *slurm.UNUSED_STATES,
+        }
         return is_awake and now <= instance.alive + self.grace_s
 
     def _account_usage(
-        self, listed: "dict[str, ListedVm] | None", nodes: "Nodes | None", now: float
+        self, listed: "dict[str, ListedVm] | None", nodes: "NodeStates | None", now: float
     ) -> None:
         """Add the VMs' running time to the ledger, and forget the VMs that are gone."""
         for token, instance in list(self.cloud_state.starts.items()):
@@ -232,7 +235,7 @@ class Scaler:
         self,
         instance: Instance,
         listed_vm: "ListedVm | None",
-        nodes: "Nodes | None",
+        nodes: "NodeStates | None",
         now: float,
         wait_s: int,
     ) -> str:
@@ -250,12 +253,14 @@ class Scaler:
         if state == VM_OFF or now > instance.begun + self.lifetime_s:
             reason = "it is off, or its lifetime is over"
         elif nodes is not None:
-            node_state = nodes.get(instance.node, {*slurm.UNUSED})
+            node_state = nodes.get(instance.node, {*slurm.UNUSED_STATES})
             if self._is_refused(instance, node_state):
                 reason = f"Slurm refuses a worker: {slurm.reason_of(instance.node)}"
                 self._record_failure(instance.begun, reason)
                 return reason
-            if node_state & slurm.UNUSED or (instance.has_joined and "POWERING_UP" in node_state):
+            if node_state & slurm.UNUSED_STATES or (
+                instance.has_joined and "POWERING_UP" in node_state
+            ):
                 reason = _NOT_NEEDED
             elif slurm.is_usable(node_state) and not instance.has_joined:
                 instance.has_joined = True
@@ -276,10 +281,10 @@ class Scaler:
     @staticmethod
     def _is_refused(instance: Instance, node_state: "set[str]") -> bool:
         """Return whether Slurm rejects a worker. Draining a joined worker is no rejection."""
-        if node_state & slurm.UNUSED or slurm.is_usable(node_state):
+        if node_state & slurm.UNUSED_STATES or slurm.is_usable(node_state):
             return False
         is_new = not instance.has_joined and not node_state & {"POWERING_UP", "POWER_DOWN"}
-        return slurm.INVALID in node_state or (is_new and bool(node_state & slurm.REFUSED))
+        return slurm.INVALID in node_state or (is_new and bool(node_state & slurm.BLOCKED_STATES))
 
     def _remove_unneeded(self, listed: "dict[str, ListedVm]", now: float) -> "Iterator[str]":
         """Terminate the VMs that have lost their node; yield a problem for each that lingers."""
@@ -306,12 +311,12 @@ class Scaler:
             < sum(bool(instance.key) for instance in self.cloud_state.starts.values()) + 1
         ):
             return "too few hours are left this month"
-        is_stuck = any(now > since + slurm.WAIT_S for since in self.removing_since.values())
+        is_stuck = any(now > since + slurm.MAX_PENDING_S for since in self.removing_since.values())
         if is_stuck and len(self.cloud_state.starts) >= self.cloud_state.cloud["number"]:
             return "machines that must go take up its room"
         return self.cloud_state.paused(now) or (_PROBING if self._is_probing() else "")
 
-    def _launch_needed(self, nodes: Nodes, listed: "dict[str, ListedVm]", now: float) -> None:
+    def _launch_needed(self, nodes: NodeStates, listed: "dict[str, ListedVm]", now: float) -> None:
         """Launch VMs for the nodes that power up, or power them down so the jobs move on."""
         by_node = {instance.node: instance for instance in self.cloud_state.starts.values()}
         free_slots = self.cloud_state.cloud["number"] - len(self.cloud_state.starts)
@@ -320,9 +325,9 @@ class Scaler:
         )
         for name, state in nodes.items():
             if name in by_node:
-                is_old = now - by_node[name].begun > self.lifetime_s / 2 - slurm.MARGIN_S
-                if is_old and not state & slurm.LEAVING:
-                    slurm.update(name, "power_down_asap", "half of its lifetime is over")
+                is_old = now - by_node[name].begun > self.lifetime_s / 2 - slurm.LIFETIME_MARGIN_S
+                if is_old and not state & slurm.LEAVING_STATES:
+                    slurm.set_node_state(name, "power_down_asap", "half of its lifetime is over")
             elif "POWERING_UP" in state:
                 may_start = not self.listing_error and not self._launch_obstacle(now)
                 if may_start and free_slots > 0 and time.time() < now + _WORK_BUDGET_S:
@@ -330,22 +335,24 @@ class Scaler:
                     if self._launch(name):
                         continue
                 if self._launch_obstacle(now):
-                    slurm.update(name, "power_down_force", self._launch_obstacle(now))
-            elif not state & slurm.OFF:
-                slurm.update(name, "power_down_force", "its machine is gone")
+                    slurm.set_node_state(name, "power_down_force", self._launch_obstacle(now))
+            elif not state & slurm.OFF_STATES:
+                slurm.set_node_state(name, "power_down_force", "its machine is gone")
         self._offer_nodes(nodes, self._launch_obstacle(now))
 
-    def _offer_nodes(self, nodes: Nodes, obstacle: str) -> None:
+    def _offer_nodes(self, nodes: NodeStates, obstacle: str) -> None:
         """Offer the cloud's nodes to Slurm, unless there is an obstacle.
 
         After a failure, offer only one node, so that jobs are not assigned only to be requeued.
         """
         if obstacle or not self.cloud_state.backoff.rounds:
-            slurm.offer(nodes, unless=obstacle)
+            slurm.set_availability(nodes, drain_reason=obstacle)
             return
         powered_down = [name for name, state in nodes.items() if "POWERED_DOWN" in state]
-        slurm.offer({name: nodes[name] for name in powered_down[:1]})
-        slurm.offer({name: nodes[name] for name in powered_down[1:]}, unless=_PROBING)
+        slurm.set_availability({name: nodes[name] for name in powered_down[:1]})
+        slurm.set_availability(
+            {name: nodes[name] for name in powered_down[1:]}, drain_reason=_PROBING
+        )
 
     def _launch(self, node: str) -> bool:
         """Launch a VM for a Slurm node, and return whether the VM may exist now.

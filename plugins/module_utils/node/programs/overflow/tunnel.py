@@ -39,7 +39,7 @@ class Tunnel:
         if not address:
             raise OneError(f"{self.subnet} has no free address")
         private_key = wg("genkey")
-        return private_key, wg("pubkey", feed=private_key), address
+        return private_key, wg("pubkey", stdin=private_key), address
 
     def admit(self, peers: "dict[str, str]") -> None:
         """Make the device's peers exactly these (address by public key); keep live sessions."""

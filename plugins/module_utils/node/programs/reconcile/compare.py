@@ -23,7 +23,7 @@ from ...vms import (
 )  # fmt: skip
 from ..survey import MAC
 from .database import MANAGE, USE, Database
-from .leases import Holds
+from .leases import AddressHolds
 
 #: For each table: how many IDs to skip, for objects that left no trace on the queried nodes; and a
 #: regex for the volume names that contain its IDs (drivers fs_lvm, lvm and ceph).
@@ -156,7 +156,7 @@ class Reconciler:
         }
         for network_id, text in self.database.texts("network_pool").items():
             try:
-                holds = Holds(text, vms_by_mac)
+                holds = AddressHolds(text, vms_by_mac)
             except (ValueError, ExpatError):
                 self._leave_out("network", network_id)
                 continue

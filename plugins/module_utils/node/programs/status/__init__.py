@@ -9,11 +9,11 @@ from pathlib import Path
 
 from ...atomic import replace_file
 from ...user_text import printable
-from .layout import page
+from .layout import render_page
 from .prometheus import PASSWORD_FILE, Prometheus, StatusError, severity, summary
 
 
-def nagios(prometheus: Prometheus) -> "tuple[int, str]":
+def nagios_status(prometheus: Prometheus) -> "tuple[int, str]":
     """Return Nagios's exit code and status line for the whole site."""
     try:
         alerts = prometheus.alerts()
@@ -22,11 +22,11 @@ def nagios(prometheus: Prometheus) -> "tuple[int, str]":
         return 3, f"UNKNOWN: {printable(error)}"
     if not targets:
         return 3, "UNKNOWN: Prometheus scrapes no node"
-    text = "; ".join(summary(one) for one in alerts)
-    if any(severity(one) == "critical" for one in alerts):
-        return 2, f"CRITICAL: {text}"
+    summaries = "; ".join(summary(alert) for alert in alerts)
+    if any(severity(alert) == "critical" for alert in alerts):
+        return 2, f"CRITICAL: {summaries}"
     if alerts:
-        return 1, f"WARNING: {text}"
+        return 1, f"WARNING: {summaries}"
     return 0, f"OK: {len(targets)} nodes, no alert"
 
 
@@ -48,15 +48,15 @@ def main() -> int:
     options = parser.parse_args()
     prometheus = Prometheus(options.url, options.password_file)
     if options.command == "nagios":
-        code, line = nagios(prometheus)
+        code, line = nagios_status(prometheus)
         print(line)
         return code
-    end = time.monotonic() + options.wait
+    deadline = time.monotonic() + options.wait
     while True:
-        text, good = page(prometheus, options.title, time.time())
-        if good or time.monotonic() >= end:
+        page_html, prometheus_answered = render_page(prometheus, options.title, time.time())
+        if prometheus_answered or time.monotonic() >= deadline:
             break
         time.sleep(1)
-    replace_file(options.folder / "index.html", text, 0o644)
+    replace_file(options.folder / "index.html", page_html, 0o644)
     # The page shows the error; the unit must fail, too.
-    return 0 if good else 1
+    return 0 if prometheus_answered else 1

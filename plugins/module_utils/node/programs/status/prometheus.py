@@ -1,4 +1,4 @@
-"""The client of Prometheus."""
+"""A minimal client for the HTTP API of Prometheus."""
 
 import base64
 import contextlib
@@ -12,7 +12,7 @@ from typing import Any
 
 from ...user_text import printable
 
-PATIENCE = 15
+TIMEOUT_S = 15
 PASSWORD_FILE = Path("/etc/b2ct/prometheus/prometheus.password")
 
 
@@ -28,18 +28,18 @@ class Prometheus:
         self.password_file = password_file
 
     def get(self, path: str, **arguments: str) -> Any:  # noqa: ANN401 - JSON
-        """Return the data of an API call."""
-        question = urllib.parse.urlencode(arguments)
-        address = f"{self.url}/api/v1/{path}" + (f"?{question}" if question else "")
-        # No proxy: Prometheus runs on this machine.
+        """GET ``/api/v1/<path>``, and return the ``data`` field of the JSON reply."""
+        query_string = urllib.parse.urlencode(arguments)
+        url = f"{self.url}/api/v1/{path}" + (f"?{query_string}" if query_string else "")
+        # No proxy: Prometheus runs on this node.
         opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
         # Without the password, Prometheus answers 401.
         with contextlib.suppress(OSError):
-            login = base64.b64encode(b"b2ct:" + self.password_file.read_bytes().strip())
-            opener.addheaders = [("Authorization", f"Basic {login.decode()}")]
+            credentials = base64.b64encode(b"b2ct:" + self.password_file.read_bytes().strip())
+            opener.addheaders = [("Authorization", f"Basic {credentials.decode()}")]
         try:
-            with opener.open(address, timeout=PATIENCE) as answer:
-                reply = json.load(answer)
+            with opener.open(url, timeout=TIMEOUT_S) as response:
+                reply = json.load(response)
         except urllib.error.HTTPError as error:
             raise StatusError(f"Prometheus answers {error.code} to {path}") from None
         except (OSError, ValueError, http.client.HTTPException) as error:
@@ -49,15 +49,15 @@ class Prometheus:
             raise StatusError(f"Prometheus refuses {path}: {reply.get('error', 'no reason given')}")
         return reply["data"]
 
-    def by_host(self, question: str) -> "dict[str, float]":
-        """Return the results of a query by host."""
-        result = self.get("query", query=question)["result"]
-        return {one["metric"].get("host", ""): float(one["value"][1]) for one in result}
+    def by_host(self, query: str) -> "dict[str, float]":
+        """Run a PromQL query, and return its values by ``host`` label."""
+        samples = self.get("query", query=query)["result"]
+        return {sample["metric"].get("host", ""): float(sample["value"][1]) for sample in samples}
 
     def alerts(self) -> "list[dict[str, Any]]":
-        """Return the active alerts, sorted by severity and age."""
-        firing = [one for one in self.get("alerts")["alerts"] if one["state"] == "firing"]
-        return sorted(firing, key=lambda one: (severity(one) != "critical", one["activeAt"]))
+        """Return the firing alerts: critical ones first, then oldest first."""
+        firing = [alert for alert in self.get("alerts")["alerts"] if alert["state"] == "firing"]
+        return sorted(firing, key=lambda alert: (severity(alert) != "critical", alert["activeAt"]))
 
 
 def severity(alert: "dict[str, Any]") -> str:

@@ -10,7 +10,7 @@ import sys
 from collections.abc import Callable
 
 from ...client import OneError
-from ...storage_drivers import SHARED_FOLDER
+from ...storage_drivers import SHARED_FS_DRIVERS
 from . import (
     bridges,
     ceph,
@@ -27,18 +27,18 @@ from . import (
 from .hosts import StepError
 from .step import Step
 
-#: What runs each script of a transfer driver. route_steps.rb says for which drivers.
+#: The handler of each transfer driver script. route_steps.rb selects the drivers that use it.
 _TRANSFER_ACTIONS = {
-    "premigrate": migration.live,
-    "failmigrate": migration.live,
-    "mv": migration.cold,
+    "premigrate": migration.migrate_live,
+    "failmigrate": migration.migrate_live,
+    "mv": migration.migrate_cold,
     "clone": volumes.create,
     "ln": volumes.create,
     "mkimage": volumes.create,
     "mkswap": volumes.create,
     "resize": volumes.resize,
     "delete": deleting.delete,
-    "mvds": saving.release,
+    "mvds": saving.save_persistent_disk,
     "cpds": saving.save_as,
     "snap_revert": snapshots.revert_file,
 }
@@ -53,35 +53,37 @@ _CEPH_ACTIONS = {
 _STAGED_IMPORTS = (("ceph", "cp"), ("ceph", "mkfs"), ("lvm", "cp"))
 
 
-def _vm_action(step: Step) -> "Callable[[Step], int]":
+def _handler_for(step: Step) -> "Callable[[Step], int]":
+    """Return the function that handles this driver's action on a VM's disk or folder."""
     if step.driver == "ceph" and step.action in _CEPH_ACTIONS:
         return _CEPH_ACTIONS[step.action]
     if step.driver == "fs_lvm_ssh" and step.action.startswith("snap_"):
         return snapshots.change_thin_volume
-    if step.driver in SHARED_FOLDER and step.action == "clone":
+    if step.driver in SHARED_FS_DRIVERS and step.action == "clone":
         return shared_files.clone
     return _TRANSFER_ACTIONS[step.action]
 
 
-def _run(step: Step) -> int:
+def _dispatch(step: Step) -> int:
+    """Pass the step to its handler, and return the exit code. Steps of a VM hold its lock."""
     if step.driver == "http":
         return market.run(step)
     if (step.driver, step.action) in _STAGED_IMPORTS:
-        return imports.staged(step)
-    if step.is_of_datastore or step.action == "monitor":
+        return imports.run_with_staging(step)
+    if step.is_datastore_action or step.action == "monitor":
         return bridges.run_on_live_bridge(step)
-    # Oned does not repeat the deletion that follows a cancelled step.
+    # ``delete`` waits for the lock: oned does not retry the deletion after a cancelled step.
     with step.notes.locked(wait=step.action == "delete"):
         lvm.clean_up_after_earlier_step(step.notes)
         step.notes.run_due_cleanup()
-        return _vm_action(step)(step)
+        return _handler_for(step)(step)
 
 
 def main() -> int:
     """Run the program, and return the exit code."""
     try:
-        return _run(Step(sys.argv[1], sys.argv[2:]))
+        return _dispatch(Step(sys.argv[1], sys.argv[2:]))
     except (StepError, OneError, OSError) as error:
-        # Oned shows a line without a prefix such as ERROR: as the error of the VM or image.
+        # oned shows a line without a prefix such as ERROR: as the error of the VM or image.
         print(f"b2ct: {error}", file=sys.stderr)
         return 1

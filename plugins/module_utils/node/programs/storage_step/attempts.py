@@ -1,4 +1,4 @@
-"""Tell the volume of an interrupted attempt from one that may hold somebody's data."""
+"""Distinguish a volume left by an interrupted attempt from one that may hold user data."""
 
 from abc import ABC, abstractmethod
 from collections.abc import Iterator
@@ -14,42 +14,49 @@ _UNFINISHED = "unfinished"
 
 
 class BlockVolume(ABC):
-    """A logical volume or an RBD image. As a string, it is its full name."""
+    """A logical volume or an RBD image. ``str()`` returns its full name."""
 
     @abstractmethod
     def exists(self) -> bool:
-        """Return whether it exists. Storage that cannot be reached is an error."""
+        """Return whether the volume exists. Unreachable storage raises an error."""
 
     @abstractmethod
     def remove(self) -> None:
-        """Remove it."""
+        """Remove the volume."""
 
 
-def _identity(record: Element) -> str:
-    """A restored database repeats the numbers of history records, but not their times."""
+def _history_record_key(record: Element) -> str:
+    """Return a unique key for a VM's history record: its sequence number and start time.
+
+    After a database restore, sequence numbers repeat, but start times do not.
+    """
     return f"{text_of(record, 'SEQ')} {text_of(record, 'STIME')}"
 
 
-def _note(volume: BlockVolume) -> str:
+def _note_name(volume: BlockVolume) -> str:
+    """Return the name of the note that records the creation of a volume."""
     return str(volume).replace("/", "-")
 
 
 def is_of_earlier_attempt(step: Step, volume: BlockVolume, path: Path) -> bool:
-    """Return whether the guard has created a volume for the operation that is now repeated."""
-    # Each attach begins a new record, and takes an ID that none of the VM's disks has.
+    """Return whether an earlier attempt of the current operation created the volume."""
+    # Each attach starts a new history record, and takes an ID that none of the VM's disks has.
     is_attach = text_of(step.disk(path), "ATTACH") == "YES"
     records = step.vm.records if is_attach else [step.vm.last]
-    return step.notes.get(_note(volume)) in (_UNFINISHED, *map(_identity, records))
+    return step.notes.get(_note_name(volume)) in (_UNFINISHED, *map(_history_record_key, records))
 
 
-def forget(step: Step, volume: BlockVolume) -> None:
-    """Let no later step take a volume for that of an interrupted attempt."""
-    step.notes.remove(_note(volume))
+def forget_attempt(step: Step, volume: BlockVolume) -> None:
+    """Drop a volume's note, so that no later step mistakes the volume for a leftover."""
+    step.notes.remove(_note_name(volume))
 
 
 @contextmanager
-def creating(step: Step, volume: BlockVolume, path: Path) -> "Iterator[None]":
-    """Clear the way for a new volume, and remove that again after a failure."""
+def creating_volume(step: Step, volume: BlockVolume, path: Path) -> "Iterator[None]":
+    """Guard a block that creates a volume, and remove the volume if the block fails.
+
+    A leftover of an earlier attempt is removed first. Any other existing volume is an error.
+    """
     if volume.exists():
         if not is_of_earlier_attempt(step, volume, path):
             raise StepError(
@@ -57,11 +64,11 @@ def creating(step: Step, volume: BlockVolume, path: Path) -> "Iterator[None]":
                 " you need from it, remove it while OpenNebula is stopped, and try again"
             )
         volume.remove()
-    step.notes.set(_note(volume), _UNFINISHED)
+    step.notes.set(_note_name(volume), _UNFINISHED)
     try:
         yield
     except StepError:
         with suppress(StepError):
             volume.remove()
         raise
-    step.notes.set(_note(volume), _identity(step.vm.last))
+    step.notes.set(_note_name(volume), _history_record_key(step.vm.last))

@@ -1,36 +1,36 @@
-"""Let the steps of the driver ceph be repeated."""
+"""Make the actions of the ``ceph`` transfer driver safe to retry."""
 
 import json
 from contextlib import suppress
 
 from ...user_text import text_of
 from ...vms import size_of
-from .attempts import BlockVolume, creating
-from .bridges import bridges_of, choose, hosts_of
+from .attempts import BlockVolume, creating_volume
+from .bridges import bridges_of, choose_host, hosts_of
 from .hosts import StepError, run_on
-from .step import Step, location, oned
+from .step import Step, oned_client, split_location
 from .stored_vms import is_disk
 
-_OPTIONS = {"CEPH_USER": "--id", "CEPH_KEY": "--keyfile", "CEPH_CONF": "--conf"}
+_RBD_OPTIONS = {"CEPH_USER": "--id", "CEPH_KEY": "--keyfile", "CEPH_CONF": "--conf"}
 
 
 class RbdDisk(BlockVolume):
-    """The RBD image of a VM's disk, named as the scripts do."""
+    """The RBD image of a VM's disk, with the name that the driver's scripts give it."""
 
-    def __init__(self, step: Step, argument: str) -> None:
-        self.host, path = location(argument)
+    def __init__(self, step: Step, disk_location: str) -> None:
+        self.host, path = split_location(disk_location)
         self.disk = step.disk(path)
         self.source = text_of(self.disk, "SOURCE")
         prefix = self.source or f"{text_of(self.disk, 'POOL_NAME') or 'one'}/one-sys"
-        is_copy = text_of(self.disk, "CLONE") != "NO"
-        self.name = f"{prefix}-{step.vm.vm_id}-{path.suffix[1:]}" if is_copy else self.source
+        is_clone = text_of(self.disk, "CLONE") != "NO"
+        self.name = f"{prefix}-{step.vm.vm_id}-{path.suffix[1:]}" if is_clone else self.source
 
     def __str__(self) -> str:
         return self.name
 
     def rbd(self, *arguments: object) -> str:
         """Run rbd on the host with the disk's credentials."""
-        values = {option: text_of(self.disk, key) for key, option in _OPTIONS.items()}
+        values = {option: text_of(self.disk, key) for key, option in _RBD_OPTIONS.items()}
         options = [f"{option}={value}" for option, value in values.items() if value]
         return run_on(self.host, "rbd", *options, *arguments)
 
@@ -49,46 +49,49 @@ class RbdDisk(BlockVolume):
 
 
 def clone(step: Step) -> int:
-    """Run ``clone``, or the ``ln`` that copies an image to a host."""
+    """Run ``clone``, or ``ln`` in ssh mode, and repair what an earlier attempt left."""
     if step.mode == "ssh":
-        host, path = location(step.arguments[1])
+        host, path = split_location(step.arguments[1])
         run_on(host, "rm", "-f", path)  # rbd export overwrites nothing
         return step.run()
     image = RbdDisk(step, step.arguments[1])
-    code = step.run()
-    if code:
+    exit_code = step.run()
+    if exit_code:
         with suppress(StepError):
             # An earlier attempt may have left the snapshot unprotected, which blocks every clone.
             image.rbd("snap", "protect", f"{image.source}@snap")
-            code = step.run()
-    size = size_of(image.disk, "SIZE")
-    is_enlarged = 0 < size_of(image.disk, "ORIGINAL_SIZE") < size
-    if code or not is_enlarged:
-        return code
-    # The script takes an existing clone for finished.
-    if image.size_mib() < size:
-        image.rbd("resize", f"--size={size}", image.name)
+            exit_code = step.run()
+    size_mib = size_of(image.disk, "SIZE")
+    is_enlarged = 0 < size_of(image.disk, "ORIGINAL_SIZE") < size_mib
+    if exit_code or not is_enlarged:
+        return exit_code
+    # The script treats an existing clone as finished, even if it was not resized yet.
+    if image.size_mib() < size_mib:
+        image.rbd("resize", f"--size={size_mib}", image.name)
     return 0
 
 
 def create_volatile(step: Step) -> int:
-    """Run ``mkimage`` or ``mkswap``, which fail at the image of an earlier attempt."""
+    """Run ``mkimage`` or ``mkswap``, after removing any image of an earlier attempt."""
     image = RbdDisk(step, step.arguments[-3])
-    with creating(step, image, location(step.arguments[-3])[1]):
+    with creating_volume(step, image, split_location(step.arguments[-3])[1]):
         if step.run():
             raise StepError(f"the driver could not create {image}")
     return 0
 
 
 def resize(step: Step) -> int:
-    """Run ``resize``, which fails if an earlier attempt has succeeded."""
+    """Run ``resize``, unless the image already has the new size: the script would fail."""
     if not step.mode and RbdDisk(step, step.arguments[0]).size_mib() == int(step.arguments[1]):
         return 0
     return step.run()
 
 
 def revert(step: Step) -> int:
-    """Run ``snap_revert``. It needs an image to replace, which an earlier attempt has removed."""
+    """Run ``snap_revert``, first creating a placeholder if the RBD image is missing.
+
+    The script needs an image to replace, but an earlier attempt may have removed it.
+    """
     image = RbdDisk(step, step.arguments[0])
     if text_of(image.disk, "TYPE") == "RBD" and not image.exists():
         image.rbd("create", "--size=1", image.name)
@@ -96,14 +99,17 @@ def revert(step: Step) -> int:
 
 
 def delete(step: Step) -> int:
-    """Run ``delete``. It uses a bridge for disks, but not for a stopped VM's checkpoint."""
-    host, path = location(step.arguments[0])
+    """Run ``delete`` for a disk or a VM's folder. A disk that is already gone is no error.
+
+    The script uses a bridge host for disks, but not for a stopped VM's checkpoint.
+    """
+    host, path = split_location(step.arguments[0])
     if is_disk(path):
-        code = step.run()
-        return code if code and RbdDisk(step, step.arguments[0]).exists() else 0
-    system = oned().info("one.datastore.info", int(step.arguments[2]), False)
-    bridges = bridges_of(system)
-    if not bridges or host in (*bridges, *hosts_of(system)):
+        exit_code = step.run()
+        return exit_code if exit_code and RbdDisk(step, step.arguments[0]).exists() else 0
+    system_datastore = oned_client().info("one.datastore.info", int(step.arguments[2]), False)
+    bridges = bridges_of(system_datastore)
+    if not bridges or host in (*bridges, *hosts_of(system_datastore)):
         return step.run()
     # The second run removes the VM's folder from the front-end.
-    return step.run(host=choose(system, bridges)) or step.run()
+    return step.run(host=choose_host(system_datastore, bridges)) or step.run()

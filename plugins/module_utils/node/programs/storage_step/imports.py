@@ -5,13 +5,16 @@ from contextlib import suppress
 
 from ...storage_drivers import stays_compressed
 from ...user_text import text_of
-from .bridges import bridges_of, datastore_of, encoded, read_action, use_live_bridge
+from .bridges import bridges_of, datastore_of, encode_action, read_action, use_live_bridge
 from .hosts import StepError, run_on
 from .step import Step
 
 
-def staged(step: Step) -> int:
-    """Run ``cp`` or ``mkfs`` with a staging folder of its own: after a failure, its files stay."""
+def run_with_staging(step: Step) -> int:
+    """Run ``cp`` or ``mkfs`` in a private staging folder, and remove the folder afterwards.
+
+    The scripts themselves leave their staged files behind when they fail.
+    """
     action = read_action(sys.stdin.buffer.read())
     if stays_compressed(step.driver, text_of(action, "IMAGE/PATH")):
         raise StepError(
@@ -19,13 +22,13 @@ def staged(step: Step) -> int:
         )
     datastore = datastore_of(action)
     use_live_bridge(datastore)
-    staging = datastore.find("TEMPLATE/STAGING_DIR")
-    if staging is None or not staging.text or not bridges_of(datastore):
-        return step.run(feed=encoded(action))
+    staging_dir = datastore.find("TEMPLATE/STAGING_DIR")
+    if staging_dir is None or not staging_dir.text or not bridges_of(datastore):
+        return step.run(stdin=encode_action(action))
     (bridge,) = bridges_of(datastore)
-    staging.text = run_on(bridge, "mktemp", "-d", f"{staging.text}/.b2ct-import.XXXXXXXXXX")
+    staging_dir.text = run_on(bridge, "mktemp", "-d", f"{staging_dir.text}/.b2ct-import.XXXXXXXXXX")
     try:
-        return step.run(feed=encoded(action), staging=staging.text)
+        return step.run(stdin=encode_action(action), staging=staging_dir.text)
     finally:
         with suppress(StepError):  # the bridge may have died; oned needs the script's result
-            run_on(bridge, "rm", "-rf", staging.text)
+            run_on(bridge, "rm", "-rf", staging_dir.text)

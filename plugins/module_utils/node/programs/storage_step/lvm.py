@@ -13,8 +13,8 @@ from .notes import Notes
 from .step import Step
 
 MIB = 1 << 20
-#: The note with a host and a volume that is active there only for one step.
-_BORROWED = "active"
+#: Name of the note that records the host and volume of a temporary activation.
+_ACTIVE_VOLUME_NOTE = "active"
 
 
 class Volume(BlockVolume):
@@ -30,103 +30,114 @@ class Volume(BlockVolume):
         return f"{self.group}/{self.name}"
 
     def with_suffix(self, suffix: str) -> "Volume":
-        """Return a volume that belongs to this one, such as a snapshot."""
+        """Return the related volume, such as a snapshot, whose name has this suffix."""
         return Volume(self.host, self.group, self.name + suffix)
 
     def lvm(self, *command: object) -> str:
-        """Run a command of LVM on the volume's host."""
+        """Run an LVM command with sudo on the volume's host."""
         return run_on(self.host, "sudo", "-n", *command)
 
     def _names_in_group(self) -> "list[str]":
         return self.lvm("lvs", "--noheadings", "-o", "lv_name", self.group).split()
 
     def exists(self) -> bool:
-        """Return whether it exists. A host without the volume group is an error."""
+        """Return whether the volume exists. A host without the volume group raises an error."""
         return self.name in self._names_in_group()
 
     def field(self, name: str) -> str:
-        """Return a field of ``lvs``."""
+        """Return a column of ``lvs`` for the volume. Sizes are in bytes."""
         return self.lvm("lvs", "--noheadings", "--nosuffix", "--units", "b", "-o", name, self)
 
     def size(self) -> int:
-        """Return its size in bytes."""
+        """Return the volume's size in bytes."""
         return int(self.field("lv_size").split()[-1])
 
     def is_thin(self) -> bool:
-        """Return whether it is in a thin pool, which zeroes its new blocks."""
+        """Return whether the volume is in a thin pool, which zeroes new blocks."""
         return self.field("pool_lv").endswith("-pool")
 
     @contextmanager
     def locked(self) -> "Iterator[None]":
-        """Hold the drivers' lock, which is all that protects the group's metadata."""
-        with ExitStack() as held:
-            for file in lock_files(self.group):
-                fcntl.flock(held.enter_context(file.open("a")), fcntl.LOCK_EX)
+        """Hold the drivers' file locks, the only protection of the volume group's metadata."""
+        with ExitStack() as open_locks:
+            for lock_file in lock_files(self.group):
+                fcntl.flock(open_locks.enter_context(lock_file.open("a")), fcntl.LOCK_EX)
             yield
 
-    def create(self, size: int) -> None:
-        """Create it as an active thick volume. It contains whatever the LUN did."""
+    def create(self, size_bytes: int) -> None:
+        """Create and activate a thick volume. The LUN's old data is not erased."""
         with self.locked():
-            self.lvm("lvcreate", "--wipesignatures", "n", f"-L{size}B", "-n", self.name, self.group)
+            self.lvm(
+                "lvcreate", "--wipesignatures", "n", f"-L{size_bytes}B", "-n", self.name, self.group
+            )
 
     def zero(self) -> None:
-        """Overwrite it with zeros. Most arrays do that without receiving them."""
+        """Zero the volume. Most storage arrays do so without transferring the zeros."""
         run_on(self.host, "blkdiscard", "--zeroout", self.device)
 
     def activate(self) -> None:
-        """Activate it."""
+        """Activate the volume on its host."""
         self.lvm("lvchange", "-K", "-ay", self)
 
     def deactivate(self) -> None:
-        """Deactivate it."""
+        """Deactivate the volume on its host."""
         self.lvm("lvchange", "-an", self)
 
     def remove(self) -> None:
-        """Remove it if it exists, and the volumes with its name and a suffix such as ``_s0``."""
+        """Remove the volume if it exists, and related volumes with a suffix such as ``_s0``."""
         names = [name for name in self._names_in_group() if f"{name}_".startswith(f"{self.name}_")]
         if names:
             with self.locked():
                 self.lvm("lvremove", "-y", *(f"{self.group}/{name}" for name in names))
 
     @contextmanager
-    def borrowed(self, notes: Notes) -> "Iterator[None]":
-        """Let a volume that no VM uses be active for one step."""
-        notes.set(_BORROWED, f"{self.host} {self.group} {self.name}")
+    def temporarily_active(self, notes: Notes) -> "Iterator[None]":
+        """Activate an unused volume for the duration of the block.
+
+        A note records the activation, so that the next step can undo it if this one is killed.
+        """
+        notes.set(_ACTIVE_VOLUME_NOTE, f"{self.host} {self.group} {self.name}")
         try:
             self.activate()
             yield
         except StepError:
             with suppress(StepError):
-                return_borrowed(notes)
+                deactivate_temporary(notes)
             raise
-        return_borrowed(notes)
+        deactivate_temporary(notes)
 
 
-def return_borrowed(notes: Notes) -> None:
-    """Deactivate what a step has borrowed: a thin pool must never be active on two hosts."""
-    note = notes.get(_BORROWED)
+def deactivate_temporary(notes: Notes) -> None:
+    """Deactivate the volume that a step activated temporarily, and remove its note.
+
+    A thin pool must never be active on two hosts.
+    """
+    note = notes.get(_ACTIVE_VOLUME_NOTE)
     if note:
         volume = Volume(*note.split())
         if volume.exists():
             volume.deactivate()
-        notes.remove(_BORROWED)
+        notes.remove(_ACTIVE_VOLUME_NOTE)
 
 
 def clean_up_after_earlier_step(notes: Notes) -> None:
-    """Return what a killed step has borrowed. A dead host must not block the VM for ever."""
+    """Deactivate the volume that a killed step left active.
+
+    Errors are ignored, because a dead host must not block the VM forever.
+    """
     with suppress(StepError):
-        return_borrowed(notes)
-    notes.remove(_BORROWED)
+        deactivate_temporary(notes)
+    notes.remove(_ACTIVE_VOLUME_NOTE)
 
 
 def volume_of(step: Step, host: str, path: Path) -> Volume:
     """Return the volume of a disk with the path ``…/DATASTORE/VM/disk.NUMBER``."""
-    numbers = f"{path.parent.name}-{path.suffix[1:]}"
+    vm_and_disk_id = f"{path.parent.name}-{path.suffix[1:]}"
     if step.driver != "lvm":
-        return Volume(host, f"vg-one-{path.parent.parent.name}", f"lv-one-{numbers}")
-    # As LVMDisk and LVMVM of datastore/lvm.rb.
+        return Volume(host, f"vg-one-{path.parent.parent.name}", f"lv-one-{vm_and_disk_id}")
+    # The same names as LVMDisk and LVMVM in OpenNebula's datastore/lvm.rb.
     group = "vg-one-" + text_of(step.vm.element, "TEMPLATE/DISK[TM_MAD='lvm']/DATASTORE_ID")
     disk = step.disk(path)
     if "yes" in (text_of(disk, "PERSISTENT").lower(), text_of(disk, "READONLY").lower()):
         return Volume(host, group, f"img-one-{text_of(disk, 'IMAGE_ID')}")
-    return Volume(host, group, f"vm-one-{numbers}")
+    return Volume(host, group, f"vm-one-{vm_and_disk_id}")

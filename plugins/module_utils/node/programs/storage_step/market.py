@@ -11,12 +11,12 @@ from xml.etree.ElementTree import Element
 
 from ...appliances import KEEP_FREE, SIZE, disk_sizes, file_name
 from ...user_text import number_of, text_of
-from .bridges import encoded, read_action
+from .bridges import encode_action, read_action
 from .hosts import StepError
 from .step import Step
 
 _SETTINGS = "MARKETPLACE/TEMPLATE"
-_SMALLEST_ROOM = 1 << 20
+_MIN_FREE_BYTES = 1 << 20
 _INCOMING = ".incoming"
 _LOCK = ".lock"
 
@@ -29,7 +29,7 @@ def run(step: Step) -> int:
     folder = Path(text_of(action, f"{_SETTINGS}/PUBLIC_DIR"))
     if step.action == "import":
         return _publish(step, action, folder)
-    # The driver's own script misses the file once BASE_URL has changed.
+    # Delete the file here: the driver's own script misses it once BASE_URL has changed.
     (appliance,) = action.findall("MARKETPLACEAPP")
     disk = folder / file_name(appliance)
     if disk.is_file():
@@ -39,64 +39,69 @@ def run(step: Step) -> int:
 
 
 def _discard_interrupted_copy(folder: Path) -> None:
-    """Remove what a crash has left. A running copy holds the lock."""
+    """Remove the incoming folder that a crash left, unless a running import holds the lock."""
     with suppress(BlockingIOError, FileNotFoundError), (folder / _LOCK).open("a") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         shutil.rmtree(folder / _INCOMING)
 
 
 def _publish(step: Step, action: Element, folder: Path) -> int:
-    """Copy one disk at a time, by way of a folder that holds nothing else."""
+    """Import an appliance's disk through an empty incoming folder, one import at a time."""
     incoming = folder / _INCOMING
     (public_dir,) = action.findall(f"{_SETTINGS}/PUBLIC_DIR")
     public_dir.text = str(incoming)
-    step.arguments[0] = encoded(action).decode()
+    step.arguments[0] = encode_action(action).decode()
     with (folder / _LOCK).open("a") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         shutil.rmtree(incoming, ignore_errors=True)  # left by a crash
         incoming.mkdir(0o700)
         try:
-            return _copy(step, incoming, _room(action, folder))
+            return _import_within_limit(step, incoming, _available_bytes(action, folder))
         finally:
             shutil.rmtree(incoming)
 
 
-def _room(action: Element, folder: Path) -> int:
-    used = sum(disk_sizes(folder).values())
-    within_size = number_of(action, f"{_SETTINGS}/{SIZE}") - used
-    within_volume = shutil.disk_usage(folder).free - number_of(action, f"{_SETTINGS}/{KEEP_FREE}")
-    return max(min(within_size, within_volume), 0)
+def _available_bytes(action: Element, folder: Path) -> int:
+    """Return the bytes left under both the marketplace's size limit and free-space reserve."""
+    used_bytes = sum(disk_sizes(folder).values())
+    left_in_quota = number_of(action, f"{_SETTINGS}/{SIZE}") - used_bytes
+    left_on_volume = shutil.disk_usage(folder).free - number_of(action, f"{_SETTINGS}/{KEEP_FREE}")
+    return max(min(left_in_quota, left_on_volume), 0)
 
 
-def _copy(step: Step, incoming: Path, room: int) -> int:
-    full = StepError(
-        f"the marketplace has only {room >> 20} MiB left. Delete an appliance, or ask an admin"
+def _import_within_limit(step: Step, incoming: Path, max_bytes: int) -> int:
+    """Run the import script with a file size limit, and publish the disk if it fits."""
+    no_space_error = StepError(
+        f"the marketplace has only {max_bytes >> 20} MiB left. Delete an appliance, or ask an admin"
     )
-    if room < _SMALLEST_ROOM:
-        raise full
+    if max_bytes < _MIN_FREE_BYTES:
+        raise no_space_error
     # An image's SIZE is not the size of its file, so the kernel enforces the limit.
-    resource.setrlimit(resource.RLIMIT_FSIZE, (room, room))
+    resource.setrlimit(resource.RLIMIT_FSIZE, (max_bytes, max_bytes))
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
-    code = step.run()
+    exit_code = step.run()
     for name, size in disk_sizes(incoming).items():
-        if size >= room:
+        if size >= max_bytes:
             sys.stderr.write(" - ")  # oned joins the script's last line to this one
-            raise full
-        if code == 0:
-            _keep(incoming / name)
-    return code
+            raise no_space_error
+        if exit_code == 0:
+            _commit_disk(incoming / name)
+    return exit_code
 
 
-def _keep(disk: Path) -> None:
-    """Store data and name before oned calls the appliance ready, or a failover could lose it."""
+def _commit_disk(disk: Path) -> None:
+    """Move a disk from the incoming folder to the public one, and fsync file and folder.
+
+    This must happen before oned marks the appliance ready, or a failover could lose the disk.
+    """
     folder = disk.parent.parent
     disk.chmod(0o644)  # for nginx
-    _flush(disk)
+    _fsync(disk)
     disk.rename(folder / disk.name)
-    _flush(folder)
+    _fsync(folder)
 
 
-def _flush(path: Path) -> None:
+def _fsync(path: Path) -> None:
     descriptor = os.open(path, os.O_RDONLY)
     try:
         os.fsync(descriptor)

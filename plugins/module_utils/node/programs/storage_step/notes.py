@@ -1,6 +1,7 @@
-"""What the guard remembers about a VM between steps, in oned's folder for that VM.
+"""State that storage_step keeps about a VM between steps, in oned's folder for that VM.
 
-A note is a symbolic link: that is written in one step, and a short one needs no free block.
+Each note is stored as a symlink's target: that is written atomically, and a short one needs no free
+disk block.
 """
 
 import fcntl
@@ -9,13 +10,13 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from .hosts import StepError, call
+from .hosts import StepError, call_helper
 
 _CLEANUP = "cleanup"
 
 
 class Notes:
-    """The notes in a folder such as ``/var/lib/one/vms/7``."""
+    """A small key-value store in a VM's folder, such as ``/var/lib/one/vms/7``."""
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
@@ -28,15 +29,15 @@ class Notes:
             return ""
 
     def set(self, name: str, text: str) -> None:
-        """Write a note to the disk."""
+        """Write a note atomically, and flush it to disk."""
         self.remove("new")
         self._path("new").symlink_to(text)
         self._path("new").replace(self._path(name))
-        folder = os.open(self.folder, os.O_RDONLY)
+        folder_fd = os.open(self.folder, os.O_RDONLY)
         try:
-            os.fsync(folder)
+            os.fsync(folder_fd)
         finally:
-            os.close(folder)
+            os.close(folder_fd)
 
     def remove(self, name: str) -> None:
         """Remove a note, if it exists."""
@@ -45,22 +46,29 @@ class Notes:
 
     @contextmanager
     def cleanup_if_interrupted(self, host: str, function: str, path: Path) -> "Iterator[None]":
-        """Let the VM's next step call a function of storage_files.sh, unless this block ends."""
+        """Schedule a cleanup for the VM's next step, and cancel it if the block completes.
+
+        The cleanup calls the shell function ``function`` of storage_files.sh with ``path`` on
+        ``host``.
+        """
         self.set(_CLEANUP, f"{host} {function} {path}")
         yield
         self.remove(_CLEANUP)
 
     def run_due_cleanup(self) -> None:
-        """Clean up after an interrupted step. A dead host must not block the VM for ever."""
+        """Run the cleanup that an interrupted step has scheduled.
+
+        Errors are ignored, because a dead host must not block the VM forever.
+        """
         note = self.get(_CLEANUP)
         if note:
             with suppress(StepError):
-                call(*note.split(" ", 2))
+                call_helper(*note.split(" ", 2))
             self.remove(_CLEANUP)
 
     @contextmanager
     def locked(self, *, wait: bool) -> "Iterator[None]":
-        """Let one step at a time work on the VM. Oned starts a retry beside a running step."""
+        """Hold the VM's step lock. oned can start a retry while a step is still running."""
         self.folder.mkdir(parents=True, exist_ok=True)
         with self._path("step.lock").open("a") as lock:
             try:

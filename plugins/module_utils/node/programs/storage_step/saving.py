@@ -3,43 +3,55 @@
 from contextlib import ExitStack
 from pathlib import Path
 
-from ...storage_drivers import SHARED_FOLDER
+from ...storage_drivers import SHARED_FS_DRIVERS
 from ...user_text import text_of
-from .attempts import forget
-from .hosts import FRONT_END, StepError, call, fetch, function, is_true_on, staging_folder
+from .attempts import forget_attempt
+from .hosts import (
+    FRONT_END,
+    StepError,
+    call_helper,
+    helper_command,
+    is_true_on,
+    pipe_from_host,
+    staging_folder,
+)
 from .lvm import Volume, volume_of
-from .step import Step, location
-from .stored_vms import Place, place_of
+from .step import Step, split_location
+from .stored_vms import DiskLocation, locate_disk
 
-_VOLUME_TO_FILE = ("fs_lvm", "fs_lvm_ssh")
+_VOLUME_TO_FILE_DRIVERS = ("fs_lvm", "fs_lvm_ssh")
 
 
-def release(step: Step) -> int:
-    """Run ``mvds``: a persistent disk replaces its image, and leaves the VM."""
+def save_persistent_disk(step: Step) -> int:
+    """Run ``mvds``: write a persistent disk back to its image, and remove it from the VM."""
     if step.driver == "lvm":
-        host = place_of(step).host
+        host = locate_disk(step).host
         return step.run(host=host, bridge=host)  # the disk is the image itself
-    step.notes.set(_unsaved_note(step), _image(step).name)
-    place = place_of(step)
-    if step.driver in _VOLUME_TO_FILE:
-        _release_volume(step, place)
+    step.notes.set(_unsaved_note(step), _image_path(step).name)
+    place = locate_disk(step)
+    if step.driver in _VOLUME_TO_FILE_DRIVERS:
+        _save_volume(step, place)
     elif step.driver == "ceph":
-        _release_to_ceph(step, place)
+        _save_to_ceph(step, place)
     elif step.driver in ("local", "ssh") or step.mode == "ssh":
-        _release_files(step, place)
+        _save_files(step, place)
     elif text_of(step.disk(place.path), "FORMAT") != "qcow2":
-        call(place.folder_host, "save_unlinked_disk", place.path, _image(step))
+        call_helper(place.folder_host, "save_unlinked_disk", place.path, _image_path(step))
     step.notes.remove(_unsaved_note(step))
     return 0
 
 
 def _unsaved_note(step: Step) -> str:
-    return f"unsaved-{location(step.arguments[0])[1].name}"
+    """Return the name of the note that marks the step's disk as not saved yet."""
+    return f"unsaved-{split_location(step.arguments[0])[1].name}"
 
 
-def keep_unsaved_disk(step: Step) -> None:
-    """Refuse ``delete`` after a failed ``mvds``. A second ``onevm terminate`` only deletes."""
-    path = location(step.arguments[0])[1]
+def refuse_if_unsaved(step: Step) -> None:
+    """Raise StepError if ``delete`` targets a persistent disk whose ``mvds`` has failed.
+
+    A second ``onevm terminate`` skips ``mvds`` and only deletes.
+    """
+    path = split_location(step.arguments[0])[1]
     if step.notes.get(_unsaved_note(step)) and text_of(step.disk(path), "SAVE") == "YES":
         raise StepError(
             f"{step.arguments[0]} is kept, because it was not saved to its image. Create an image"
@@ -48,39 +60,44 @@ def keep_unsaved_disk(step: Step) -> None:
 
 
 def save_as(step: Step) -> int:
-    """Run ``cpds``: a disk or one of its snapshots becomes a new image."""
-    place = place_of(step)
-    snapshot = int(step.arguments[2])
-    if step.driver in _VOLUME_TO_FILE:
+    """Run ``cpds``: copy a disk or one of its snapshots to a new image."""
+    place = locate_disk(step)
+    snapshot_id = int(step.arguments[2])
+    if step.driver in _VOLUME_TO_FILE_DRIVERS:
         volume = volume_of(step, place.host, place.path)
-        if snapshot >= 0:
-            volume = volume.with_suffix(f"_s{snapshot}")
-        _dump(step, volume, is_unused=place.is_stored or snapshot >= 0)
+        if snapshot_id >= 0:
+            volume = volume.with_suffix(f"_s{snapshot_id}")
+        _dump_volume(step, volume, is_unused=place.is_stored or snapshot_id >= 0)
         return 0
     with ExitStack() as cleanup:
         if step.driver in ("local", "ssh"):
-            call(place.host, "remove_exports", place.path)
-            cleanup.callback(call, place.host, "remove_exports", place.path)
+            call_helper(place.host, "remove_exports", place.path)
+            cleanup.callback(call_helper, place.host, "remove_exports", place.path)
         elif step.driver == "lvm":
             volume = volume_of(step, place.host, place.path)
             volume.with_suffix("_one_s_cpds").remove()  # the snapshot of a killed copy
             if place.is_stored:
-                cleanup.enter_context(volume.borrowed(step.notes))
+                cleanup.enter_context(volume.temporarily_active(step.notes))
         return step.run(host=place.host, bridge=place.host)
 
 
-def _image(step: Step) -> Path:
+def _image_path(step: Step) -> Path:
+    """Return the path of the destination image, from the script's second argument."""
     argument = step.arguments[1]
-    return location(argument)[1] if ":/" in argument else Path(argument)
+    return split_location(argument)[1] if ":/" in argument else Path(argument)
 
 
-def _note(place: Place) -> str:
+def _saved_note(place: DiskLocation) -> str:
+    """Return the name of the note that records to which image a disk was saved."""
     return f"saved-{place.path.name}"
 
 
-def _require_saved(step: Step, place: Place) -> None:
-    """A disk that is missing counts as saved only if an earlier attempt has saved it."""
-    if step.notes.get(_note(place)) != _image(step).name:
+def _require_saved(step: Step, place: DiskLocation) -> None:
+    """Raise StepError unless a note shows that the disk was saved to its image.
+
+    A missing disk counts as saved only if an earlier attempt has saved it.
+    """
+    if step.notes.get(_saved_note(place)) != _image_path(step).name:
         step.notes.remove(_unsaved_note(step))
         raise StepError(
             f"{place.host} lacks {place.path}, so its image keeps the last saved version. Restore"
@@ -88,34 +105,47 @@ def _require_saved(step: Step, place: Place) -> None:
         )
 
 
-def _release_volume(step: Step, place: Place) -> None:
+def _save_volume(step: Step, place: DiskLocation) -> None:
+    """Save a persistent disk's logical volume to its image file, then remove the volume."""
     volume = volume_of(step, place.host, place.path)
-    forget(step, volume)
+    forget_attempt(step, volume)
     if volume.exists():
-        step.notes.remove(_note(place))
-        _dump(step, volume, is_unused=place.is_stored)
-        step.notes.set(_note(place), _image(step).name)
+        step.notes.remove(_saved_note(place))
+        _dump_volume(step, volume, is_unused=place.is_stored)
+        step.notes.set(_saved_note(place), _image_path(step).name)
     _require_saved(step, place)
     volume.remove()
-    call(place.folder_host, "unlink_disk", place.path)
+    call_helper(place.folder_host, "unlink_disk", place.path)
 
 
-def _dump(step: Step, volume: Volume, *, is_unused: bool) -> None:
+def _dump_volume(step: Step, volume: Volume, *, is_unused: bool) -> None:
+    """Copy a logical volume to a staging file, and replace the image with that file.
+
+    :param is_unused: no VM uses the volume, so it is activated only for the copy.
+    """
     image_host = volume.host if step.driver == "fs_lvm" else FRONT_END
-    _require_mounted(image_host, _image(step) if step.action == "mvds" else _image(step).parent)
+    _require_mounted(
+        image_host, _image_path(step) if step.action == "mvds" else _image_path(step).parent
+    )
     # The next attempt of cpds is for another image, and would not find this staging folder.
-    due = step.notes.cleanup_if_interrupted(image_host, "clear_staging", _image(step))
-    with due, ExitStack() as cleanup:
+    pending_cleanup = step.notes.cleanup_if_interrupted(
+        image_host, "clear_staging", _image_path(step)
+    )
+    with pending_cleanup, ExitStack() as cleanup:
         if is_unused:
-            cleanup.enter_context(volume.borrowed(step.notes))
+            cleanup.enter_context(volume.temporarily_active(step.notes))
         else:
             volume.activate()  # it is inactive after a reboot of its host
-        staged = cleanup.enter_context(staging_folder(image_host, _image(step))) / "disk"
+        staged_file = cleanup.enter_context(staging_folder(image_host, _image_path(step))) / "disk"
         if image_host == FRONT_END:
-            fetch(volume.host, ["cat", volume.device], function("dump", staged, volume.size()))
+            pipe_from_host(
+                volume.host,
+                ["cat", volume.device],
+                helper_command("dump", staged_file, volume.size()),
+            )
         else:
-            call(image_host, "dump", staged, volume.size(), volume.device)
-        call(image_host, "replace_image", staged, _image(step))
+            call_helper(image_host, "dump", staged_file, volume.size(), volume.device)
+        call_helper(image_host, "replace_image", staged_file, _image_path(step))
 
 
 def _require_mounted(host: str, path: Path) -> None:
@@ -123,31 +153,43 @@ def _require_mounted(host: str, path: Path) -> None:
         raise StepError(f"{path} is missing. Mount its datastore, and try again")
 
 
-def _release_files(step: Step, place: Place) -> None:
+def _save_files(step: Step, place: DiskLocation) -> None:
+    """Save a file-based persistent disk to its image, then remove the disk's files."""
     host = place.folder_host
-    image_host = host if step.driver in SHARED_FOLDER else FRONT_END
+    image_host = host if step.driver in SHARED_FS_DRIVERS else FRONT_END
     if is_true_on(host, "-e", place.path):
-        step.notes.remove(_note(place))
-        _require_mounted(image_host, _image(step))
-        with staging_folder(image_host, _image(step)) as staging:
-            call(image_host, "require_room", staging, call(host, "used", place.path))
+        step.notes.remove(_saved_note(place))
+        _require_mounted(image_host, _image_path(step))
+        with staging_folder(image_host, _image_path(step)) as staging:
+            call_helper(image_host, "require_room", staging, call_helper(host, "used", place.path))
             if host == image_host:
-                call(host, "send", place.path, staging)
+                call_helper(host, "send", place.path, staging)
             else:
-                fetch(host, function("pack", place.path), function("unpack", staging))
+                pipe_from_host(
+                    host, helper_command("pack", place.path), helper_command("unpack", staging)
+                )
             if step.driver == "ssh":
-                call(image_host, "flatten", staging / place.path.name)
-            prefix = f"{_image(step).name}.snap/" if step.driver in SHARED_FOLDER else ""
-            call(image_host, "replace_image", staging / place.path.name, _image(step), prefix)
-        step.notes.set(_note(place), _image(step).name)
+                call_helper(image_host, "flatten", staging / place.path.name)
+            snapshot_prefix = (
+                f"{_image_path(step).name}.snap/" if step.driver in SHARED_FS_DRIVERS else ""
+            )
+            call_helper(
+                image_host,
+                "replace_image",
+                staging / place.path.name,
+                _image_path(step),
+                snapshot_prefix,
+            )
+        step.notes.set(_saved_note(place), _image_path(step).name)
     _require_saved(step, place)
-    call(host, "remove_disk", place.path)
+    call_helper(host, "remove_disk", place.path)
 
 
-def _release_to_ceph(step: Step, place: Place) -> None:
+def _save_to_ceph(step: Step, place: DiskLocation) -> None:
+    """Save a persistent disk's local file to its RBD image with the driver's script."""
     if is_true_on(place.folder_host, "-e", place.path):
-        # The script removes the file only when the image has its data.
-        step.notes.set(_note(place), _image(step).name)
+        # Safe to note in advance: the script removes the file only once the image has its data.
+        step.notes.set(_saved_note(place), _image_path(step).name)
         if step.run():
             raise StepError(f"{place.path} is not saved. Remove the cause, and try again")
     _require_saved(step, place)

@@ -1,41 +1,48 @@
-"""Keep the steps for a disk's snapshots from losing the disk, or other VMs' volumes."""
+"""Keep snapshot actions from losing the disk or damaging other VMs' volumes."""
 
-from ...storage_drivers import SHARED_FOLDER, is_thin
+from ...storage_drivers import SHARED_FS_DRIVERS, is_thin
 from ...user_text import text_of
-from .hosts import call, is_true_on
+from .hosts import call_helper, is_true_on
 from .lvm import volume_of
-from .step import Step, location
+from .step import Step, split_location
 
 
 def revert_file(step: Step) -> int:
     """Run ``snap_revert`` for a disk that is a file.
 
-    If snapshots are whole copies, the scripts remove the disk before they copy. They also replace
-    the link to a persistent image, which then gets none of the VM's later writes.
+    Snapshots that are full copies are restored here, because the scripts remove the disk before
+    they copy. They also replace the symlink to a persistent image, which then misses the VM's later
+    writes.
     """
-    host, path = location(step.arguments[0])
+    host, path = split_location(step.arguments[0])
     if step.driver == "ssh":
-        is_chain = is_true_on(host, "-L", path)
+        has_backing_chain = is_true_on(host, "-L", path)
     else:
-        is_chain = text_of(step.disk(path), "FORMAT") == "qcow2"
-    if is_chain:
+        has_backing_chain = text_of(step.disk(path), "FORMAT") == "qcow2"
+    if has_backing_chain:
         return step.run()
     disk = step.disk(path)
-    is_image = step.driver in SHARED_FOLDER and not step.mode and text_of(disk, "CLONE") == "NO"
-    owner = text_of(disk, "SOURCE") if is_image else path
-    call(host, "replace_file", f"{owner}.snap/{int(step.arguments[1])}", path)
+    links_to_image = (
+        step.driver in SHARED_FS_DRIVERS and not step.mode and text_of(disk, "CLONE") == "NO"
+    )
+    base_path = text_of(disk, "SOURCE") if links_to_image else path
+    call_helper(host, "replace_file", f"{base_path}.snap/{int(step.arguments[1])}", path)
     return 0
 
 
 def change_thin_volume(step: Step) -> int:
-    """Run a snapshot's script of fs_lvm_ssh, which changes the volume group without its lock."""
-    host, path = location(step.arguments[0])
+    """Run a snapshot script of fs_lvm_ssh while holding the volume group's lock.
+
+    The script itself changes the volume group without taking the lock.
+    """
+    host, path = split_location(step.arguments[0])
     if not is_thin(step.disk(path)):
-        return step.run()  # it refuses
+        return step.run()  # the script refuses thick volumes
     volume = volume_of(step, host, path)
     with volume.locked():
         if step.action == "snap_revert" and not volume.exists():
-            # An earlier attempt has removed it, and the script would fail to do that again.
+            # An earlier attempt has removed the volume. Recreate it, or the script fails to remove
+            # it.
             snapshot = volume.with_suffix(f"_s{int(step.arguments[1])}")
             volume.lvm("lvcreate", "-s", "-n", volume.name, snapshot)
         return step.run()

@@ -1,4 +1,4 @@
-"""A call of a driver's script."""
+"""One invocation of a storage driver's script, and helpers to parse its arguments."""
 
 import os
 import subprocess
@@ -12,7 +12,7 @@ from ...vms import Vm, read_vm
 from .hosts import StepError
 from .notes import Notes
 
-#: The scripts of the driver lvm that need lvm_fixes.rb. They are written in Ruby.
+#: The Ruby scripts of the ``lvm`` driver that need lvm_fixes.rb.
 _FIXED_LVM_ACTIONS = ("cp", "clone", "mkfs", "cpds", "mvds", "delete")
 
 
@@ -25,21 +25,22 @@ class Step:
         self.arguments = arguments
         self.action = path.stem
         self.driver = path.parent.name
-        self.is_of_datastore = path.parent.parent.name == "datastore"
-        #: The ``ssh`` of ``mvds.ssh``: the disk is a copy on a host's own storage.
+        self.is_datastore_action = path.parent.parent.name == "datastore"
+        #: The script's suffix, or "". ``ssh``, as in ``mvds.ssh``, means that the disk is a copy on
+        #: the host's local storage.
         self.mode = path.suffix[1:]
         self._vm: Vm | None = None  # novermin
 
     @property
     def vm(self) -> Vm:
-        """The VM of a transfer step, whose last arguments are its ID and a datastore's."""
+        """The VM of a transfer step. The last two arguments are the VM ID and datastore ID."""
         if self._vm is None:
-            self._vm = read_vm(oned(), int(self.arguments[-2]))
+            self._vm = read_vm(oned_client(), int(self.arguments[-2]))
         return self._vm
 
     @property
     def notes(self) -> Notes:
-        """The notes on that VM. Oned's folder ``vms`` lies beside ``remotes``."""
+        """The VM's notes, in oned's folder ``vms/<ID>``, which lies next to ``remotes``."""
         return Notes(Path(self.script).parents[3] / "vms" / str(int(self.arguments[-2])))
 
     def disk(self, path: Path) -> Element:
@@ -53,39 +54,44 @@ class Step:
         self,
         *,
         host: str = "",
-        feed: "bytes | None" = None,
+        stdin: "bytes | None" = None,
         bridge: str = "",
         staging: str = "",
         commands: "dict[str, str] | None" = None,
     ) -> int:
-        """Run the script, and return its exit code.
+        """Run the driver's script, and return its exit code.
 
         :param host: replaces the host in the first argument, ``HOST:PATH``.
-        :param feed: its standard input, if this program has read that.
-        :param bridge: the host that the driver lvm uses in place of a random one.
-        :param staging: the folder that the driver lvm uses in place of /var/tmp.
-        :param commands: replace those that scripts_common.sh names, such as ``LVCREATE``.
+
+        :param stdin: the script's standard input, if this program has already consumed it.
+
+        :param bridge: the host that the ``lvm`` driver uses instead of a random one.
+
+        :param staging: the folder that the ``lvm`` driver uses instead of /var/tmp.
+
+        :param commands: overrides for the command variables of scripts_common.sh, such as
+        ``LVCREATE``.
         """
         arguments = list(self.arguments)
         if host:
-            arguments[0] = f"{host}:{location(arguments[0])[1]}"
+            arguments[0] = f"{host}:{split_location(arguments[0])[1]}"
         command = [self.script, *arguments]
         if self.driver == "lvm" and self.action in _FIXED_LVM_ACTIONS:
-            fixes = ["lvm_fixes.rb", "lvm_staging.rb"] if staging else ["lvm_fixes.rb"]
-            options = [f"-r{Path(sys.argv[0]).with_name(file)}" for file in fixes]
-            command = ["ruby", *options, *command]
+            patch_files = ["lvm_fixes.rb", "lvm_staging.rb"] if staging else ["lvm_fixes.rb"]
+            ruby_options = [f"-r{Path(sys.argv[0]).with_name(file)}" for file in patch_files]
+            command = ["ruby", *ruby_options, *command]
         environment = dict(os.environ, B2CT_BRIDGE=bridge, B2CT_STAGING=staging)
         environment.update(commands or {})
-        return subprocess.run(command, input=feed, env=environment, check=False).returncode
+        return subprocess.run(command, input=stdin, env=environment, check=False).returncode
 
 
-def location(argument: str) -> "tuple[str, Path]":
+def split_location(argument: str) -> "tuple[str, Path]":
     """Return the host and the path of an argument ``HOST:PATH``."""
     host, _, path = argument.partition(":/")
     return host, Path("/", path)
 
 
-def oned() -> Client:
-    """Return a client with the login that the drivers' scripts use."""
+def oned_client() -> Client:
+    """Return an XML-RPC client with the endpoint and credentials of the drivers' scripts."""
     endpoint = os.environ.get("ONE_XMLRPC", DEFAULT_ENDPOINT)
     return Client(endpoint, os.environ.get("ONE_AUTH", DEFAULT_AUTH_FILE))

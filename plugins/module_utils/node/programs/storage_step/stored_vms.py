@@ -1,58 +1,68 @@
 """Find the host for a step of a VM that may be stopped or undeployed.
 
-Oned addresses such a step to the front-end, which may lack the shared storage, and its retry to the
-VM's last host, which no longer has the folder. The drivers would find no disk, and report success.
+oned sends such a step to the front-end, which may lack the shared storage, and sends the retry to
+the VM's last host, which no longer has the folder. The drivers would find no disk and report
+success.
 """
 
 from pathlib import Path
 from typing import NamedTuple
 
-from ...storage_drivers import LVM, NEED_SHARED_FOLDER, SHARED_FOLDER
+from ...storage_drivers import LVM_DRIVERS, NEED_SHARED_FS_DRIVERS, SHARED_FS_DRIVERS
 from ...user_text import number_of, text_of
-from .bridges import bridges_of, choose, hosts_of, obstacle
+from .bridges import bridges_of, choose_host, hosts_of, why_unusable
 from .folders import Folder
 from .hosts import FRONT_END
-from .step import Step, location, oned
+from .step import Step, oned_client, split_location
 
 #: EPILOG and CLEANUP_DELETE.
-_ENDING = (11, 23)
+_TERMINATING_STATES = (11, 23)
 #: HOTPLUG_SAVEAS_UNDEPLOYED and HOTPLUG_SAVEAS_STOPPED.
-_SAVING_STORED = (67, 68)
+_OFFLINE_SAVE_STATES = (67, 68)
 
 
-class Place(NamedTuple):
-    """Where a step finds a disk, or the VM's folder."""
+class DiskLocation(NamedTuple):
+    """The hosts and the path at which a step finds a disk or the VM's folder."""
 
-    #: It reaches the storage.
+    #: A host that can reach the storage.
     host: str
-    #: It has the VM's folder.
+    #: The host that has the VM's folder.
     folder_host: str
     path: Path
     #: Whether the VM is stopped or undeployed.
     is_stored: bool
 
 
-def place_of(step: Step) -> Place:
-    """Return the place of the first argument of ``delete``, ``mvds`` or ``cpds``."""
-    host, path = location(step.arguments[0])
+def locate_disk(step: Step) -> DiskLocation:
+    """Locate the disk or folder in the first argument of ``delete``, ``mvds`` or ``cpds``.
+
+    If the host that oned has named cannot reach the storage, choose another one.
+    """
+    host, path = split_location(step.arguments[0])
     vm = step.vm
-    system = oned().info("one.datastore.info", number_of(vm.last, "DS_ID"), False)
-    driver = text_of(system, "TM_MAD")
+    system_datastore = oned_client().info("one.datastore.info", number_of(vm.last, "DS_ID"), False)
+    system_driver = text_of(system_datastore, "TM_MAD")
     is_front_end = host not in (text_of(record, "HOSTNAME") for record in vm.records)
-    is_stored = is_front_end or vm.lcm in _SAVING_STORED
-    if not is_stored and driver not in NEED_SHARED_FOLDER and vm.lcm in _ENDING:
+    is_stored = is_front_end or vm.lcm in _OFFLINE_SAVE_STATES
+    if (
+        not is_stored
+        and system_driver not in NEED_SHARED_FS_DRIVERS
+        and vm.lcm in _TERMINATING_STATES
+    ):
         folder = path.parent if is_disk(path) else path
         is_stored = folder.is_dir() and not Folder(host, folder).files()
-    if driver in SHARED_FOLDER and bridges_of(system):
+    if system_driver in SHARED_FS_DRIVERS and bridges_of(system_datastore):
         # A host that is dead or lacks its mount would leave the disks behind, too.
-        if is_front_end or (step.action != "cpds" and obstacle(host, system)):
-            host = choose(system, bridges_of(system))
-    elif is_front_end and driver in LVM and step.driver in LVM:
-        host = choose(system, bridges_of(system) or hosts_of(system))
+        if is_front_end or (step.action != "cpds" and why_unusable(host, system_datastore)):
+            host = choose_host(system_datastore, bridges_of(system_datastore))
+    elif is_front_end and system_driver in LVM_DRIVERS and step.driver in LVM_DRIVERS:
+        host = choose_host(
+            system_datastore, bridges_of(system_datastore) or hosts_of(system_datastore)
+        )
     elif is_front_end:
-        return Place(host, FRONT_END, path, is_stored)
-    has_left = is_stored and driver not in NEED_SHARED_FOLDER
-    return Place(host, FRONT_END if has_left else host, path, is_stored)
+        return DiskLocation(host, FRONT_END, path, is_stored)
+    folder_is_on_front_end = is_stored and system_driver not in NEED_SHARED_FS_DRIVERS
+    return DiskLocation(host, FRONT_END if folder_is_on_front_end else host, path, is_stored)
 
 
 def is_disk(path: Path) -> bool:

@@ -1,4 +1,4 @@
-"""The site's authority: its own key and certificate, and their limits."""
+"""The site's CA: its key, its self-signed certificate and its name constraints."""
 
 import argparse
 import ipaddress
@@ -8,91 +8,95 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
-from .pem import TlsError, new_key, openssl, public_key, same_name
-from .store import AUTHORITY, FORMAT, locked, write
+from .pem import TlsError, new_key, normalize_name, openssl, public_key
+from .store import CA_DIR, CA_FORMAT, locked, write_file
 
 
 def make_authority(options: argparse.Namespace) -> "dict[str, Any]":
-    """Create the authority's key and certificate, or a new certificate if its limits change."""
-    certificate = AUTHORITY / "ca.pem"
-    key = AUTHORITY / "key.pem"
+    """Create the CA's key and certificate; reissue it if the name constraints change."""
+    cert_file = CA_DIR / "ca.pem"
+    key_file = CA_DIR / "key.pem"
     if not options.subject or "/" in options.subject:
         raise TlsError("the CA's name must not be empty or contain a slash")
-    if options.check and not AUTHORITY.is_dir():
+    if options.check and not CA_DIR.is_dir():
         return {"changed": True, "certificate": ""}
-    AUTHORITY.mkdir(mode=0o700, parents=True, exist_ok=True)
-    with locked(AUTHORITY):
-        current = certificate.read_text() if certificate.exists() else ""
-        if current:
-            if not key.exists():
+    CA_DIR.mkdir(mode=0o700, parents=True, exist_ok=True)
+    with locked(CA_DIR):
+        current_pem = cert_file.read_text() if cert_file.exists() else ""
+        if current_pem:
+            if not key_file.exists():
                 raise TlsError(
-                    f"{certificate} exists, but its key {key} is missing; restore it from a backup,"
-                    f" or remove {certificate}: the next run creates a new CA and all"
+                    f"{cert_file} exists, but its key {key_file} is missing; restore it from a"
+                    f" backup, or remove {cert_file}: the next run creates a new CA and all"
                     " certificates anew"
                 )
-            if public_key("x509", current) != public_key("pkey", key.read_text()):
-                raise TlsError(f"{key} is not the key of {certificate}; restore them from a backup")
-            # An authority without limits may have signed certificates for any name. It is kept
+            if public_key("x509", current_pem) != public_key("pkey", key_file.read_text()):
+                raise TlsError(
+                    f"{key_file} is not the key of {cert_file}; restore them from a backup"
+                )
+            # A CA without name constraints may have signed certificates for any name. It is kept
             # until the admin removes its certificate
             # (docs/guides/manage-secrets-and-certificates.md).
-            if not options.permit or not limits_of(current):
-                return {"changed": False, "certificate": current}
+            if not options.permit or not name_constraints_of(current_pem):
+                return {"changed": False, "certificate": current_pem}
         elif options.check:
             return {"changed": True, "certificate": ""}
-        for left in AUTHORITY.glob(".b2ct-*"):
-            left.unlink()
-        # The key is written first, and an existing one is used: the next run then continues an
-        # interrupted one, and certificates that the key has signed remain valid.
-        if not key.exists():
-            write(key, new_key(options.key_type), 0o600)
-        text = own_certificate(key, options)
-        if current and limits_of(current) == limits_of(text):
-            return {"changed": False, "certificate": current}
+        for stale_temp_file in CA_DIR.glob(".b2ct-*"):
+            stale_temp_file.unlink()
+        # Write the key first, and reuse an existing key. The next run can then resume after an
+        # interruption, and certificates that the key has signed remain valid.
+        if not key_file.exists():
+            write_file(key_file, new_key(options.key_type), 0o600)
+        new_pem = self_signed_certificate(key_file, options)
+        if current_pem and name_constraints_of(current_pem) == name_constraints_of(new_pem):
+            return {"changed": False, "certificate": current_pem}
         if not options.check:
-            write(AUTHORITY / "format", f"{FORMAT}\n", 0o644)
-            write(certificate, text, 0o644)
-    return {"changed": True, "certificate": text}
+            write_file(CA_DIR / "format", f"{CA_FORMAT}\n", 0o644)
+            write_file(cert_file, new_pem, 0o644)
+    return {"changed": True, "certificate": new_pem}
 
 
-def own_certificate(key: Path, options: argparse.Namespace) -> str:
-    """Return a new certificate of the authority for its key."""
-    settings = (
+def self_signed_certificate(key_file: Path, options: argparse.Namespace) -> str:
+    """Return a new self-signed CA certificate for a key file, as PEM."""
+    config = (
         "[req]\nprompt = no\ndistinguished_name = dn\nx509_extensions = ca\nutf8 = yes\n"
         "[dn]\nCN = {}\n[ca]\nbasicConstraints = critical, CA:TRUE, pathlen:0\n"
         "keyUsage = critical, keyCertSign, cRLSign\nsubjectKeyIdentifier = hash\n{}"
-    ).format(options.subject.replace("\\", "").replace("$", ""), limits(options.permit))
+    ).format(
+        options.subject.replace("\\", "").replace("$", ""), name_constraints_config(options.permit)
+    )
     with tempfile.TemporaryDirectory() as folder:
-        Path(folder, "settings").write_text(settings)
+        Path(folder, "settings").write_text(config)
         return openssl(
-            *("req", "-x509", "-new", "-sha256", "-key", str(key)),
+            *("req", "-x509", "-new", "-sha256", "-key", str(key_file)),
             *("-days", str(options.days), "-set_serial", "0x" + secrets.token_hex(16)),
             *("-config", folder + "/settings"),
         )
 
 
-def limits(permitted: "list[str]") -> str:
-    """Return openssl's setting for an authority of these domains, addresses and networks only."""
+def name_constraints_config(permitted: "list[str]") -> str:
+    """Return the openssl config line that restricts a CA to these domains and networks."""
     domains = []
     networks = []
-    for one in permitted:
+    for entry in permitted:
         try:
-            networks.append(ipaddress.ip_network(one, strict=False).with_netmask)
+            networks.append(ipaddress.ip_network(entry, strict=False).with_netmask)
         except ValueError:
-            domains.append(same_name(one).partition(":")[2])
+            domains.append(normalize_name(entry).partition(":")[2])
     if not permitted:
         return ""
     if not domains:
         raise TlsError("the CA needs at least one domain for which it may sign")
-    parts = [f"permitted;DNS:{one}" for one in sorted(set(domains))]
-    parts += [f"permitted;IP:{one}" for one in sorted(set(networks))]
+    constraints = [f"permitted;DNS:{entry}" for entry in sorted(set(domains))]
+    constraints += [f"permitted;IP:{entry}" for entry in sorted(set(networks))]
     # Without a permitted name of a type, X.509 would allow all names of that type.
     if not networks:
-        parts += ["excluded;IP:0.0.0.0/0.0.0.0", "excluded;IP:::/::"]
-    return "nameConstraints = critical, {}\n".format(", ".join(parts))
+        constraints += ["excluded;IP:0.0.0.0/0.0.0.0", "excluded;IP:::/::"]
+    return "nameConstraints = critical, {}\n".format(", ".join(constraints))
 
 
-def limits_of(certificate: str) -> str:
-    """Return an authority's limits as openssl prints them, one per line; "" if it has none."""
+def name_constraints_of(certificate: str) -> str:
+    """Return a CA's name constraints as openssl prints them, one per line; "" if none."""
     text = openssl("x509", "-noout", "-text", stdin=certificate)
     match = re.search(r"Name Constraints:.*\n((?: {16}.*\n)+)", text)
     return "\n".join(map(str.strip, match[1].splitlines())) if match else ""

@@ -1,4 +1,4 @@
-"""A machine's own certificates."""
+"""Request, install and import the certificates of this node's services."""
 
 import argparse
 import contextlib
@@ -9,41 +9,41 @@ from pathlib import Path
 from typing import Any
 
 from .pem import (
-    DAY,
+    DAY_S,
     TlsError,
-    certificates,
-    chains_up,
-    covered,
+    alt_names_of,
     expiry,
-    kind_of,
-    names_of,
+    is_name_covered,
+    key_type_of,
     new_key,
+    normalize_name,
     openssl,
     public_key,
-    same_name,
+    split_certificates,
+    verify_chain,
 )
-from .store import SERVICES, checked_name, settings_of, write
+from .store import SERVICES_DIR, checked_name, settings_of, write_file
 
 
-def why_due(name: str, settings: "dict[str, Any]") -> str:  # noqa: PLR0911 - one reason each
-    """Return why a certificate of the site's authority must be renewed; "" if it is not due."""
-    folder = SERVICES / name
-    key = folder / "key.pem"
-    certificate = folder / "cert.pem"
-    if not key.exists() or not certificate.exists():
+def renewal_reason(name: str, settings: "dict[str, Any]") -> str:  # noqa: PLR0911 - one reason each
+    """Return why a certificate from the site's CA must be renewed; "" if it is not due."""
+    folder = SERVICES_DIR / name
+    key_file = folder / "key.pem"
+    cert_file = folder / "cert.pem"
+    if not key_file.exists() or not cert_file.exists():
         return "there is none"
-    secret = key.read_text()
-    text = certificate.read_text()
-    if kind_of(secret) != settings["key_type"]:
+    key_pem = key_file.read_text()
+    cert_pem = cert_file.read_text()
+    if key_type_of(key_pem) != settings["key_type"]:
         return "another type of key is wanted"
-    if public_key("pkey", secret) != public_key("x509", text):
+    if public_key("pkey", key_pem) != public_key("x509", cert_pem):
         return "it does not belong to its key"
-    if names_of(text) != {same_name(one) for one in settings["names"]}:
+    if alt_names_of(cert_pem) != {normalize_name(alt_name) for alt_name in settings["names"]}:
         return "its names are others"
-    if expiry(text) < time.time() + settings["renew_days"] * DAY:
+    if expiry(cert_pem) < time.time() + settings["renew_days"] * DAY_S:
         return "it expires soon"
-    root = SERVICES / "ca.pem"
-    if root.exists() and not chains_up(text, "", root.read_text()):
+    ca_file = SERVICES_DIR / "ca.pem"
+    if ca_file.exists() and not verify_chain(cert_pem, "", ca_file.read_text()):
         return "another CA signed it"
     return ""
 
@@ -51,117 +51,129 @@ def why_due(name: str, settings: "dict[str, Any]") -> str:  # noqa: PLR0911 - on
 def request(options: argparse.Namespace) -> "dict[str, Any]":
     """Print whether a certificate is due, and its request; create its key if it is missing."""
     name = checked_name(options.name)
-    if options.check and not (SERVICES / name / "service.json").exists():
+    if options.check and not (SERVICES_DIR / name / "service.json").exists():
         return {"changed": True, "due": "there is none", "request": ""}
     settings = settings_of(name)
-    due = why_due(name, settings)
-    if not due or options.check:
-        return {"changed": bool(due), "due": due, "request": ""}
-    key = SERVICES / name / "key.pem"
-    pending = SERVICES / name / ".key-new.pem"
-    if key.exists() and kind_of(key.read_text()) == settings["key_type"]:
-        source = key
+    reason = renewal_reason(name, settings)
+    if not reason or options.check:
+        return {"changed": bool(reason), "due": reason, "request": ""}
+    key_file = SERVICES_DIR / name / "key.pem"
+    new_key_file = SERVICES_DIR / name / ".key-new.pem"
+    if key_file.exists() and key_type_of(key_file.read_text()) == settings["key_type"]:
+        signing_key_file = key_file
         with contextlib.suppress(FileNotFoundError):
-            pending.unlink()
+            new_key_file.unlink()
     else:
-        source = pending
-        write(pending, new_key(settings["key_type"]), 0o600)
-    # The authority ignores the names in the request, and uses those of the site.
-    text = openssl("req", "-new", "-sha256", "-key", str(source), "-subj", "/CN=" + name)
-    return {"changed": True, "due": due, "request": text}
+        signing_key_file = new_key_file
+        write_file(new_key_file, new_key(settings["key_type"]), 0o600)
+    # The CA ignores the names in the CSR, and uses those from the site's configuration.
+    csr = openssl("req", "-new", "-sha256", "-key", str(signing_key_file), "-subj", "/CN=" + name)
+    return {"changed": True, "due": reason, "request": csr}
 
 
 def install(options: argparse.Namespace) -> "dict[str, Any]":
     """Install a certificate (standard input: PEM, followed by its issuers) beside its key."""
     name = checked_name(options.name)
-    return {"changed": True, "expires": put(name, settings_of(name), sys.stdin.read())}
+    return {
+        "changed": True,
+        "expires": install_certificate(name, settings_of(name), sys.stdin.read()),
+    }
 
 
-def put(name: str, settings: "dict[str, Any]", text: str) -> str:
-    """Check and install a certificate, and return its expiry."""
-    folder = SERVICES / name
-    pending = folder / ".key-new.pem"
-    key = folder / "key.pem"
-    secret = (pending if pending.exists() else key).read_text()
-    chain = certificates(text)
+def install_certificate(name: str, settings: "dict[str, Any]", chain_pem: str) -> str:
+    """Validate a PEM chain against the key and the site's CA, install it, return the expiry."""
+    folder = SERVICES_DIR / name
+    new_key_file = folder / ".key-new.pem"
+    key_file = folder / "key.pem"
+    key_pem = (new_key_file if new_key_file.exists() else key_file).read_text()
+    chain = split_certificates(chain_pem)
     if not chain:
         raise TlsError(f"the CA returned no certificate for {name}")
     leaf = chain[0]
     issuers = chain[1:]
-    root = (SERVICES / "ca.pem").read_text()
-    if public_key("x509", leaf) != public_key("pkey", secret):
+    ca_pem = (SERVICES_DIR / "ca.pem").read_text()
+    if public_key("x509", leaf) != public_key("pkey", key_pem):
         raise TlsError(f"the new certificate for {name} does not match its key")
-    if not chains_up(leaf, "".join(issuers), root):
+    if not verify_chain(leaf, "".join(issuers), ca_pem):
         raise TlsError(f"the new certificate for {name} was not issued by the site CA")
-    place(folder, settings, secret, leaf=leaf, issuers=issuers or [root], between=[])
-    if pending.exists():
-        pending.unlink()
+    write_pem_files(
+        folder, settings, key_pem, leaf=leaf, issuers=issuers or [ca_pem], intermediates=[]
+    )
+    if new_key_file.exists():
+        new_key_file.unlink()
     return time.strftime("%Y-%m-%d", time.gmtime(expiry(leaf)))
 
 
-def place(
+def write_pem_files(
     folder: Path,
     settings: "dict[str, Any]",
-    secret: str,
+    key_pem: str,
     *,
     leaf: str,
     issuers: "list[str]",
-    between: "list[str]",
+    intermediates: "list[str]",
 ) -> None:
-    """Write the four files of a certificate."""
+    """Write key.pem, cert.pem, chain.pem and fullchain.pem into a service's folder.
+
+    chain.pem gets ``issuers``; fullchain.pem gets ``leaf`` and ``intermediates``.
+    """
     owner = settings["owner"]
     group = settings["group"]
-    write(folder / "key.pem", secret, 0o640 if group != "root" else 0o600, owner, group)
-    write(folder / "cert.pem", leaf, 0o644, owner, group)
-    write(folder / "chain.pem", "".join(issuers), 0o644, owner, group)
-    write(folder / "fullchain.pem", "".join([leaf, *between]), 0o644, owner, group)
+    write_file(folder / "key.pem", key_pem, 0o640 if group != "root" else 0o600, owner, group)
+    write_file(folder / "cert.pem", leaf, 0o644, owner, group)
+    write_file(folder / "chain.pem", "".join(issuers), 0o644, owner, group)
+    write_file(folder / "fullchain.pem", "".join([leaf, *intermediates]), 0o644, owner, group)
 
 
 def import_certificate(options: argparse.Namespace) -> "dict[str, Any]":
     """Check and install the admin's own certificate (JSON on standard input)."""
     name = checked_name(options.name)
     material = json.loads(sys.stdin.read())
-    folder = SERVICES / name
+    folder = SERVICES_DIR / name
     key_text = material["key"].strip() + "\n"
-    chain = certificates(material["certificate"].strip() + "\n")
-    issuers = chain[1:] + certificates(material.get("chain", "").strip() + "\n")
+    chain = split_certificates(material["certificate"].strip() + "\n")
+    issuers = chain[1:] + split_certificates(material.get("chain", "").strip() + "\n")
     if not chain:
         raise TlsError(f"the certificate given for {name} is not PEM text")
     leaf = chain[0]
     try:
-        same = public_key("pkey", key_text) == public_key("x509", leaf)
+        key_matches = public_key("pkey", key_text) == public_key("x509", leaf)
     except TlsError:
         raise TlsError(
             f"the key given for {name} is not a PEM key without a passphrase; a service must be"
             " able to read it"
         ) from None
-    if not same:
+    if not key_matches:
         raise TlsError(f"the key given for {name} belongs to another certificate")
     if expiry(leaf) < time.time():
         raise TlsError(f"the certificate given for {name} has expired; get a new one")
-    missing = sorted(
-        one for one in map(same_name, material["names"]) if not covered(one, names_of(leaf))
+    missing_names = sorted(
+        alt_name
+        for alt_name in map(normalize_name, material["names"])
+        if not is_name_covered(alt_name, alt_names_of(leaf))
     )
-    if missing:
+    if missing_names:
         raise TlsError(
             "the certificate given for {} lacks {}; get one that has it, or remove the name".format(
-                name, ", ".join(missing)
+                name, ", ".join(missing_names)
             )
         )
     settings = {"owner": material["owner"], "group": material["group"]}
-    texts = {
+    pem_by_file = {
         "key.pem": key_text,
         "cert.pem": leaf,
         "chain.pem": "".join(issuers) or leaf,
         "fullchain.pem": "".join([leaf, *issuers]),
     }
-    same_already = all(
-        (folder / part).exists() and (folder / part).read_text() == text
-        for part, text in texts.items()
+    is_unchanged = all(
+        (folder / file_name).exists() and (folder / file_name).read_text() == pem
+        for file_name, pem in pem_by_file.items()
     )
-    if same_already or options.check:
-        return {"changed": not same_already}
-    place(folder, settings, key_text, leaf=leaf, issuers=issuers or [leaf], between=issuers)
+    if is_unchanged or options.check:
+        return {"changed": not is_unchanged}
+    write_pem_files(
+        folder, settings, key_text, leaf=leaf, issuers=issuers or [leaf], intermediates=issuers
+    )
     with contextlib.suppress(FileNotFoundError):
         (folder / ".key-new.pem").unlink()
     return {"changed": True}

@@ -1,4 +1,4 @@
-"""The daily renewal, and the units that use a certificate."""
+"""Renew certificates daily, and reload the systemd units that use them."""
 
 import argparse
 import socket
@@ -6,78 +6,78 @@ import subprocess
 from typing import Any
 
 from ...deadline import start_download
-from .own import put, why_due
-from .pem import TlsError, certificates
-from .signing import sign_due
-from .store import AUTHORITY, PUBLISHED, SERVICES, settings_of
+from .own import install_certificate, renewal_reason
+from .pem import TlsError, split_certificates
+from .signing import renew_expiring
+from .store import CA_DIR, PUBLISHED_DIR, SERVICES_DIR, settings_of
 
-#: Maximum size of an answer in bytes, larger than any chain of certificates.
-_ANSWER_MAX = 1 << 18
-ANSWER_S = 20
+#: Maximum size of the CA's reply; larger than any certificate chain.
+_MAX_REPLY_BYTES = 1 << 18
+REPLY_TIMEOUT_S = 20
 
 
-def fetch(name: str, settings: "dict[str, Any]") -> str:
-    """Return the newest certificate that the authority has for this machine."""
+def fetch_certificate(name: str, settings: "dict[str, Any]") -> str:
+    """Return the newest certificate that the CA has published for this node, or ""."""
     host = settings["host"]
-    if (AUTHORITY / "key.pem").exists():
-        path = PUBLISHED / host / (name + ".pem")
+    if (CA_DIR / "key.pem").exists():
+        path = PUBLISHED_DIR / host / (name + ".pem")
         return path.read_text() if path.exists() else ""
-    where = (settings["authority"], settings["port"])
+    ca_address = (settings["authority"], settings["port"])
 
-    def read() -> bytes:
-        with socket.create_connection(where) as connection:
+    def query_ca() -> bytes:
+        with socket.create_connection(ca_address) as connection:
             connection.sendall(f"{host} {name}\n".encode())
             connection.shutdown(socket.SHUT_WR)
-            return connection.makefile("rb").read(_ANSWER_MAX)
+            return connection.makefile("rb").read(_MAX_REPLY_BYTES)
 
     try:
-        text = start_download(read, ANSWER_S)()
+        reply = start_download(query_ca, REPLY_TIMEOUT_S)()
     except OSError as error:
-        raise TlsError("the site CA at {} port {}: {}".format(*where, error)) from None
-    return text.decode("ascii", "replace")
+        raise TlsError("the site CA at {} port {}: {}".format(*ca_address, error)) from None
+    return reply.decode("ascii", "replace")
 
 
 def renew(_: argparse.Namespace) -> "dict[str, Any]":
     """Renew all certificates that are due; the daily timer runs this."""
-    done: list[str] = []  # novermin
-    troubles: list[str] = []  # novermin
-    if (AUTHORITY / "key.pem").exists():
-        done += ["signed " + one for one in sign_due()]
-    for path in sorted(SERVICES.glob("*/service.json")):
-        name = path.parent.name
+    actions: list[str] = []  # novermin
+    errors: list[str] = []  # novermin
+    if (CA_DIR / "key.pem").exists():
+        actions += ["signed " + signed_name for signed_name in renew_expiring()]
+    for settings_file in sorted(SERVICES_DIR.glob("*/service.json")):
+        name = settings_file.parent.name
         try:
             settings = settings_of(name)
-            if not settings.get("authority") or not why_due(name, settings):
+            if not settings.get("authority") or not renewal_reason(name, settings):
                 continue
-            text = fetch(name, settings)
-            leaf = (certificates(text) or [""])[0]
-            current = SERVICES / name / "cert.pem"
-            if not leaf or (current.exists() and leaf == current.read_text()):
+            chain_pem = fetch_certificate(name, settings)
+            leaf = (split_certificates(chain_pem) or [""])[0]
+            cert_file = SERVICES_DIR / name / "cert.pem"
+            if not leaf or (cert_file.exists() and leaf == cert_file.read_text()):
                 raise TlsError(f"the CA has no newer certificate for {name} yet")
-            put(name, settings, leaf)
+            install_certificate(name, settings, leaf)
             reload_units(settings)
-            done.append("renewed " + name)
+            actions.append("renewed " + name)
         except TlsError as error:
-            troubles.append(str(error))
-    if troubles:
-        raise TlsError("; ".join(troubles))
-    return {"changed": bool(done), "done": done}
+            errors.append(str(error))
+    if errors:
+        raise TlsError("; ".join(errors))
+    return {"changed": bool(actions), "done": actions}
 
 
 def reload_units(settings: "dict[str, Any]") -> "list[str]":
-    """Reload the running units that use a certificate."""
+    """Reload the running units that use a certificate, and return their names."""
     reloaded = []
     for unit in settings.get("reload", []):
-        active = subprocess.run(["systemctl", "--quiet", "is-active", unit], check=False)
-        if active.returncode:
+        status = subprocess.run(["systemctl", "--quiet", "is-active", unit], check=False)
+        if status.returncode:
             continue
-        done = subprocess.run(
+        result = subprocess.run(
             ["systemctl", "reload-or-restart", unit],
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE,
             check=False,
         )
-        if done.returncode:
+        if result.returncode:
             raise TlsError(f"{unit} did not reload; see: journalctl -u {unit}")
         reloaded.append(unit)
     return reloaded

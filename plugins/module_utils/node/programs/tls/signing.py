@@ -1,4 +1,4 @@
-"""The certificates that the authority signs, renews and publishes."""
+"""The CA's side: sign, renew and publish the nodes' certificates."""
 
 import argparse
 import json
@@ -9,94 +9,98 @@ import time
 from pathlib import Path
 from typing import Any
 
-from .authority import limits_of
-from .pem import DAY, TlsError, chains_up, expiry, openssl, same_name
-from .store import AUTHORITY, NAME, PUBLISHED, checked_name, locked, write
+from .authority import name_constraints_of
+from .pem import DAY_S, TlsError, expiry, normalize_name, openssl, verify_chain
+from .store import CA_DIR, PUBLISHED_DIR, SAFE_NAME, checked_name, locked, write_file
 
 
-def signed(request: str, approved: "dict[str, Any]") -> str:
-    """Return a certificate for a request, with the recorded names."""
+def sign_request(csr: str, approval: "dict[str, Any]") -> str:
+    """Sign a CSR with the approved names and lifetime, and return the PEM certificate."""
     extensions = (
         "basicConstraints = critical, CA:FALSE\nkeyUsage = critical, digitalSignature{}\n"
         "extendedKeyUsage = serverAuth, clientAuth\nsubjectAltName = {}\n"
         "subjectKeyIdentifier = hash\nauthorityKeyIdentifier = keyid\n"
     ).format(
-        ", keyEncipherment" if approved["key_type"] == "rsa" else "", ", ".join(approved["names"])
+        ", keyEncipherment" if approval["key_type"] == "rsa" else "", ", ".join(approval["names"])
     )
     with tempfile.TemporaryDirectory() as scratch:
         Path(scratch, "extensions").write_text(extensions)
         return openssl(
-            *("x509", "-req", "-sha256", "-days", str(approved["days"])),
-            *("-CA", str(AUTHORITY / "ca.pem"), "-CAkey", str(AUTHORITY / "key.pem")),
+            *("x509", "-req", "-sha256", "-days", str(approval["days"])),
+            *("-CA", str(CA_DIR / "ca.pem"), "-CAkey", str(CA_DIR / "key.pem")),
             *("-set_serial", "0x" + secrets.token_hex(16), "-extfile", scratch + "/extensions"),
-            stdin=request,
+            stdin=csr,
         )
 
 
-def publish(host: str, name: str, text: str) -> None:
-    """Copy a certificate into the folder from which other machines can fetch it."""
-    out = PUBLISHED / host
-    for folder in (PUBLISHED.parent, PUBLISHED, out):
+def publish(host: str, name: str, cert_pem: str) -> None:
+    """Write a certificate to the folder from which other nodes can fetch it."""
+    host_folder = PUBLISHED_DIR / host
+    for folder in (PUBLISHED_DIR.parent, PUBLISHED_DIR, host_folder):
         if not folder.is_dir():
             folder.mkdir()
             folder.chmod(0o755)
-    write(out / (name + ".pem"), text, 0o644)
+    write_file(host_folder / (name + ".pem"), cert_pem, 0o644)
 
 
 def approve(options: argparse.Namespace) -> "dict[str, Any]":
-    """Sign a machine's request (standard input) for its names, and record it."""
+    """Sign a node's CSR (standard input) for its names, and record it."""
     host = checked_name(options.host)
     name = checked_name(options.name)
-    names = [same_name(one) for one in options.names]
+    names = [normalize_name(alt_name) for alt_name in options.names]
     if not names:
         raise TlsError("a certificate needs at least one name")
-    request = sys.stdin.read()
-    openssl("req", "-verify", "-noout", stdin=request)
-    folder = AUTHORITY / "requests" / host
+    csr = sys.stdin.read()
+    openssl("req", "-verify", "-noout", stdin=csr)
+    folder = CA_DIR / "requests" / host
     folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-    kept = {
+    approval = {
         "names": names,
         "days": options.days,
         "renew_days": options.renew_days,
         "key_type": options.key_type,
     }
-    with locked(AUTHORITY):
-        root = (AUTHORITY / "ca.pem").read_text()
-        text = signed(request, kept)
-        if limits_of(root) and not chains_up(text, "", root):
+    with locked(CA_DIR):
+        ca_pem = (CA_DIR / "ca.pem").read_text()
+        cert_pem = sign_request(csr, approval)
+        if name_constraints_of(ca_pem) and not verify_chain(cert_pem, "", ca_pem):
             raise TlsError(
                 "the site CA may not sign for all of {}, only for: {}; the role's variable"
                 " tls_permitted holds its domains and networks".format(
-                    ", ".join(names), ", ".join(limits_of(root).splitlines()[1:])
+                    ", ".join(names), ", ".join(name_constraints_of(ca_pem).splitlines()[1:])
                 )
             )
-        write(folder / (name + ".csr"), request, 0o600)
-        write(folder / (name + ".json"), json.dumps(kept), 0o600)
-        publish(host, name, text)
-    return {"changed": True, "certificate": text + root}
+        write_file(folder / (name + ".csr"), csr, 0o600)
+        write_file(folder / (name + ".json"), json.dumps(approval), 0o600)
+        publish(host, name, cert_pem)
+    return {"changed": True, "certificate": cert_pem + ca_pem}
 
 
-def sign_due() -> "list[str]":
-    """Renew all recorded certificates that will expire soon."""
-    done = []
-    for record in sorted((AUTHORITY / "requests").glob("*/*.json")):
-        host = record.parent.name
-        name = record.stem
-        published = PUBLISHED / host / (name + ".pem")
-        approved = json.loads(record.read_text())
-        due = time.time() + approved["renew_days"] * DAY
-        if not published.exists() or expiry(published.read_text()) < due:
-            with locked(AUTHORITY):
-                publish(host, name, signed(record.with_suffix(".csr").read_text(), approved))
-            done.append(f"{host}/{name}")
-    return done
+def renew_expiring() -> "list[str]":
+    """Re-sign approved certificates that expire soon, and return them as ``host/name``."""
+    renewed = []
+    for approval_file in sorted((CA_DIR / "requests").glob("*/*.json")):
+        host = approval_file.parent.name
+        name = approval_file.stem
+        published = PUBLISHED_DIR / host / (name + ".pem")
+        approval = json.loads(approval_file.read_text())
+        renew_before = time.time() + approval["renew_days"] * DAY_S
+        if not published.exists() or expiry(published.read_text()) < renew_before:
+            with locked(CA_DIR):
+                publish(
+                    host,
+                    name,
+                    sign_request(approval_file.with_suffix(".csr").read_text(), approval),
+                )
+            renewed.append(f"{host}/{name}")
+    return renewed
 
 
-def answer(_: argparse.Namespace) -> None:
-    """Answer a line ``host name`` on one connection with the certificate, which is public."""
-    words = sys.stdin.readline(256).split()
-    if len(words) != 2 or not all(NAME.fullmatch(word) for word in words):
+def serve_certificate(_: argparse.Namespace) -> None:
+    """Read a line ``host name`` from the connection, and send that public certificate."""
+    fields = sys.stdin.readline(256).split()
+    if len(fields) != 2 or not all(SAFE_NAME.fullmatch(field) for field in fields):
         return
-    path = PUBLISHED / words[0] / (words[1] + ".pem")
+    path = PUBLISHED_DIR / fields[0] / (fields[1] + ".pem")
     if path.is_file():
         sys.stdout.write(path.read_text())

@@ -1,4 +1,4 @@
-"""Count what the virtual machines use. Run it as oneadmin on the active front-end.
+"""Record the VMs' resource usage. Run it as oneadmin on the active front-end.
 
 Wall time comes from oned's history records, CPU time from the samples of b2ct-cpu-probe. Reading a
 record or a sample again changes nothing, so a run may be killed or repeated at any time.
@@ -19,34 +19,41 @@ from typing import Any
 from ...client import Client, OneError
 from ...user_text import printable, text_of
 from ...vms import RUNNING
-from .answers import Answers
-from .count import GAP_S, Count
+from .answers import UsageReader
+from .count import GAP_S, UsageCollector
 from .purging import purge
-from .store import STORE, noted, open_store, sums
+from .store import STORE, monthly_totals, open_store, read_meta
 
 
 def status(store: sqlite3.Connection, oned: Client, now: int) -> "dict[str, Any]":
-    """Return the seconds since the last count and report, the silent hosts, and the losses."""
-    counted = noted(store, "counted")
-    sent = noted(store, "sent")
-    silent = set()
-    for one in Answers(oned).listed():
-        if one.lcm == RUNNING and text_of(one.last, "VM_MAD") in ("kvm", "qemu"):
-            began, stop, seen = store.execute(
+    """Return the accounting status: ages, hosts without CPU samples, and skipped data.
+
+    The ages are the seconds since the last collection and since the last report was sent.
+    """
+    counted_at = read_meta(store, "counted")
+    sent_at = read_meta(store, "sent")
+    unsampled_hosts = set()
+    for vm in UsageReader(oned).list_vms():
+        if vm.lcm == RUNNING and text_of(vm.last, "VM_MAD") in ("kvm", "qemu"):
+            started_at, counted_until, last_sample_at = store.execute(
                 "SELECT max(record), max(stop), (SELECT max(time) FROM sample WHERE vm = :vm)"
                 " FROM span WHERE vm = :vm",
-                {"vm": one.vm_id},
+                {"vm": vm.vm_id},
             ).fetchone()
-            if began and max(began, seen or 0, noted(store, "begun")) < stop - GAP_S:
-                silent.add(text_of(one.last, "HOSTNAME"))
-    ages = {"counted_s": now - counted, "sent_s": now - sent if sent else None}
-    (losses,) = store.execute("SELECT max(value) FROM meta WHERE key = 'left out'").fetchone()
-    return {**ages, "silent": sorted(silent), "left_out": json.loads(losses or "[]")}
+            if (
+                started_at
+                and max(started_at, last_sample_at or 0, read_meta(store, "begun"))
+                < counted_until - GAP_S
+            ):
+                unsampled_hosts.add(text_of(vm.last, "HOSTNAME"))
+    ages = {"counted_s": now - counted_at, "sent_s": now - sent_at if sent_at else None}
+    (skipped_json,) = store.execute("SELECT max(value) FROM meta WHERE key = 'left out'").fetchone()
+    return {**ages, "silent": sorted(unsampled_hosts), "left_out": json.loads(skipped_json or "[]")}
 
 
 def run() -> None:
-    """Run a command."""
-    gc.disable()  # it would search the large trees of XML again and again; they have no cycles
+    """Parse the command line, and run ``collect``, ``purge``, ``sums`` or ``status``."""
+    gc.disable()  # it would rescan the large XML trees repeatedly, and they have no cycles
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("command", choices=("collect", "purge", "sums", "status"))
     parser.add_argument(
@@ -55,7 +62,7 @@ def run() -> None:
     options = parser.parse_args()
     os.umask(0o077)
     if options.command == "sums":
-        print(json.dumps(sums(open_store(STORE, False))))
+        print(json.dumps(monthly_totals(open_store(STORE, False))))
         return
     oned = Client(timeout=600)
     if options.command == "status":
@@ -69,14 +76,14 @@ def run() -> None:
         if options.command == "purge":
             purge(open_store(STORE, False), oned, int(time.time()), options.days)
         else:
-            Count(open_store(STORE), oned, int(time.time())).run()
+            UsageCollector(open_store(STORE), oned, int(time.time())).run()
 
 
 def main() -> None:
     """Run the program; a failure ends it with a message."""
     try:
         run()
-    except sqlite3.Error as problem:
-        sys.exit(f"{STORE}: {problem}; if it is lost or damaged, restore the backup's part usage")
-    except (OneError, OSError, subprocess.CalledProcessError) as problem:
-        sys.exit(printable(problem))
+    except sqlite3.Error as error:
+        sys.exit(f"{STORE}: {error}; if it is lost or damaged, restore the backup's part usage")
+    except (OneError, OSError, subprocess.CalledProcessError) as error:
+        sys.exit(printable(error))

@@ -1,4 +1,4 @@
-"""Erasing old machines from OpenNebula, after they were counted."""
+"""Purge old terminated VMs from OpenNebula's database, once their usage is recorded."""
 
 import sqlite3
 import subprocess
@@ -7,37 +7,45 @@ import time
 from ...client import Client, OneError
 from ...user_text import number_of
 from ...vms import DONE
-from .answers import Answers
-from .count import DAY, Count
+from .answers import UsageReader
+from .count import DAY_S, UsageCollector
 
 
-def uncounted(store: sqlite3.Connection, answers: Answers, end: int) -> "list[tuple[int, int]]":
-    """Return time of creation and ID of the machines that ended before a time, and are unknown."""
+def unrecorded_vms(
+    store: sqlite3.Connection, reader: UsageReader, end: int
+) -> "list[tuple[int, int]]":
+    """Return (creation time, ID) of the VMs that ended before ``end`` and are not recorded."""
     missing = []
-    for one in answers.paged(DONE):
-        key = number_of(one.element, "STIME"), one.vm_id
-        known = store.execute("SELECT 1 FROM machine WHERE created = ? AND vm = ?", key).fetchone()
-        if len(one.last) and not known and number_of(one.element, "ETIME") < end:
+    for vm in reader.list_vms_paged(DONE):
+        key = number_of(vm.element, "STIME"), vm.vm_id
+        recorded = store.execute(
+            "SELECT 1 FROM machine WHERE created = ? AND vm = ?", key
+        ).fetchone()
+        if len(vm.last) and not recorded and number_of(vm.element, "ETIME") < end:
             missing.append(key)
     return missing
 
 
 def purge(store: sqlite3.Connection, oned: Client, now: int, days: int) -> None:
-    """Count, and then erase from OpenNebula the machines that ended more than some days ago."""
+    """Collect usage, then purge the VMs that ended more than ``days`` ago from OpenNebula."""
     if days < 1:
         raise OneError("VMs must stay for at least one day")
-    end = now - days * DAY
-    count = Count(store, oned, now)
-    count.run(since=min(uncounted(store, count.answers, end), default=(0, 0))[0])
-    # What is too large to be read has been named, and would otherwise stay for ever.
-    missing = [
-        vm for _, vm in uncounted(store, count.answers, end) if vm not in count.answers.left_out
+    cutoff = now - days * DAY_S
+    collector = UsageCollector(store, oned, now)
+    collector.run(since=min(unrecorded_vms(store, collector.reader, cutoff), default=(0, 0))[0])
+    # VMs too large to read have been reported already, and must not block the purge forever.
+    unrecorded_ids = [
+        vm_id
+        for _, vm_id in unrecorded_vms(store, collector.reader, cutoff)
+        if vm_id not in collector.reader.left_out
     ]
-    if missing:
+    if unrecorded_ids:
         raise OneError(
-            f"nothing is purged: oned has no history of VM {missing[0]} to count",
+            f"nothing is purged: oned has no history of VM {unrecorded_ids[0]} to count",
             "check its database with onedb fsck",
         )
-    limit = time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(end))
-    subprocess.run(["onedb", "purge-done", "--end", limit], check=True, stdout=subprocess.DEVNULL)
-    print(f"purged the VMs that ended before {limit}")
+    cutoff_text = time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(cutoff))
+    subprocess.run(
+        ["onedb", "purge-done", "--end", cutoff_text], check=True, stdout=subprocess.DEVNULL
+    )
+    print(f"purged the VMs that ended before {cutoff_text}")

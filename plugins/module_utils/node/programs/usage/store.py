@@ -1,4 +1,4 @@
-"""The SQLite database of the counted usage."""
+"""The SQLite database of recorded usage."""
 
 import sqlite3
 from typing import Any
@@ -28,25 +28,29 @@ COMMIT;
 
 
 def open_store(path: str, create: bool = True) -> sqlite3.Connection:
-    """Return the connection to a store."""
+    """Open the usage database, creating it if allowed. Refuse a newer format."""
     store = sqlite3.connect(f"file:{path}?mode={'rwc' if create else 'rw'}", timeout=120, uri=True)
     if create and not store.execute("SELECT 1 FROM sqlite_master").fetchone():
         store.executescript(SCHEMA)
-    if noted(store, "format") > FORMAT:
+    if read_meta(store, "format") > FORMAT:
         raise OneError(f"{path} has the format of a newer b2ct", "deploy with that version")
     return store
 
 
-def noted(store: sqlite3.Connection, key: str) -> int:
-    """Return a number of the table meta, or 0."""
+def read_meta(store: sqlite3.Connection, key: str) -> int:
+    """Return an integer from the table ``meta``, or 0 if the key is missing."""
     return int(dict(store.execute("SELECT key, value FROM meta")).get(key, 0))
 
 
-def sums(store: sqlite3.Connection) -> "dict[str, Any]":
-    """Return the seconds of each month, organisation and user."""
+def monthly_totals(store: sqlite3.Connection) -> "dict[str, Any]":
+    """Return the usage totals per month, organisation and user, as JSON data.
+
+    After these three keys, each row has wall seconds, core seconds, measured core seconds, CPU
+    seconds and MiB seconds of memory.
+    """
     rows = store.execute(
         "SELECT month, organisation, user, sum(stop - start), total((stop - start) * cores),"
         " total(min(measured_s, stop - start) * cores), total(cpu_s),"
         " total((stop - start) * memory_mib) FROM span GROUP BY 1, 2, 3"
     ).fetchall()
-    return {"format": FORMAT, "counted": noted(store, "counted"), "rows": rows}
+    return {"format": FORMAT, "counted": read_meta(store, "counted"), "rows": rows}

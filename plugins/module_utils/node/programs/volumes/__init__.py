@@ -19,16 +19,26 @@ import tarfile
 from pathlib import Path
 from typing import IO
 
-from .extents import CHUNK, UNFINISHED, LayoutError, VolumeError, chunks, linear_layout, lvm, read
+from .extents import (
+    CHUNK_BYTES,
+    UNFINISHED_LV,
+    LayoutError,
+    VolumeError,
+    io_chunks,
+    linear_layout,
+    lvm,
+    read_segments,
+)
 from .locks import lease, lock, release
-from .thin import create_thin, describe, layout, pool_of
+from .thin import create_thin, describe_volume, pool_of, volume_layout
 
-_NAMED = 5
+_MAX_NAMES_IN_ERROR = 5
 
 
 def _save_volume(group: str, path: str, output: "IO[bytes]") -> None:
+    """Write a volume as a tar member. Raise LayoutError if its extents change meanwhile."""
     name = Path(path).name
-    segments = layout(group, name)
+    segments = volume_layout(group, name)
     if not segments:
         return
     member = tarfile.TarInfo(path)
@@ -36,13 +46,16 @@ def _save_volume(group: str, path: str, output: "IO[bytes]") -> None:
     member.mode = 0o600
     member.gname = pool_of(group, name)
     output.write(member.tobuf(tarfile.GNU_FORMAT))
-    output.writelines(read(segments))
-    if layout(group, name) != segments:
+    output.writelines(read_segments(segments))
+    if volume_layout(group, name) != segments:
         raise LayoutError("the volume changed as we read it")
 
 
 def save(group: str) -> int:
-    """Write the archive, and return tar's exit code. A missing volume is left out."""
+    """Write the volumes named on stdin as a tar archive, and return tar's exit code.
+
+    A volume that does not exist is skipped.
+    """
     output = sys.stdout.buffer
     problems = []
     for device in filter(None, sys.stdin.read().split("\0")):
@@ -57,46 +70,52 @@ def save(group: str) -> int:
 
 
 def _remove_unfinished(group: str, busy_pools: "tuple[str, ...]") -> None:
-    volume = describe(group, UNFINISHED)
+    """Remove the temporary volume of an interrupted restore, and deactivate its thin pool."""
+    volume = describe_volume(group, UNFINISHED_LV)
     if not volume:
         return
     pool = volume["pool_lv"]
     if pool in busy_pools:
         raise VolumeError(
-            f"another host has {pool} active; run there: lvremove {group}/{UNFINISHED}"
+            f"another host has {pool} active; run there: lvremove {group}/{UNFINISHED_LV}"
         )
-    lvm("lvremove", "--yes", f"{group}/{UNFINISHED}")
+    lvm("lvremove", "--yes", f"{group}/{UNFINISHED_LV}")
     if pool:
         lvm("lvchange", "-an", f"{group}/{pool}")
 
 
 def _differs(group: str, name: str, content: "IO[bytes]") -> bool:
+    """Return whether a volume's data differs from a stream, or cannot be read."""
     try:
-        return any(chunk != content.read(len(chunk)) for chunk in read(layout(group, name)))
+        return any(
+            chunk != content.read(len(chunk)) for chunk in read_segments(volume_layout(group, name))
+        )
     except LayoutError:
         return True
 
 
-def _create(group: str, name: str, size: int, content: "IO[bytes]") -> None:
-    # The driver lvm marks its images so that they are skipped on activation.
-    skip = "-ky" if name.startswith("img-") else "-kn"
-    options = ("--type=linear", "-an", "-Zn", "-Wn", skip, f"--size={size}b")
-    lvm("lvcreate", *options, f"--name={UNFINISHED}", group)
-    # Zeros are written, too, up to the end of the last extent: it may hold another user's data.
-    for descriptor, buffer in chunks(linear_layout(group, UNFINISHED), os.O_WRONLY):
+def _create_thick(group: str, name: str, size: int, content: "IO[bytes]") -> None:
+    """Create a thick volume under a temporary name, fill it, and then rename it."""
+    # The ``lvm`` driver marks its images so that they are skipped on activation.
+    activation_skip = "-ky" if name.startswith("img-") else "-kn"
+    options = ("--type=linear", "-an", "-Zn", "-Wn", activation_skip, f"--size={size}b")
+    lvm("lvcreate", *options, f"--name={UNFINISHED_LV}", group)
+    # Write zeros too, up to the end of the last extent, which may hold another user's data.
+    for descriptor, buffer in io_chunks(linear_layout(group, UNFINISHED_LV), os.O_WRONLY):
         buffer[:] = content.read(len(buffer)).ljust(len(buffer), b"\0")
         if os.write(descriptor, buffer) != len(buffer):
             raise VolumeError("a LUN is smaller than its volumes")
-    lvm("lvrename", group, UNFINISHED, name)
+    lvm("lvrename", group, UNFINISHED_LV, name)
 
 
-def _try_to_create(group: str, member: tarfile.TarInfo, content: "IO[bytes]") -> bool:
+def _try_create_volume(group: str, member: tarfile.TarInfo, content: "IO[bytes]") -> bool:
+    """Create a thin or thick volume from a member; on failure, print why and return False."""
     name = Path(member.name).name
     try:
         if member.gname:
             create_thin(group, member.gname, name, member.size, content)
         else:
-            _create(group, name, member.size, content)
+            _create_thick(group, name, member.size, content)
     except VolumeError as error:
         print(error, file=sys.stderr)
         return False
@@ -104,9 +123,9 @@ def _try_to_create(group: str, member: tarfile.TarInfo, content: "IO[bytes]") ->
 
 
 def restore(group: str, *busy_pools: str) -> int:
-    """Create the archive's volumes that the group lacks, and compare the others."""
-    differ = []
-    busy = []
+    """Create the archive's volumes that the group lacks, and report those that differ."""
+    differing = []
+    in_busy_pool = []
     failed = []
     _remove_unfinished(group, busy_pools)
     try:
@@ -117,36 +136,36 @@ def restore(group: str, *busy_pools: str) -> int:
                 if content is None or path.parent.name != group:
                     raise VolumeError(f"the backup has {path}, and the SAN has the group {group}")
                 pool = member.gname
-                if describe(group, path.name):
+                if describe_volume(group, path.name):
                     if _differs(group, path.name, content):
-                        differ.append(str(path))
+                        differing.append(str(path))
                 elif pool in busy_pools:
-                    busy.append(str(path))
-                elif not _try_to_create(group, member, content):
+                    in_busy_pool.append(str(path))
+                elif not _try_create_volume(group, member, content):
                     failed.append(path.name)
                     _remove_unfinished(group, busy_pools)
     finally:
         _remove_unfinished(group, busy_pools)
-    while sys.stdin.buffer.read(CHUNK):
+    while sys.stdin.buffer.read(CHUNK_BYTES):
         pass
     if failed:
-        names = " ".join(failed[:_NAMED])
+        names = " ".join(failed[:_MAX_NAMES_IN_ERROR])
         raise VolumeError(
             f"volumes not restored ({len(failed)}): {names}; if {group} is full, make room"
         )
-    print(json.dumps({"differ": differ, "replaced": {}, "blocked": [], "busy": busy}))
+    print(json.dumps({"differ": differing, "replaced": {}, "blocked": [], "busy": in_busy_pool}))
     return 0
 
 
 def main() -> None:
-    """Run a verb, or say why it has failed."""
-    verb, group, *busy_pools = sys.argv[1:]
+    """Run the subcommand. On failure, print the error and exit with 3."""
+    command, group, *busy_pools = sys.argv[1:]
     try:
-        if verb == "restore":
+        if command == "restore":
             sys.exit(restore(group, *busy_pools))
-        if verb == "release":
+        if command == "release":
             sys.exit(release(sys.argv[2]))
-        sys.exit({"save": save, "lock": lock, "lease": lease}[verb](group))
+        sys.exit({"save": save, "lock": lock, "lease": lease}[command](group))
     except (OSError, VolumeError, tarfile.TarError) as error:
         print(error, file=sys.stderr)
         sys.exit(3)

@@ -12,27 +12,27 @@ from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
 from ...storage_drivers import LOCK_FOLDER, lock_files
-from ..unpack import become
+from ..unpack import switch_user
 from .extents import VolumeError
 
-#: The drivers wait as long for each other.
-_WAIT_S = 120
-#: A killed Ansible releases nothing.
+#: The same timeout as the drivers use among themselves.
+_LOCK_TIMEOUT_S = 120
+#: A lease expires after this time, because a killed Ansible run never releases it.
 _LEASE_S = 300
 
 
 @contextmanager
 def _locked(group: str) -> "Iterator[None]":
     """Hold the locks of fs_lvm (tm_mad/fs_lvm/clone) and of lvm (datastore_mad/remotes/lvm.rb)."""
-    become("oneadmin")
-    with ExitStack() as held:
-        for file in lock_files(group):
-            fcntl.flock(held.enter_context(file.open("a")), fcntl.LOCK_EX)
+    switch_user("oneadmin")
+    with ExitStack() as open_locks:
+        for lock_file in lock_files(group):
+            fcntl.flock(open_locks.enter_context(lock_file.open("a")), fcntl.LOCK_EX)
         yield
 
 
 def lock(group: str) -> int:
-    """Hold the locks until standard input ends."""
+    """Hold the LVM drivers' locks of a volume group until standard input ends."""
     with suppress(FileExistsError, LookupError):
         LOCK_FOLDER.mkdir(parents=True)
         shutil.chown(str(LOCK_FOLDER), "oneadmin", "oneadmin")
@@ -43,40 +43,41 @@ def lock(group: str) -> int:
 
 
 def lease(group: str) -> int:
-    """Leave a process that holds the locks, and print the file for :func:`release`."""
-    if not LOCK_FOLDER.is_dir():  # no oned runs without it
+    """Fork a process that holds the locks, and print the token file for :func:`release`."""
+    if not LOCK_FOLDER.is_dir():  # oned cannot be running without this folder
         return 0
 
-    def give_up(*_arguments: object) -> None:
+    def on_timeout(*_arguments: object) -> None:
         raise VolumeError(f"a storage driver still holds the lock of {group}; try again later")
 
-    signal.signal(signal.SIGALRM, give_up)
-    signal.alarm(_WAIT_S)
+    signal.signal(signal.SIGALRM, on_timeout)
+    signal.alarm(_LOCK_TIMEOUT_S)
     with _locked(group):
         signal.alarm(0)
-        token = tempfile.mkstemp(prefix="b2ct-lease-", dir=str(LOCK_FOLDER))[1]
-        print(token, flush=True)
-        # The SSH session may end before the child has left it.
+        token_file = tempfile.mkstemp(prefix="b2ct-lease-", dir=str(LOCK_FOLDER))[1]
+        print(token_file, flush=True)
+        # Ignore SIGHUP: the SSH session may end before the child has called setsid.
         signal.signal(signal.SIGHUP, signal.SIG_IGN)
         if os.fork() == 0:
-            _hold(Path(token))
+            _hold_until_released(Path(token_file))
     return 0
 
 
-def _hold(token: Path) -> None:
+def _hold_until_released(token_file: Path) -> None:
+    """Detach, and keep the inherited locks until the token file is removed or time is up."""
     os.setsid()
-    null = os.open(os.devnull, os.O_RDWR)
+    null_fd = os.open(os.devnull, os.O_RDWR)
     for descriptor in (0, 1, 2):
-        os.dup2(null, descriptor)
+        os.dup2(null_fd, descriptor)
     deadline = time.monotonic() + _LEASE_S
-    while token.exists() and time.monotonic() < deadline:
+    while token_file.exists() and time.monotonic() < deadline:
         time.sleep(0.1)
     with suppress(FileNotFoundError):
-        token.unlink()
+        token_file.unlink()
 
 
 def release(token: str) -> int:
-    """End a lease, or report that it has ended too early."""
+    """End a lease by deleting its token file. Raise VolumeError if it has already expired."""
     try:
         Path(token).unlink()
     except FileNotFoundError:

@@ -1,4 +1,4 @@
-"""Logins to OpenNebula with certificates, and their revocation lists. OpenSSL judges both.
+"""Certificate logins to OpenNebula, and revocation lists. OpenSSL validates both.
 
 login  is oned's driver b2ct_x509. It takes the login strings of OpenNebula's own driver x509, which
        accepts expired lists, and checks a chain less strictly than OpenSSL.
@@ -14,33 +14,35 @@ import tempfile
 from pathlib import Path
 
 from ...user_text import printable
-from .authority import Authority
+from .authority import UserCa
 from .download import begin_download
 from .driver import login
 from .tool import RefusedError
 
 
-def run(action: str, file: Path, scratch: Path) -> "list[str]":
-    """Do an action, and return its problems."""
-    settings = json.loads(file.read_text("utf-8"))
-    authorities = [Authority(name, settings, scratch) for name in settings["authorities"]]
+def run(action: str, settings_file: Path, scratch: Path) -> "list[str]":
+    """Run ``login``, ``fetch`` or ``check``, and return the error messages."""
+    settings = json.loads(settings_file.read_text("utf-8"))
+    authorities = [UserCa(name, settings, scratch) for name in settings["authorities"]]
     if action == "login":
         login(settings["subjects"], authorities, scratch)
         return []
     if action == "fetch" and Path(settings["lists"]).stat().st_uid != os.geteuid():
         return ["the lists belong to another user; run: systemctl start b2ct-x509"]
     proxy = settings["proxy"]
-    direct = ",".join(settings["direct"])
-    os.environ.update(http_proxy=proxy, https_proxy=proxy, no_proxy=direct)
-    # All at once, so that a slow server holds up no other authority.
-    downloads = {one: begin_download(one.url) for one in authorities if action == "fetch"}
+    no_proxy_hosts = ",".join(settings["direct"])
+    os.environ.update(http_proxy=proxy, https_proxy=proxy, no_proxy=no_proxy_hosts)
+    # Start all downloads at once, so that a slow server does not delay the other CAs.
+    downloads = {
+        authority: begin_download(authority.url) for authority in authorities if action == "fetch"
+    }
     problems = []
     for authority in authorities:
         try:
             if downloads:
-                authority.store(downloads[authority]())
+                authority.store_crl(downloads[authority]())
             else:
-                authority.check()
+                authority.check_crl()
         except RefusedError as error:
             problems.append(f"{authority.name}: {error}")
     return problems

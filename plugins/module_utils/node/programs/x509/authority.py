@@ -1,4 +1,4 @@
-"""An authority of users' certificates, with its revocation list."""
+"""A certificate authority (CA) that issues users' certificates, and its CRL."""
 
 import fcntl
 import hashlib
@@ -7,75 +7,89 @@ from pathlib import Path
 from typing import Any
 
 from ...atomic import replace_file
-from .revocations import Revocations
+from .revocations import RevocationList
 from .tool import RefusedError, openssl
 
 
-def shown(moment: float) -> str:
-    """Return a time for a message."""
-    return time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime(moment))
+def format_time(timestamp: float) -> str:
+    """Format a Unix timestamp as UTC for a message."""
+    return time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime(timestamp))
 
 
-class Authority:
-    """An authority with its stored list."""
+class UserCa:
+    """A CA whose users may log in, with the locally stored copy of its CRL."""
 
     def __init__(self, name: str, settings: "dict[str, Any]", scratch: Path) -> None:
-        own = settings["authorities"][name]
+        ca_settings = settings["authorities"][name]
         self.name = name
-        self.url = own["revocation_list"]
-        self.max_age_s = own["max_age_days"] * 86400
-        # A new certificate under the old name must not inherit the list.
-        digest = hashlib.sha256(own["certificate"].encode()).hexdigest()[:16]
-        self.stored = Path(settings["lists"], f"{name}-{digest}.crl")
-        self.certificate = scratch / f"{name}.authority"
-        self.certificate.write_text(own["certificate"] + "\n")
+        self.url = ca_settings["revocation_list"]
+        self.max_age_s = ca_settings["max_age_days"] * 86400
+        # The digest keeps a new CA certificate under the old name from inheriting the old CRL.
+        digest = hashlib.sha256(ca_settings["certificate"].encode()).hexdigest()[:16]
+        self.crl_file = Path(settings["lists"], f"{name}-{digest}.crl")
+        self.certificate_file = scratch / f"{name}.authority"
+        self.certificate_file.write_text(ca_settings["certificate"] + "\n")
 
-    def _issue(self, pem: bytes) -> Revocations:
-        return Revocations(pem, self.certificate, self.max_age_s)
+    def _parse_crl(self, pem: bytes) -> RevocationList:
+        return RevocationList(pem, self.certificate_file, self.max_age_s)
 
-    def _current(self) -> Revocations:
-        if not self.stored.exists():
+    def _load_valid_crl(self) -> RevocationList:
+        """Return the stored CRL. Raise RefusedError if it is missing or not valid now."""
+        if not self.crl_file.exists():
             raise RefusedError(f"no revocation list was fetched from {self.url} yet")
-        return self._usable(self._issue(self.stored.read_bytes()))
+        return self._require_current(self._parse_crl(self.crl_file.read_bytes()))
 
-    def _usable(self, issue: Revocations) -> Revocations:
-        if issue.made > time.time():
-            raise RefusedError(f"the revocation list is from {shown(issue.made)}; check the clocks")
-        if issue.end < time.time():
+    def _require_current(self, crl: RevocationList) -> RevocationList:
+        """Return the CRL, or raise RefusedError if it is dated in the future or expired."""
+        if crl.issued_at > time.time():
             raise RefusedError(
-                f"the revocation list of {shown(issue.made)} is too old since {shown(issue.end)};"
-                f" publish a new one at {self.url}"
+                f"the revocation list is from {format_time(crl.issued_at)}; check the clocks"
             )
-        return issue
+        if crl.expires_at < time.time():
+            raise RefusedError(
+                f"the revocation list of {format_time(crl.issued_at)} is too old since"
+                f" {format_time(crl.expires_at)}; publish a new one at {self.url}"
+            )
+        return crl
 
-    def check(self) -> None:
-        """Warn in the last fifth of the list's time."""
-        issue = self._current()
-        if issue.end - time.time() < (issue.end - issue.made) / 5:
-            print(f"{self.name}: logins end at {shown(issue.end)} without a new list at {self.url}")
+    def check_crl(self) -> None:
+        """Validate the stored CRL, and warn in the last fifth of its validity period."""
+        crl = self._load_valid_crl()
+        if crl.expires_at - time.time() < (crl.expires_at - crl.issued_at) / 5:
+            print(
+                f"{self.name}: logins end at {format_time(crl.expires_at)} without a new list at"
+                f" {self.url}"
+            )
 
-    def store(self, pem: bytes) -> None:
-        """Store the published list, unless the stored one is better."""
-        issue = self._usable(self._issue(pem))
-        with self.stored.with_suffix(".lock").open("w") as lock:
+    def store_crl(self, pem: bytes) -> None:
+        """Store a downloaded CRL, unless it is older or narrower than the stored one."""
+        crl = self._require_current(self._parse_crl(pem))
+        with self.crl_file.with_suffix(".lock").open("w") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
             try:
-                before = self.stored.read_bytes()
-                worse = issue.worse_than(self._issue(before))
+                stored_pem = self.crl_file.read_bytes()
+                downgrade = crl.downgrade_from(self._parse_crl(stored_pem))
             except (FileNotFoundError, RefusedError):
-                before = b""
-                worse = ""
-            if worse:
-                raise RefusedError(f"{self.url} has {worse} than before; the stored one stays")
-            if pem != before:
-                replace_file(self.stored, pem.decode(), 0o644)
-                print(f"{self.name}: stored the revocation list of {shown(issue.made)}")
+                stored_pem = b""
+                downgrade = ""
+            if downgrade:
+                raise RefusedError(f"{self.url} has {downgrade} than before; the stored one stays")
+            if pem != stored_pem:
+                replace_file(self.crl_file, pem.decode(), 0o644)
+                print(f"{self.name}: stored the revocation list of {format_time(crl.issued_at)}")
 
-    def vouch(self, certificate: Path) -> None:
-        """Refuse a certificate unless this authority has signed it, and has not revoked it."""
-        self._current()
+    def verify_certificate(self, certificate: Path) -> None:
+        """Raise RefusedError unless this CA has signed a certificate and not revoked it."""
+        self._load_valid_crl()
         openssl(
             "the certificate is refused",
-            *("verify", "-trusted", self.certificate, "-partial_chain", "-purpose", "sslclient"),
-            *("-auth_level", 2, "-crl_check", "-CRLfile", self.stored, certificate),
+            *(
+                "verify",
+                "-trusted",
+                self.certificate_file,
+                "-partial_chain",
+                "-purpose",
+                "sslclient",
+            ),
+            *("-auth_level", 2, "-crl_check", "-CRLfile", self.crl_file, certificate),
         )

@@ -1,4 +1,4 @@
-"""The download of a revocation list, from a server or a network that nobody vouches for."""
+"""Download a CRL. Neither the server nor the network is trusted."""
 
 import http.client
 import urllib.request
@@ -8,33 +8,33 @@ from typing import Any
 from ...deadline import start_download
 from .tool import RefusedError, openssl
 
-LARGEST_LIST = 32 << 20
-ANSWER_S = 30
+MAX_CRL_BYTES = 32 << 20
+DOWNLOAD_TIMEOUT_S = 30
 
 
-class _Redirects(urllib.request.HTTPRedirectHandler):
-    def redirect_request(self, *words: Any) -> Any:  # noqa: ANN401
-        # urllib would read the whole body of the redirection into memory.
-        words[1].close()
-        return super().redirect_request(*words)
+class _RedirectHandler(urllib.request.HTTPRedirectHandler):
+    def redirect_request(self, *args: Any) -> Any:  # noqa: ANN401
+        # Close the response first, or urllib would read the redirect's whole body into memory.
+        args[1].close()
+        return super().redirect_request(*args)
 
 
 def begin_download(url: str) -> "Callable[[], bytes]":
-    """Begin to download a list, and return a function that waits for it as PEM."""
+    """Start downloading a CRL, and return a function that waits and returns it as PEM."""
 
-    def read() -> bytes:
+    def download() -> bytes:
         request = urllib.request.Request(url, headers={"Cache-Control": "no-cache"})  # noqa: S310
-        with urllib.request.build_opener(_Redirects).open(request) as answer:
-            return bytes(answer.read(LARGEST_LIST))
+        with urllib.request.build_opener(_RedirectHandler).open(request) as response:
+            return bytes(response.read(MAX_CRL_BYTES))
 
-    wait = start_download(read, ANSWER_S)
+    wait_for_download = start_download(download, DOWNLOAD_TIMEOUT_S)
 
-    def pem() -> bytes:
+    def wait_for_pem() -> bytes:
         try:
-            data = wait()
+            data = wait_for_download()
         except (OSError, ValueError, OverflowError, http.client.HTTPException) as error:
             raise RefusedError(f"cannot fetch {url}: {error}") from None
-        form = "PEM" if b"-----BEGIN X509 CRL-----" in data else "DER"
-        return openssl(f"{url} is not a revocation list", "crl", "-inform", form, given=data)
+        encoding = "PEM" if b"-----BEGIN X509 CRL-----" in data else "DER"
+        return openssl(f"{url} is not a revocation list", "crl", "-inform", encoding, stdin=data)
 
-    return pem
+    return wait_for_pem
